@@ -194,12 +194,13 @@ test-libraries: check-prerequisites haproxies libraries ## Run the request cases
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --no-build --filter annotations::cases_pass_on_3_4 e2e/standalone
 
 .PHONY: test-long
-test-long: ## Like test, but on every HAProxy version and at full length; then the soak, cluster, recipe, application and upgrade tests
+test-long: ## Like test, but on every HAProxy version and at full length; then the soak, cluster, recipe, application, login and upgrade tests
 	HAPTIC_LONG_TESTS=1 $(MAKE) test
 	$(MAKE) test-soak
 	$(MAKE) test-cluster
 	$(MAKE) test-recipes
 	$(MAKE) test-applications
+	$(MAKE) test-logins
 	$(MAKE) test-upgrade
 
 # Nothing runs beside the soak, because its load leaves other tests too little CPU time for their timeouts.
@@ -215,6 +216,11 @@ test-recipes: test-prerequisites haproxies oauth2-proxy oidc-provider cluster-to
 .PHONY: test-applications
 test-applications: test-prerequisites test-images-prerequisites haproxies registry-tools browser build-debug ## Run a registry, git, S3, gRPC and a browser through haptic; needs micromamba
 	HAPTIC_BIN=$(DEBUG) tests/applications/run.sh
+
+.PHONY: test-logins
+test-logins: test-prerequisites haproxies browser build-debug ## Log in at Keycloak, and fail over Sentinel and cluster stores; needs Maven and Java 17
+	tests/tools/install-keycloak.sh $(HAPTIC_CACHE)/keycloak
+	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter oidc::keycloak:: --filter rate_limits::failover:: e2e/standalone
 
 .PHONY: test-cluster
 test-cluster: test-prerequisites ## Run the Go tests of the test cluster itself (needs root)

@@ -492,6 +492,24 @@ spec:
                 maximum: 65535
                 minimum: 1
                 type: integer
+              issuerCaConfigMap:
+                description: Like `issuerCaSecret`, but reads a ConfigMap. Needs the library `gateway`, which watches them. The value is a ConfigMap in the same namespace.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?)\s*$
+                type: string
+              issuerCaSecret:
+                description: Also trusts the Secret's `ca.crt` for requests to the provider of `jwtIssuer` and `oidcIssuer`. The value is a Secret as NAME or NAMESPACE/NAME.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$
+                type: string
+              issuerTokenSecret:
+                description: Requests the discovery document and the keys with the Secret's `token` as a bearer token, as a Kubernetes API server needs. The value is a Secret as NAME or NAMESPACE/NAME.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$
+                type: string
               jwtAlgorithms:
                 description: The allowed signature algorithms. The default is RS256. HS256, HS384 and HS512 need `jwtJwksSecret`.
                 items:
@@ -515,7 +533,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               jwtAudiences:
-                description: The token's `aud` claim must have one of these. The entries are up to 32 texts.
+                description: The token's `aud` claim must have one of these. `client_id=ID` accepts that client's tokens without `aud`. The entries are up to 32 texts.
                 items:
                   pattern: ^\s*(?:[^\x00-\x1f\x7f,]{1,256})\s*$
                   type: string
@@ -548,7 +566,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               jwtIssuer:
-                description: Requires a bearer token with this `iss` claim. Needs `jwtAudiences`. The value is one line of at most 1024 characters.
+                description: Requires a bearer token with this `iss` claim, or with one of several URLs that are separated by commas. Needs `jwtAudiences`. Beside `oidcIssuer`, a token or a login is enough. The value is one line of at most 1024 characters.
                 maxLength: 1024
                 minLength: 1
                 nullable: true
@@ -566,16 +584,26 @@ spec:
                 nullable: true
                 pattern: ^\s*(?:https?://[!-~]{1,1000}[!-~]{0,0})\s*$
                 type: string
+              jwtPassPreflight:
+                description: Sends CORS preflight requests to the backend without authentication.
+                nullable: true
+                type: boolean
               jwtRequiredClaims:
-                description: The claims that the token must have. Dots select nested claims. The entries are up to 32 items of the form `claim` or `claim=value`.
+                description: The claims that the token must have. Dots select nested claims. The entries are up to 32 items of the form `claim`, `claim=value` or `claim in (value, value)`.
                 items:
-                  pattern: ^\s*(?:[^\x00-\x1f\x7f,]{1,256})\s*$
+                  pattern: ^\s*(?:[^\x00-\x1f\x7f]+)\s*$
                   type: string
                 maxItems: 32
                 minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
+              jwtTokenType:
+                description: Requires this `typ` in the token's header, so that an ID token is not accepted as an access token. The value is a media type such as `at+jwt`.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[A-Za-z0-9/+._-]{1,64})\s*$
+                type: string
               limitExempt:
                 description: The clients to which `rateLimit` and `connectionLimit` do not apply. `sharedRateLimit` has no exemptions. The entries are IP addresses or networks.
                 items:
@@ -641,21 +669,64 @@ spec:
                 nullable: true
                 pattern: ^\s*(?:[^\x00-\x1f\x7f]*)\s*$
                 type: string
+              oidcClientMethod:
+                description: How the client sends its secret. The default is `basic`, unless the provider lists only `post`.
+                enum:
+                - basic
+                - client_secret_basic
+                - client_secret_post
+                - post
+                nullable: true
+                type: string
+              oidcCookieDomain:
+                description: Shares the session between the policy's hosts in this domain. Every host of the domain receives the cookies. The value is a DNS name.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:\.?[A-Za-z0-9.-]{1,253})\s*$
+                type: string
+              oidcDiscoveryUrl:
+                description: The URL of the discovery document, if it is not below the issuer. The value is an http or https URL.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:https?://[!-~]{1,1000}[!-~]{0,0})\s*$
+                type: string
               oidcForwardToken:
                 description: Sends the access token to the backend in `Authorization`.
                 nullable: true
                 type: boolean
+              oidcIdTokenHeader:
+                description: Sends the ID token to the backend in this header. In `Authorization`, it is a bearer token. The value is a header name, except `Host`, those of the connection and `X-Haptic-*`.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[A-Za-z0-9._-]{1,128})\s*$
+                type: string
               oidcIssuer:
                 description: Requires a login at this OpenID Connect provider. Needs `oidcClientId` and `oidcSecret`. The value is an http or https URL.
                 minLength: 1
                 nullable: true
                 pattern: ^\s*(?:https?://[!-~]{1,1000}[!-~]{0,0})\s*$
                 type: string
+              oidcLoginParameters:
+                description: Further parameters for the provider's login page. The value is a query such as `prompt=consent&access_type=offline`.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[!-~]{1,1000}[!-~]{0,0})\s*$
+                type: string
               oidcLogoutPath:
                 description: The path that ends the session. The default is `/oauth2/logout`. The value is a path.
                 minLength: 1
                 nullable: true
                 pattern: ^\s*(?:/[A-Za-z0-9._~/-]{1,255})\s*$
+                type: string
+              oidcPassPreflight:
+                description: Sends CORS preflight requests to the backend without authentication.
+                nullable: true
+                type: boolean
+              oidcPostLogoutUrl:
+                description: Where a logout ends. Register it at the provider. By default, the provider's own page is the last. The value is a path or a URL.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:(?:https?:/)?/[!-~]{0,1000}[!-~]{0,0})\s*$
                 type: string
               oidcRedirectPath:
                 description: The path to which the provider redirects. A path with this login must cover it. The default is `/oauth2/callback`. The value is a path.
@@ -664,9 +735,9 @@ spec:
                 pattern: ^\s*(?:/[A-Za-z0-9._~/-]{1,255})\s*$
                 type: string
               oidcRequiredClaims:
-                description: The claims that the ID token must have. Dots select nested claims. The entries are up to 32 items of the form `claim` or `claim=value`.
+                description: The claims that the user must have in the ID token or in UserInfo. Dots select nested claims. The entries are up to 32 items of the form `claim`, `claim=value` or `claim in (value, value)`.
                 items:
-                  pattern: ^\s*(?:[^\x00-\x1f\x7f,]{1,256})\s*$
+                  pattern: ^\s*(?:[^\x00-\x1f\x7f]+)\s*$
                   type: string
                 maxItems: 32
                 minItems: 1
@@ -699,6 +770,16 @@ spec:
                 x-kubernetes-validations:
                 - message: must be from 1s to 365d
                   rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1000 && ms <= 31536000000)'
+              oidcTenants:
+                description: The IDs of the tenants that may log in, for an issuer with several, such as Entra ID's `organizations`. The entries are up to 32 texts.
+                items:
+                  pattern: ^\s*(?:[^\x00-\x1f\x7f,]{1,256})\s*$
+                  type: string
+                maxItems: 32
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
               outlierEjectionTime:
                 description: How long `outlierErrors` ejects an endpoint. The default is 30 s. The value is an integer with the unit ms, s, m, h or d, such as 30s.
                 maxLength: 32

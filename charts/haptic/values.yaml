@@ -30,6 +30,10 @@ requestChecks:
     url: ""
     passwordSecret: ""
     passwordKey: password
+    tlsSecret: ""
+  proxy:
+    url: ""
+    exceptions: []
 
 ingressClass:
   create: true

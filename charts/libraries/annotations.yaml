@@ -82,7 +82,7 @@ spec:
       algorithms:
         expected: some of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA, HS256, HS384 and HS512
       claims:
-        expected: up to 32 items of the form `claim` or `claim=value`, separated by commas
+        expected: up to 32 items of the form `claim`, `claim=value` or `claim in (value, value)`, separated by commas
       claim-headers:
         expected: 'up to 32 lines of the form `Header: claim`, but not for `Host`, the headers of the connection or `X-Haptic-*`'
       identity-header:
@@ -437,11 +437,11 @@ spec:
           jwt-issuer:
             form: text
             access: true
-            text: Requires a bearer token with this `iss` claim. Needs `jwt-audiences`.
+            text: Requires a bearer token with this `iss` claim, or with one of several URLs that are separated by commas. Needs `jwt-audiences`. Beside `oidc-issuer`, a token or a login is enough.
           jwt-audiences:
             form: texts
             access: true
-            text: The token's `aud` claim must have one of these.
+            text: The token's `aud` claim must have one of these. `client_id=ID` accepts that client's tokens without `aud`.
           jwt-jwks-url:
             pattern: https?://[!-~]{1,1000}
             expected: an http or https URL
@@ -463,6 +463,15 @@ spec:
             form: claim-headers
             access: true
             text: Sends claims as request headers. The client's own are always removed.
+          jwt-token-type:
+            pattern: '[A-Za-z0-9/+._-]{1,64}'
+            expected: a media type such as `at+jwt`
+            access: true
+            text: Requires this `typ` in the token's header, so that an ID token is not accepted as an access token.
+          jwt-pass-preflight:
+            form: boolean
+            access: true
+            text: Sends CORS preflight requests to the backend without authentication.
           oidc-issuer:
             pattern: https?://[!-~]{1,1000}
             expected: an http or https URL
@@ -493,7 +502,7 @@ spec:
           oidc-required-claims:
             form: claims
             access: true
-            text: The claims that the ID token must have. Dots select nested claims.
+            text: The claims that the user must have in the ID token or in UserInfo. Dots select nested claims.
           oidc-claim-headers:
             form: claim-headers
             access: true
@@ -508,6 +517,59 @@ spec:
             max: 31536000000
             access: true
             text: How long a session lasts after the login. The default is 24 h.
+          oidc-discovery-url:
+            pattern: https?://[!-~]{1,1000}
+            expected: an http or https URL
+            access: true
+            text: The URL of the discovery document, if it is not below the issuer.
+          oidc-tenants:
+            form: texts
+            access: true
+            text: The IDs of the tenants that may log in, for an issuer with several, such as Entra ID's `organizations`.
+          oidc-client-method:
+            values:
+              basic: basic
+              post: post
+              client_secret_basic: basic
+              client_secret_post: post
+            access: true
+            text: How the client sends its secret. The default is `basic`, unless the provider lists only `post`.
+          oidc-login-parameters:
+            pattern: '[!-~]{1,1000}'
+            expected: a query such as `prompt=consent&access_type=offline`
+            access: true
+            text: Further parameters for the provider's login page.
+          oidc-post-logout-url:
+            pattern: (?:https?:/)?/[!-~]{0,1000}
+            expected: a path or a URL
+            access: true
+            text: Where a logout ends. Register it at the provider. By default, the provider's own page is the last.
+          oidc-cookie-domain:
+            pattern: \.?[A-Za-z0-9.-]{1,253}
+            expected: a DNS name
+            access: true
+            text: Shares the session between the policy's hosts in this domain. Every host of the domain receives the cookies.
+          oidc-id-token-header:
+            form: identity-header
+            access: true
+            text: Sends the ID token to the backend in this header. In `Authorization`, it is a bearer token.
+          oidc-pass-preflight:
+            form: boolean
+            access: true
+            text: Sends CORS preflight requests to the backend without authentication.
+          issuer-ca-secret:
+            form: secret
+            access: true
+            text: Also trusts the Secret's `ca.crt` for requests to the provider of `jwt-issuer` and `oidc-issuer`.
+          issuer-ca-config-map:
+            pattern: '[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?'
+            expected: a ConfigMap in the same namespace
+            access: true
+            text: Like `issuer-ca-secret`, but reads a ConfigMap. Needs the library `gateway`, which watches them.
+          issuer-token-secret:
+            form: secret
+            access: true
+            text: Requests the discovery document and the keys with the Secret's `token` as a bearer token, as a Kubernetes API server needs.
           shared-rate-limit:
             form: rates
             access: true
@@ -820,6 +882,9 @@ spec:
     _default-checks:
       template: |
         {% do translate("haptic_default_checks", item) %}
+    _login-callbacks:
+      template: |
+        {% do translate("haptic_ingress_callbacks", [item.metadata.namespace, item.metadata.name]) %}
     _lookup-tables:
       template: |
         {% from "_annotations" import tables_with %}
@@ -847,3 +912,8 @@ spec:
         {% if default_annotations %}
         {{ render_each("_default-checks", [{"namespace": installation.namespace}]) }}
         {% endif %}
+    units/56-login-callbacks:
+      template: |
+        {# Reports the Ingresses whose login has a redirect path that another Ingress takes. #}
+        {% macro ingress_of(key) %}{{ returns(resources.ingresses.get_single(key[0], key[1])) }}{% endmacro %}
+        {{ render_each("_login-callbacks", results_of(ingress_of, collected_keys("_ingress-callbacks"))) }}

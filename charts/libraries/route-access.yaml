@@ -128,9 +128,9 @@ spec:
         {% from "_secrets" import find, read %}
 
         {# Returns `{entries}` with a pair of name and text for each key, or `{error}`. Without `keys`, it reads all, as REFERENCE/KEY. #}
-        {% macro read_secret(tenant, reference, keys=none, optional_keys=[]) %}
+        {% macro read_secret(tenant, reference, keys=none, optional_keys=[], kind="Secret") %}
           {% set path = reference.split("/") if "/" in reference else [tenant, reference] %}
-          {% set secret, label = result_of(find, "secrets", *path), "the Secret " ~ path | join("/") %}
+          {% set secret, label = result_of(find, kind | lower ~ "s", *path), "the " ~ kind ~ " " ~ path | join("/") %}
           {% set data = dict(secret | dig("data") or {}, **(secret | dig("stringData") or {})) %}
           {% set used = (data | list if keys is none else keys + (optional_keys | select("in", data) | list)) %}
           {% macro entry(key) %}
@@ -146,18 +146,26 @@ spec:
               "error": results_of(problem, used) | select | first | default(none) if secret else label ~ " is missing"}) }}
         {% endmacro %}
 
-        {# `check` has tenant, owner, kind, plugin, settings, on_failure and secret: {name, keys, optional_keys}. #}
+        {# `check` has tenant, owner, kind, plugin, settings, on_failure, ca_config_map, and secret and other_secrets: {name, keys, optional_keys}. #}
         {% macro read_granted(reference) %}{{ returns(result_of(read_secret, check.tenant, reference)) }}{% endmacro %}
-        {% set own = check.secret %}
+        {% macro read_own(own) %}{{ returns(result_of(read_secret, check.tenant, own.name, own | dig("keys") or [], own.optional_keys or [])) }}{% endmacro %}
+        {% macro read_ca(name) %}
+          {{ returns(result_of(read_secret, check.tenant, name, ["ca.crt"], [], "ConfigMap") if resources.configmaps is defined
+              else {"error": "ConfigMaps are not watched; load the library gateway, or use issuer-ca-secret"}) }}
+        {% endmacro %}
         {% set secrets = results_of(read_granted, request_plugin_secrets(check.plugin)) if check.plugin
-            else [result_of(read_secret, check.tenant, own.name, own | dig("keys") or [], own.optional_keys or [])] if own else [] %}
+            else results_of(read_own, ([check.secret] if check.secret else []) + (check.other_secrets or []))
+                + results_of(read_ca, [check.ca_config_map] if check.ca_config_map else []) %}
+        {% set settings = check.settings if check.kind != "plugin" and check.settings else {} %}
+        {% set headers = ((settings | dig("claim_headers") or []) + (settings | dig("bearer", "claim_headers") or [])) | map("first") | list
+            + ([settings.id_token_header] if (settings | dig("id_token_header") or "authorization") | lower != "authorization" else []) %}
         {% set result = secrets | selectattr("error") | first or declare_request_check(dict(
             select_keys(check, ["tenant", "owner", "kind", "plugin", "settings", "on_failure"]),
             secrets=[] | chain(*(secrets | map(attribute="entries"))) | list, allowed_urls=request_checks.allowed_urls)) %}
         {% if result.id is defined %}{{ emit("_request-checks", key=["all"]) }}{% endif %}
         {{ returns({"Err": result.error} if result.error else {"Ok": {"id": result.id, "reads_body": result.reads_body is true,
-            "headers": [] if check.kind == "plugin" else (check | dig("settings", "claim_headers") or []) | map("first") | list,
-            "name": "plugin:" ~ check.plugin if check.kind == "plugin" else check.kind, "is_optional": check.on_failure == "allow"}}) }}
+            "name": "plugin:" ~ check.plugin if check.kind == "plugin" else "jwt-or-oidc" if settings | dig("bearer") else check.kind,
+            "headers": headers, "is_optional": check.on_failure == "allow"}}) }}
     _spoe-path:
       template: |
         {# With `default-path config`, HAProxy stays in the directory of an SPOE file, which breaks all later relative paths. The

@@ -97,6 +97,15 @@ cases:
       - {path: /any, source: 7, headers: {X-Consumer: root, X-API-Key: x}, expect: {saw: {headers: {x-consumer: null, x-api-key: null}}}}
       - {path: /redirect, headers: {X-API-Key: first-key}, expect: {status: 302, headers: {location: "!~first-key"}}}
 
+  - name: api-keys-as-bearer-tokens
+    current_edition_only: true
+    annotations: {api-key-secret: keys, api-key-header: Authorization}
+    secrets: {keys: *keys}
+    requests:
+      - {headers: {Authorization: bearer first-key}, expect: {backend: app, saw: {headers: {authorization: null}}}}
+      - {headers: {Authorization: Bearer third-key}, expect: 401}
+      - {headers: {Authorization: Basic first-key}, expect: 401}
+
   - name: unusable-api-keys
     secrets: {keys: *keys, empty: {a: " "}, twice: {a: one, b: one, c: "two\nlines"}, <other_namespace>/keys: *keys}
     ingresses:

@@ -30,6 +30,25 @@ cases:
       - {path: /a/..%2Fb, headers: *alice, expect: {status: 400, backend: none}}
       - {path: /.well-known/acme-challenge/a, headers: {X-User: root}, expect: {saw: {headers: {x-user: null}}}}
 
+  - name: claims-with-several-values
+    annotations: {<<: *jwt, jwt-required-claims: 'org.role in (editor, "admin")'}
+    requests:
+      - {headers: *alice}
+      - {headers: *bob, expect: 403}
+
+  - name: token-types-and-preflights
+    current_edition_only: true
+    paths: [/typed]
+    annotations: {<<: *jwt, jwt-token-type: at+jwt}
+    ingresses:
+      - {paths: [/api], annotations: {<<: *jwt, jwt-pass-preflight: true, jwt-claim-headers: "X-User: sub"}}
+    requests:
+      - {path: /typed, headers: *alice, expect: 401}
+      - {path: /typed, method: OPTIONS, headers: &preflight {Origin: "https://a.test", Access-Control-Request-Method: PUT}, expect: 401}
+      - {path: /api, method: OPTIONS, headers: {<<: *preflight, X-User: root}, expect: {backend: app, saw: {headers: {x-user: null}}}}
+      - {path: /api, method: OPTIONS, expect: 401}
+      - {path: /api, headers: *preflight, expect: 401}
+
   - name: shared-rate-limit
     once: true
     paths: [/address]
@@ -72,7 +91,7 @@ cases:
     ingresses:
       - {paths: [/1], annotations: {jwt-issuer: issuer}}
       - {paths: [/2], annotations: {jwt-required-claims: sub}}
-      - {paths: [/3], annotations: {<<: *jwt, oidc-issuer: "https://id.test"}}
+      - {paths: [/3], annotations: {<<: *jwt, jwt-jwks-url: "https://id.test"}}
       - {paths: [/4], annotations: {<<: *jwt, jwt-algorithms: none}}
       - {paths: [/5], annotations: {<<: *jwt, jwt-claim-headers: "Host: sub"}}
       - {paths: [/6], annotations: {<<: *jwt, jwt-required-claims: role=}}

@@ -29,6 +29,7 @@ class Tier(IntEnum):
 TIERS = [
     (r"e2e/charts (previous_release|published)::|e2e/tools from_source::", Tier.SELECTED),
     (r"e2e/charts recipes::every_recipe_runs_in_a_cluster", Tier.SELECTED),
+    (r"e2e/standalone request_checks::(oidc::keycloak|rate_limits::failover)::", Tier.SELECTED),
     # A test of the harness, and the repeat of a scenario with Helm 3.
     (r"e2e/standalone harness::|e2e/charts install::helm_3", Tier.LONG),
     # These take a minute or more, and shorter tests cover their parts.

@@ -113,6 +113,16 @@ spec:
               valueFrom:
                 secretKeyRef: {name: {{ quote . }}, key: {{ $store.passwordKey | default "password" | quote }}}
             {{- end }}
+            {{- if $store.tlsSecret }}
+            - {name: HAPTIC_RATE_LIMIT_STORE_TLS_DIR, value: /store-tls}
+            {{- end }}
+            {{- $proxy := (.Values.requestChecks).proxy | default dict }}
+            {{- with $proxy.url }}
+            - {name: HAPTIC_REQUEST_PROXY, value: {{ quote . }}}
+            {{- end }}
+            {{- with $proxy.exceptions }}
+            - {name: HAPTIC_REQUEST_NO_PROXY, value: {{ join "," . | quote }}}
+            {{- end }}
             {{- if $limits.memory }}
             - name: MEMORY_LIMIT_BYTES
               valueFrom:
@@ -166,6 +176,9 @@ spec:
             - {name: run, mountPath: /run/haptic}
             - {name: scratch, mountPath: /tmp}
             - {name: tls, mountPath: /tls, readOnly: true}
+            {{- if $store.tlsSecret }}
+            - {name: haptic-store-tls, mountPath: /store-tls, readOnly: true}
+            {{- end }}
             {{- with $haproxy.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -185,6 +198,10 @@ spec:
             secretName: {{ $secrets.agent }}
             # 0440: readable only by the pod's group.
             defaultMode: 288
+        {{- with $store.tlsSecret }}
+        - name: haptic-store-tls
+          secret: {secretName: {{ quote . }}, defaultMode: 288}
+        {{- end }}
         {{- with $haproxy.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

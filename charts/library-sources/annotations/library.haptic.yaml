@@ -41,7 +41,7 @@ spec:
       texts: {expected: "up to 32 texts, separated by commas"}
       scopes: {expected: "up to 32 OAuth scopes, separated by commas"}
       algorithms: {expected: "some of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA, HS256, HS384 and HS512"}
-      claims: {expected: "up to 32 items of the form `claim` or `claim=value`, separated by commas"}
+      claims: {expected: "up to 32 items of the form `claim`, `claim=value` or `claim in (value, value)`, separated by commas"}
       claim-headers: {expected: "up to 32 lines of the form `Header: claim`, but not for `Host`, the headers of the connection or `X-Haptic-*`"}
       identity-header: {expected: "a header name, except `Host`, those of the connection and `X-Haptic-*`"}
       plugins: {expected: "up to 4 plugin names separated by commas, or a YAML list of `{name, settings, failurePolicy}`"}
@@ -140,23 +140,36 @@ spec:
           client-error-page: {form: location, text: Redirects clients without a required certificate to this URL.}
           client-pass-certificate: {form: boolean, text: "Sends the certificate to the backend as URL-encoded PEM, in `ssl-client-cert`."}
           # Checks
-          jwt-issuer: {form: text, access: true, text: "Requires a bearer token with this `iss` claim. Needs `jwt-audiences`."}
-          jwt-audiences: {form: texts, access: true, text: The token's `aud` claim must have one of these.}
+          jwt-issuer: {form: text, access: true, text: "Requires a bearer token with this `iss` claim, or with one of several URLs that are separated by commas. Needs `jwt-audiences`. Beside `oidc-issuer`, a token or a login is enough."}
+          jwt-audiences: {form: texts, access: true, text: "The token's `aud` claim must have one of these. `client_id=ID` accepts that client's tokens without `aud`."}
           jwt-jwks-url: {pattern: &provider "https?://[!-~]{1,1000}", expected: &provider-url an http or https URL, access: true, text: "The URL of the keys. Without it or `jwt-jwks-secret`, the issuer's discovery document names them."}
           jwt-jwks-secret: {form: secret, access: true, text: Reads the keys from the Secret's `jwks.json`.}
           jwt-algorithms: {form: algorithms, access: true, text: "The allowed signature algorithms. The default is RS256. HS256, HS384 and HS512 need `jwt-jwks-secret`."}
           jwt-required-claims: {form: claims, access: true, text: The claims that the token must have. Dots select nested claims.}
           jwt-claim-headers: {form: claim-headers, access: true, text: Sends claims as request headers. The client's own are always removed.}
+          jwt-token-type: {pattern: "[A-Za-z0-9/+._-]{1,64}", expected: a media type such as `at+jwt`, access: true, text: "Requires this `typ` in the token's header, so that an ID token is not accepted as an access token."}
+          jwt-pass-preflight: {form: boolean, access: true, text: &preflight Sends CORS preflight requests to the backend without authentication.}
           oidc-issuer: {pattern: *provider, expected: *provider-url, access: true, text: "Requires a login at this OpenID Connect provider. Needs `oidc-client-id` and `oidc-secret`."}
           oidc-client-id: {form: text, access: true, text: The ID of the client at the provider.}
           oidc-secret: {form: secret, access: true, text: "The Secret with `client-secret`, and optionally `session-secret`."}
           oidc-scopes: {form: scopes, access: true, text: The scopes to request. The default is `openid`.}
           oidc-redirect-path: {pattern: &login-path "/[A-Za-z0-9._~/-]{1,255}", expected: a path, access: true, text: "The path to which the provider redirects. A path with this login must cover it. The default is `/oauth2/callback`."}
           oidc-logout-path: {pattern: *login-path, expected: a path, access: true, text: The path that ends the session. The default is `/oauth2/logout`.}
-          oidc-required-claims: {form: claims, access: true, text: The claims that the ID token must have. Dots select nested claims.}
+          oidc-required-claims: {form: claims, access: true, text: The claims that the user must have in the ID token or in UserInfo. Dots select nested claims.}
           oidc-claim-headers: {form: claim-headers, access: true, text: Sends claims as request headers. The client's own are always removed.}
           oidc-forward-token: {form: boolean, access: true, text: Sends the access token to the backend in `Authorization`.}
           oidc-session-lifetime: {form: duration, min: 1000, max: 31536000000, access: true, text: How long a session lasts after the login. The default is 24 h.}
+          oidc-discovery-url: {pattern: *provider, expected: *provider-url, access: true, text: "The URL of the discovery document, if it is not below the issuer."}
+          oidc-tenants: {form: texts, access: true, text: "The IDs of the tenants that may log in, for an issuer with several, such as Entra ID's `organizations`."}
+          oidc-client-method: {values: {basic: basic, post: post, client_secret_basic: basic, client_secret_post: post}, access: true, text: "How the client sends its secret. The default is `basic`, unless the provider lists only `post`."}
+          oidc-login-parameters: {pattern: "[!-~]{1,1000}", expected: "a query such as `prompt=consent&access_type=offline`", access: true, text: Further parameters for the provider's login page.}
+          oidc-post-logout-url: {pattern: "(?:https?:/)?/[!-~]{0,1000}", expected: a path or a URL, access: true, text: "Where a logout ends. Register it at the provider. By default, the provider's own page is the last."}
+          oidc-cookie-domain: {pattern: "\\.?[A-Za-z0-9.-]{1,253}", expected: a DNS name, access: true, text: Shares the session between the policy's hosts in this domain. Every host of the domain receives the cookies.}
+          oidc-id-token-header: {form: identity-header, access: true, text: "Sends the ID token to the backend in this header. In `Authorization`, it is a bearer token."}
+          oidc-pass-preflight: {form: boolean, access: true, text: *preflight}
+          issuer-ca-secret: {form: secret, access: true, text: "Also trusts the Secret's `ca.crt` for requests to the provider of `jwt-issuer` and `oidc-issuer`."}
+          issuer-ca-config-map: {pattern: *secret, expected: a ConfigMap in the same namespace, access: true, text: "Like `issuer-ca-secret`, but reads a ConfigMap. Needs the library `gateway`, which watches them."}
+          issuer-token-secret: {form: secret, access: true, text: "Requests the discovery document and the keys with the Secret's `token` as a bearer token, as a Kubernetes API server needs."}
           shared-rate-limit: {form: rates, access: true, text: "Limits the requests of each client across all HAProxy pods. Requests over the limit get `limit-status`."}
           shared-rate-limit-key: {pattern: "address|header:[A-Za-z0-9._-]{1,128}|claim:[!-~]{1,256}", expected: "`address`, `header:NAME` or `claim:NAME`", access: true, text: "What `shared-rate-limit` counts by. The default is the client's address, which also stands in for a missing header or claim."}
           plugins: {form: plugins, access: true, text: "Runs these request plugins in order. With `failurePolicy: Ignore`, a request continues if the plugin fails."}

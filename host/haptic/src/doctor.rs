@@ -2,6 +2,7 @@
 
 mod cluster;
 mod machine;
+mod providers;
 
 use std::{env, path::PathBuf, process::ExitCode};
 
@@ -24,6 +25,9 @@ use crate::{
 /// With --cluster or --kubeconfig, it checks the CRDs, each configuration's conditions, the pods, the controller's
 /// permissions, the certificates and the admission webhook. It changes nothing in the cluster.
 ///
+/// With --providers, it fetches the discovery document and the keys of each JWT and OIDC policy, compares them with the
+/// policy, and prints the redirect URIs to register.
+///
 /// Exit codes: 0 = no check failed, 1 = a check failed, 2 = the command could not run.
 #[derive(Args, Debug)]
 #[command(group = clap::ArgGroup::new("target").multiple(true).args(["cluster", "kubeconfig"]).conflicts_with("haproxy"))]
@@ -42,6 +46,12 @@ pub(crate) struct DoctorOptions {
     /// Check only the installation in this namespace [default: all]
     #[arg(long, short, requires = "target", value_name = "NAMESPACE")]
     namespace: Option<String>,
+    /// Check the identity providers of the policies in these manifests, or in the base or state directory of a running haptic
+    #[arg(long, num_args = 1.., conflicts_with = "target", value_name = "PATH")]
+    providers: Vec<PathBuf>,
+    /// Check only the provider of this RoutePolicy or Ingress
+    #[arg(long, requires = "providers", value_name = "NAMESPACE/NAME")]
+    policy: Option<String>,
     #[command(flatten)]
     output: OutputOption,
     /// Same as `--output json`
@@ -84,6 +94,8 @@ impl DoctorOptions {
             let access = Access::Kubeconfig { path, context: self.context };
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(cluster::check(&access, self.namespace.as_deref(), &mut report));
+        } else if !self.providers.is_empty() {
+            providers::check(self.providers, self.policy.as_deref(), &self.haproxy, &mut report)?;
         } else {
             machine::check(&self.haproxy, &mut report);
         }

@@ -10,12 +10,7 @@ use haptic_model::{
     ports::{DeclaredCheck, RequestChecks},
 };
 use haptic_request::{CHECKS_DIRECTORY, CheckKind, CheckSpec, FailureMode};
-use haptic_request_checks::{
-    Providers,
-    jwt::Jwt,
-    oidc::Oidc,
-    rate_limit::{RateLimit, Store},
-};
+use haptic_request_checks::{Providers, jwt::Jwt, oidc::Oidc, rate_limit::RateLimit, store::Store};
 pub(crate) use plugin::{RequestPlugin, validate_request};
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -132,7 +127,7 @@ impl CheckCatalog {
         }
         let result = match &spec.kind {
             CheckKind::Jwt { .. } => Jwt::new(spec, &mut Providers::default()).map(drop),
-            CheckKind::Oidc { .. } => Oidc::new(spec, &mut Providers::default()).map(drop),
+            CheckKind::Oidc { .. } => Oidc::new(spec, &mut Providers::default(), Store::default()).map(drop),
             CheckKind::RateLimit => RateLimit::new(spec, Store::default()).map(drop),
             CheckKind::Plugin(plugin) => return self.plugin(&plugin.name)?.validate(&settings, &spec.secrets),
         };

@@ -1,9 +1,10 @@
-//! Requires claims, and passes them to the backend as headers.
+//! Reads claims, for requirements, headers and limits alike.
 
 use std::borrow::Cow;
 
 use haptic_request::{CheckError, HeaderEdit};
 use reqwest::header::HeaderName;
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 pub(crate) type Claims = Map<String, Value>;
@@ -12,22 +13,43 @@ const RESERVED_HEADERS: [&str; 8] =
     ["host", "content-length", "transfer-encoding", "connection", "upgrade", "te", "cookie", "authorization"];
 /// OAuth writes these claims as one string with spaces between the items.
 const SCOPE_CLAIMS: [&str; 2] = ["scope", "scp"];
+/// A reduced session keeps shorter claims, because a later limit or plugin may read them.
+const MAX_UNUSED_BYTES: usize = 128;
 
 pub(crate) struct ClaimRules {
-    /// Each claim, and the value that it must have or contain.
-    required: Vec<(String, Option<String>)>,
+    required: Vec<Requirement>,
     /// Each header, and its claim.
     headers: Vec<(String, String)>,
+}
+
+/// A claim, and the values of which it must have or contain one.
+#[derive(Deserialize)]
+pub(crate) struct Requirement(String, Option<Values>);
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Values {
+    One(String),
+    OneOf(Vec<String>),
+}
+
+/// Finds a claim that is not null. A dot is part of a name, as in `https://example.com/roles`, or else selects a field.
+pub(crate) fn find<'a>(claims: &'a Claims, path: &str) -> Option<&'a Value> {
+    let nested = |(dot, _): (usize, &str)| find(claims.get(&path[..dot])?.as_object()?, &path[dot + 1..]);
+    claims.get(path).or_else(|| path.match_indices('.').find_map(nested)).filter(|value| !value.is_null())
+}
+
+/// Returns a claim's text, which is the same for `7` and `"7"`.
+pub(crate) fn text(value: &Value) -> Cow<'_, str> {
+    value.as_str().map_or_else(|| value.to_string().into(), Cow::from)
 }
 
 // === impl ClaimRules ===
 
 impl ClaimRules {
-    pub(crate) fn new(
-        required: Vec<(String, Option<String>)>,
-        mut headers: Vec<(String, String)>,
-    ) -> Result<Self, CheckError> {
-        let mut names = required.iter().map(|(claim, _)| claim).chain(headers.iter().map(|(_, claim)| claim));
+    pub(crate) fn new(required: Vec<Requirement>, mut headers: Vec<(String, String)>) -> Result<Self, CheckError> {
+        let mut names =
+            required.iter().map(|Requirement(claim, _)| claim).chain(headers.iter().map(|(_, claim)| claim));
         if names.any(String::is_empty) {
             return Err(CheckError::Settings("a claim's name is empty".to_owned()));
         }
@@ -49,11 +71,48 @@ impl ClaimRules {
 
     /// Describes the first requirement that the claims do not meet. The text has no values, so clients may see it.
     pub(crate) fn unmet_by(&self, claims: &Claims) -> Option<String> {
-        self.required.iter().find_map(|(name, expected)| match find(claims, name) {
+        self.required.iter().find_map(|requirement @ Requirement(name, _)| match find(claims, name) {
+            // Entra ID replaces a list of over 200 groups with a reference.
+            None if claims.get("_claim_names").is_some_and(|names| names.get(name).is_some()) => {
+                Some(format!("the identity provider has omitted the claim `{name}`, because it has too many values"))
+            }
             None => Some(format!("the claim `{name}` is missing")),
-            Some(value) if meets(name, value, expected.as_deref()) => None,
+            Some(value) if requirement.is_met_by(value) => None,
             Some(_) => Some(format!("the claim `{name}` does not have the required value")),
         })
+    }
+
+    /// Returns the claims that the rules read.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.required
+            .iter()
+            .map(|Requirement(name, _)| name)
+            .chain(self.headers.iter().map(|(_, it)| it))
+            .map(|it| &**it)
+    }
+
+    pub(crate) fn header_names(&self) -> impl Iterator<Item = &str> {
+        self.headers.iter().map(|(header, _)| header.as_str())
+    }
+
+    /// Returns whether the rules read a top-level claim, or a field of it.
+    pub(crate) fn reads(&self, claim: &str) -> bool {
+        self.names().any(|name| is_within(name, claim))
+    }
+
+    /// Reduces claims to what the rules read. A list that is only required keeps just the items that count.
+    pub(crate) fn reduce(&self, claims: &mut Claims) {
+        claims.retain(|claim, value| claim == "sub" || self.reads(claim) || text(value).len() <= MAX_UNUSED_BYTES);
+        for (claim, value) in claims {
+            let requirements: Vec<_> = self.required.iter().filter(|Requirement(name, _)| name == claim).collect();
+            if let Value::Array(items) = value
+                && !requirements.is_empty()
+                && !self.headers.iter().any(|(_, name)| name == claim)
+            {
+                let counts = |it: &&Requirement| items.iter().find(|item| it.is_met_by_item(item)).cloned();
+                *items = requirements.iter().filter_map(counts).collect();
+            }
+        }
     }
 
     /// Returns an edit for every header, so that the client's value never reaches the backend.
@@ -70,25 +129,35 @@ impl ClaimRules {
     }
 }
 
-fn meets(name: &str, value: &Value, expected: Option<&str>) -> bool {
-    match (value, expected) {
-        (_, None) => value != false && value != "" && value.as_array().is_none_or(|it| !it.is_empty()),
-        (Value::Array(items), Some(expected)) => items.iter().any(|item| text(item) == expected),
-        (Value::String(scopes), Some(expected)) if SCOPE_CLAIMS.contains(&name) => {
-            scopes.split(' ').any(|scope| scope == expected)
+// === impl Requirement ===
+
+impl Requirement {
+    fn is_met_by(&self, value: &Value) -> bool {
+        match value {
+            Value::Array(items) => items.iter().any(|item| self.is_met_by_item(item)),
+            Value::String(scopes) if SCOPE_CLAIMS.contains(&self.0.as_str()) => {
+                scopes.split(' ').any(|scope| self.is_met_by_item(&scope.into()))
+            }
+            _ => self.is_met_by_item(value),
         }
-        (_, Some(expected)) => text(value) == expected,
+    }
+
+    /// Providers also write a Boolean as text, and in any letter case.
+    fn is_met_by_item(&self, item: &Value) -> bool {
+        let found = text(item);
+        let equals = |expected: &String| {
+            found == *expected || (matches!(&**expected, "true" | "false") && found.eq_ignore_ascii_case(expected))
+        };
+        match &self.1 {
+            None => !item.is_null() && !found.is_empty() && !found.eq_ignore_ascii_case("false"),
+            Some(Values::One(expected)) => equals(expected),
+            Some(Values::OneOf(expected)) => expected.iter().any(equals),
+        }
     }
 }
 
-/// Finds a claim that is not null. A dot is part of a name, as in `https://example.com/roles`, or else selects a field.
-fn find<'a>(claims: &'a Claims, path: &str) -> Option<&'a Value> {
-    let nested = |(dot, _): (usize, &str)| find(claims.get(&path[..dot])?.as_object()?, &path[dot + 1..]);
-    claims.get(path).or_else(|| path.match_indices('.').find_map(nested)).filter(|value| !value.is_null())
-}
-
-fn text(value: &Value) -> Cow<'_, str> {
-    value.as_str().map_or_else(|| value.to_string().into(), Cow::from)
+fn is_within(path: &str, claim: &str) -> bool {
+    path.strip_prefix(claim).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 /// Percent-encodes what a header cannot carry, so that two different names never arrive as the same one.

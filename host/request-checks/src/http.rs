@@ -1,25 +1,40 @@
 //! The HTTP client of checks and plugins. It requests only URLs that the operator allows.
 
 use std::{
+    env,
     sync::{Arc, OnceLock},
     time::Duration,
 };
 
 use haptic_request::{CheckError, Headers, Response};
 use haptic_util::root_cause;
-use reqwest::{Client, Method, redirect::Policy};
+use reqwest::{Client, Method, NoProxy, Proxy, redirect::Policy};
+use rustls::pki_types::CertificateDer;
 use url::Url;
+
+use crate::trust;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_BODY_BYTES: usize = 1 << 20;
 /// With these headers, a caller could reach another site behind an allowed address, or change the framing.
 const RESERVED_HEADERS: [&str; 6] = ["host", "content-length", "transfer-encoding", "connection", "upgrade", "te"];
 
-/// A client that follows no redirects, uses no proxy and trusts the system's CAs.
+/// A client that follows no redirects. It uses a proxy only if `HAPTIC_REQUEST_PROXY` names one.
 #[derive(Clone, Debug)]
 pub struct HttpClient {
     prefixes: Arc<[Url]>,
+    /// `None` for the connections of the process, which trust only its CAs.
+    own_pool: Option<Arc<Pool>>,
 }
+
+/// The connections that trust the same CAs. They keep no cookies or credentials.
+#[derive(Debug)]
+struct Pool {
+    private_cas: Vec<CertificateDer<'static>>,
+    client: OnceLock<Result<Client, String>>,
+}
+
+static SHARED_POOL: Pool = Pool { private_cas: Vec::new(), client: OnceLock::new() };
 
 /// Returns whether `url` has the origin of one of the prefixes, and starts with its path segments.
 pub fn is_allowed(prefixes: &[String], url: &str) -> bool {
@@ -28,7 +43,7 @@ pub fn is_allowed(prefixes: &[String], url: &str) -> bool {
 
 /// Reads the system's CAs now instead of at the first request.
 pub fn load_system_cas() {
-    let _ = shared_client();
+    let _ = SHARED_POOL.client();
 }
 
 // === impl HttpClient ===
@@ -40,7 +55,14 @@ impl HttpClient {
                 CheckError::Settings("an allowed URL must be an http or https URL without a user or a query".to_owned())
             })
         };
-        Ok(Self { prefixes: allowed_prefixes.iter().map(parse).collect::<Result<_, _>>()? })
+        Ok(Self { prefixes: allowed_prefixes.iter().map(parse).collect::<Result<_, _>>()?, own_pool: None })
+    }
+
+    /// Also trusts the certificates in a PEM text.
+    pub(crate) fn with_ca(self, pem: &str) -> Result<Self, CheckError> {
+        let invalid = || CheckError::Settings("`ca.crt` is not a list of PEM certificates".to_owned());
+        let pool = Pool { private_cas: trust::parse_pem(pem.as_bytes()).ok_or_else(invalid)?, client: OnceLock::new() };
+        Ok(Self { own_pool: Some(Arc::new(pool)), ..self })
     }
 
     /// Sends a request. It fails after 10 s, or if the response's body is larger than 1 MiB.
@@ -59,7 +81,8 @@ impl HttpClient {
 
         let method = method.parse::<Method>().ok().filter(|it| !it.as_str().eq_ignore_ascii_case("CONNECT"));
         let method = method.ok_or_else(|| failed("the method is not allowed"))?;
-        let mut request = shared_client().map_err(failed)?.request(method, url);
+        let mut request =
+            self.own_pool.as_deref().unwrap_or(&SHARED_POOL).client().map_err(failed)?.request(method, url);
         for (name, value) in headers {
             if RESERVED_HEADERS.iter().any(|it| it.eq_ignore_ascii_case(name)) {
                 return Err(failed(&format!("the header `{name}` cannot be set")));
@@ -89,25 +112,30 @@ impl HttpClient {
     }
 }
 
-/// Returns the client of the process, so that all checks share one copy of the CAs. It keeps no cookies or credentials.
-fn shared_client() -> Result<&'static Client, &'static str> {
-    static CLIENT: OnceLock<Result<Client, String>> = OnceLock::new();
-    let client = CLIENT.get_or_init(|| {
-        // The provider is process-wide. An error means that the same one is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let builder = || {
-            Client::builder()
-                .redirect(Policy::none())
-                .no_proxy()
-                .timeout(TIMEOUT)
-                .pool_max_idle_per_host(16)
-                .pool_idle_timeout(Duration::from_secs(4))
-                .user_agent(concat!("haptic/", env!("CARGO_PKG_VERSION")))
-        };
-        // Plain HTTP also works in an image without CA certificates.
-        builder().build().or_else(|_| builder().tls_certs_only([]).build()).map_err(|error| root_cause(&error))
-    });
-    client.as_ref().map_err(String::as_str)
+// === impl Pool ===
+
+impl Pool {
+    fn client(&self) -> Result<&Client, &str> {
+        self.client.get_or_init(|| self.build()).as_ref().map_err(String::as_str)
+    }
+
+    fn build(&self) -> Result<Client, String> {
+        let mut builder = Client::builder()
+            .tls_backend_preconfigured(trust::client_config(&self.private_cas).map_err(|error| error.to_string())?)
+            .redirect(Policy::none())
+            .no_proxy()
+            .timeout(TIMEOUT)
+            .pool_max_idle_per_host(16)
+            .pool_idle_timeout(Duration::from_secs(4))
+            .user_agent(concat!("haptic/", env!("CARGO_PKG_VERSION")));
+        if let Some(url) = env::var("HAPTIC_REQUEST_PROXY").ok().filter(|url| !url.trim().is_empty()) {
+            // The library's message may quote the URL, and so a password.
+            let proxy = Proxy::all(url.trim()).map_err(|_| "HAPTIC_REQUEST_PROXY is not a proxy's URL")?;
+            let exceptions = env::var("HAPTIC_REQUEST_NO_PROXY").ok().and_then(|list| NoProxy::from_string(&list));
+            builder = builder.proxy(proxy.no_proxy(exceptions));
+        }
+        builder.build().map_err(|error| root_cause(&error))
+    }
 }
 
 pub(crate) fn parse_url(text: &str) -> Option<Url> {

@@ -11,11 +11,11 @@ use serde_json::Value;
 
 use crate::{
     cache::{Cache, CacheKey, cache_key},
-    claims::{ClaimRules, Claims},
+    claims::{ClaimRules, Claims, Requirement},
     provider::Provider,
     providers::Providers,
-    response::{header, respond},
-    token::{InvalidToken, KeySet, LEEWAY_SECONDS, TokenRules, expiry},
+    response::{anonymous, header, is_preflight, respond},
+    token::{InvalidToken, KeySet, LEEWAY_SECONDS, TokenRules, expiry, unverified_claims},
 };
 
 /// The decisions on valid tokens. All checks share it, so that its size does not grow with their number.
@@ -25,28 +25,39 @@ static VERIFIED: LazyLock<Mutex<Cache<Arc<Verified>>>> = LazyLock::new(|| Mutex:
 pub struct Jwt {
     /// A digest of the tenant and the settings. Checks that differ in them share no cached decision.
     identity: CacheKey,
-    keys: Keys,
+    pub(crate) keys: Keys,
+    pub(crate) algorithms: Vec<Algorithm>,
     token_rules: TokenRules,
-    claim_rules: ClaimRules,
+    pub(crate) claim_rules: ClaimRules,
+    pub(crate) passes_preflight: bool,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Settings {
     issuer: String,
+    #[serde(default)]
+    other_issuers: Vec<String>,
     audiences: Vec<String>,
     jwks_url: Option<String>,
+    /// Keeps a check from using discovery if its template has not passed `jwks.json`.
+    #[serde(default)]
+    has_key_secret: bool,
+    token_type: Option<String>,
+    #[serde(default)]
+    pass_preflight: bool,
     #[serde(default)]
     algorithms: Vec<String>,
     #[serde(default)]
-    required_claims: Vec<(String, Option<String>)>,
+    required_claims: Vec<Requirement>,
     #[serde(default)]
     claim_headers: Vec<(String, String)>,
 }
 
-enum Keys {
+pub(crate) enum Keys {
     Secret(KeySet),
-    Provider(Arc<Provider>),
+    /// One key set for all issuers, or else one for each.
+    Providers(Vec<Arc<Provider>>),
 }
 
 struct Verified {
@@ -60,9 +71,14 @@ struct Verified {
 impl Jwt {
     /// Validates the settings. It does no I/O.
     pub fn new(spec: &CheckSpec, providers: &mut Providers) -> Result<Self, CheckError> {
+        Self::with_settings(spec, &spec.settings, providers)
+    }
+
+    pub(crate) fn with_settings(spec: &CheckSpec, json: &Value, providers: &mut Providers) -> Result<Self, CheckError> {
         let invalid = |reason: &str| CheckError::Settings(reason.to_owned());
-        let settings = Settings::deserialize(&spec.settings).map_err(|error| invalid(&error.to_string()))?;
-        if settings.issuer.is_empty() || settings.audiences.is_empty() || settings.audiences.contains(&String::new()) {
+        let settings = Settings::deserialize(json).map_err(|error| invalid(&error.to_string()))?;
+        let issuers = [vec![settings.issuer], settings.other_issuers].concat();
+        if settings.audiences.is_empty() || issuers.iter().chain(&settings.audiences).any(String::is_empty) {
             return Err(invalid("the issuer and the audiences must not be empty"));
         }
         let algorithms = parse_algorithms(&settings.algorithms)?;
@@ -76,15 +92,23 @@ impl Jwt {
                 }
                 Keys::Secret(keys)
             }
+            (None, _) if settings.has_key_secret => {
+                return Err(invalid("a Secret with keys beside a login needs edition v3 of the libraries"));
+            }
             (None, _) if algorithms.iter().any(|it| it.family() == AlgorithmFamily::Hmac) => {
                 return Err(invalid("the keys for HS256, HS384 and HS512 must come from a Secret"));
             }
-            (None, _) => Keys::Provider(providers.of(spec)?),
+            (None, _) => {
+                let sources = spec.bearer_key_sources(json).into_iter();
+                Keys::Providers(sources.map(|source| providers.of(spec, source)).collect::<Result<_, _>>()?)
+            }
         };
         Ok(Self {
-            identity: cache_key(&[spec.tenant.as_bytes(), spec.settings.to_string().as_bytes()]),
+            identity: cache_key(&[spec.tenant.as_bytes(), json.to_string().as_bytes()]),
             keys,
-            token_rules: TokenRules::new(&settings.issuer, &settings.audiences, &algorithms),
+            token_rules: TokenRules::new(&issuers, &settings.audiences, &algorithms).with_type(settings.token_type),
+            algorithms,
+            passes_preflight: settings.pass_preflight,
             claim_rules: ClaimRules::new(settings.required_claims, settings.claim_headers)?,
         })
     }
@@ -129,6 +153,9 @@ impl Check for Jwt {
         if values.next().is_some() {
             return Ok(challenge(400, "invalid_request", "the request has several Authorization headers"));
         }
+        if self.passes_preflight && is_preflight(request) {
+            return Ok(anonymous(self.claim_rules.header_names()));
+        }
         let Some(token) = value.and_then(bearer_token) else {
             let challenge = header("www-authenticate", r#"Bearer realm="restricted""#);
             return Ok(respond(401, "a bearer token is required", vec![challenge]));
@@ -138,7 +165,10 @@ impl Check for Jwt {
                 let verify = || self.decide(token, keys, self.token_rules.verify(token, keys));
                 Ok(self.cached(token, keys).unwrap_or_else(verify))
             }
-            Keys::Provider(provider) => {
+            Keys::Providers(providers) => {
+                let Some(provider) = provider_of(providers, token) else {
+                    return Ok(challenge(401, "invalid_token", &InvalidToken::Issuer.to_string()));
+                };
                 let mut snapshot = provider.snapshot().await?;
                 if let Some(decision) = self.cached(token, &snapshot.keys) {
                     return Ok(decision);
@@ -152,6 +182,17 @@ impl Check for Jwt {
     }
 }
 
+/// Returns the provider of the token's issuer, so that no issuer can sign for another.
+fn provider_of<'a>(providers: &'a [Arc<Provider>], token: &[u8]) -> Option<&'a Arc<Provider>> {
+    if let [only] = providers {
+        return Some(only);
+    }
+    let claims = unverified_claims(token);
+    let issuer = claims.get("iss")?.as_str()?;
+    let is_issuer = |name: &str| name == issuer || name.strip_prefix("https://") == Some(issuer);
+    providers.iter().find(|provider| provider.source.issuer.as_deref().is_some_and(is_issuer))
+}
+
 fn parse_algorithms(names: &[String]) -> Result<Vec<Algorithm>, CheckError> {
     if names.is_empty() {
         return Ok(vec![Algorithm::RS256]);
@@ -163,7 +204,7 @@ fn parse_algorithms(names: &[String]) -> Result<Vec<Algorithm>, CheckError> {
     names.iter().map(|name| name.parse().map_err(|_| unknown(name))).collect()
 }
 
-fn bearer_token(value: &[u8]) -> Option<&[u8]> {
+pub(crate) fn bearer_token(value: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = value.split_at_checked("bearer ".len())?;
     scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())
 }

@@ -1,100 +1,114 @@
 //! Logs users in with OpenID Connect.
 //!
-//! The browser's cookies hold the whole session, so every pod that has the Secret can continue it.
+//! A session is in the shared store if there is one, and otherwise in the browser's cookies. Either way, every pod that
+//! has the Secret can continue it.
 
 mod client;
 mod cookies;
+mod login;
+mod pages;
 mod refresh;
 mod session;
+mod storage;
+mod visit;
 
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use haptic_request::{Check, CheckError, CheckSpec, Decision, HeaderEdit, Headers, Request};
+use haptic_request::{Check, CheckError, CheckSpec, Decision, Request};
 use serde::Deserialize;
+use serde_json::Value;
 use tokio::time::timeout;
-use url::{Url, form_urlencoded};
+use url::Url;
 
-use self::{
-    client::{Client, Login},
-    cookies::{CookieKey, Cookies, LOGIN_SECONDS},
-    refresh::{Freshness, Refreshes, keep_fresh, refreshes_of},
-    session::{Session, now_ms},
-};
+pub(crate) use self::client::Client;
+use self::{client::ClientMethod, cookies::CookieKey, storage::Storage, visit::Visit};
 use crate::{
     cache::cache_key,
-    claims::ClaimRules,
+    claims::{ClaimRules, Requirement},
+    http::parse_url,
+    jwt::Jwt,
     providers::Providers,
-    response::{header, respond},
+    response::respond,
+    store::Store,
+    trimmed,
 };
 
 /// Anyone can get an encrypted cookie, and try to guess its secret offline.
 const MIN_SECRET_BYTES: usize = 32;
-/// A longer target does not fit into the login's cookie.
-const MAX_TARGET_BYTES: usize = 2048;
-/// The room for the cookies and the target in the 12 KiB of headers that a response can have.
-const MAX_REDIRECT_BYTES: usize = 12_000;
-/// A logout removes the cookies even if the provider does not respond.
-const MAX_LOGOUT_WAIT: Duration = Duration::from_secs(2);
+/// The part of the deadline that remains for sending an error page.
+const DEADLINE_MARGIN: Duration = Duration::from_millis(500);
 
 /// The check `oidc`.
 pub struct Oidc {
-    client: Arc<Client>,
-    refreshes: Arc<Refreshes>,
-    cookie_key: CookieKey,
-    claim_rules: ClaimRules,
-    redirect_path: String,
+    pub(crate) client: Arc<Client>,
+    /// The check of a bearer token that replaces a login.
+    pub(crate) bearer: Option<Jwt>,
+    pub(crate) redirect_path: String,
     logout_path: String,
+    /// A URL, or a path on the request's host.
+    pub(crate) post_logout_url: Option<String>,
+    cookie_key: CookieKey,
+    storage: Storage,
     session_ms: u64,
+    passes_preflight: bool,
+    time_limit: Duration,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Settings {
     issuer: String,
+    #[expect(dead_code, reason = "`CheckSpec::login_key_source` reads it")]
+    discovery_url: Option<String>,
+    #[serde(default)]
+    tenants: Vec<String>,
     client_id: String,
+    client_method: Option<ClientMethod>,
     #[serde(default)]
     scopes: Vec<String>,
+    /// A query string.
+    #[serde(default)]
+    login_parameters: String,
     redirect_path: String,
     logout_path: String,
+    post_logout_url: Option<String>,
+    cookie_domain: Option<String>,
     #[serde(default)]
-    required_claims: Vec<(String, Option<String>)>,
+    required_claims: Vec<Requirement>,
     #[serde(default)]
     claim_headers: Vec<(String, String)>,
     #[serde(default)]
     forward_token: bool,
+    id_token_header: Option<String>,
+    #[serde(default)]
+    pass_preflight: bool,
     session_seconds: u64,
+    /// The settings of a `jwt` check.
+    bearer: Option<Value>,
 }
 
-/// One request to a check.
-struct Visit<'a> {
-    oidc: &'a Oidc,
-    request: &'a Request,
-    /// The redirect URI on the request's host.
-    callback: Url,
-    cookies: Cookies<'a>,
+/// The reason why a login or a refresh has failed. The text must not contain a credential.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum LoginError {
+    /// The details can name internal hosts, so only the log gets them.
+    #[error(transparent)]
+    Unavailable(#[from] CheckError),
+    /// The provider has rejected the code or the refresh token.
+    #[error("the identity provider has rejected the grant with the error {0:?}")]
+    Rejected(String),
+    #[error("{0}")]
+    Failed(String),
 }
 
 // === impl Oidc ===
 
 impl Oidc {
     /// Validates the settings. It does no I/O.
-    pub fn new(spec: &CheckSpec, providers: &mut Providers) -> Result<Self, CheckError> {
+    pub fn new(spec: &CheckSpec, providers: &mut Providers, store: Store) -> Result<Self, CheckError> {
         let invalid = |reason: &str| CheckError::Settings(reason.to_owned());
-        let settings = Settings::deserialize(&spec.settings).map_err(|error| invalid(&error.to_string()))?;
-        if settings.client_id.is_empty() || settings.session_seconds == 0 {
-            return Err(invalid("the client ID must not be empty, and the session must last at least 1 s"));
-        }
-        if settings.scopes.iter().any(|it| it.is_empty() || !it.bytes().all(|byte| byte.is_ascii_graphic())) {
-            return Err(invalid("a scope must be one word"));
-        }
-        if !is_plain_path(&settings.redirect_path)
-            || !is_plain_path(&settings.logout_path)
-            || settings.redirect_path == settings.logout_path
-        {
-            return Err(invalid("the redirect path and the logout path must be two different paths, like `/a/b`"));
-        }
-        // A Secret that was made from a file usually ends with a line break.
+        let mut settings = Settings::deserialize(&spec.settings).map_err(|error| invalid(&error.to_string()))?;
+        settings.validate().map_err(invalid)?;
         let secret = |key: &str| spec.secrets.get(key).map(|value| value.trim_ascii());
         let client_secret = secret("client-secret").filter(|it| !it.is_empty());
         let client_secret = client_secret.ok_or_else(|| invalid("`client-secret` is missing or empty"))?;
@@ -102,16 +116,33 @@ impl Oidc {
         if session_secret.len() < MIN_SECRET_BYTES {
             return Err(invalid("the Secret needs a `session-secret` of at least 32 random characters"));
         }
-        let identity = [&spec.tenant, &spec.owner, &settings.issuer, &settings.client_id].map(String::as_bytes);
+        let domain = settings.cookie_domain.take().map(|it| it.trim_start_matches('.').to_ascii_lowercase());
+        let identity = [&spec.tenant, &spec.owner, &settings.issuer, &settings.client_id];
+        let identity: Vec<_> = identity.into_iter().chain(&domain).map(String::as_bytes).collect();
+        let cookie_key = CookieKey::new(session_secret, &cache_key(&identity), domain);
+
+        let source = spec.login_key_source().ok_or_else(|| invalid("the issuer is missing"))?;
+        let provider = providers.of(spec, source)?;
+        let claim_rules = ClaimRules::new(settings.required_claims.split_off(0), settings.claim_headers.split_off(0))?;
+        let client = Client::new(spec, &settings, trimmed(client_secret), claim_rules, provider)?;
         Ok(Self {
-            client: Arc::new(Client::new(spec, &settings, client_secret, providers.of(spec)?)),
-            refreshes: refreshes_of(&spec.tenant),
-            cookie_key: CookieKey::new(session_secret, &cache_key(&identity)),
-            claim_rules: ClaimRules::new(settings.required_claims, settings.claim_headers)?,
+            client: Arc::new(client),
+            bearer: settings.bearer.map(|json| Jwt::with_settings(spec, &json, providers)).transpose()?,
             redirect_path: settings.redirect_path,
             logout_path: settings.logout_path,
+            post_logout_url: settings.post_logout_url,
+            cookie_key,
+            storage: Storage::new(&spec.tenant, store),
             session_ms: settings.session_seconds.saturating_mul(1000),
+            passes_preflight: settings.pass_preflight,
+            time_limit: Duration::from_millis(spec.timeout_ms).saturating_sub(DEADLINE_MARGIN),
         })
+    }
+
+    /// Returns the request headers that only this check may set.
+    fn identity_headers(&self) -> impl Iterator<Item = &str> {
+        let of_bearer = self.bearer.iter().flat_map(|jwt| jwt.claim_rules.header_names());
+        self.client.claim_rules.header_names().chain(self.client.id_token_header.as_deref()).chain(of_bearer)
     }
 }
 
@@ -124,136 +155,39 @@ impl Check for Oidc {
         let Some(callback) = callback.filter(|_| is_valid) else {
             return Ok(respond(400, "The Host header is invalid.", Vec::new()));
         };
-        let cookies = Cookies::new(&self.cookie_key, request, callback.host_str().unwrap_or_default());
-        let visit = Visit { oidc: self, request, callback, cookies };
-        match request.path() {
-            path if path == self.redirect_path => visit.finish_login().await,
-            path if path == self.logout_path => Ok(visit.log_out().await),
-            _ => visit.authenticate().await,
-        }
+        let visit = Visit::new(self, request, callback);
+        let late = |_| Err(LoginError::Failed("the identity provider has not responded in time".to_owned()));
+        timeout(self.time_limit, visit.decide()).await.unwrap_or_else(late).map_err(|error| visit.failure(&error))
     }
 }
 
-// === impl Visit ===
+// === impl Settings ===
 
-impl Visit<'_> {
-    async fn authenticate(&self) -> Result<Decision, CheckError> {
-        let Some(session) = self.session() else { return self.begin_login().await };
-        let (session, cookies) = match keep_fresh(&self.oidc.client, &self.oidc.refreshes, session).await? {
-            Freshness::Current(session) => (session, Vec::new()),
-            Freshness::Refreshed(session) => {
-                let cookies = self.set_session(&session)?;
-                (session, cookies)
-            }
-            // The cookies stay, because another pod may just have replaced them with valid ones.
-            Freshness::Ended => return self.begin_login().await,
-        };
-        let claims = session.claims();
-        if let Some(reason) = self.oidc.claim_rules.unmet_by(&claims) {
-            let logout = &self.oidc.logout_path;
-            let text = format!("Your account has no access: {reason}. To use another one, open {logout}.");
-            return Ok(respond(403, &text, cookies));
-        }
-        let mut request_edits = self.oidc.claim_rules.header_edits(&claims);
-        request_edits.push(self.cookies.hide());
-        if self.oidc.client.forwards_token {
-            let value = format!("Bearer {}", session.access_token);
-            request_edits.push(HeaderEdit::Set("authorization".to_owned(), value.into()));
-        }
-        let mut response_edits: Vec<_> = cookies.into_iter().map(|(name, it)| HeaderEdit::Add(name, it)).collect();
-        if !response_edits.is_empty() {
-            // A shared cache would give the session to other users.
-            response_edits.push(HeaderEdit::Set("cache-control".to_owned(), b"no-store".to_vec()));
-        }
-        Ok(Decision::Continue { request_edits, response_edits, claims: Some(Arc::new(claims)) })
-    }
-
-    async fn begin_login(&self) -> Result<Decision, CheckError> {
-        if !is_navigation(self.request) {
-            return Ok(respond(401, "Log in first.", vec![header("www-authenticate", r#"OIDC realm="restricted""#)]));
-        }
-        let target = self.request.target.as_str();
-        let is_usable = |it: &&str| it.starts_with('/') && serde_json::json!(it).to_string().len() <= MAX_TARGET_BYTES;
-        let target = [target, self.request.path()].into_iter().find(is_usable).unwrap_or("/");
-        let (url, state, login) = self.oidc.client.begin_login(self.callback.clone(), target).await?;
-        let login = serde_json::to_vec(&login).map_err(|error| CheckError::Unavailable(error.to_string()))?;
-        Ok(redirect(&url, self.cookies.set_login(&state, &login)?))
-    }
-
-    async fn finish_login(&self) -> Result<Decision, CheckError> {
-        let parameter = |name: &str| {
-            let mut values = form_urlencoded::parse(self.request.query().as_bytes()).filter(|(it, _)| it == name);
-            values.next().filter(|_| values.next().is_none()).map(|(_, value)| value.into_owned())
-        };
-        let failed = |cookies| respond(400, "The login is invalid or has expired. Open the page again.", cookies);
-        let state = parameter("state").unwrap_or_default();
-        let login = self.cookies.login(&state).and_then(|json| serde_json::from_slice::<Login>(&json).ok());
-        let Some(login) = login.filter(|it| now_ms() < it.began_at.saturating_add(LOGIN_SECONDS * 1000)) else {
-            return Ok(failed(Vec::new()));
-        };
-        let mut cookies = vec![self.cookies.clear_login(&state)];
-        let Some(code) = parameter("code") else {
-            let is_code = |it: &String| it.len() <= 40 && it.bytes().all(|c| c.is_ascii_lowercase() || c == b'_');
-            let error = parameter("error").filter(is_code).unwrap_or_else(|| "unknown".to_owned());
-            return Ok(respond(403, &format!("The identity provider denied the login: {error}."), cookies));
-        };
-        // As a reference, a target such as `//example.com` would select another host.
-        let target = Url::parse(&format!("{}{}", self.callback.origin().ascii_serialization(), login.target));
-        let issuer = parameter("iss");
-        let session = self.oidc.client.finish_login(self.callback.clone(), login, &code, issuer.as_deref()).await?;
-        let (Some(session), Ok(mut target)) = (session, target) else { return Ok(failed(cookies)) };
-        cookies.extend(self.set_session(&session)?);
-        if cookies.iter().map(|(_, value)| value.len()).sum::<usize>() + target.as_str().len() > MAX_REDIRECT_BYTES {
-            target.set_query(None);
-            target.set_path("/");
-        }
-        Ok(redirect(&target, cookies))
-    }
-
-    async fn log_out(&self) -> Decision {
-        if self.request.header_values("sec-fetch-site").any(|site| site == b"cross-site") {
-            return respond(403, "Another site cannot log you out.", Vec::new());
-        }
-        let (client, session) = (&self.oidc.client, self.cookies.session().and_then(|it| Session::from_bytes(&it)));
-        let revoke = async {
-            let Some(session) = session.as_ref().filter(|it| !it.refresh_token.is_empty()) else { return };
-            let result = timeout(MAX_LOGOUT_WAIT, client.revoke(&session.refresh_token)).await;
-            if let Err(error) = result.unwrap_or_else(|elapsed| Err(CheckError::Unavailable(elapsed.to_string()))) {
-                tracing::warn!(policy = %client.policy, %error, "cannot revoke a refresh token");
-            }
-        };
-        match tokio::join!(timeout(MAX_LOGOUT_WAIT, client.logout_url(session.as_ref())), revoke) {
-            (Ok(Some(url)), ()) => redirect(&url, self.cookies.clear_session()),
-            _ => respond(200, "You are logged out.", self.cookies.clear_session()),
+impl Settings {
+    fn validate(&self) -> Result<(), &'static str> {
+        let is_domain = |name: &String| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte));
+        if self.client_id.is_empty() || self.session_seconds == 0 {
+            Err("the client ID must not be empty, and the session must last at least 1 s")
+        } else if self.scopes.iter().any(|it| it.is_empty() || !it.bytes().all(|byte| byte.is_ascii_graphic())) {
+            Err("a scope must be one word")
+        } else if !is_plain_path(&self.redirect_path)
+            || !is_plain_path(&self.logout_path)
+            || self.redirect_path == self.logout_path
+        {
+            Err("the redirect path and the logout path must be two different paths, like `/a/b`")
+        } else if self.post_logout_url.as_ref().is_some_and(|it| !it.starts_with('/') && parse_url(it).is_none()) {
+            Err("the address after a logout must be a path, or an http or https URL")
+        } else if self.post_logout_url.as_ref() == Some(&self.logout_path) {
+            Err("the address after a logout must not be the logout path")
+        } else if !self.cookie_domain.iter().all(is_domain) {
+            Err("the cookie domain must be a DNS name")
+        } else {
+            Ok(())
         }
     }
-
-    fn session(&self) -> Option<Session> {
-        Session::from_bytes(&self.cookies.session()?).filter(|session| self.remaining_ms(session) > 0)
-    }
-
-    fn set_session(&self, session: &Session) -> Result<Headers, CheckError> {
-        self.cookies.set_session(&session.to_bytes(), self.remaining_ms(session).div_ceil(1000))
-    }
-
-    fn remaining_ms(&self, session: &Session) -> u64 {
-        session.logged_in_at.saturating_add(self.oidc.session_ms).saturating_sub(now_ms())
-    }
-}
-
-/// Returns whether the request is a page navigation. Browsers send `Sec-Fetch-Mode` only to secure origins.
-fn is_navigation(request: &Request) -> bool {
-    let accepts_html = || request.header_values("accept").any(|it| it.windows(9).any(|part| part == b"text/html"));
-    matches!(request.method.as_str(), "GET" | "HEAD")
-        && request.header_values("sec-fetch-mode").next().map_or_else(accepts_html, |mode| mode == b"navigate")
 }
 
 /// Returns whether a browser requests the path as it is written.
 fn is_plain_path(path: &str) -> bool {
     path.starts_with('/') && Url::parse(&format!("http://host{path}")).is_ok_and(|url| url.path() == path)
-}
-
-fn redirect(url: &Url, mut headers: Headers) -> Decision {
-    headers.push(header("location", url.as_str()));
-    respond(303, "See other.", headers)
 }

@@ -10,7 +10,7 @@ use tokio::{
     time::{Instant, sleep_until, timeout_at},
 };
 
-pub(crate) use self::fetch::{Metadata, Source};
+pub(crate) use self::fetch::{Metadata, Source, TENANT_PLACEHOLDER};
 use crate::{
     claims::Claims,
     token::{InvalidToken, KeySet, TokenRules},
@@ -235,6 +235,11 @@ async fn refresh(source: Arc<Source>, state: watch::Sender<State>, start: Instan
         state.is_fetching = false;
         match result {
             Ok(((keys, metadata), fetched)) => {
+                let is_new = state.snapshot.as_ref().is_none_or(|known| known.keys.digest != keys.digest);
+                for reason in keys.skipped.iter().filter(|_| is_new) {
+                    let (namespace, provider) = (&source.tenant, source.origin());
+                    tracing::warn!(namespace, provider, reason, "skipping a key of the identity provider");
+                }
                 state.snapshot = Some(Arc::new(Snapshot { keys, metadata, requested_at }));
                 (state.failure, state.unreported) = (None, Some(fetched));
             }

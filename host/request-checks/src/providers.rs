@@ -5,9 +5,12 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use haptic_request::{CheckError, CheckKind, CheckSpec, FetchedKeys, KeyReport, SourceId};
+use haptic_request::{CheckError, CheckSpec, FetchedKeys, KeyReport, KeySource, SourceId};
 
-use crate::provider::{Provider, Source};
+use crate::{
+    cache::CacheKey,
+    provider::{Provider, Source},
+};
 
 /// The number of a tenant's running fetches at which no further one starts in the background.
 const MAX_FETCHES_PER_TENANT: usize = 8;
@@ -20,8 +23,8 @@ const MAX_REPORTED_MISSING: usize = 10_000;
 /// The providers of all checks.
 #[derive(Default)]
 pub struct Providers {
-    /// By source and allowed URLs.
-    providers: BTreeMap<(SourceId, Vec<String>), Weak<Provider>>,
+    /// By source, and by a digest of the allowed URLs, the CA and the credential for it.
+    providers: BTreeMap<(SourceId, CacheKey), Weak<Provider>>,
     /// The keys for the checks that are created before the next poll.
     offered: HashMap<SourceId, FetchedKeys>,
 }
@@ -31,7 +34,7 @@ pub struct Providers {
 impl Providers {
     /// Gives keys of an earlier process or another pod to the checks of their source that have none.
     pub fn offer(&mut self, keys: FetchedKeys) {
-        let following = self.providers.range((keys.source, Vec::new())..);
+        let following = self.providers.range((keys.source, CacheKey::default())..);
         let of_source = following.take_while(|((source, _), _)| *source == keys.source);
         for provider in of_source.filter_map(|(_, provider)| provider.upgrade()) {
             provider.adopt(&keys);
@@ -60,13 +63,10 @@ impl Providers {
         report
     }
 
-    /// Returns the provider of a `jwt` or `oidc` check. It does no I/O.
-    pub(crate) fn of(&mut self, spec: &CheckSpec) -> Result<Arc<Provider>, CheckError> {
-        let (CheckKind::Jwt { urls } | CheckKind::Oidc { urls }, Some(source)) = (&spec.kind, spec.key_source()) else {
-            return Err(CheckError::Settings("the check has no identity provider".to_owned()));
-        };
-        let source = Source::new(&spec.tenant, source, urls)?;
-        let known = self.providers.entry((source.id, urls.clone())).or_default();
+    /// Returns the provider for one of a check's sources. It does no I/O.
+    pub(crate) fn of(&mut self, spec: &CheckSpec, source: KeySource<'_>) -> Result<Arc<Provider>, CheckError> {
+        let source = Source::new(spec, source)?;
+        let known = self.providers.entry((source.id, source.access)).or_default();
         let provider = known.upgrade().unwrap_or_else(|| Arc::new(Provider::new(source)));
         *known = Arc::downgrade(&provider);
         if let Some(keys) = self.offered.get(&provider.source.id) {

@@ -5,7 +5,6 @@
 
 mod local;
 mod settings;
-mod store;
 
 use std::time::{Duration, Instant};
 
@@ -13,12 +12,13 @@ use async_trait::async_trait;
 use haptic_request::{Check, CheckError, CheckSpec, Decision, Request, Response};
 use parking_lot::Mutex;
 use ring::digest::{Context, SHA256};
-pub use store::Store;
 
+pub(crate) use self::{local::Budgets, settings::Rate};
 use self::{
     local::LocalLimit,
-    settings::{Key, Rate, Settings},
+    settings::{Key, Settings},
 };
+use crate::store::Store;
 
 pub struct RateLimit {
     tenant: String,
@@ -41,7 +41,7 @@ impl RateLimit {
         Ok(Self {
             tenant: spec.tenant.clone(),
             owner: spec.owner.clone(),
-            local: Mutex::new(LocalLimit::new(&rates, &store.local_budget(&spec.tenant))),
+            local: Mutex::new(LocalLimit::new(&rates, &store.local_budgets.of(&spec.tenant))),
             store_timeout: Duration::from_millis(spec.timeout_ms) / 2,
             key,
             rates,

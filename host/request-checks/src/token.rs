@@ -13,11 +13,17 @@ use crate::claims::Claims;
 pub(crate) const LEEWAY_SECONDS: u64 = 30;
 /// Limits the work for a token that names no key.
 const MAX_KEYS_TRIED: usize = 8;
+/// Marks the token of a back-channel logout, which has the issuer and the audience of an ID token.
+const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 
 /// What every token of a check must have.
 pub(crate) struct TokenRules {
     /// One for each algorithm, because a `Validation` cannot mix kinds of keys.
     validations: Vec<Validation>,
+    /// The clients whose tokens need no `aud`.
+    client_ids: Vec<String>,
+    /// The header's `typ`.
+    required_type: Option<String>,
 }
 
 /// The reason why a token is invalid. The text goes to the client.
@@ -39,6 +45,8 @@ pub(crate) enum InvalidToken {
     Issuer,
     #[error("the token is for another audience")]
     Audience,
+    #[error("the token is of another type")]
+    Type,
     #[error("the token lacks exp, iss or aud")]
     Incomplete,
 }
@@ -46,18 +54,24 @@ pub(crate) enum InvalidToken {
 // === impl TokenRules ===
 
 impl TokenRules {
-    pub(crate) fn new(issuer: &str, audiences: &[String], algorithms: &[Algorithm]) -> Self {
+    /// An audience of the form `client_id=ID` stands for that client's tokens without `aud`.
+    pub(crate) fn new(issuers: &[String], audiences: &[String], algorithms: &[Algorithm]) -> Self {
         crypto::install();
         let validation = |algorithm: &Algorithm| {
             let mut validation = Validation::new(*algorithm);
-            validation.set_issuer(&[issuer]);
+            validation.set_issuer(issuers);
             validation.set_audience(audiences);
-            validation.set_required_spec_claims(&["exp", "iss", "aud"]);
+            validation.set_required_spec_claims(&["exp", "iss"]);
             validation.validate_nbf = true;
             validation.leeway = LEEWAY_SECONDS;
             validation
         };
-        Self { validations: algorithms.iter().map(validation).collect() }
+        let client_ids = audiences.iter().filter_map(|it| it.strip_prefix("client_id=")).map(str::to_owned).collect();
+        Self { validations: algorithms.iter().map(validation).collect(), client_ids, required_type: None }
+    }
+
+    pub(crate) fn with_type(self, required_type: Option<String>) -> Self {
+        Self { required_type, ..self }
     }
 
     /// Returns the token's claims. Keys and URLs in the token's own header are never used.
@@ -65,12 +79,14 @@ impl TokenRules {
         let header = jsonwebtoken::decode_header(token).map_err(|_| InvalidToken::Malformed)?;
         let validation = self.validations.iter().find(|it| it.algorithms == [header.alg]);
         let validation = validation.ok_or(InvalidToken::Algorithm)?;
+        let has_type = |name: &str| header.typ.as_deref().is_some_and(|it| media_type(it) == media_type(name));
+        if has_type("logout+jwt") || self.required_type.as_deref().is_some_and(|name| !has_type(name)) {
+            return Err(InvalidToken::Type);
+        }
         let mut error = InvalidToken::UnknownKey;
         for key in keys.candidates(header.alg, header.kid.as_deref()).take(MAX_KEYS_TRIED) {
             match jsonwebtoken::decode::<Claims>(token, key, validation).map_err(|error| error.into_kind().into()) {
-                // The library also accepts a list of issuers.
-                Ok(data) if data.claims.get("iss").is_some_and(Value::is_string) => return Ok(data.claims),
-                Ok(_) => return Err(InvalidToken::Issuer),
+                Ok(data) => return self.check_claims(data.claims),
                 Err(InvalidToken::Signature) => error = InvalidToken::Signature,
                 Err(other) => return Err(other),
             }
@@ -78,14 +94,37 @@ impl TokenRules {
         Err(error)
     }
 
+    /// Checks what the library does not.
+    fn check_claims(&self, claims: Claims) -> Result<Claims, InvalidToken> {
+        let get = |name| claims.get(name).unwrap_or(&Value::Null);
+        if !get("iss").is_string() {
+            Err(InvalidToken::Issuer)
+        } else if get("events").get(LOGOUT_EVENT).is_some() {
+            Err(InvalidToken::Type)
+        } else if get("aud").is_null() && !self.client_ids.iter().any(|id| get("client_id") == id) {
+            Err(if self.client_ids.is_empty() { InvalidToken::Incomplete } else { InvalidToken::Audience })
+        } else {
+            Ok(claims)
+        }
+    }
+
     /// Returns whether an unverified token names the issuer and has not expired. No key would make any other valid.
     pub(crate) fn is_plausible(&self, token: &[u8]) -> bool {
-        jsonwebtoken::dangerous::insecure_decode_claims::<Claims>(token).is_ok_and(|claims| {
-            let issuer = claims.get("iss").and_then(Value::as_str).unwrap_or_default();
-            self.validations.iter().filter_map(|it| it.iss.as_ref()).any(|issuers| issuers.contains(issuer))
-                && expiry(&claims).saturating_add(LEEWAY_SECONDS) >= jsonwebtoken::get_current_timestamp()
-        })
+        let claims = unverified_claims(token);
+        let issuer = claims.get("iss").and_then(Value::as_str).unwrap_or_default();
+        self.validations.iter().filter_map(|it| it.iss.as_ref()).any(|issuers| issuers.contains(issuer))
+            && expiry(&claims).saturating_add(LEEWAY_SECONDS) >= jsonwebtoken::get_current_timestamp()
     }
+}
+
+/// RFC 7515 lets `typ` omit `application/`.
+fn media_type(text: &str) -> String {
+    text.to_ascii_lowercase().trim_start_matches("application/").to_owned()
+}
+
+/// Returns the claims of a token without verifying it, or none if it is malformed.
+pub(crate) fn unverified_claims(token: &[u8]) -> Claims {
+    jsonwebtoken::dangerous::insecure_decode_claims(token).unwrap_or_default()
 }
 
 /// Returns `exp` in Unix seconds, or 0.

@@ -5,7 +5,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_request::{Check as _, CheckError, CheckKind, CheckSpec, Decision, FailureMode, Request};
-use haptic_request_checks::rate_limit::{RateLimit, Store};
+use haptic_request_checks::{
+    rate_limit::RateLimit,
+    store::{Store, StoreSettings},
+};
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use serde_json::{Value, json};
 
@@ -135,7 +138,7 @@ async fn a_full_table_forgets_idle_clients_but_not_active_ones() {
 #[tokio::test]
 async fn metrics_report_that_there_is_no_store() {
     let (mut registry, mut text) = (Registry::default(), String::new());
-    let store = Store::new(None, None, &mut registry).unwrap();
+    let store = Store::new(&StoreSettings::default(), &mut registry).unwrap();
     let limit = limit_with("shop", json!({ "rates": [rate(1, HOUR_MS, 1)] }), store).unwrap();
     let request = request("192.0.2.1", &[]);
     assert!(admits(&limit, &request).await && !admits(&limit, &request).await);
@@ -158,6 +161,7 @@ fn invalid_settings_are_rejected() {
     ] {
         assert!(limit(settings.clone()).is_err(), "{settings}");
     }
-    let error = Store::new(Some("http://:hunter@store"), None, &mut Registry::default()).err().unwrap();
+    let settings = StoreSettings { urls: Some("http://:hunter@store".to_owned()), ..StoreSettings::default() };
+    let error = Store::new(&settings, &mut Registry::default()).err().unwrap();
     assert!(!error.to_string().contains("hunter"));
 }

@@ -113,6 +113,7 @@ impl Checks {
                 }
                 Ok(Decision::Respond(response)) => break response,
                 Err(_) if check.spec.on_failure == FailureMode::Allow => {}
+                Err(Failure::WithPage { page, .. }) => break page,
                 Err(Failure::BodyTooLarge) => break error_page(413),
                 Err(_) => break error_page(503),
             }

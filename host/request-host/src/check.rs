@@ -75,6 +75,6 @@ impl LoadedCheck {
         }
         let (check, request) = (Arc::clone(check), Arc::clone(request));
         let checking = Box::pin(async move { check.check(&request).await });
-        metered::run(&self.tenant.native, checking).await?.map_err(Failure::of)
+        metered::run(&self.tenant.native, checking).await?.map_err(Failure::from)
     }
 }

@@ -2,7 +2,6 @@
 
 use std::{
     collections::HashMap,
-    env,
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     os::unix::net::UnixStream,
     sync::Arc,
@@ -18,7 +17,8 @@ use haptic_request_checks::{
     Providers,
     jwt::Jwt,
     oidc::Oidc,
-    rate_limit::{RateLimit, Store},
+    rate_limit::RateLimit,
+    store::{Store, StoreSettings},
 };
 use haptic_util::ErrorChain;
 use prometheus_client::{encoding::text::encode_registry, registry::Registry};
@@ -46,11 +46,9 @@ pub(crate) struct Control {
 }
 
 fn open_store(registry: &mut Registry) -> Store {
-    let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
-    let (url, password) = (variable("HAPTIC_RATE_LIMIT_STORE"), variable("HAPTIC_RATE_LIMIT_STORE_PASSWORD"));
-    Store::new(url.as_deref(), password.as_deref(), registry).unwrap_or_else(|error| {
+    Store::new(&StoreSettings::from_environment(), registry).unwrap_or_else(|error| {
         tracing::error!(%error, "HAPTIC_RATE_LIMIT_STORE is invalid; shared rate limits apply per pod");
-        Store::new(None, None, registry).unwrap_or_default()
+        Store::new(&StoreSettings::default(), registry).unwrap_or_default()
     })
 }
 
@@ -174,7 +172,7 @@ impl Control {
     fn runner(&mut self, spec: &CheckSpec, tenant: &Arc<Tenant>) -> Result<Runner, Failure> {
         match &spec.kind {
             CheckKind::Jwt { .. } => native(Jwt::new(spec, &mut self.providers)),
-            CheckKind::Oidc { .. } => native(Oidc::new(spec, &mut self.providers)),
+            CheckKind::Oidc { .. } => native(Oidc::new(spec, &mut self.providers, self.store.clone())),
             CheckKind::RateLimit => native(RateLimit::new(spec, self.store.clone())),
             CheckKind::Plugin(plugin) => {
                 let missing = || Failure::Error(format!("the module of the plugin {} is not loaded", plugin.name));

@@ -1,5 +1,7 @@
 //! The reasons why a check has no decision.
 
+use haptic_request::{CheckError, Response};
+
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Failure {
     #[error("the deadline passed")]
@@ -14,6 +16,8 @@ pub(crate) enum Failure {
     Panic,
     #[error("{0}")]
     Error(String),
+    #[error("{reason}")]
+    WithPage { reason: String, page: Response },
 }
 
 // === impl Failure ===
@@ -21,5 +25,14 @@ pub(crate) enum Failure {
 impl Failure {
     pub(crate) fn of(error: impl std::error::Error) -> Self {
         Self::Error(haptic_util::ErrorChain(&error).to_string())
+    }
+}
+
+impl From<CheckError> for Failure {
+    fn from(error: CheckError) -> Self {
+        match error {
+            CheckError::WithPage { reason, page } => Self::WithPage { reason, page },
+            other => Self::of(other),
+        }
     }
 }

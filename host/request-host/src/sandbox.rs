@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeMap, env, io, path::PathBuf};
 
+use haptic_request_checks::store::StoreSettings;
 use landlock::{
     ABI, Access as _, AccessFs, AccessNet, CompatLevel, Compatible as _, Ruleset, RulesetAttr as _,
     RulesetCreatedAttr as _, RulesetError, RulesetStatus, Scope, path_beneath_rules,
@@ -132,6 +133,7 @@ pub fn confine_thread() -> Vec<String> {
 fn confine_files() -> Result<RulesetStatus, RulesetError> {
     let mut paths = READABLE_PATHS.map(PathBuf::from).to_vec();
     paths.extend(env::var_os("SSL_CERT_FILE").map(PathBuf::from));
+    paths.extend(StoreSettings::from_environment().tls_directory);
     paths.extend(env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths));
     let abi = ABI::V6;
     let status = Ruleset::default()

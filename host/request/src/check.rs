@@ -71,6 +71,9 @@ pub enum CheckError {
     Settings(String),
     #[error("{0}")]
     Unavailable(String),
+    /// The client gets `page` instead of the configuration's error page.
+    #[error("{reason}")]
+    WithPage { reason: String, page: Response },
 }
 
 // === impl Request ===

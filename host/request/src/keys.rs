@@ -1,6 +1,7 @@
 //! The keys of identity providers, as the request host and the agent exchange them.
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::{CheckKind, CheckSpec};
 
@@ -8,10 +9,20 @@ use crate::{CheckKind, CheckSpec};
 pub type SourceId = [u8; 32];
 
 /// The place from which a check fetches its keys.
-#[derive(Clone, Copy, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 pub enum KeySource<'a> {
-    KeySet { url: &'a str },
-    Discovery { issuer: &'a str },
+    KeySet {
+        url: &'a str,
+    },
+    Discovery {
+        issuer: &'a str,
+    },
+    /// Discovery at another URL than the issuer's own, or of an issuer with several tenants.
+    CustomDiscovery {
+        issuer: &'a str,
+        url: Option<&'a str>,
+        has_tenants: bool,
+    },
 }
 
 /// The result of one fetch.
@@ -42,17 +53,39 @@ pub struct MissingKeys {
 // === impl CheckSpec ===
 
 impl CheckSpec {
-    /// Returns `None` for a check that fetches no keys.
-    pub fn key_source(&self) -> Option<KeySource<'_>> {
-        let discovery = self.settings["issuer"].as_str().map(|issuer| KeySource::Discovery { issuer });
+    /// Returns the places from which the check fetches keys.
+    pub fn key_sources(&self) -> Vec<KeySource<'_>> {
         match self.kind {
-            CheckKind::Jwt { .. } if self.secrets.contains_key("jwks.json") => None,
-            CheckKind::Jwt { .. } => {
-                self.settings["jwks_url"].as_str().map(|url| KeySource::KeySet { url }).or(discovery)
+            CheckKind::Jwt { .. } => self.bearer_key_sources(&self.settings),
+            CheckKind::Oidc { .. } => {
+                self.login_key_source().into_iter().chain(self.bearer_key_sources(&self.settings["bearer"])).collect()
             }
-            CheckKind::Oidc { .. } => discovery,
-            CheckKind::RateLimit | CheckKind::Plugin(_) => None,
+            CheckKind::RateLimit | CheckKind::Plugin(_) => Vec::new(),
         }
+    }
+
+    /// Returns the source for the ID tokens of an `oidc` check.
+    pub fn login_key_source(&self) -> Option<KeySource<'_>> {
+        let issuer = self.settings["issuer"].as_str()?;
+        Some(match (self.settings["discovery_url"].as_str(), self.settings["tenants"].is_array()) {
+            (None, false) => KeySource::Discovery { issuer },
+            (url, has_tenants) => KeySource::CustomDiscovery { issuer, url, has_tenants },
+        })
+    }
+
+    /// Returns the sources for the settings of a bearer token: one URL, or one for each issuer.
+    pub fn bearer_key_sources<'a>(&self, settings: &'a Value) -> Vec<KeySource<'a>> {
+        if self.secrets.contains_key("jwks.json") {
+            return Vec::new();
+        }
+        if let Some(url) = settings["jwks_url"].as_str() {
+            return vec![KeySource::KeySet { url }];
+        }
+        let others = settings["other_issuers"].as_array().into_iter().flatten();
+        let issuers: Vec<_> = [&settings["issuer"]].into_iter().chain(others).filter_map(Value::as_str).collect();
+        // Google also writes its issuer without the scheme.
+        let is_alias = |issuer: &str| issuers.iter().any(|it| it.strip_prefix("https://") == Some(issuer));
+        issuers.iter().filter(|issuer| !is_alias(issuer)).map(|issuer| KeySource::Discovery { issuer }).collect()
     }
 }
 

@@ -40,6 +40,7 @@ fn of_check(Check { id, name, .. }: &Check) -> String {
     let action = match name.as_str() {
         "jwt" => "requires a valid JWT".to_owned(),
         "oidc" => "requires an OIDC login".to_owned(),
+        "jwt-or-oidc" => "requires a valid JWT or an OIDC login".to_owned(),
         "rate-limit" => "applies a rate limit that all pods share".to_owned(),
         _ => format!("runs the plugin {}", name.trim_start_matches("plugin:")),
     };

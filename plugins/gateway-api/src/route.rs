@@ -62,7 +62,7 @@ struct Used {
     backends: BTreeSet<String>,
     policies: BTreeSet<String>,
     /// The redirect paths of its logins, and whether a rule with that login takes each.
-    callbacks: BTreeMap<Callback, bool>,
+    callbacks: BTreeMap<Callback, Option<usize>>,
 }
 
 pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Vec<RuleRoutes>> {

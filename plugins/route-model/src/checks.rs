@@ -11,7 +11,7 @@ use crate::{Target, policy::is_default, text};
 #[serde(deny_unknown_fields)]
 pub struct Check {
     pub id: String,
-    /// `jwt`, `oidc`, `rate-limit`, `plugin:NAME` or `firewall`.
+    /// `jwt`, `oidc`, `jwt-or-oidc`, `rate-limit`, `plugin:NAME` or `firewall`.
     pub name: String,
     #[serde(default, skip_serializing_if = "is_default")]
     pub reads_body: bool,

@@ -2,6 +2,7 @@
 
 pub(crate) mod basic;
 mod check_forms;
+mod claims;
 pub(crate) mod defaults;
 pub(crate) mod fields;
 mod forms;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use translation::{Finding, Query, Reason, Result, Translation};
 
+use self::settings::Secret;
 pub(crate) use self::settings::{PluginUse, problem_of};
 use crate::{ingress::references::References, options::Options};
 
@@ -82,18 +83,20 @@ pub(crate) fn declare(
     };
     let mut results = Vec::new();
     for mut wanted in settings::list(options) {
-        if let Some((option, secret)) = &mut wanted.secret {
+        let mut is_permitted = true;
+        for Secret { option, name, .. } in &mut wanted.secrets {
             let references = References { namespace: tenant };
-            if matches!(owner, Owner::Object(..)) && !references.may_read(translation, option, &secret.name)? {
-                results.push(None);
-                continue;
-            }
-            secret.name = secret.name.strip_prefix(&format!("{tenant}/")).unwrap_or(&secret.name).to_owned();
+            is_permitted &= matches!(owner, Owner::Defaults(_)) || references.may_read(translation, option, name)?;
+            *name = name.strip_prefix(&format!("{tenant}/")).unwrap_or(name).to_owned();
+        }
+        if !is_permitted {
+            results.push(None);
+            continue;
         }
         let mut check = wanted.definition;
         (check["tenant"], check["owner"]) = (json!(tenant), json!(name));
-        if let Some((_, secret)) = wanted.secret {
-            check["secret"] = json!(secret);
+        if let [first, others @ ..] = wanted.secrets.as_slice() {
+            (check["secret"], check["other_secrets"]) = (json!(first), json!(others));
         }
         let result: Option<std::result::Result<Check, String>> = translation.get(Query::check(&check))?;
         let result = result.unwrap_or(Err("an override of the snippet _lookups does not support it".to_owned()));
@@ -140,7 +143,9 @@ impl Family {
             "plugins" => Some(Self::Plugins),
             "firewall" => Some(Self::Firewall),
             name if name.starts_with("shared-rate-limit") => Some(Self::Limit),
-            name if name.starts_with("jwt-") || name.starts_with("oidc-") => Some(Self::Login),
+            name if ["jwt-", "oidc-", "issuer-ca-", "issuer-token-"].iter().any(|start| name.starts_with(start)) => {
+                Some(Self::Login)
+            }
             _ => None,
         }
     }

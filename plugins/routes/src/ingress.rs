@@ -72,7 +72,7 @@ pub(crate) struct ServiceRef {
 }
 
 /// Returns the wildcard for the first label of a host.
-fn wildcard_of(host: &str) -> String {
+pub(crate) fn wildcard_of(host: &str) -> String {
     format!("*{}", host.find('.').map_or("", |dot| &host[dot..]))
 }
 

@@ -35,6 +35,7 @@ impl TemplateFilters for Routes {
         "haptic_ingress_host_owner" => translating(ingress::owners::decide): "Gives a host name to one namespace.",
         "haptic_ingress_owned_spec" => translating(ingress::owners::restrict): "Removes the hosts of other namespaces.",
         "haptic_ingress_shared_paths" => translating(ingress::sharing::offer): "Emits the paths of a shared host.",
+        "haptic_ingress_callbacks" => translating(checks::ingress::report_taken_callbacks): "Checks a login's paths.",
         "haptic_ingress_guards" => translating(ingress::guards::close): "Closes the paths of an Ingress.",
         "haptic_ingress_failed_path" => translating(ingress::guards::close_failed): "Closes a path that has failed.",
         "haptic_ingress_certificate" => translating(ingress::certificates::entries): "Returns a certificate's entries.",

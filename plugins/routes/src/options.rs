@@ -19,7 +19,14 @@ use crate::checks::{Family, PluginUse};
 pub(crate) type OptionMap = Map<String, Value>;
 
 /// The name of a claim, and the value that it must have.
-type RequiredClaim = (String, Option<String>);
+pub(crate) type RequiredClaim = (String, Option<ClaimValues>);
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum ClaimValues {
+    One(String),
+    OneOf(Vec<String>),
+}
 
 /// Defines [`Options`], and the operations that visit every field. A [`Role`] after the type marks an option as part of
 /// access control.
@@ -165,6 +172,8 @@ options! {
     jwt_algorithms: Vec<String>,
     jwt_required_claims: Vec<RequiredClaim>,
     jwt_claim_headers: Vec<Header>,
+    jwt_token_type: String,
+    jwt_pass_preflight: bool,
     oidc_issuer: String,
     oidc_client_id: String,
     oidc_secret: String,
@@ -175,6 +184,17 @@ options! {
     oidc_claim_headers: Vec<Header>,
     oidc_forward_token: bool,
     oidc_session_lifetime: u64,
+    oidc_discovery_url: String,
+    oidc_tenants: Vec<String>,
+    oidc_client_method: String,
+    oidc_login_parameters: String,
+    oidc_post_logout_url: String,
+    oidc_cookie_domain: String,
+    oidc_id_token_header: String,
+    oidc_pass_preflight: bool,
+    issuer_ca_secret: String,
+    issuer_ca_config_map: String,
+    issuer_token_secret: String,
     shared_rate_limit: Vec<Rate>,
     shared_rate_limit_key: String,
     plugins: Vec<PluginUse>,

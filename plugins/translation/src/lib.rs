@@ -4,6 +4,7 @@
 //! function `translate` performs them and calls the filter again, until it returns a value and the calls to make.
 #![forbid(unsafe_code)]
 
+pub mod callbacks;
 mod calls;
 mod finding;
 mod lookups;

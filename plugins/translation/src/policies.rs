@@ -4,7 +4,7 @@ use route_model::{Filters, Match, Policy, Target};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::{Finding, Query, Reason, Result, Translation};
+use crate::{Query, Result, Translation};
 
 /// The limit for the policies that have the same target and section. Each is compared with all others.
 pub const MAX_POLICIES: usize = 16;
@@ -75,11 +75,13 @@ pub struct Effect {
     pub is_restricted: bool,
     /// The ID and the redirect path of each login, also of the parents and the defaults.
     pub callbacks: Vec<[String; 2]>,
+    /// The ID of the route's own login.
+    pub own_login: Option<String>,
 }
 
 /// Returns whether the name of a native annotation suggests a check or an API key, even if it is misspelt.
 pub fn names_a_check(name: &str) -> bool {
-    ["jwt", "jwks", "oidc", "api-key", "apikey", "shared-rate", "plugin", "firewall"]
+    ["jwt", "jwks", "oidc", "issuer-ca", "issuer-token", "api-key", "apikey", "shared-rate", "plugin", "firewall"]
         .iter()
         .any(|start| name.starts_with(start))
 }
@@ -93,13 +95,6 @@ pub fn names_a_policy(name: &str) -> bool {
 /// Returns whether a policy exists.
 pub fn exists(translation: &mut Translation, namespace: &str, name: &str) -> bool {
     !translation.value(Query::object("haptic_routepolicies", &[namespace, name]).field(&["metadata", "name"])).is_null()
-}
-
-/// Returns the finding for an OIDC login whose redirect path is not among the paths that have the login.
-pub fn uncovered_callback(path: &str) -> Finding {
-    let message = format!("no path with the OIDC login covers its redirect path {path}, so a login may not finish");
-    let hint = "add that path, or choose a redirect path below one of the existing paths";
-    Finding::warning(Reason::InvalidValue, message, hint)
 }
 
 /// Returns the policies that target an object, by section and then the oldest first.

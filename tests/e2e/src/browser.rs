@@ -175,6 +175,29 @@ impl Browser {
         self.post("/goog/cdp/execute", &command).await.map(|_| ())
     }
 
+    pub async fn back(&self) -> Result<()> {
+        self.post("/back", &json!({})).await.map(|_| ())
+    }
+
+    /// Switches to a new tab, and returns the handle of the previous one.
+    pub async fn open_tab(&self) -> Result<String> {
+        let previous = text(self.get("/window").await?)?;
+        let opened = self.post("/window/new", &json!({ "type": "tab" })).await?;
+        self.switch_to_tab(&text(opened["handle"].clone())?).await?;
+        Ok(previous)
+    }
+
+    pub async fn switch_to_tab(&self, handle: &str) -> Result<()> {
+        self.post("/window", &json!({ "handle": handle })).await.map(|_| ())
+    }
+
+    /// Returns the page's cookies as the value of a `Cookie` header, also those that scripts cannot read.
+    pub async fn cookies(&self) -> Result<String> {
+        let cookies = self.get("/cookie").await?;
+        let pair = |cookie: &Value| Some(format!("{}={}", cookie["name"].as_str()?, cookie["value"].as_str()?));
+        Ok(cookies.as_array().into_iter().flatten().filter_map(pair).collect::<Vec<_>>().join("; "))
+    }
+
     async fn element(&self, selector: &str) -> Result<String> {
         self.elements(selector).await?.into_iter().next().with_context(|| format!("no element matches `{selector}`"))
     }

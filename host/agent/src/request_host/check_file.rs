@@ -13,8 +13,8 @@ pub(crate) struct CheckFile {
     /// `None` if the file is not valid for this version.
     pub(super) spec: Option<Arc<CheckSpec>>,
     pub(crate) module: Option<Digest>,
-    /// The identity of the provider's keys, if the check fetches any.
-    pub(super) key_source: Option<Digest>,
+    /// The identities of the keys that the check fetches.
+    pub(super) key_sources: Vec<Digest>,
     pub(super) owner: Owner,
 }
 
@@ -41,10 +41,11 @@ impl CheckFile {
             CheckKind::Plugin(plugin) => plugin.module.parse().ok(),
             CheckKind::Jwt { .. } | CheckKind::Oidc { .. } | CheckKind::RateLimit => None,
         });
-        let identity = spec.as_ref().and_then(|spec| Some(spec.key_source()?.identity(&spec.tenant)));
-        let key_source = identity.map(|identity| Digest::of(identity.as_bytes()));
+        let identities =
+            spec.iter().flat_map(|spec| spec.key_sources().into_iter().map(|it| it.identity(&spec.tenant)));
+        let key_sources = identities.map(|identity| Digest::of(identity.as_bytes())).collect();
         let owner = serde_json::from_slice(content).unwrap_or_default();
-        Self { path: path.clone(), digest, spec, module, key_source, owner }
+        Self { path: path.clone(), digest, spec, module, key_sources, owner }
     }
 
     /// Returns whether both files describe the same check of a plugin, whichever modules they name.

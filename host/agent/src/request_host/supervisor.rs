@@ -293,8 +293,8 @@ impl Supervisor {
         if self.is_held_back(file.digest) {
             return Ok(Err(CRASHED.to_owned()));
         }
-        if let Some(source) = file.key_source {
-            self.offer_keys(host, source).await?;
+        for source in &file.key_sources {
+            self.offer_keys(host, *source).await?;
             self.keys.wait.begin();
         }
         let verdict = host.set_check(id, spec).await.inspect_err(|_| self.record_crash(file.digest))?;

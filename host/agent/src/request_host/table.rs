@@ -150,8 +150,8 @@ impl Table {
         if let Some(module) = file.module {
             *self.module_users.entry(module).or_default() += 1;
         }
-        if let Some(source) = file.key_source {
-            self.key_users.entry(source).or_default().insert(file.path.clone());
+        for source in &file.key_sources {
+            self.key_users.entry(*source).or_default().insert(file.path.clone());
         }
         self.files.insert(file.path.clone(), file);
         true
@@ -258,12 +258,10 @@ impl Table {
         self.postponed.remove(path);
         self.rejected.remove(path);
         let Some(file) = self.files.remove(path) else { return };
-        if let Some(source) = file.key_source
-            && let Some(users) = self.key_users.get_mut(&source)
-            && users.remove(path)
-            && users.is_empty()
-        {
-            self.key_users.remove(&source);
+        for source in &file.key_sources {
+            if self.key_users.get_mut(source).is_some_and(|users| users.remove(path) && users.is_empty()) {
+                self.key_users.remove(source);
+            }
         }
         if let Some(module) = file.module
             && let Some(users) = self.module_users.remove(&module).filter(|users| *users > 1)

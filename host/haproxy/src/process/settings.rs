@@ -100,7 +100,7 @@ impl Settings {
             assign(REQUEST_SOCKET_VARIABLE, Some(format!("unix@{}", self.request_socket.display()))),
             assign(engine::PATH_VARIABLE, self.request_engine.as_ref().map(|path| path.display().to_string())),
             assign(engine::BUILD_VARIABLE, self.request_engine_build.clone()),
-            "unsetenv HAPTIC_RATE_LIMIT_STORE HAPTIC_RATE_LIMIT_STORE_PASSWORD".to_owned(),
+            "unsetenv HAPTIC_RATE_LIMIT_STORE HAPTIC_RATE_LIMIT_STORE_PASSWORD HAPTIC_REQUEST_PROXY".to_owned(),
             assign(OWN_PORTS_VARIABLE, (!ports.is_empty()).then(|| ports.join("|"))),
         ];
         if self.draining {

@@ -7,8 +7,16 @@ use haptic_agent::HostCommand;
 use crate::logging::LogFormat;
 
 /// The only variables that the host inherits.
-const INHERITED: [&str; 5] =
-    ["HAPTIC_LOG", "HAPTIC_RATE_LIMIT_STORE", "HAPTIC_RATE_LIMIT_STORE_PASSWORD", "SSL_CERT_DIR", "SSL_CERT_FILE"];
+const INHERITED: [&str; 8] = [
+    "HAPTIC_LOG",
+    "HAPTIC_RATE_LIMIT_STORE",
+    "HAPTIC_RATE_LIMIT_STORE_PASSWORD",
+    "HAPTIC_RATE_LIMIT_STORE_TLS_DIR",
+    "HAPTIC_REQUEST_NO_PROXY",
+    "HAPTIC_REQUEST_PROXY",
+    "SSL_CERT_DIR",
+    "SSL_CERT_FILE",
+];
 
 pub(crate) fn host_command(log_format: LogFormat) -> HostCommand {
     let log_format = match log_format {

@@ -1,215 +1,287 @@
-//! Talks to the provider: the code flow, refresh and revocation.
+//! Talks to the provider: the code flow, UserInfo, refresh, logout and revocation.
 
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use haptic_request::{CheckError, CheckSpec};
-use jsonwebtoken::{Algorithm, AlgorithmFamily};
-use oauth2::{
-    AsyncHttpClient, AuthType, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken, EndpointNotSet,
-    EndpointSet, ExtraTokenFields, HttpRequest, HttpResponse, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl,
-    RefreshToken, RequestTokenError, Scope, StandardRevocableToken, StandardTokenResponse, TokenResponse as _,
-    TokenUrl,
-    basic::{BasicErrorResponse, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse, BasicTokenType},
+use base64::{
+    Engine as _,
+    engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use haptic_request::{CheckError, CheckSpec, Response};
+use jsonwebtoken::{Algorithm, AlgorithmFamily};
+use ring::digest::{SHA256, digest};
+use serde::Deserialize;
+use serde_json::{Value, json};
 use url::{Url, form_urlencoded};
 
 use super::{
-    cookies::MAX_SESSION_BYTES,
+    LoginError, Settings,
+    login::Login,
     session::{Session, now_ms},
 };
 use crate::{
-    claims::Claims,
-    http::HttpClient,
-    provider::{Metadata, Provider},
+    cache::cache_key,
+    claims::{self, ClaimRules, Claims},
+    provider::{Metadata, Provider, TENANT_PLACEHOLDER},
     response::header,
-    token::{TokenRules, expiry},
+    token::{KeySet, TokenRules, expiry, unverified_claims},
+    trimmed,
 };
 
-/// Servers limit the length of a URL, and the hint is optional.
-const MAX_HINT_BYTES: usize = 4096;
+/// A longer hint does not fit into the logout page.
+const MAX_HINT_BYTES: usize = 14 << 10;
 const MIN_TOKEN_MS: u64 = 1000;
-/// The errors of a refresh that a new login would not solve.
-const RETRYABLE_ERRORS: [&str; 4] = ["invalid_client", "server_error", "temporarily_unavailable", "slow_down"];
+/// The errors that do not show whether a code or a refresh token is valid.
+const INCONCLUSIVE_ERRORS: [&str; 4] = ["invalid_client", "server_error", "temporarily_unavailable", "slow_down"];
+/// The parameters on which the security or the flow of a login depends.
+const RESERVED_PARAMETERS: &str = "client_id code_challenge code_challenge_method nonce redirect_uri request request_uri \
+    response_mode response_type scope state";
+const GOOGLE: &str = "accounts.google.com";
 
 /// One client of one provider.
-pub(super) struct Client {
+pub(crate) struct Client {
     pub(super) policy: String,
+    pub(super) claim_rules: ClaimRules,
+    /// Changes with `claim_rules`.
+    pub(super) rules_id: String,
     pub(super) forwards_token: bool,
-    issuer: String,
+    pub(super) id_token_header: Option<String>,
+    pub(crate) provider: Arc<Provider>,
+    pub(crate) scopes: Vec<String>,
+    tenants: Vec<String>,
     id: String,
     secret: String,
-    scopes: Vec<String>,
-    provider: Arc<Provider>,
-    token_rules: TokenRules,
-    http: HttpClient,
+    method: Option<ClientMethod>,
+    login_parameters: Vec<(String, String)>,
 }
 
-/// A login that has begun, as its cookie holds it.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Login {
-    nonce: String,
-    verifier: PkceCodeVerifier,
-    pub(super) began_at: u64,
-    /// The path and the query that the user requested.
-    pub(super) target: String,
+/// How the client sends its secret.
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum ClientMethod {
+    Basic,
+    Post,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
-struct IdTokenField {
-    id_token: Option<String>,
-}
-
-impl ExtraTokenFields for IdTokenField {}
-
-type Tokens = StandardTokenResponse<IdTokenField, BasicTokenType>;
-type OauthClient<HasUrls = EndpointSet> = oauth2::Client<
-    BasicErrorResponse,
-    Tokens,
-    BasicTokenIntrospectionResponse,
-    StandardRevocableToken,
-    BasicRevocationErrorResponse,
-    HasUrls,
-    EndpointNotSet,
-    EndpointNotSet,
-    EndpointNotSet,
-    HasUrls,
->;
+/// A token response. Providers differ in the types of its fields, and in how they write a missing one.
+struct Tokens(Value);
 
 // === impl Client ===
 
 impl Client {
-    pub(super) fn new(spec: &CheckSpec, settings: &super::Settings, secret: &str, provider: Arc<Provider>) -> Self {
-        let algorithms = [AlgorithmFamily::Rsa.algorithms(), AlgorithmFamily::Ec.algorithms(), &[Algorithm::EdDSA]];
-        let audiences = std::slice::from_ref(&settings.client_id);
-        let others = settings.scopes.iter().map(String::as_str).filter(|scope| *scope != "openid");
-        Self {
+    pub(super) fn new(
+        spec: &CheckSpec,
+        settings: &Settings,
+        secret: &str,
+        claim_rules: ClaimRules,
+        provider: Arc<Provider>,
+    ) -> Result<Self, CheckError> {
+        let query = settings.login_parameters.trim_start_matches('?').as_bytes();
+        let login_parameters: Vec<_> = form_urlencoded::parse(query).into_owned().collect();
+        let is_reserved = |name: &str| name.is_empty() || RESERVED_PARAMETERS.split(' ').any(|it| it == name);
+        if let Some((name, _)) = login_parameters.iter().find(|(name, _)| is_reserved(name)) {
+            return Err(CheckError::Settings(format!("the login parameter `{name}` cannot be set")));
+        }
+        let id_token_header = settings.id_token_header.as_ref().map(|name| name.to_ascii_lowercase());
+        let others =
+            claim_rules.header_names().chain(["cookie"]).chain(settings.forward_token.then_some("authorization"));
+        if let Some(name) = others.into_iter().find(|name| id_token_header.as_deref() == Some(name)) {
+            return Err(CheckError::Settings(format!(
+                "the ID token cannot be passed in `{name}`, which has another use"
+            )));
+        }
+        let rules = json!([spec.settings["required_claims"], spec.settings["claim_headers"]]).to_string();
+        let scopes = settings.scopes.iter().map(String::as_str).filter(|scope| *scope != "openid");
+        Ok(Self {
             policy: format!("{}/{}", spec.tenant, spec.owner),
+            claim_rules,
+            rules_id: URL_SAFE_NO_PAD.encode(&cache_key(&[rules.as_bytes()])[..9]),
             forwards_token: settings.forward_token,
-            issuer: settings.issuer.clone(),
+            id_token_header,
+            provider,
+            scopes: ["openid"].into_iter().chain(scopes).map(str::to_owned).collect(),
+            tenants: settings.tenants.iter().map(|tenant| tenant.to_ascii_lowercase()).collect(),
             id: settings.client_id.clone(),
             secret: secret.to_owned(),
-            scopes: ["openid"].into_iter().chain(others).map(str::to_owned).collect(),
-            http: provider.source.http.clone(),
-            provider,
-            token_rules: TokenRules::new(&settings.issuer, audiences, &algorithms.concat()),
-        }
+            method: settings.client_method,
+            login_parameters,
+        })
     }
 
-    /// Returns the provider's login page, the state, and what the browser must bring back.
-    pub(super) async fn begin_login(&self, callback: Url, target: &str) -> Result<(Url, String, Login), CheckError> {
-        let client = self.oauth(&self.provider.snapshot().await?.metadata)?;
-        let client = client.set_redirect_uri(RedirectUrl::from_url(callback));
-        let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
-        let nonce = CsrfToken::new_random().into_secret();
-        let (url, state) = client
-            .authorize_url(CsrfToken::new_random)
-            .add_scopes(self.scopes.iter().cloned().map(Scope::new))
-            .add_extra_param("nonce", &nonce)
-            .set_pkce_challenge(challenge)
-            .url();
-        Ok((url, state.into_secret(), Login { nonce, verifier, began_at: now_ms(), target: target.to_owned() }))
+    /// Returns the provider's login page.
+    pub(super) async fn login_url(&self, callback: &Url, state: &str, login: &Login) -> Result<Url, CheckError> {
+        let mut url = self.provider.snapshot().await?.metadata.endpoint("authorization_endpoint")?;
+        let challenge = URL_SAFE_NO_PAD.encode(digest(&SHA256, login.verifier.as_bytes()));
+        url.query_pairs_mut()
+            .extend_pairs([("response_type", "code"), ("client_id", &self.id), ("state", state)])
+            .extend_pairs([("code_challenge", &*challenge), ("code_challenge_method", "S256")])
+            .extend_pairs([
+                ("redirect_uri", callback.as_str()),
+                ("scope", &self.scopes.join(" ")),
+                ("nonce", &login.nonce),
+            ])
+            .extend_pairs(&self.login_parameters);
+        Ok(url)
     }
 
-    /// Exchanges the code. Returns `None` if it is invalid, or if `issuer` shows that another provider sent it.
+    /// Exchanges the code. `issuer` is the callback's parameter of RFC 9207.
     pub(super) async fn finish_login(
         &self,
-        callback: Url,
-        login: Login,
+        callback: &Url,
+        login: &Login,
         code: &str,
         issuer: Option<&str>,
-    ) -> Result<Option<Session>, CheckError> {
-        let snapshot = self.provider.snapshot().await?;
-        let needs_issuer = snapshot.metadata.authorization_response_iss_parameter_supported == Some(true);
-        if issuer.map_or(needs_issuer, |issuer| issuer != self.issuer) {
-            return Ok(None);
+    ) -> Result<Session, LoginError> {
+        let metadata = &self.provider.snapshot().await?.metadata;
+        let is_other =
+            |issuer: &str| issuer != metadata.issuer() && !self.issuers(metadata).iter().any(|it| it == issuer);
+        if issuer.map_or(metadata.is_true("authorization_response_iss_parameter_supported"), is_other) {
+            return Err(LoginError::Rejected("the code is from another issuer".to_owned()));
         }
-        let client = self.oauth(&snapshot.metadata)?.set_redirect_uri(RedirectUrl::from_url(callback));
-        let request = client.exchange_code(AuthorizationCode::new(code.to_owned())).set_pkce_verifier(login.verifier);
-        let Some(tokens) = granted(request.request_async(&self.http).await, |error| error == "invalid_grant")? else {
-            return Ok(None);
-        };
-        let id_token = tokens.extra_fields().id_token.clone().ok_or_else(|| invalid_id_token("it is missing"))?;
-        let claims = self.verify(&id_token).await?;
+        let fields = [("code", code), ("code_verifier", &login.verifier), ("redirect_uri", callback.as_str())];
+        let tokens = self.grant("authorization_code", &fields).await.map_err(|error| match error {
+            // Only this one is the browser's error. The operator must learn of the others.
+            LoginError::Rejected(code) if code != "invalid_grant" => token_endpoint_error(&code),
+            other => other,
+        })?;
+        let id_token = tokens.text("id_token").ok_or_else(|| invalid_id_token("it is missing"))?;
+        let claims = self.verify(id_token).await?;
         if claims.get("nonce").and_then(Value::as_str) != Some(&login.nonce) {
             return Err(invalid_id_token("its nonce is from another login"));
         }
-        let now = now_ms();
-        let session = Session {
-            logged_in_at: now,
-            issued_at: now,
-            expires_at: expiry(&claims).saturating_mul(1000),
-            id_token,
-            refresh_token: String::new(),
-            access_token: String::new(),
+        let (now, expires_at) = (now_ms(), expiry(&claims).saturating_mul(1000));
+        let mut session = Session { logged_in_at: now, issued_at: now, expires_at, ..Session::default() };
+        match self.apply(&mut session, &tokens).await {
+            Err(error @ LoginError::Unavailable(_)) if self.claim_rules.unmet_by(&claims).is_some() => Err(error),
+            _ => Ok(session),
+        }
+    }
+
+    /// Returns `None` if the session has ended.
+    pub(super) async fn refresh(&self, mut session: Session) -> Result<Option<Session>, LoginError> {
+        let tokens = match self.grant("refresh_token", &[("refresh_token", &session.refresh_token)]).await {
+            Err(LoginError::Rejected(_)) => return Ok(None),
+            result => result?,
         };
-        self.with_tokens(session, &tokens).map(Some)
-    }
-
-    /// Returns `None` if the provider has ended the session.
-    pub(super) async fn refresh(&self, mut session: Session) -> Result<Option<Session>, CheckError> {
-        let client = self.oauth(&self.provider.snapshot().await?.metadata)?;
-        let token = RefreshToken::new(session.refresh_token.clone());
-        let result = client.exchange_refresh_token(&token).request_async(&self.http).await;
-        // Providers report a dead refresh token with various errors.
-        let is_final = |error: &str| !RETRYABLE_ERRORS.contains(&error);
-        let Some(tokens) = granted(result, is_final)? else { return Ok(None) };
-        if let Some(id_token) = &tokens.extra_fields().id_token {
-            if self.verify(id_token).await?.get("sub") != session.claims().get("sub") {
-                return Err(invalid_id_token("it is for another user"));
-            }
-            session.id_token.clone_from(id_token);
+        let before = session.claims();
+        if let Some(id_token) = tokens.text("id_token")
+            && self.verify(id_token).await?.get("sub") != before.get("sub")
+        {
+            return Err(invalid_id_token("it is for another user"));
         }
-        self.with_tokens(session, &tokens).map(Some)
+        let previous = session.details.clone();
+        let is_unavailable = matches!(self.apply(&mut session, &tokens).await, Err(LoginError::Unavailable(_)));
+        session.details.is_stale = is_unavailable;
+        if is_unavailable && !previous.is_stale {
+            session.details.claims = previous.claims;
+        }
+        // Only a new login shows whether the provider has omitted a claim, or the user has lost it.
+        let after = session.claims();
+        let is_lost = |name| claims::find(&before, name).is_some() && claims::find(&after, name).is_none();
+        let lacks_id_token = self.id_token_header.is_some() && tokens.text("id_token").is_none();
+        Ok((!lacks_id_token && !self.claim_rules.names().any(is_lost)).then_some(session))
     }
 
-    /// Returns the provider's logout page, if it has one.
-    pub(super) async fn logout_url(&self, session: Option<&Session>) -> Option<Url> {
-        let metadata = &self.provider.snapshot().await.ok()?.metadata;
-        let mut url = metadata.endpoint("end_session_endpoint", metadata.end_session_endpoint.as_deref()).ok()?;
-        let hint = session.map(|it| ("id_token_hint", &it.id_token)).filter(|(_, it)| it.len() <= MAX_HINT_BYTES);
-        url.query_pairs_mut().append_pair("client_id", &self.id).extend_pairs(hint);
-        Some(url)
+    /// Returns the provider's logout page and its parameters, if it has one.
+    pub(super) async fn logout_request(
+        &self,
+        session: Option<&Session>,
+        target: Option<&str>,
+    ) -> Option<(Url, Vec<(&'static str, String)>)> {
+        let url = self.provider.snapshot().await.ok()?.metadata.endpoint("end_session_endpoint").ok()?;
+        let hint = session.map(|it| &*it.id_token).filter(|it| (1..=MAX_HINT_BYTES).contains(&it.len()));
+        // Cognito has its own name for the target.
+        let fields = [
+            ("client_id", Some(&*self.id)),
+            ("id_token_hint", hint),
+            ("post_logout_redirect_uri", target),
+            ("logout_uri", target),
+        ];
+        Some((url, fields.into_iter().filter_map(|(name, value)| Some((name, value?.to_owned()))).collect()))
     }
 
-    /// Revokes a refresh token, if the provider can. `oauth2` would reject a provider without TLS.
+    /// Revokes a refresh token, if the provider can.
     pub(super) async fn revoke(&self, token: &str) -> Result<(), CheckError> {
-        let metadata = &self.provider.snapshot().await?.metadata;
-        let Some(url) = &metadata.revocation_endpoint else { return Ok(()) };
-        let url = metadata.endpoint("revocation_endpoint", Some(url))?;
-        let mut headers = vec![header("content-type", "application/x-www-form-urlencoded")];
-        let mut fields = vec![("token", token), ("token_type_hint", "refresh_token")];
-        if matches!(auth_type(metadata), AuthType::BasicAuth) {
-            let encode = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
-            let credentials = STANDARD.encode(format!("{}:{}", encode(&self.id), encode(&self.secret)));
-            headers.push(header("authorization", format!("Basic {credentials}")));
-        } else {
-            fields.extend([("client_id", self.id.as_str()), ("client_secret", self.secret.as_str())]);
+        if !self.provider.snapshot().await?.metadata.has("revocation_endpoint") {
+            return Ok(());
         }
-        let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-        match self.http.send("POST", url.as_str(), &headers, body.into()).await?.status {
+        match self
+            .post("revocation_endpoint", vec![("token", token), ("token_type_hint", "refresh_token")])
+            .await?
+            .status
+        {
             200..300 => Ok(()),
             status => Err(CheckError::Unavailable(format!("the revocation endpoint returned HTTP {status}"))),
         }
     }
 
-    fn oauth(&self, metadata: &Metadata) -> Result<OauthClient, CheckError> {
-        let login = metadata.endpoint("authorization_endpoint", metadata.authorization_endpoint.as_deref())?;
-        let token = metadata.endpoint("token_endpoint", metadata.token_endpoint.as_deref())?;
-        Ok(OauthClient::<EndpointNotSet>::new(ClientId::new(self.id.clone()))
-            .set_client_secret(ClientSecret::new(self.secret.clone()))
-            .set_auth_type(auth_type(metadata))
-            .set_auth_uri(AuthUrl::from_url(login))
-            .set_token_uri(TokenUrl::from_url(token)))
+    /// Returns whether the policy still lists the tenant of a session.
+    pub(super) fn has_tenant_of(&self, session: &Session) -> bool {
+        let is_listed = |issuer: &str| issuer.split('/').any(|part| self.tenants.iter().any(|tenant| tenant == part));
+        self.tenants.is_empty() || session.claims().get("iss").and_then(Value::as_str).is_some_and(is_listed)
     }
 
-    async fn verify(&self, id_token: &str) -> Result<Claims, CheckError> {
+    /// Returns whether the client sends its secret in the body.
+    pub(crate) fn posts_secret(&self, metadata: &Metadata) -> bool {
+        let methods = metadata.list("token_endpoint_auth_methods_supported");
+        let has_only_post = methods.contains(&"client_secret_post") && !methods.contains(&"client_secret_basic");
+        self.method.map_or(has_only_post, |method| method == ClientMethod::Post)
+    }
+
+    /// Errors omit the body, which can contain tokens.
+    async fn grant(&self, grant_type: &str, fields: &[(&str, &str)]) -> Result<Tokens, LoginError> {
+        let Response { status, body, .. } =
+            self.post("token_endpoint", [&[("grant_type", grant_type)], fields].concat()).await?;
+        let tokens = Tokens(serde_json::from_str(trimmed(&String::from_utf8_lossy(&body))).unwrap_or_default());
+        let unexpected = format!("the token endpoint returned HTTP {status} without an access token");
+        match (status, tokens.text("error").map(|code| haptic_util::truncate(code, 40))) {
+            // An overloaded provider has not rejected the grant, whatever its body says.
+            (429 | 502.., _) => Err(CheckError::Unavailable(unexpected).into()),
+            (_, Some(code)) if INCONCLUSIVE_ERRORS.contains(&&*code) => Err(token_endpoint_error(&code)),
+            (_, Some(code)) => Err(LoginError::Rejected(code)),
+            (200, None) if tokens.text("access_token").is_some() => Ok(tokens),
+            _ => Err(LoginError::Failed(unexpected)),
+        }
+    }
+
+    /// Sends a form with the client's credentials.
+    async fn post<'a>(&'a self, endpoint: &str, mut fields: Vec<(&'a str, &'a str)>) -> Result<Response, CheckError> {
+        let metadata = &self.provider.snapshot().await?.metadata;
+        let mut headers =
+            vec![header("content-type", "application/x-www-form-urlencoded"), header("accept", "application/json")];
+        if self.posts_secret(metadata) {
+            fields.extend([("client_id", self.id.as_str()), ("client_secret", self.secret.as_str())]);
+        } else {
+            let encode = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+            let credentials = STANDARD.encode(format!("{}:{}", encode(&self.id), encode(&self.secret)));
+            headers.push(header("authorization", format!("Basic {credentials}")));
+        }
+        let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
+        self.provider.source.http.send("POST", metadata.endpoint(endpoint)?.as_str(), &headers, body.into()).await
+    }
+
+    /// Returns the values of `iss` that an ID token may have.
+    fn issuers(&self, metadata: &Metadata) -> Vec<String> {
+        let issuer = metadata.issuer();
+        if !self.tenants.is_empty() {
+            return self.tenants.iter().map(|tenant| issuer.replace(TENANT_PLACEHOLDER, tenant)).collect();
+        }
+        [issuer]
+            .into_iter()
+            .chain(issuer.strip_prefix("https://").filter(|host| *host == GOOGLE))
+            .map(str::to_owned)
+            .collect()
+    }
+
+    async fn verify(&self, id_token: &str) -> Result<Claims, LoginError> {
         let mut snapshot = self.provider.snapshot().await?;
-        let result =
-            self.provider.verify(id_token.as_bytes(), &self.token_rules, &mut snapshot, id_token.len()).await?;
-        let claims = result.map_err(|reason| invalid_id_token(&reason.to_string()))?;
+        let algorithm = jsonwebtoken::decode_header(id_token).map_or(Algorithm::RS256, |header| header.alg);
+        let rules = TokenRules::new(&self.issuers(&snapshot.metadata), std::slice::from_ref(&self.id), &[algorithm]);
+        let result = if algorithm.family() == AlgorithmFamily::Hmac {
+            rules.verify(id_token.as_bytes(), &KeySet::of_secret(&self.secret))
+        } else {
+            self.provider.verify(id_token.as_bytes(), &rules, &mut snapshot, id_token.len()).await?
+        };
+        let claims = result.map_err(|reason| invalid_id_token(&format!("{reason} ({algorithm:?})")))?;
         let has_other_audiences = claims.get("aud").and_then(Value::as_array).is_some_and(|it| it.len() > 1);
         if claims.get("azp").map_or(has_other_audiences, |party| *party != self.id) {
             return Err(invalid_id_token("it was issued to another client"));
@@ -220,70 +292,74 @@ impl Client {
         Ok(claims)
     }
 
-    /// Without `expires_in`, the new tokens last as long as those of `session` did.
-    fn with_tokens(&self, mut session: Session, tokens: &Tokens) -> Result<Session, CheckError> {
-        let previous = Duration::from_millis(session.expires_at.saturating_sub(session.issued_at));
-        let lifetime = tokens.expires_in().unwrap_or(previous).as_secs().saturating_mul(1000);
+    /// Puts verified tokens into a session, and adds the missing claims. An error means only that those are not added.
+    async fn apply(&self, session: &mut Session, tokens: &Tokens) -> Result<(), LoginError> {
+        let previous_ms = session.expires_at.saturating_sub(session.issued_at);
+        let access_token = tokens.text("access_token").unwrap_or_default();
+        for (name, field) in [("id_token", &mut session.id_token), ("refresh_token", &mut session.refresh_token)] {
+            tokens.text(name).inspect(|token| (*token).clone_into(field));
+        }
+        session.access_token = if self.forwards_token { access_token.to_owned() } else { String::new() };
         session.issued_at = now_ms();
-        session.expires_at = session.issued_at.saturating_add(lifetime.max(MIN_TOKEN_MS));
-        if let Some(token) = tokens.refresh_token() {
-            session.refresh_token.clone_from(token.secret());
+        let mut expires_at = session.issued_at.saturating_add(tokens.lifetime_ms().unwrap_or(previous_ms));
+        if self.id_token_header.is_some() {
+            expires_at = expires_at.min(expiry(&session.claims()).saturating_mul(1000));
         }
-        session.access_token = if self.forwards_token { tokens.access_token().secret().clone() } else { String::new() };
-        match session.to_bytes().len() {
-            ..=MAX_SESSION_BYTES => Ok(session),
-            bytes => Err(CheckError::Unavailable(format!(
-                "the tokens need {bytes} bytes, but the cookies hold {MAX_SESSION_BYTES}; request fewer scopes or claims"
-            ))),
+        session.expires_at = expires_at.max(session.issued_at + MIN_TOKEN_MS);
+        if !session.id_token.is_empty() {
+            (session.details.claims, session.details.reduced_for) = (Claims::new(), None);
+        }
+        let known = session.claims();
+        if self.claim_rules.names().all(|name| claims::find(&known, name).is_some()) {
+            return Ok(());
+        }
+        let found = self.user_info(access_token, &known).await;
+        let found = found.inspect_err(|error| tracing::warn!(policy = %self.policy, %error, "cannot read UserInfo"))?;
+        session.details.claims.extend(found.into_iter().filter(|(name, _)| self.claim_rules.reads(name)));
+        Ok(())
+    }
+
+    async fn user_info(&self, access_token: &str, known: &Claims) -> Result<Claims, LoginError> {
+        let metadata = &self.provider.snapshot().await?.metadata;
+        if !metadata.has("userinfo_endpoint") {
+            return Ok(Claims::new());
+        }
+        let headers =
+            vec![header("authorization", format!("Bearer {access_token}")), header("accept", "application/json")];
+        let url = metadata.endpoint("userinfo_endpoint")?;
+        let http = &self.provider.source.http;
+        let failed = |reason: &str| LoginError::Failed(format!("the ID token lacks a claim, and UserInfo {reason}"));
+        http.allowed_url(url.as_str()).map_err(|_| failed("is not in `request_checks.allowed_urls`"))?;
+        let Response { status, body, .. } = http.send("GET", url.as_str(), &headers, Vec::new()).await?;
+        // A signed response comes over the same connection as a plain one, so its signature adds nothing.
+        let found = serde_json::from_slice(&body).unwrap_or_else(|_| unverified_claims(body.trim_ascii()));
+        match status {
+            200 if found.get("sub").map(claims::text) == known.get("sub").map(claims::text) => Ok(found),
+            200 => Err(failed("is invalid, or for another user")),
+            429 | 500.. => Err(CheckError::Unavailable(format!("UserInfo returned HTTP {status}")).into()),
+            _ => Err(failed(&format!("returned HTTP {status}"))),
         }
     }
 }
 
-impl<'c> AsyncHttpClient<'c> for HttpClient {
-    type Error = CheckError;
-    type Future = Pin<Box<dyn Future<Output = Result<HttpResponse, CheckError>> + Send + 'c>>;
+// === impl Tokens ===
 
-    fn call(&'c self, request: HttpRequest) -> Self::Future {
-        Box::pin(async move {
-            let (head, body) = request.into_parts();
-            let headers = head.headers.iter().map(|(name, value)| header(name.as_str(), value.as_bytes())).collect();
-            let response = self.send(head.method.as_str(), &head.uri.to_string(), &headers, body).await?;
-            // An overloaded provider has not rejected the grant, whatever its body says.
-            if !matches!(response.status, 200 | 400 | 401 | 403) {
-                return Err(CheckError::Unavailable(format!("the token endpoint returned HTTP {}", response.status)));
-            }
-            let converted = oauth2::http::Response::builder().status(response.status).body(response.body);
-            converted.map_err(|error| CheckError::Unavailable(error.to_string()))
-        })
+impl Tokens {
+    fn text(&self, name: &str) -> Option<&str> {
+        self.0[name].as_str().filter(|text| !text.is_empty())
+    }
+
+    /// Entra ID's v1 endpoints write the number as text. Some providers write 0 for an unknown lifetime.
+    fn lifetime_ms(&self) -> Option<u64> {
+        let seconds: u64 = claims::text(&self.0["expires_in"]).split('.').next()?.parse().ok()?;
+        (seconds > 0).then(|| seconds.saturating_mul(1000))
     }
 }
 
-fn auth_type(metadata: &Metadata) -> AuthType {
-    let supports = |method| metadata.token_endpoint_auth_methods_supported.iter().flatten().any(|it| it == method);
-    if supports("client_secret_post") && !supports("client_secret_basic") {
-        AuthType::RequestBody
-    } else {
-        AuthType::BasicAuth
-    }
+fn token_endpoint_error(code: &str) -> LoginError {
+    LoginError::Failed(format!("the token endpoint returned the error {code:?}"))
 }
 
-/// Returns `None` if the code or the refresh token is no longer valid. Errors omit the body, which can contain tokens.
-fn granted(
-    result: Result<Tokens, RequestTokenError<CheckError, BasicErrorResponse>>,
-    is_final: fn(&str) -> bool,
-) -> Result<Option<Tokens>, CheckError> {
-    match result {
-        Ok(tokens) => Ok(Some(tokens)),
-        Err(RequestTokenError::ServerResponse(response)) if is_final(response.error().as_ref()) => Ok(None),
-        Err(RequestTokenError::ServerResponse(response)) => {
-            let code = haptic_util::truncate(response.error().as_ref(), 40);
-            Err(CheckError::Unavailable(format!("the token endpoint returned the error {code:?}")))
-        }
-        Err(RequestTokenError::Request(error)) => Err(error),
-        Err(_) => Err(CheckError::Unavailable("the token endpoint's response is invalid".to_owned())),
-    }
-}
-
-fn invalid_id_token(reason: &str) -> CheckError {
-    CheckError::Unavailable(format!("the provider's ID token is invalid: {reason}"))
+fn invalid_id_token(reason: &str) -> LoginError {
+    LoginError::Failed(format!("the provider's ID token is invalid: {reason}"))
 }

@@ -1,5 +1,7 @@
 //! Reads and writes the encrypted cookies of one check on one host.
 
+use std::time::Duration;
+
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_request::{CheckError, HeaderEdit, Headers, Request};
 use ring::{
@@ -23,21 +25,34 @@ pub(super) const MAX_SESSION_BYTES: usize = (SESSION_COOKIES.len() * CHUNK_BYTES
 const LOGIN: &str = "login-";
 pub(super) const LOGIN_SECONDS: u64 = 15 * 60;
 /// Unfinished logins must not make the requests too large.
-const MAX_LOGIN_BYTES: usize = 4096;
+const MAX_LOGIN_BYTES: usize = 7800;
+/// The end of the name of a login's second cookie.
+const OVERFLOW: &str = "-1";
+const LAST_LOGIN: &str = "last";
 
 /// The key of a check's cookies. Every pod derives the same one.
 pub(super) struct CookieKey {
     secret: Prk,
     /// Separates the cookies of several policies on one host.
-    name: String,
+    pub(super) name: String,
+    /// The hosts of this domain share their cookies.
+    domain: Option<String>,
+}
+
+/// Encrypts the values of one check for one host or domain.
+#[derive(Clone)]
+pub(super) struct Cipher {
+    secret: Prk,
+    /// The prefix of the cookies' names, and the host or domain.
+    pub(super) scope: String,
 }
 
 /// The cookies of one request.
 pub(super) struct Cookies<'a> {
-    key: &'a CookieKey,
-    host: String,
+    pub(super) cipher: Cipher,
     prefix: String,
-    is_secure: bool,
+    /// The attributes that depend on the request.
+    attributes: String,
     /// The check's cookies, without the prefix of their names.
     own: Vec<(&'a str, &'a str)>,
     others: Vec<&'a [u8]>,
@@ -49,13 +64,17 @@ pub(super) fn random<const N: usize>() -> Result<[u8; N], CheckError> {
     Ok(bytes)
 }
 
+pub(super) fn random_text<const N: usize>() -> Result<String, CheckError> {
+    Ok(URL_SAFE_NO_PAD.encode(random::<N>()?))
+}
+
 // === impl CookieKey ===
 
 impl CookieKey {
     /// `identity` is a digest of everything that a session is bound to, except for the host.
-    pub(super) fn new(secret: &str, identity: &CacheKey) -> Self {
+    pub(super) fn new(secret: &str, identity: &CacheKey, domain: Option<String>) -> Self {
         let name: String = identity[..4].iter().map(|byte| format!("{byte:02x}")).collect();
-        Self { secret: Salt::new(HKDF_SHA256, identity).extract(secret.as_bytes()), name }
+        Self { secret: Salt::new(HKDF_SHA256, identity).extract(secret.as_bytes()), name, domain }
     }
 }
 
@@ -64,8 +83,15 @@ impl CookieKey {
 impl<'a> Cookies<'a> {
     pub(super) fn new(key: &'a CookieKey, request: &'a Request, host: &str) -> Self {
         let is_secure = request.scheme == "https";
-        // Browsers do not let other hosts or plain HTTP set a cookie with the prefix `__Host-`.
-        let prefix = format!("{}haptic-{}-", if is_secure { "__Host-" } else { "" }, key.name);
+        let covers_host =
+            |domain: &&str| host.strip_suffix(domain).is_some_and(|it| it.is_empty() || it.ends_with('.'));
+        let domain = key.domain.as_deref().filter(covers_host);
+        // Browsers do not let plain HTTP set a cookie with either prefix, nor another host one with `__Host-`.
+        let restriction = if domain.is_some() { "__Secure-" } else { "__Host-" };
+        let prefix = format!("{}haptic-{}-", if is_secure { restriction } else { "" }, key.name);
+        let attributes = domain.map(|domain| format!("; Domain={domain}")).unwrap_or_default();
+        let attributes = attributes + if is_secure { "; Secure" } else { "" };
+        let cipher = Cipher { secret: key.secret.clone(), scope: format!("{prefix}{}", domain.unwrap_or(host)) };
         let (mut own, mut others) = (Vec::new(), Vec::new());
         let pairs = request.header_values("cookie").flat_map(|value| value.split(|byte| *byte == b';'));
         for pair in pairs.map(<[u8]>::trim_ascii).filter(|pair| !pair.is_empty()) {
@@ -74,7 +100,7 @@ impl<'a> Cookies<'a> {
                 None => others.push(pair),
             }
         }
-        Self { key, host: host.to_owned(), prefix, is_secure, own, others }
+        Self { cipher, prefix, attributes, own, others }
     }
 
     /// Returns the edit that hides the check's cookies from the backend.
@@ -91,12 +117,12 @@ impl<'a> Cookies<'a> {
         for name in SESSION_COOKIES.get(1..count.parse().ok()?)? {
             text.push_str(self.get(name)?);
         }
-        self.open("session", &text)
+        self.cipher.open("session", &text)
     }
 
     /// `session` must not be larger than [`MAX_SESSION_BYTES`].
-    pub(super) fn set_session(&self, session: &[u8], seconds: u64) -> Result<Headers, CheckError> {
-        let sealed = self.seal("session", session)?;
+    pub(super) fn set_session(&self, session: &[u8], lifetime: Duration) -> Result<Headers, CheckError> {
+        let (sealed, seconds) = (self.cipher.seal("session", session)?, lifetime.as_secs() + 1);
         // With the count, a chunk that remains from a larger session is harmless.
         let count = (sealed.len() + 1).div_ceil(CHUNK_BYTES);
         let text = format!("{count}{sealed}");
@@ -107,18 +133,21 @@ impl<'a> Cookies<'a> {
     }
 
     pub(super) fn clear_session(&self) -> Headers {
-        SESSION_COOKIES.iter().map(|name| self.set(name, "", 0)).collect()
+        SESSION_COOKIES.iter().chain(&[LAST_LOGIN]).map(|name| self.set(name, "", 0)).collect()
     }
 
     /// Returns the login that this browser began with `state`.
     pub(super) fn login(&self, state: &str) -> Option<Vec<u8>> {
-        self.open(&format!("{LOGIN}{state}"), self.get(&login_name(state))?)
+        let [first, second] = login_names(state).map(|name| self.get(&name));
+        self.cipher.open(&format!("{LOGIN}{state}"), &[first?, second.unwrap_or_default()].concat())
     }
 
     /// Gives each login its own cookie, so that several tabs can log in at once, and removes the oldest ones.
     pub(super) fn set_login(&self, state: &str, login: &[u8]) -> Result<Headers, CheckError> {
-        let sealed = self.seal(&format!("{LOGIN}{state}"), login)?;
-        let mut headers = vec![self.set(&login_name(state), &sealed, LOGIN_SECONDS)];
+        let sealed = self.cipher.seal(&format!("{LOGIN}{state}"), login)?;
+        let chunks = login_names(state).into_iter().zip(sealed.as_bytes().chunks(CHUNK_BYTES));
+        let mut headers: Headers =
+            chunks.map(|(name, it)| self.set(&name, &String::from_utf8_lossy(it), LOGIN_SECONDS)).collect();
         let mut bytes = sealed.len();
         // Browsers send the oldest cookie first.
         for (name, value) in self.own.iter().rev().filter(|(name, _)| is_login_name(name)).take(32) {
@@ -130,8 +159,18 @@ impl<'a> Cookies<'a> {
         Ok(headers)
     }
 
-    pub(super) fn clear_login(&self, state: &str) -> (String, Vec<u8>) {
-        self.set(&login_name(state), "", 0)
+    pub(super) fn clear_login(&self, state: &str) -> Headers {
+        login_names(state).iter().filter(|name| self.get(name).is_some()).map(|name| self.set(name, "", 0)).collect()
+    }
+
+    /// Returns the end of a login within the last seconds, and how many came directly before it.
+    pub(super) fn last_login(&self) -> Option<[u64; 2]> {
+        let (time, loops) = self.get(LAST_LOGIN)?.split_once('.')?;
+        Some([time.parse().ok()?, loops.parse::<u8>().ok()?.into()])
+    }
+
+    pub(super) fn set_last_login(&self, [time, loops]: [u64; 2]) -> (String, Vec<u8>) {
+        self.set(LAST_LOGIN, &format!("{time}.{loops}"), 5)
     }
 
     fn get(&self, name: &str) -> Option<&'a str> {
@@ -139,42 +178,48 @@ impl<'a> Cookies<'a> {
     }
 
     fn set(&self, name: &str, value: &str, seconds: u64) -> (String, Vec<u8>) {
-        let (prefix, secure) = (&self.prefix, if self.is_secure { "; Secure" } else { "" });
+        let Self { prefix, attributes, .. } = self;
         // With `Strict`, the browser would send no cookie when it returns from the provider.
         header(
             "set-cookie",
-            format!("{prefix}{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"),
+            format!("{prefix}{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{attributes}"),
         )
     }
+}
 
-    fn seal(&self, purpose: &str, plain: &[u8]) -> Result<String, CheckError> {
+// === impl Cipher ===
+
+impl Cipher {
+    pub(super) fn seal(&self, purpose: &str, plain: &[u8]) -> Result<String, CheckError> {
         let salt = random::<SALT_BYTES>()?;
         let mut sealed = plain.to_vec();
-        self.cipher(purpose, &salt)
+        self.key(purpose, &salt)
             .and_then(|(key, nonce)| key.seal_in_place_append_tag(nonce, Aad::empty(), &mut sealed).ok())
             .ok_or_else(|| CheckError::Unavailable("cannot encrypt a cookie".to_owned()))?;
         Ok(URL_SAFE_NO_PAD.encode([salt.as_slice(), &sealed].concat()))
     }
 
-    fn open(&self, purpose: &str, text: &str) -> Option<Vec<u8>> {
+    pub(super) fn open(&self, purpose: &str, text: &str) -> Option<Vec<u8>> {
         let mut bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         let (salt, sealed) = bytes.split_at_mut_checked(SALT_BYTES)?;
-        let (key, nonce) = self.cipher(purpose, salt)?;
+        let (key, nonce) = self.key(purpose, salt)?;
         Some(key.open_in_place(nonce, Aad::empty(), sealed).ok()?.to_vec())
     }
 
     /// Derives a key for a single value. Anyone can make the check encrypt, so random nonces under one key could repeat.
-    fn cipher(&self, purpose: &str, salt: &[u8]) -> Option<(LessSafeKey, Nonce)> {
-        let context = [self.prefix.as_bytes(), self.host.as_bytes(), b"\0", purpose.as_bytes(), b"\0", salt];
-        let key = UnboundKey::from(self.key.secret.expand(&context, &AES_256_GCM).ok()?);
+    fn key(&self, purpose: &str, salt: &[u8]) -> Option<(LessSafeKey, Nonce)> {
+        let context = [self.scope.as_bytes(), b"\0", purpose.as_bytes(), b"\0", salt];
+        let key = UnboundKey::from(self.secret.expand(&context, &AES_256_GCM).ok()?);
         Some((LessSafeKey::new(key), Nonce::assume_unique_for_key([0; 12])))
     }
 }
 
-fn login_name(state: &str) -> String {
-    format!("{LOGIN}{}", URL_SAFE_NO_PAD.encode(&cache_key(&[state.as_bytes()])[..6]))
+fn login_names(state: &str) -> [String; 2] {
+    let name = format!("{LOGIN}{}", URL_SAFE_NO_PAD.encode(&cache_key(&[state.as_bytes()])[..6]));
+    [name.clone(), name + OVERFLOW]
 }
 
 fn is_login_name(name: &str) -> bool {
-    name.strip_prefix(LOGIN).is_some_and(|id| id.len() == 8 && URL_SAFE_NO_PAD.decode(id).is_ok())
+    let parts = name.strip_prefix(LOGIN).and_then(|rest| rest.split_at_checked(8));
+    parts.is_some_and(|(id, end)| URL_SAFE_NO_PAD.decode(id).is_ok() && ["", OVERFLOW].contains(&end))
 }

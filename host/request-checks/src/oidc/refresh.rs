@@ -1,46 +1,48 @@
 //! Decides when a session is refreshed, and uses each refresh token once.
 //!
-//! A provider that rotates refresh tokens can end the session if it gets one twice. Within a pod, requests share one
-//! refresh. Pods share nothing, so each refreshes at another time, and the browser brings the result to the others.
+//! A provider that rotates refresh tokens can end the session if it gets one twice. The requests of a pod share one
+//! refresh, and so do the pods if they have a store. Without one, each pod refreshes at another time, and the browser
+//! brings the result to the others.
 
 use std::{
-    collections::BTreeMap,
     hash::{BuildHasher as _, RandomState},
-    sync::{Arc, LazyLock, Weak},
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
-use haptic_request::CheckError;
-use parking_lot::Mutex;
 use tokio::{
     sync::watch,
-    time::{Instant, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
-    client::Client,
+    Client, LoginError,
+    cookies::Cipher,
     session::{Session, now_ms},
+    storage::{Entry, Storage},
 };
-use crate::cache::{Cache, cache_key};
+use crate::cache::cache_key;
 
-/// How long requests with the previous cookies get the result of a refresh.
-const RESULT_LIFETIME: Duration = Duration::from_mins(1);
+/// How long a result is kept at least. It is also kept until its tokens expire, because its response may get lost.
+const MIN_RESULT_LIFETIME: Duration = Duration::from_mins(1);
+const MAX_RESULT_LIFETIME: Duration = Duration::from_hours(24);
 const ERROR_LIFETIME: Duration = Duration::from_secs(5);
 /// How long a request waits for the provider while its tokens are still valid.
 const MAX_EARLY_WAIT: Duration = Duration::from_secs(2);
 /// Limits how many remembered results, which have expired in turn, one request follows.
 const MAX_STEPS: usize = 64;
-const TENANT_BYTES: usize = 4 << 20;
+/// How long other pods wait for the one that has begun a refresh. It exceeds the timeout of a request to the provider.
+const LOCK_LIFETIME: Duration = Duration::from_secs(12);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The values in the store that are no session.
+const RUNNING: &[u8] = b"running";
+const ENDED: &[u8] = b"ended";
 
-/// Each tenant has its own refreshes, so that it cannot evict those of another. They outlast a change of a check.
-static TENANTS: Mutex<BTreeMap<String, Weak<Refreshes>>> = Mutex::new(BTreeMap::new());
 static POD: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
-/// The running and the recent refreshes of one tenant.
-pub(super) type Refreshes = Mutex<Cache<Refresh>>;
-/// Has the time and the result once the provider has responded.
-type Refresh = watch::Receiver<Option<(Instant, RefreshResult)>>;
-type RefreshResult = Result<Option<Session>, CheckError>;
+/// Has the result and its expiry once the provider has responded.
+pub(super) type Refresh = watch::Receiver<Option<(Instant, RefreshResult)>>;
+type RefreshResult = Result<Option<Session>, LoginError>;
 
 pub(super) enum Freshness {
     Current(Session),
@@ -48,37 +50,32 @@ pub(super) enum Freshness {
     Ended,
 }
 
-pub(super) fn refreshes_of(tenant: &str) -> Arc<Refreshes> {
-    let mut tenants = TENANTS.lock();
-    tenants.get(tenant).and_then(Weak::upgrade).unwrap_or_else(|| {
-        let refreshes = Arc::new(Mutex::new(Cache::new(TENANT_BYTES)));
-        tenants.retain(|_, it| it.strong_count() > 0);
-        tenants.insert(tenant.to_owned(), Arc::downgrade(&refreshes));
-        refreshes
-    })
-}
-
 pub(super) async fn keep_fresh(
     client: &Arc<Client>,
-    refreshes: &Arc<Refreshes>,
+    storage: &Storage,
+    cipher: &Cipher,
     mut session: Session,
-) -> Result<Freshness, CheckError> {
+) -> Result<Freshness, LoginError> {
     let now = now_ms();
-    let is_valid = |it: &Session| now < it.expires_at && !(client.forwards_token && it.access_token.is_empty());
+    let forwards_id_token = client.id_token_header.is_some();
+    let lacks_token = |it: &Session| {
+        (client.forwards_token && it.access_token.is_empty()) || (forwards_id_token && it.id_token.is_empty())
+    };
+    let is_valid = |it: &Session| now < it.expires_at && !lacks_token(it);
     if session.refresh_token.is_empty() {
-        let continues = is_valid(&session) || !client.forwards_token;
+        let continues = is_valid(&session) || !(client.forwards_token || forwards_id_token);
         return Ok(if continues { Freshness::Current(session) } else { Freshness::Ended });
     }
     if is_valid(&session) {
         if now >= refresh_time(&session)
-            && let Ok(Ok(Some(newer))) = timeout(MAX_EARLY_WAIT, refresh_once(client, refreshes, &session)).await
+            && let Ok(Ok(Some(newer))) = timeout(MAX_EARLY_WAIT, refresh_once(client, storage, cipher, &session)).await
         {
             return Ok(Freshness::Refreshed(newer));
         }
         return Ok(Freshness::Current(session));
     }
     for _ in 0..MAX_STEPS {
-        match refresh_once(client, refreshes, &session).await? {
+        match refresh_once(client, storage, cipher, &session).await? {
             Some(newer) if is_valid(&newer) => return Ok(Freshness::Refreshed(newer)),
             Some(newer) => session = newer,
             None => break,
@@ -93,35 +90,59 @@ fn refresh_time(session: &Session) -> u64 {
     session.issued_at + thousandth * (500 + POD.hash_one(session.issued_at) % 400)
 }
 
-async fn refresh_once(client: &Arc<Client>, refreshes: &Arc<Refreshes>, session: &Session) -> RefreshResult {
-    let key = cache_key(&[client.policy.as_bytes(), &session.to_bytes()]);
+async fn refresh_once(client: &Arc<Client>, storage: &Storage, cipher: &Cipher, session: &Session) -> RefreshResult {
+    let times = [session.logged_in_at, session.issued_at].map(u64::to_be_bytes).concat();
+    let key = cache_key(&[client.policy.as_bytes(), session.refresh_token.as_bytes(), &times, cipher.scope.as_bytes()]);
+    let is_kept = |refresh: &Refresh| refresh.borrow().as_ref().is_none_or(|(expiry, _)| Instant::now() < *expiry);
     let mut refresh = {
-        let mut recent = refreshes.lock();
-        recent.get(&key).filter(is_recent).unwrap_or_else(|| {
+        let mut recent = storage.caches.refreshes.lock();
+        recent.get(&key).filter(is_kept).unwrap_or_else(|| {
             let (sender, refresh) = watch::channel(None);
             recent.insert(key, refresh.clone(), 1024);
-            let (client, refreshes, session) = (client.clone(), refreshes.clone(), session.clone());
+            let (client, storage, cipher, session) = (client.clone(), storage.clone(), cipher.clone(), session.clone());
             // The new refresh token must not get lost when the request is cancelled.
             tokio::spawn(async move {
-                let result = client.refresh(session).await;
+                let result = refresh_among_pods(&client, &storage.entry("refresh", &key, &cipher), &session).await;
                 if let Err(error) = &result {
                     tracing::debug!(policy = %client.policy, %error, "cannot refresh a session");
                 }
-                let bytes = result.iter().flatten().map(|it| it.to_bytes().len() * 4 / 3).sum::<usize>();
-                sender.send_replace(Some((Instant::now(), result)));
-                refreshes.lock().insert(key, sender.subscribe(), 1024 + bytes);
+                let bytes = result.iter().flatten().map(Session::memory_bytes).sum::<usize>();
+                sender.send_replace(Some((Instant::now() + lifetime_of(&result), result)));
+                storage.caches.refreshes.lock().insert(key, sender.subscribe(), 1024 + bytes);
             });
             refresh
         })
     };
     let result = refresh.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
-    result.map_or_else(|| Err(CheckError::Unavailable("the refresh was cancelled".to_owned())), |(_, result)| result)
+    result.map_or_else(|| Err(LoginError::Failed("the refresh was cancelled".to_owned())), |(_, result)| result)
 }
 
-fn is_recent(refresh: &Refresh) -> bool {
-    match &*refresh.borrow() {
-        None => true,
-        Some((at, Ok(_))) => at.elapsed() < RESULT_LIFETIME,
-        Some((at, Err(_))) => at.elapsed() < ERROR_LIFETIME,
+/// Refreshes, unless the store shows that another pod does.
+async fn refresh_among_pods(client: &Client, entry: &Entry<'_>, session: &Session) -> RefreshResult {
+    let deadline = Instant::now() + LOCK_LIFETIME;
+    while matches!(entry.set(RUNNING, LOCK_LIFETIME, Some("NX")).await, Ok(false)) && Instant::now() < deadline {
+        match entry.get().await {
+            Ok(Some(result)) if result != RUNNING => return Ok(Session::from_bytes(&result)),
+            _ => sleep(POLL_INTERVAL).await,
+        }
+    }
+    let result = client.refresh(session.clone()).await;
+    match &result {
+        Ok(newer) => {
+            let bytes = newer.as_ref().map_or(ENDED.to_vec(), Session::to_bytes);
+            let _ = entry.set(&bytes, lifetime_of(&result), None).await;
+        }
+        Err(_) => entry.delete().await.unwrap_or_default(),
+    }
+    result
+}
+
+/// A session that has ended keeps its used refresh token, so that result is kept longest.
+fn lifetime_of(result: &RefreshResult) -> Duration {
+    match result {
+        Ok(Some(newer)) => Duration::from_millis(newer.expires_at.saturating_sub(now_ms()))
+            .clamp(MIN_RESULT_LIFETIME, MAX_RESULT_LIFETIME),
+        Ok(None) => MAX_RESULT_LIFETIME,
+        Err(_) => ERROR_LIFETIME,
     }
 }

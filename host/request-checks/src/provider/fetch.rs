@@ -2,37 +2,42 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use haptic_request::{CheckError, FetchedKeys, KeySource, SourceId};
+use haptic_request::{CheckError, CheckKind, CheckSpec, FetchedKeys, KeySource, SourceId};
 use ring::digest::{SHA256, digest};
-use serde::Deserialize;
+use serde_json::{Value, json};
 use url::Url;
 
 use crate::{
+    cache::{CacheKey, cache_key},
     http::{HttpClient, parse_url},
+    response::header,
     token::{KeySet, LEEWAY_SECONDS},
+    trimmed,
 };
+
+/// The part of an issuer that Entra ID replaces with each user's tenant.
+pub(crate) const TENANT_PLACEHOLDER: &str = "{tenantid}";
 
 /// The place from which a check gets its keys.
 pub(crate) struct Source {
     pub(crate) id: SourceId,
+    /// A digest of the allowed URLs, the CA and the credential.
+    pub(crate) access: CacheKey,
     pub(crate) tenant: String,
     pub(crate) http: HttpClient,
     url: Url,
     /// With an issuer, `url` is its discovery document. Otherwise it is the key set.
-    issuer: Option<String>,
+    pub(crate) issuer: Option<String>,
+    has_tenants: bool,
+    /// The bearer token for both documents.
+    token: Option<String>,
 }
 
-/// The fields of a discovery document that the checks use.
-#[derive(Default, Deserialize)]
+/// A discovery document. A field of the wrong type counts as missing, because most are optional.
+#[derive(Default)]
 pub(crate) struct Metadata {
-    issuer: String,
-    jwks_uri: String,
-    pub(crate) authorization_endpoint: Option<String>,
-    pub(crate) token_endpoint: Option<String>,
-    pub(crate) end_session_endpoint: Option<String>,
-    pub(crate) revocation_endpoint: Option<String>,
-    pub(crate) token_endpoint_auth_methods_supported: Option<Vec<String>>,
-    pub(crate) authorization_response_iss_parameter_supported: Option<bool>,
+    fields: Value,
+    needs_tls: bool,
 }
 
 /// Returns `None` for keys from the future, whose age is unknown.
@@ -48,27 +53,43 @@ fn unix_time() -> Duration {
 // === impl Source ===
 
 impl Source {
-    pub(crate) fn new(tenant: &str, source: KeySource<'_>, allowed_urls: &[String]) -> Result<Self, CheckError> {
-        let (url, issuer) = match source {
-            KeySource::KeySet { url } => (url.to_owned(), None),
-            KeySource::Discovery { issuer } if parse_url(issuer).is_none() || issuer.contains(['?', '#']) => {
-                return Err(CheckError::Settings("the issuer must be an http or https URL without a query".to_owned()));
-            }
-            KeySource::Discovery { issuer } => {
-                (format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/')), Some(issuer.to_owned()))
-            }
+    pub(crate) fn new(spec: &CheckSpec, source: KeySource<'_>) -> Result<Self, CheckError> {
+        let invalid = |reason: &str| CheckError::Settings(reason.to_owned());
+        let (CheckKind::Jwt { urls } | CheckKind::Oidc { urls }) = &spec.kind else {
+            return Err(invalid("the check has no identity provider"));
         };
-        let http = HttpClient::new(allowed_urls)?;
-        let url = http.allowed_url(&url).map_err(|reason| {
-            CheckError::Settings(format!("{reason}; the identity provider must be in `request_checks.allowed_urls`"))
+        let (url, issuer, has_tenants) = match source {
+            KeySource::KeySet { url } => (Some(url), None, false),
+            KeySource::Discovery { issuer } => (None, Some(issuer), false),
+            KeySource::CustomDiscovery { issuer, url, has_tenants } => (url, Some(issuer), has_tenants),
+        };
+        let of_issuer = issuer.filter(|it| parse_url(it).is_some() && !it.contains(['?', '#']));
+        let of_issuer = of_issuer.map(|it| format!("{}/.well-known/openid-configuration", it.trim_end_matches('/')));
+        let url = url.or(of_issuer.as_deref());
+        let url = url.ok_or_else(|| invalid("the issuer must be an http or https URL without a query"))?;
+
+        let [ca, token] = ["ca.crt", "token"].map(|key| spec.secrets.get(key).map(|value| trimmed(value)));
+        if token.is_some_and(|token| !token.bytes().all(|byte| byte.is_ascii_graphic())) {
+            return Err(invalid("`token` must be one word"));
+        }
+        // A credential for one provider must not reach the policy's others.
+        let of_tokens = spec.bearer_key_sources(spec.settings.get("bearer").unwrap_or(&spec.settings));
+        let is_login_only = matches!(spec.kind, CheckKind::Oidc { .. }) && spec.settings.get("bearer").is_none();
+        let token = token.filter(|_| is_login_only || of_tokens.first() == Some(&source));
+        let http = HttpClient::new(urls)?;
+        let http = if let Some(pem) = ca { http.with_ca(pem)? } else { http };
+        let url = http.allowed_url(url).map_err(|reason| {
+            invalid(&format!("{reason}; the identity provider must be in `request_checks.allowed_urls`"))
         })?;
         let mut id = SourceId::default();
-        id.copy_from_slice(digest(&SHA256, source.identity(tenant).as_bytes()).as_ref());
-        Ok(Self { id, tenant: tenant.to_owned(), http, url, issuer })
+        id.copy_from_slice(digest(&SHA256, source.identity(&spec.tenant).as_bytes()).as_ref());
+        let access = cache_key(&[json!([urls, ca, token]).to_string().as_bytes()]);
+        let [issuer, token] = [issuer, token].map(|text| text.map(str::to_owned));
+        Ok(Self { id, access, tenant: spec.tenant.clone(), http, url, issuer, has_tenants, token })
     }
 
     /// Returns the provider's origin, for the log. The path and the query can contain a credential.
-    pub(super) fn origin(&self) -> String {
+    pub(crate) fn origin(&self) -> String {
         self.url.origin().ascii_serialization()
     }
 
@@ -78,8 +99,11 @@ impl Source {
             Some(_) => Some(self.get(&self.url, "discovery document").await?),
             None => None,
         };
-        let (_, url) = self.locate_keys(discovery.as_deref())?;
-        Ok(FetchedKeys { source: self.id, fetched_at_ms, key_set: self.get(&url, "key set").await?, discovery })
+        let key_set = match self.locate_keys(discovery.as_deref())? {
+            (_, Some(url)) => self.get(&url, "key set").await?,
+            (_, None) => r#"{"keys":[]}"#.to_owned(),
+        };
+        Ok(FetchedKeys { source: self.id, fetched_at_ms, key_set, discovery })
     }
 
     /// Validates the documents, wherever they were fetched.
@@ -89,21 +113,35 @@ impl Source {
         Ok((keys.map_err(|reason| CheckError::Unavailable(format!("the key set {reason}")))?, metadata))
     }
 
-    /// Returns the metadata and the URL of the key set.
-    fn locate_keys(&self, discovery: Option<&str>) -> Result<(Metadata, Url), CheckError> {
-        let Some(issuer) = &self.issuer else { return Ok((Metadata::default(), self.url.clone())) };
-        let metadata: Metadata = serde_json::from_str(discovery.unwrap_or_default())
-            .map_err(|_| CheckError::Unavailable("the discovery document is invalid".to_owned()))?;
-        if metadata.issuer != *issuer {
-            let found = haptic_util::truncate(&metadata.issuer, 200);
-            return Err(CheckError::Unavailable(format!("the provider's issuer is {found:?}, not {issuer:?}")));
+    /// Returns the metadata, and the URL of the key set unless the provider signs only with its clients' secrets.
+    fn locate_keys(&self, discovery: Option<&str>) -> Result<(Metadata, Option<Url>), CheckError> {
+        let Some(issuer) = &self.issuer else { return Ok((Metadata::default(), Some(self.url.clone()))) };
+        let fields = serde_json::from_str(trimmed(discovery.unwrap_or_default())).ok().filter(Value::is_object);
+        let fields = fields.ok_or_else(|| CheckError::Unavailable("the discovery document is invalid".to_owned()))?;
+        let metadata = Metadata { fields, needs_tls: self.url.scheme() == "https" };
+        let template = metadata.issuer().split_once(TENANT_PLACEHOLDER);
+        let is_template = template.is_some_and(|(start, end)| issuer.starts_with(start) && issuer.ends_with(end));
+        if if self.has_tenants { !is_template } else { metadata.issuer() != issuer } {
+            let found = haptic_util::truncate(metadata.issuer(), 200);
+            return Err(CheckError::Unavailable(match (self.has_tenants, is_template) {
+                (true, _) => format!("the provider's issuer {found:?} has no tenants; remove `oidc-tenants`"),
+                (_, true) => {
+                    format!("the provider's issuer is {found:?}; set `oidc-tenants`, or name one tenant's issuer")
+                }
+                _ => format!("the provider's issuer is {found:?}, not {issuer:?}"),
+            }));
         }
-        let url = metadata.endpoint("jwks_uri", Some(&metadata.jwks_uri))?;
-        Ok((metadata, self.http.allowed_url(url.as_str()).map_err(CheckError::Unavailable)?))
+        let algorithms = metadata.list("id_token_signing_alg_values_supported");
+        if !metadata.has("jwks_uri") && !algorithms.is_empty() && algorithms.iter().all(|it| it.starts_with("HS")) {
+            return Ok((metadata, None));
+        }
+        let url = self.http.allowed_url(metadata.endpoint("jwks_uri")?.as_str()).map_err(CheckError::Unavailable)?;
+        Ok((metadata, Some(url)))
     }
 
     async fn get(&self, url: &Url, what: &str) -> Result<String, CheckError> {
-        let headers = vec![("accept".to_owned(), b"application/json, application/jwk-set+json".to_vec())];
+        let mut headers = vec![header("accept", "application/json, application/jwk-set+json")];
+        headers.extend(self.token.as_ref().map(|token| header("authorization", format!("Bearer {token}"))));
         let response = self.http.send("GET", url.as_str(), &headers, Vec::new()).await?;
         if response.status != 200 {
             return Err(CheckError::Unavailable(format!("the request for the {what} got HTTP {}", response.status)));
@@ -115,10 +153,26 @@ impl Source {
 // === impl Metadata ===
 
 impl Metadata {
-    /// Parses one of the document's URLs, which must use TLS if the issuer does.
-    pub(crate) fn endpoint(&self, name: &str, url: Option<&str>) -> Result<Url, CheckError> {
-        let needs_tls = parse_url(&self.issuer).is_none_or(|issuer| issuer.scheme() == "https");
-        url.and_then(parse_url).filter(|url| url.scheme() == "https" || !needs_tls).ok_or_else(|| {
+    pub(crate) fn issuer(&self) -> &str {
+        self.fields["issuer"].as_str().unwrap_or_default()
+    }
+
+    pub(crate) fn has(&self, endpoint: &str) -> bool {
+        self.fields[endpoint].as_str().is_some_and(|url| !url.is_empty())
+    }
+
+    pub(crate) fn is_true(&self, name: &str) -> bool {
+        self.fields[name] == true || self.fields[name] == "true"
+    }
+
+    pub(crate) fn list(&self, name: &str) -> Vec<&str> {
+        self.fields[name].as_array().into_iter().flatten().filter_map(Value::as_str).collect()
+    }
+
+    /// Parses one of the document's URLs, which must use TLS if the document does.
+    pub(crate) fn endpoint(&self, name: &str) -> Result<Url, CheckError> {
+        let url = self.fields[name].as_str().and_then(parse_url);
+        url.filter(|url| url.scheme() == "https" || !self.needs_tls).ok_or_else(|| {
             CheckError::Unavailable(format!("`{name}` in the discovery document is missing, invalid or not https"))
         })
     }

@@ -26,7 +26,7 @@ pub(super) struct LocalLimit {
 
 /// The division of [`TOTAL_CLIENTS`] among the tenants. Each tenant's budget holds one clone of `token`.
 #[derive(Default)]
-pub(super) struct Budgets {
+pub(crate) struct Budgets {
     token: Arc<()>,
     tenants: Mutex<HashMap<String, Weak<Share>>>,
 }

@@ -6,6 +6,8 @@ use haptic_request::Request;
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::claims;
+
 const MAX_RATES: usize = 8;
 /// One request keeps a key in the store for this many microseconds.
 const MAX_INTERVAL: u64 = 24 * 3600 * 1_000_000;
@@ -35,11 +37,11 @@ pub(super) enum Key {
 /// One rate, in microseconds.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(try_from = "RateSettings")]
-pub(super) struct Rate {
+pub(crate) struct Rate {
     /// What each admitted request adds to the backlog.
-    pub(super) interval: u64,
+    pub(crate) interval: u64,
     /// The largest backlog with which a request is admitted.
-    pub(super) tolerance: u64,
+    pub(crate) tolerance: u64,
 }
 
 #[derive(Deserialize)]
@@ -83,7 +85,7 @@ impl Key {
         let named = match self {
             Self::Address => None,
             Self::Header(name) => only_header(request, name).map(|value| ("header", value.into())),
-            Self::Claim(name) => claim(request, name).map(|value| ("claim", value.to_string().into_bytes().into())),
+            Self::Claim(name) => claim(request, name).map(|value| ("claim", value.into())),
         };
         named.unwrap_or_else(|| ("address", network(request.client).into()))
     }
@@ -95,13 +97,10 @@ fn only_header<'a>(request: &'a Request, name: &'a str) -> Option<&'a [u8]> {
     values.next().filter(|value| !value.is_empty() && values.next().is_none())
 }
 
-fn claim<'a>(request: &'a Request, name: &str) -> Option<&'a Value> {
-    let claims = request.claims.as_deref()?;
-    let nested = || {
-        let (first, rest) = name.split_once('.')?;
-        rest.split('.').try_fold(claims.get(first)?, |value, part| value.get(part))
-    };
-    claims.get(name).or_else(nested).filter(|value| !value.is_null())
+/// The quotes are part of the keys that released versions have in the store.
+fn claim(request: &Request, name: &str) -> Option<Vec<u8>> {
+    let text = claims::text(claims::find(request.claims.as_deref()?, name)?);
+    (!text.is_empty()).then(|| Value::from(text).to_string().into_bytes())
 }
 
 /// Returns an IPv4 address, or the /64 network in which one IPv6 client can use any address.

@@ -136,6 +136,7 @@ async fn claims_are_required_and_become_headers() {
     let claims = json!({
         "scope": "read write", "name": " Zoë\r\n100%", "groups": ["a,admin", "b"], "verified": false, "level": 3,
         "realm": { "roles": ["editor"] }, "https://shop.example/plan": { "name": "gold plan" },
+        "text": "False", "mapped": ["false"], "yes": "TRUE",
     });
     let token = token(ISSUER, 1, &claims);
     for (claim, value, expected) in [
@@ -143,6 +144,9 @@ async fn claims_are_required_and_become_headers() {
         ("absent", None, 403),
         ("verified", None, 403),
         ("verified", Some("false"), 0),
+        ("text", None, 403),
+        ("mapped", None, 403),
+        ("yes", Some("true"), 0),
         ("level", Some("3"), 0),
         ("scope", Some("write"), 0),
         ("scope", Some("writ"), 403),
@@ -255,4 +259,62 @@ async fn discovery_must_name_the_issuer_and_allowed_keys() {
         assert_eq!(status_of(&jwt, &token(&provider.url, 1, &json!({}))).await, 503);
     }
     assert_eq!(other.requests("/keys"), 0);
+}
+
+#[tokio::test]
+async fn one_of_several_values_is_enough() {
+    let required = json!({ "required_claims": [["groups", ["staff", "admins"]], ["scope", ["a", "b"]]] });
+    let jwt = with_keys(&[Signer::ed25519(1).jwk("1")], &required).unwrap();
+    for (groups, scope, expected) in
+        [(json!(["x", "admins"]), "b c", 0), (json!("staff"), "a", 0), (json!(["x"]), "a", 403)]
+    {
+        assert_eq!(status_of(&jwt, &token(ISSUER, 1, &json!({ "groups": groups, "scope": scope }))).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn each_issuer_signs_only_for_itself() {
+    let (first, second) = (Provider::start().await, Provider::start().await);
+    second.behaviour().keys = vec![2];
+    let kind = CheckKind::Jwt { urls: vec![first.url.clone(), second.url.clone()] };
+    let both = spec(kind, settings(&first.url, &json!({ "other_issuers": [second.url] })), &[("token", "a")]);
+    let jwt = Jwt::new(&both, &mut Providers::default()).unwrap();
+    for (issuer, key, expected) in [(&*first.url, 1, 0), (&second.url, 2, 0), (&second.url, 1, 401), (ISSUER, 1, 401)] {
+        assert_eq!(status_of(&jwt, &token(issuer, key, &json!({}))).await, expected, "{issuer} {key}");
+    }
+    assert_eq!((&*first.behaviour().authorization, &*second.behaviour().authorization), ("Bearer a", ""));
+    let kind = CheckKind::Jwt { urls: vec![ISSUER.to_owned()] };
+    let google = spec(kind, settings(ISSUER, &json!({ "other_issuers": ["id.example"] })), &[]);
+    assert!(google.key_sources().len() == 1 && Jwt::new(&google, &mut Providers::default()).is_ok());
+}
+
+#[tokio::test]
+async fn the_type_and_the_client_count_only_where_the_policy_names_them() {
+    let key = Signer::ed25519(1);
+    let event = json!({ "events": { "http://schemas.openid.net/event/backchannel-logout": {} } });
+    let (typed, by_client) = (json!({ "token_type": "at+jwt" }), json!({ "audiences": ["client_id=app"] }));
+    for (changes, kind, changed_claims, expected) in [
+        (&typed, "application/AT+JWT", json!({}), 0),
+        (&typed, "JWT", json!({}), 401),
+        (&json!({}), "logout+jwt", json!({}), 401),
+        (&json!({}), "JWT", event, 401),
+        (&json!({}), "JWT", json!({ "aud": null, "client_id": "shop" }), 401),
+        (&by_client, "JWT", json!({ "aud": null, "client_id": "app" }), 0),
+        (&by_client, "JWT", json!({ "aud": null, "client_id": "other" }), 401),
+        (&by_client, "JWT", json!({ "aud": "other", "client_id": "app" }), 401),
+    ] {
+        let token = key.sign(&json!({ "alg": "EdDSA", "typ": kind }), &claims(ISSUER, &changed_claims));
+        let jwt = with_keys(&[key.jwk("1")], changes).unwrap();
+        assert_eq!(status_of(&jwt, &token).await, expected, "{changes} {kind} {changed_claims}");
+    }
+}
+
+#[tokio::test]
+async fn keys_may_have_padding_and_the_standard_alphabet() {
+    let key = Signer::rsa();
+    let standard = key.jwk("1")["n"].as_str().unwrap().replace('-', "+").replace('_', "/") + "==";
+    let jwk = merged(key.jwk("1"), &json!({ "n": standard, "kid": 1, "x5c": "", "alg": "" }));
+    let jwt = with_keys(&[json!({ "kty": "new" }), jwk], &json!({ "algorithms": ["RS256"] })).unwrap();
+    let token = key.sign(&json!({ "alg": "RS256", "kid": "1" }), &claims(ISSUER, &json!({})));
+    assert_eq!(status_of(&jwt, &token).await, 0);
 }

@@ -2,12 +2,16 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod browser;
+mod dead_ends;
+mod dialects;
 mod http;
 mod jwt;
 mod oidc;
 mod provider;
 mod providers;
 mod signer;
+mod stored_sessions;
 
 use std::time::Duration;
 

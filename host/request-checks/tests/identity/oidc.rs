@@ -1,89 +1,26 @@
 use std::sync::Arc;
 
-use haptic_request::{Check as _, CheckError, CheckKind, CheckSpec, Decision, Request};
-use haptic_request_checks::{Providers, oidc::Oidc};
+use haptic_request::{Check as _, CheckSpec, Decision, Request};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use crate::{
-    backend_header, eventually, merged,
-    provider::{Behaviour, Provider},
-    request, response_headers, spec, status,
+    backend_header,
+    browser::{Browser, SECRET, body, group_ids, load, location, logged_in, policy, start},
+    eventually,
+    provider::Behaviour,
+    request, response_headers, status,
 };
-
-const SECRET: &str = "0123456789abcdef0123456789abcdef";
-
-/// A browser's cookies, oldest first.
-#[derive(Clone, Default)]
-struct Browser(Vec<(String, String)>);
-
-fn policy(issuer: &str, changes: &Value) -> CheckSpec {
-    let settings = json!({
-        "issuer": issuer, "client_id": "shop", "scopes": ["email"], "redirect_path": "/callback",
-        "logout_path": "/logout", "claim_headers": [["x-user", "sub"]], "forward_token": true, "session_seconds": 3600,
-    });
-    spec(CheckKind::Oidc { urls: vec![issuer.to_owned()] }, merged(settings, changes), &[("client-secret", SECRET)])
-}
-
-fn load(spec: &CheckSpec) -> Result<Oidc, CheckError> {
-    Oidc::new(spec, &mut Providers::default())
-}
-
-async fn start() -> (Provider, Oidc, Browser) {
-    let provider = Provider::start().await;
-    let oidc = load(&policy(&provider.url, &json!({}))).unwrap();
-    (provider, oidc, Browser::default())
-}
-
-fn location(decision: &Decision) -> &str {
-    response_headers(decision, "location")[0]
-}
-
-impl Browser {
-    fn request(&self, target: &str) -> Request {
-        let cookies: Vec<_> = self.0.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        request(target, &[("accept", "text/html"), ("cookie", &cookies.join("; "))])
-    }
-
-    async fn open(&mut self, oidc: &Oidc, target: &str) -> Result<Decision, CheckError> {
-        let decision = oidc.check(&self.request(target)).await?;
-        for line in response_headers(&decision, "set-cookie") {
-            assert!(line.len() <= 4096 && line.starts_with("__Host-"), "{line}");
-            assert!(line.ends_with("; HttpOnly; SameSite=Lax; Secure"), "{line}");
-            assert_eq!(response_headers(&decision, "cache-control"), ["no-store"]);
-            let (name, value) = line.split(';').next().unwrap().split_once('=').unwrap();
-            self.0.retain(|(it, _)| it != name);
-            if !line.contains("Max-Age=0;") {
-                self.0.push((name.to_owned(), value.to_owned()));
-            }
-        }
-        Ok(decision)
-    }
-
-    async fn status(&mut self, oidc: &Oidc, target: &str) -> u16 {
-        self.open(oidc, target).await.map_or(503, |decision| status(&decision))
-    }
-
-    /// Returns the target of the callback.
-    async fn begin_login(&mut self, provider: &Provider, oidc: &Oidc, target: &str) -> String {
-        provider.authorize(location(&self.open(oidc, target).await.unwrap()))
-    }
-
-    async fn log_in(&mut self, provider: &Provider, oidc: &Oidc) -> u16 {
-        let callback = self.begin_login(provider, oidc, "/").await;
-        self.status(oidc, &callback).await
-    }
-}
 
 #[tokio::test]
 async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host() {
     let (provider, oidc, mut browser) = start().await;
     assert_eq!(browser.log_in(&provider, &oidc).await, 303);
     assert_eq!(browser.0.len(), 1);
-    assert_eq!(backend_header(&browser.open(&oidc, "/").await.unwrap(), "cookie"), None);
+    assert_eq!(backend_header(&browser.open(&oidc, "/").await, "cookie"), None);
     browser.0.push(("cart".to_owned(), "7".to_owned()));
     let same = || policy(&provider.url, &json!({}));
-    let decision = browser.open(&load(&same()).unwrap(), "/").await.unwrap();
+    let decision = browser.open(&load(&same()).unwrap(), "/").await;
     let headers = ["cookie", "x-user", "authorization"].map(|name| backend_header(&decision, name).unwrap());
     assert_eq!(headers, ["cart=7", "ada", "Bearer access-1"]);
 
@@ -97,7 +34,7 @@ async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host()
     ] {
         // The cookie gets the name that the other check reads.
         let (other, mut renamed) = (load(&other).unwrap(), Browser::default());
-        renamed.open(&other, "/").await.unwrap();
+        renamed.open(&other, "/").await;
         renamed.0 = vec![(format!("{}0", renamed.0[0].0.split("login-").next().unwrap()), browser.0[0].1.clone())];
         assert_eq!(renamed.status(&other, "/").await, 303);
     }
@@ -111,7 +48,7 @@ async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host()
 
     for (claim, reason) in [("team", "`team` is missing"), ("sub", "`sub` does not have")] {
         let stricter = policy(&provider.url, &json!({ "required_claims": [[claim, "admins"]] }));
-        let decision = browser.open(&load(&stricter).unwrap(), "/").await.unwrap();
+        let decision = browser.open(&load(&stricter).unwrap(), "/").await;
         let Decision::Respond(response) = decision else { panic!("the request passed without `{claim}`") };
         let body = String::from_utf8_lossy(&response.body);
         assert!(response.status == 403 && body.contains(reason) && !body.contains("admins"), "{body}");
@@ -136,26 +73,27 @@ async fn only_navigations_are_redirected_and_they_return_to_their_own_host() {
         assert_eq!(status(&oidc.check(&request).await.unwrap()), 400);
     }
 
-    let long = format!("/search?{}", "a".repeat(3000));
+    let [long, too_long] = [3000, 5100].map(|length| format!("/search?{}", "a".repeat(length)));
     let mut tabs = Vec::new();
     for (target, expected) in [
         ("/cart?item=1%202", "/cart?item=1%202"),
         ("//other.example/", "//other.example/"),
         ("/\\other.example/", "//other.example/"),
         ("@other.example", "/"),
-        (&long, "/search"),
+        (&long, &long),
+        (&too_long, "/search"),
     ] {
         tabs.push((browser.begin_login(&provider, &oidc, target).await, expected));
     }
     for (callback, expected) in tabs {
-        assert_eq!(location(&browser.open(&oidc, &callback).await.unwrap()), format!("https://shop.example{expected}"));
+        assert_eq!(location(&browser.open(&oidc, &callback).await), format!("https://shop.example{expected}"));
     }
 
     let mut browser = Browser::default();
     for _ in 0..50 {
-        browser.open(&oidc, "/").await.unwrap();
+        browser.open(&oidc, "/").await;
     }
-    assert!(browser.request("/").header_values("cookie").all(|value| value.len() < 4200));
+    assert!(browser.request("/").header_values("cookie").all(|value| value.len() < 8200));
 }
 
 #[tokio::test]
@@ -194,22 +132,31 @@ async fn a_callback_needs_this_browsers_login_and_a_valid_id_token() {
 }
 
 #[tokio::test]
-async fn large_tokens_fill_up_to_three_cookies() {
-    let (provider, oidc, mut browser) = start().await;
-    provider.behaviour().claims = json!({ "groups": "g".repeat(9000) });
-    assert_eq!(browser.clone().log_in(&provider, &oidc).await, 503);
-    let mut small = Browser::default();
-    let callback = small.begin_login(&provider, &oidc, "/").await;
-
-    provider.behaviour().claims = json!({ "groups": "g".repeat(8000) });
-    let long = browser.begin_login(&provider, &oidc, &"/a".repeat(1000)).await;
-    assert_eq!(location(&browser.open(&oidc, &long).await.unwrap()), "https://shop.example/");
-    assert_eq!((browser.status(&oidc, "/").await, browser.0.len()), (0, 3));
+async fn cookies_hold_hundreds_of_groups_and_otherwise_only_those_that_count() {
+    let groups = group_ids(400);
+    let settings = json!({ "claim_headers": [["x-groups", "groups"]] });
+    let (provider, oidc, mut browser) = logged_in(&settings, |it| it.claims = json!({ "groups": groups[..200] })).await;
+    assert_eq!(backend_header(&browser.open(&oidc, "/").await, "x-groups"), Some(&*groups[..200].join(",")));
+    assert!(body(&browser.clone().open(&oidc, "/logout").await).contains("id_token_hint"));
 
     provider.behaviour().claims = json!({});
-    browser.0.extend(small.0);
-    browser.open(&oidc, &callback).await.unwrap();
-    assert_eq!((browser.status(&oidc, "/").await, browser.0.len()), (0, 1));
+    assert_eq!((browser.0.len(), browser.status(&oidc, "/callback?login=x").await), (2, 303));
+    let callback = browser.begin_login(&provider, &oidc, "/callback?login=x").await;
+    browser.open(&oidc, &callback).await;
+    assert_eq!(browser.0.iter().filter(|(name, _)| !name.contains("login-")).count(), 1);
+
+    let many = json!({ "groups": groups, "email": "ada@shop.example" });
+    provider.behaviour().claims = many.clone();
+    let callback = browser.begin_login(&provider, &oidc, "/callback?login=x").await;
+    let decision = browser.open(&oidc, &callback).await;
+    assert!(status(&decision) == 503 && body(&decision).contains("use a shared store"), "{}", body(&decision));
+
+    let requiring = |index: usize| json!({ "required_claims": [["groups", ["other", groups[index]]]] });
+    let (provider, oidc, mut browser) = logged_in(&requiring(399), |it| it.claims = many).await;
+    let Decision::Continue { claims: Some(claims), .. } = browser.open(&oidc, "/").await else { panic!("denied") };
+    assert_eq!((&claims["groups"], &claims["email"]), (&json!([groups[399]]), &json!("ada@shop.example")));
+    assert!(browser.0.len() == 1 && browser.0[0].1.len() < 1000);
+    assert_eq!(browser.status(&load(&policy(&provider.url, &requiring(0))).unwrap(), "/").await, 303);
 }
 
 #[tokio::test]
@@ -223,15 +170,15 @@ async fn parallel_and_late_requests_use_a_rotating_refresh_token_once() {
         let mut requests = JoinSet::new();
         for _ in 0..20 {
             let (oidc, mut browser) = (oidc.clone(), browser.clone());
-            requests.spawn(async move { browser.open(&oidc, "/").await.unwrap() });
+            requests.spawn(async move { browser.open(&oidc, "/").await });
         }
         let decisions = requests.join_all().await;
         let is_old = |it: &&Decision| backend_header(it, "authorization") != Some("Bearer access-2");
         (decisions.iter().filter(is_old).count() == 0).then_some(())
     })
     .await;
-    assert_eq!(response_headers(&browser.open(&oidc, "/").await.unwrap(), "set-cookie").len(), 1);
-    assert_eq!(response_headers(&browser.open(&oidc, "/").await.unwrap(), "set-cookie").len(), 0);
+    assert_eq!(response_headers(&browser.open(&oidc, "/").await, "set-cookie").len(), 1);
+    assert_eq!(response_headers(&browser.open(&oidc, "/").await, "set-cookie").len(), 0);
     assert_eq!(provider.requests("/token"), 2);
 }
 
@@ -252,7 +199,7 @@ async fn a_session_that_cannot_be_refreshed_stops_with_its_token() {
         status_after(json!({ "expires_in": 1 }), |provider| provider.is_down = true),
         status_after(json!({ "expires_in": 1 }), |provider| provider.claims = json!({ "sub": "eve" })),
     );
-    assert_eq!(statuses, (303, 303, 303, 503, 503, 503));
+    assert_eq!(statuses, (303, 303, 303, 303, 503, 303));
 }
 
 #[tokio::test]
@@ -264,7 +211,7 @@ async fn a_logout_revokes_the_refresh_token_and_works_without_the_provider() {
     assert_eq!(status(&oidc.check(&cross_site).await.unwrap()), 403);
 
     let mut copy = browser.clone();
-    let decision = browser.open(&oidc, "/logout").await.unwrap();
+    let decision = browser.open(&oidc, "/logout").await;
     assert!(location(&decision).starts_with(&format!("{}/logout?client_id=shop&id_token_hint=ey", provider.url)));
     assert!(browser.0.is_empty() && provider.behaviour().refresh_token.is_none());
 
@@ -292,6 +239,12 @@ fn invalid_settings_are_rejected_without_a_runtime() {
         json!({ "redirect_path": "/a/../b" }),
         json!({ "logout_path": "/a?b" }),
         json!({ "session_seconds": 0 }),
+        json!({ "login_parameters": "prompt=login&redirect_uri=x" }),
+        json!({ "id_token_header": "Authorization" }),
+        json!({ "id_token_header": "X-User" }),
+        json!({ "post_logout_url": "/logout" }),
+        json!({ "cookie_domain": "a; Secure" }),
+        json!({ "discovery_url": "https://other.example/discovery" }),
     ] {
         assert!(load(&policy(issuer, &changes)).is_err(), "{changes}");
     }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use axum::{
     Json, Router,
     extract::State,
-    http::{StatusCode, Uri},
+    http::{HeaderMap, StatusCode, Uri},
     response::{IntoResponse as _, Redirect, Response},
 };
 use jsonwebtoken::get_current_timestamp;
@@ -37,6 +37,15 @@ pub(crate) struct Behaviour {
     pub(crate) metadata: Value,
     pub(crate) claims: Value,
     pub(crate) tokens: Value,
+    /// The status of that error, instead of 400.
+    pub(crate) error_status: Option<StatusCode>,
+    /// The response of the UserInfo endpoint. With null, discovery names none. With `{}`, it is overloaded.
+    pub(crate) user_info: Value,
+    /// Signs ID tokens with HS256 instead of a key.
+    pub(crate) hmac_secret: Option<&'static str>,
+    /// The form and the `Authorization` header of the latest request.
+    pub(crate) form: BTreeMap<String, String>,
+    pub(crate) authorization: String,
     /// The parameters of each authorization request, by its code.
     logins: BTreeMap<String, BTreeMap<String, String>>,
     /// The refresh token that is valid. Each is valid once.
@@ -60,9 +69,11 @@ impl Provider {
         let (metadata, claims, tokens) = (json!({}), json!({}), json!({}));
         let behaviour = Behaviour { url: url.clone(), keys: vec![1], metadata, claims, tokens, ..Behaviour::default() };
         let state = Arc::new(Mutex::new(behaviour));
-        let serve = async |State(state): State<Arc<Mutex<Behaviour>>>, uri: Uri, body: String| {
+        let serve = async |State(state): State<Arc<Mutex<Behaviour>>>, uri: Uri, headers: HeaderMap, body: String| {
+            let mut state = state.lock();
+            headers.get("authorization").map_or("", |it| it.to_str().unwrap()).clone_into(&mut state.authorization);
             // A pooled connection could expire when a test moves the clock.
-            ([("connection", "close")], state.lock().respond(uri.path(), &body))
+            ([("connection", "close")], state.respond(uri.path(), &body))
         };
         tokio::spawn(axum::serve(listener, Router::new().fallback(serve).with_state(state.clone())).into_future());
         Self { url, state }
@@ -92,24 +103,32 @@ impl Behaviour {
         self.paths.push(path.to_owned());
         let url = &self.url;
         let form: BTreeMap<_, _> = form_urlencoded::parse(body.as_bytes()).into_owned().collect();
+        self.form.clone_from(&form);
         match path {
             _ if self.is_down => StatusCode::BAD_GATEWAY.into_response(),
-            "/.well-known/openid-configuration" => {
+            "/.well-known/openid-configuration" | "/policy/discovery" => {
                 let metadata = json!({
                     "issuer": url, "jwks_uri": format!("{url}/keys"), "token_endpoint": format!("{url}/token"),
                     "authorization_endpoint": format!("{url}/login"), "end_session_endpoint": format!("{url}/logout"),
+                    "userinfo_endpoint": self.user_info.is_object().then(|| format!("{url}/user")),
                     "revocation_endpoint": format!("{url}/revoke"),
                     "authorization_response_iss_parameter_supported": true,
                 });
                 Json(merged(metadata, &self.metadata)).into_response()
             }
+            "/user" if self.user_info == json!({}) => StatusCode::TOO_MANY_REQUESTS.into_response(),
+            "/user" if self.authorization.starts_with("Bearer access-") => Json(&self.user_info).into_response(),
+            "/keys" if self.keys.is_empty() => "{}".into_response(),
             "/keys" => {
                 let keys: Vec<_> = self.keys.iter().map(|key| Signer::ed25519(*key).jwk(&key.to_string())).collect();
                 Json(json!({ "keys": keys })).into_response()
             }
             "/token" => self.grant(&form).map_or_else(
                 || {
-                    (StatusCode::BAD_REQUEST, Json(json!({ "error": self.error.unwrap_or("invalid_grant") })))
+                    (
+                        self.error_status.unwrap_or(StatusCode::BAD_REQUEST),
+                        Json(json!({ "error": self.error.unwrap_or("invalid_grant") })),
+                    )
                         .into_response()
                 },
                 |tokens| Json(tokens).into_response(),
@@ -136,10 +155,15 @@ impl Behaviour {
         }
         let number = self.paths.iter().filter(|it| *it == "/token").count();
         self.refresh_token = Some(format!("refresh.{number}"));
+        let changes = merged(json!({ "nonce": nonce }), &self.claims);
+        let id_token = match self.hmac_secret {
+            Some(secret) => Signer::Hmac(secret.into()).sign(&json!({ "alg": "HS256" }), &claims(&self.url, &changes)),
+            None => token(&self.url, 1, &changes),
+        };
         let tokens = json!({
             "token_type": "Bearer", "access_token": format!("access-{number}"), "expires_in": 600,
             "refresh_token": self.refresh_token,
-            "id_token": token(&self.url, 1, &merged(json!({ "nonce": nonce }), &self.claims)),
+            "id_token": id_token,
         });
         Some(merged(tokens, &self.tokens))
     }

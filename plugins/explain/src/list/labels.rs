@@ -11,6 +11,7 @@ pub(super) fn of(target: &Target) -> Vec<String> {
     labels.extend(target.checks.iter().map(|check| match check.name.as_str() {
         "jwt" => "JWT".to_owned(),
         "oidc" => "OIDC".to_owned(),
+        "jwt-or-oidc" => "JWT or OIDC".to_owned(),
         "rate-limit" => "shared rate limit".to_owned(),
         name => printable(&name.replacen(':', " ", 1)),
     }));

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use translation::{
     Finding, Query, Translation,
-    policies::{Effect, uncovered_callback},
+    callbacks::{self, match_length},
+    policies::Effect,
 };
 
 use super::{Route, Scope, neighbours::Comparison};
@@ -22,13 +23,15 @@ pub(super) struct Callback {
     login: String,
     host: String,
     path: String,
+    /// Whether the login is the route's own, so that a more specific route may lack it.
+    is_own: bool,
 }
 
 // === impl Callback ===
 
 impl Callback {
     pub(super) fn problem(&self, translation: &mut Translation) -> Option<Finding> {
-        let Self { listener, login, host, path } = self;
+        let Self { listener, login, host, path, .. } = self;
         // A route without host names does not show which ones its clients use.
         let keys: Vec<_> = if host.is_empty() {
             vec![json!([listener, login])]
@@ -37,17 +40,27 @@ impl Callback {
         };
         keys.into_iter()
             .all(|key| translation.value(Query::first(COVERED, key)).is_null())
-            .then(|| uncovered_callback(path))
+            .then(|| callbacks::uncovered(path))
     }
 }
 
 // === impl Route ===
 
 impl Route<'_> {
-    pub(super) fn publish_callbacks(&self, translation: &mut Translation, callbacks: BTreeMap<Callback, bool>) {
-        for (callback, is_covered) in callbacks {
-            if is_covered {
+    pub(super) fn publish_callbacks(
+        &self,
+        translation: &mut Translation,
+        callbacks: BTreeMap<Callback, Option<usize>>,
+    ) {
+        for (callback, length) in callbacks {
+            if let Some(length) = length {
                 translation.emit(COVERED, json!([callback.listener, callback.login, callback.host]), true.into());
+                if callback.is_own {
+                    let Callback { listener, login, host, path, .. } = callback;
+                    let callback = callbacks::Callback { login, listener: Some(listener), host, path };
+                    callback.cover(translation, length);
+                    self.request_comparison(translation, &Comparison::CoveredCallback(callback));
+                }
             } else {
                 self.request_comparison(translation, &Comparison::Callback(callback));
             }
@@ -61,10 +74,11 @@ impl Scope<'_> {
     /// Records whether a rule with these matches takes the redirect paths of its logins.
     pub(crate) fn add_callbacks(&mut self, effect: &Effect, matches: &[Match]) {
         for [login, path] in &effect.callbacks {
-            let is_covered = matches.iter().any(|matching| matching.may_take(path));
+            let (length, is_own) = (match_length(matches, path), effect.own_login.as_ref() == Some(login));
             for [listener, host] in self.places() {
-                let callback = Callback { listener, login: login.clone(), host, path: path.clone() };
-                *self.used.callbacks.entry(callback).or_default() |= is_covered;
+                let callback = Callback { listener, login: login.clone(), host, path: path.clone(), is_own };
+                let longest = self.used.callbacks.entry(callback).or_default();
+                *longest = length.max(*longest);
             }
         }
     }

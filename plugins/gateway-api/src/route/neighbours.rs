@@ -16,11 +16,14 @@ const MAX_FINDINGS: usize = 8;
 pub(super) enum Comparison {
     Pattern(Pattern),
     Callback(Callback),
+    CoveredCallback(translation::callbacks::Callback),
 }
 
-/// Emits the route whose key is the item if it has findings. Only those routes must then be looked up.
+/// Emits the route whose key is the item if it may have findings. Only those routes must then be looked up.
 pub(crate) fn compare(translation: &mut Translation, input: Input) -> Result<()> {
-    if !findings(translation, input.item.clone())?.is_empty() {
+    let comparisons: Vec<Comparison> = translation.get(Query::collected(COMPARISONS, input.item.clone()))?;
+    let has_login = comparisons.iter().any(|comparison| matches!(comparison, Comparison::CoveredCallback(_)));
+    if has_login || !findings(translation, input.item.clone())?.is_empty() {
         translation.emit("_gateway-reported-routes", input.item, true.into());
     }
     Ok(())
@@ -40,6 +43,7 @@ fn findings(translation: &mut Translation, route: Value) -> Result<Vec<Finding>>
         let found = match comparison {
             Comparison::Pattern(pattern) => pattern.conflicts(translation)?,
             Comparison::Callback(callback) => callback.problem(translation).into_iter().collect(),
+            Comparison::CoveredCallback(callback) => callback.report_if_taken(translation).map(|()| Vec::new())?,
         };
         for finding in found {
             if findings.len() < MAX_FINDINGS && findings.iter().all(|known| known.message != finding.message) {

@@ -7,7 +7,7 @@ use base64::{
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
 use bstr::ByteSlice as _;
-use route_model::{Access, BasicAuth, ClientCertificate, text};
+use route_model::{Access, ApiKey, BasicAuth, ClientCertificate, text};
 use sha2::{Digest as _, Sha256};
 
 use super::{Evaluation, Step, Stop};
@@ -177,7 +177,7 @@ impl Evaluation<'_> {
     fn check_api_key(&mut self) -> Step<Verdict> {
         let Some(wanted) = &self.level.policy.api_key else { return Ok(Verdict::NotApplicable) };
         let key = self.take_key(wanted);
-        let Some(consumer) = self.find_consumer(&wanted.secret, &key)? else {
+        let Some(consumer) = self.find_consumer(wanted, &key)? else {
             self.environment.note(format_args!("the request has no valid API key"));
             return Ok(Verdict::deny(401));
         };
@@ -186,13 +186,20 @@ impl Evaluation<'_> {
         Ok(Verdict::Allow)
     }
 
-    /// The map has digests, so the time of the lookup reveals nothing about a key.
-    fn find_consumer(&mut self, secret: &str, key: &[u8]) -> Step<Option<Rc<str>>> {
-        if key.is_empty() {
-            return Ok(None);
+    /// The map has digests, so the time of the lookup reveals nothing about a key. A key may also be a bearer token.
+    fn find_consumer(&mut self, wanted: &ApiKey, value: &[u8]) -> Step<Option<Rc<str>>> {
+        let is_bearer = |scheme: &[u8]| {
+            scheme.eq_ignore_ascii_case(b"bearer ") && wanted.header.eq_ignore_ascii_case("authorization")
+        };
+        let token =
+            value.split_at_checked(7).filter(|(scheme, _)| is_bearer(scheme)).map(|(_, token)| token.trim_ascii());
+        for key in [value].into_iter().chain(token).filter(|key| !key.is_empty()) {
+            let entry = format!("{}|{}", wanted.secret, text::hex(&Sha256::digest(key)));
+            if let Some(consumer) = self.environment.lookup(MapName::Credentials, entry.as_bytes())? {
+                return Ok(Some(consumer));
+            }
         }
-        let entry = format!("{secret}|{}", text::hex(&Sha256::digest(key)));
-        Ok(self.environment.lookup(MapName::Credentials, entry.as_bytes())?)
+        Ok(None)
     }
 
     /// Looks up all credentials before the request waits, because the map may then belong to a later policy.
@@ -202,7 +209,7 @@ impl Evaluation<'_> {
                 self.find_login(&basic.secret)?;
             }
             if let Some(key) = &policy.api_key {
-                self.find_consumer(&key.secret, &self.headers.joined(&key.header).unwrap_or_default())?;
+                self.find_consumer(key, &self.headers.joined(&key.header).unwrap_or_default())?;
             }
         }
         Ok(())

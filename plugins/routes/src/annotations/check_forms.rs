@@ -7,7 +7,10 @@ use route_model::{
 use serde_json::Value;
 use translation::{pair, parse};
 
-use super::forms::{checked, is_in, items, lines, words};
+use super::{
+    claims::is_claim,
+    forms::{checked, is_in, items, lines, words},
+};
 use crate::checks::PluginUse;
 
 const MAX_ITEMS: usize = 32;
@@ -24,16 +27,6 @@ pub(super) fn scopes(text: &str) -> Option<Vec<String>> {
 
 pub(super) fn algorithms(text: &str) -> Option<Vec<String>> {
     checked(words(text), MAX_ITEMS, |name| is_in(ALGORITHMS, name))
-}
-
-/// Parses items of the form `CLAIM` or `CLAIM=VALUE`.
-pub(super) fn claims(text: &str) -> Option<Vec<(String, Option<String>)>> {
-    let claim = |item: &String| {
-        let (name, value) = item.split_once('=').map_or((&**item, None), |(name, it)| (name.trim(), Some(it.trim())));
-        // An empty value is more likely a failed substitution than a requirement.
-        (is_claim(name) && value != Some("")).then(|| (name.to_owned(), value.map(str::to_owned)))
-    };
-    texts(text)?.iter().map(claim).collect()
 }
 
 pub(super) fn claim_headers(text: &str) -> Option<Vec<Header>> {
@@ -68,8 +61,4 @@ pub(super) fn plugins(document: &Value) -> Option<Vec<PluginUse>> {
 
 fn is_plugin(name: &str) -> bool {
     is_lower_word(name, 1..=253, ".-") && !name.starts_with(['.', '-'])
-}
-
-fn is_claim(name: &str) -> bool {
-    (1..=256).contains(&name.len()) && name.chars().all(|c| c.is_ascii_graphic())
 }

@@ -76,11 +76,11 @@ fn text_of(key: &Key, value: &Value) -> std::result::Result<String, &'static str
         "integer" => value.as_i64().map(|number| number.to_string()).ok_or("an integer"),
         "size" if value.is_i64() => Ok(value.to_string()),
         "statuses" => joined(value, ",", |status| status.as_i64().map(|it| it.to_string())).ok_or("a list of integers"),
-        "names" | "networks" | "hosts" | "origins" | "conditions" | "rates" | "texts" | "scopes" | "algorithms"
-        | "claims" => {
+        "names" | "networks" | "hosts" | "origins" | "conditions" | "rates" | "texts" | "scopes" | "algorithms" => {
             let item = |item: &Value| item.as_str().filter(|it| !it.trim().is_empty()).map(str::to_owned);
             joined(value, ",", item).ok_or("a list of strings with one value each")
         }
+        "claims" => parse::<Vec<String>>(value).map(|_| value.to_string()).map_err(|_| "a list of strings"),
         "headers" => joined(value, "\n", |header| pair(header, ["name", "value"], ":"))
             .ok_or("a list of objects with a name and a value of one line"),
         "claim-headers" => joined(value, "\n", |header| pair(header, ["name", "claim"], ":"))

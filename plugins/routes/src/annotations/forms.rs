@@ -7,7 +7,7 @@ use route_model::{
 use serde_json::{Value, json};
 use translation::{distinct, pair};
 
-use super::{Input, check_forms, haproxy_forms as haproxy, ingress_nginx};
+use super::{Input, check_forms, claims, haproxy_forms as haproxy, ingress_nginx};
 use crate::options::Rate;
 
 const TIME_UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
@@ -50,7 +50,7 @@ pub(super) fn parse(form: &str, untrimmed: &str, input: &Input) -> Result<Value,
         "texts" => json!(check_forms::texts(text)),
         "scopes" => json!(check_forms::scopes(text)),
         "algorithms" => json!(check_forms::algorithms(text)),
-        "claims" => json!(check_forms::claims(text)),
+        "claims" => json!(claims::parse(text)),
         "claim-headers" => json!(check_forms::claim_headers(text)),
         "identity-header" => text_if(check_forms::is_identity_header(text)),
         "secret" => json!(reference(text, &input.namespace, is_secret)),

@@ -1,14 +1,24 @@
 //! The checks of an Ingress: those of the defaults, of its RoutePolicies and of its own annotations.
 
+use std::collections::BTreeMap;
+
 use route_model::{Filters, Match, OuterPolicy, Target};
-use translation::{Finding, Metadata, Reason, Result, Translation, distinct, policies::uncovered_callback};
+use serde_json::json;
+use translation::{
+    Finding, Metadata, Query, Reason, Result, Translation,
+    callbacks::{self, Callback, match_length},
+    distinct,
+};
 
 use super::{Declared, Family, Owner};
 use crate::{
-    ingress::target::Settings,
+    ingress::{target::Settings, wildcard_of},
     options::Options,
     policies::{self, filters::ReservedHeaders, outer},
 };
+
+/// The redirect paths that the paths of an Ingress take, by its namespace and name.
+const CALLBACKS: &str = "_ingress-callbacks";
 
 #[derive(Default)]
 pub(crate) struct IngressChecks {
@@ -16,6 +26,12 @@ pub(crate) struct IngressChecks {
     pub(crate) own: Vec<Declared>,
     /// The filters for the responses of the defaults' checks.
     default_filters: Filters,
+}
+
+/// Reports the redirect paths of an Ingress that another one takes.
+pub(crate) fn report_taken_callbacks(translation: &mut Translation, ingress: [String; 2]) -> Result<()> {
+    let callbacks: Vec<Callback> = translation.get(Query::collected(CALLBACKS, json!(ingress)))?;
+    callbacks.iter().try_for_each(|callback| callback.report_if_taken(translation))
 }
 
 impl IngressChecks {
@@ -89,11 +105,28 @@ impl IngressChecks {
         }
     }
 
-    /// Reports a login whose callback none of the paths takes.
-    pub(crate) fn report_callbacks(&self, translation: &mut Translation, matches: &[&Match]) {
-        for path in self.own.iter().filter_map(|check| check.callback.as_deref()) {
-            if !matches.iter().any(|matching| matching.may_take(path)) {
-                translation.warn(&uncovered_callback(path));
+    /// Reports a login whose callback none of a host's paths takes, and publishes the others. Each match has its host.
+    pub(crate) fn report_callbacks(
+        &self,
+        translation: &mut Translation,
+        ingress: &Metadata,
+        matches: &[(&str, &Match)],
+    ) {
+        for (login, path) in self.own.iter().filter_map(|it| Some((&it.check.id, it.callback.as_ref()?))) {
+            let mut lengths = BTreeMap::new();
+            for (host, matching) in matches {
+                let longest = lengths.entry(*host).or_default();
+                *longest = match_length([*matching], path).max(*longest);
+            }
+            let covers = |host: &str| lengths.get(host).is_some_and(Option::is_some);
+            if lengths.keys().any(|host| ![*host, &wildcard_of(host), ""].into_iter().any(covers)) {
+                translation.warn(&callbacks::uncovered(path));
+            }
+            for (host, length) in lengths.into_iter().filter_map(|(host, length)| Some((host, length?))) {
+                let callback =
+                    Callback { login: login.clone(), listener: None, host: host.to_owned(), path: path.clone() };
+                callback.cover(translation, length);
+                translation.emit(CALLBACKS, json!([ingress.namespace, ingress.name]), json!(callback));
             }
         }
     }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{LimitFacts, Stage};
+use super::{Family, LimitFacts, Stage};
 use crate::options::{Options, Rate, is_on};
 
 const DEFAULT_SESSION_MILLISECONDS: u64 = 24 * 3_600_000;
@@ -17,7 +17,7 @@ const REQUIRED: [(&str, &str); 7] = [
     ("shared-rate-limit", "shared-rate-limit"),
     ("api-key-", "api-key-secret"),
 ];
-const EXCLUSIVE: [[&str; 2]; 2] = [["jwt-issuer", "oidc-issuer"], ["jwt-jwks-url", "jwt-jwks-secret"]];
+const EXCLUSIVE: [[&str; 2]; 2] = [["jwt-jwks-url", "jwt-jwks-secret"], ["issuer-ca-secret", "issuer-ca-config-map"]];
 
 /// An item of the option `plugins`.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -41,16 +41,18 @@ pub(super) struct Wanted {
     /// Its name in findings.
     pub(super) label: String,
     pub(super) stage: Stage,
-    /// The fields for `declare_check`, except the tenant, the owner and the Secret.
+    /// The fields for `declare_check`, except the tenant, the owner and the Secrets.
     pub(super) definition: Value,
-    /// The Secret, and the option that names it.
-    pub(super) secret: Option<(&'static str, Secret)>,
+    pub(super) secrets: Vec<Secret>,
     pub(super) limit: Option<LimitFacts>,
     pub(super) callback: Option<String>,
 }
 
 #[derive(Serialize)]
 pub(super) struct Secret {
+    /// The option that names it.
+    #[serde(skip)]
+    pub(super) option: &'static str,
     pub(super) name: String,
     keys: [&'static str; 1],
     optional_keys: &'static [&'static str],
@@ -63,6 +65,10 @@ pub(crate) fn problem_of(own: &Options, defaults: &Options, label: impl Fn(&str)
     if let Some([first, second]) = EXCLUSIVE.iter().find(|pair| pair.iter().all(|option| has(option))) {
         return Some(format!("{} and {} exclude each other", label(first), label(second)));
     }
+    let of_issuer = names.iter().find(|option| option.starts_with("issuer-") && Family::of(option).is_some());
+    if let Some(given) = of_issuer.filter(|_| !has("jwt-issuer") && !has("oidc-issuer")) {
+        return Some(format!("{} needs {} or {}", label(given), label("jwt-issuer"), label("oidc-issuer")));
+    }
     REQUIRED.iter().find_map(|(start, required)| {
         let given = names.iter().find(|option| option.starts_with(start))?;
         let is_inherited = *required == "api-key-secret" && defaults.api_key_secret.is_some();
@@ -73,32 +79,62 @@ pub(crate) fn problem_of(own: &Options, defaults: &Options, label: impl Fn(&str)
 /// Returns the checks of some options, in their order.
 pub(super) fn list(options: &Options) -> Vec<Wanted> {
     let plugins = options.plugins.iter().flatten().cloned().map(plugin);
-    let mut all: Vec<_> = [jwt(options), oidc(options), limit(options)].into_iter().flatten().chain(plugins).collect();
+    let mut all: Vec<_> = [login(options), limit(options)].into_iter().flatten().chain(plugins).collect();
     all.sort_by_key(|wanted| wanted.stage);
     all
 }
 
+/// Returns one check for the token and the login, because either of them is enough.
+fn login(options: &Options) -> Option<Wanted> {
+    let mut wanted = match (jwt(options), oidc(options)) {
+        (Some(mut jwt), Some(mut oidc)) => {
+            let mut bearer = jwt.definition["settings"].take();
+            add_if_set(&mut bearer, [("has_key_secret", json!(!jwt.secrets.is_empty()))]);
+            oidc.definition["settings"]["bearer"] = bearer;
+            oidc.secrets.append(&mut jwt.secrets);
+            oidc
+        }
+        (jwt, oidc) => jwt.or(oidc)?,
+    };
+    wanted.secrets.extend(Secret::new("issuer-ca-secret", options.issuer_ca_secret.as_ref(), "ca.crt"));
+    wanted.secrets.extend(Secret::new("issuer-token-secret", options.issuer_token_secret.as_ref(), "token"));
+    add_if_set(&mut wanted.definition, [("ca_config_map", json!(options.issuer_ca_config_map))]);
+    Some(wanted)
+}
+
 fn jwt(options: &Options) -> Option<Wanted> {
+    let issuers = issuers(options.jwt_issuer.as_ref()?);
     let mut settings = json!({
-        "issuer": options.jwt_issuer.as_ref()?,
+        "issuer": issuers[0],
         "audiences": options.jwt_audiences.as_deref().unwrap_or_default(),
         "algorithms": options.jwt_algorithms.clone().unwrap_or(vec!["RS256".to_owned()]),
         "required_claims": options.jwt_required_claims.as_deref().unwrap_or_default(),
         "claim_headers": options.jwt_claim_headers.as_deref().unwrap_or_default(),
     });
-    if let Some(url) = &options.jwt_jwks_url {
-        settings["jwks_url"] = json!(url);
+    let optional = [
+        ("other_issuers", json!((issuers.len() > 1).then(|| &issuers[1..]))),
+        ("jwks_url", json!(options.jwt_jwks_url)),
+        ("token_type", json!(options.jwt_token_type)),
+        ("pass_preflight", json!(options.jwt_pass_preflight)),
+    ];
+    add_if_set(&mut settings, optional);
+    let secrets = Secret::new("jwt-jwks-secret", options.jwt_jwks_secret.as_ref(), "jwks.json").into_iter().collect();
+    Some(Wanted { secrets, ..Wanted::new("the JWT check", Stage::Login, "jwt", settings) })
+}
+
+/// Splits a list of issuers that has a URL. Any other text is one issuer, such as `Example, Inc.` or an LDAP name.
+fn issuers(text: &str) -> Vec<&str> {
+    let items: Vec<_> = text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect();
+    if items.iter().any(|item| item.starts_with("https://") || item.starts_with("http://")) {
+        items
+    } else {
+        vec![text]
     }
-    let secret = |name| ("jwt-jwks-secret", Secret { name, keys: ["jwks.json"], optional_keys: &[] });
-    Some(Wanted {
-        secret: options.jwt_jwks_secret.clone().map(secret),
-        ..Wanted::new("the JWT check", Stage::Login, "jwt", settings)
-    })
 }
 
 fn oidc(options: &Options) -> Option<Wanted> {
     let callback = options.oidc_redirect_path.as_deref().unwrap_or("/oauth2/callback");
-    let settings = json!({
+    let mut settings = json!({
         "issuer": options.oidc_issuer.as_ref()?,
         "client_id": options.oidc_client_id,
         "scopes": options.oidc_scopes.clone().unwrap_or(vec!["openid".to_owned()]),
@@ -109,12 +145,30 @@ fn oidc(options: &Options) -> Option<Wanted> {
         "forward_token": is_on(options.oidc_forward_token),
         "session_seconds": options.oidc_session_lifetime.unwrap_or(DEFAULT_SESSION_MILLISECONDS) / 1000,
     });
-    let secret = |name| ("oidc-secret", Secret { name, keys: ["client-secret"], optional_keys: &["session-secret"] });
+    let optional = [
+        ("discovery_url", json!(options.oidc_discovery_url)),
+        ("tenants", json!(options.oidc_tenants)),
+        ("client_method", json!(options.oidc_client_method)),
+        ("login_parameters", json!(options.oidc_login_parameters)),
+        ("post_logout_url", json!(options.oidc_post_logout_url)),
+        ("cookie_domain", json!(options.oidc_cookie_domain)),
+        ("id_token_header", json!(options.oidc_id_token_header)),
+        ("pass_preflight", json!(options.oidc_pass_preflight)),
+    ];
+    add_if_set(&mut settings, optional);
+    let secret = Secret::new("oidc-secret", options.oidc_secret.as_ref(), "client-secret");
     Some(Wanted {
-        secret: options.oidc_secret.clone().map(secret),
+        secrets: secret.map(|secret| Secret { optional_keys: &["session-secret"], ..secret }).into_iter().collect(),
         callback: Some(callback.to_owned()),
         ..Wanted::new("the OIDC login", Stage::Login, "oidc", settings)
     })
+}
+
+/// Skips what is null or false. An agent rejects a field that it does not know, and it may be older during an upgrade.
+fn add_if_set<const N: usize>(object: &mut Value, fields: [(&str, Value); N]) {
+    for (name, value) in fields.into_iter().filter(|(_, value)| !value.is_null() && *value != false) {
+        object[name] = value;
+    }
 }
 
 fn limit(options: &Options) -> Option<Wanted> {
@@ -142,10 +196,16 @@ fn plugin(PluginUse { name, settings, failure_policy }: PluginUse) -> Wanted {
     wanted
 }
 
+impl Secret {
+    fn new(option: &'static str, name: Option<&String>, key: &'static str) -> Option<Self> {
+        Some(Self { option, name: name?.clone(), keys: [key], optional_keys: &[] })
+    }
+}
+
 impl Wanted {
     fn new(label: &str, stage: Stage, kind: &str, settings: Value) -> Self {
         let mut definition = json!({ "kind": kind, "on_failure": "deny" });
         definition["settings"] = settings;
-        Self { label: label.to_owned(), stage, definition, secret: None, limit: None, callback: None }
+        Self { label: label.to_owned(), stage, definition, secrets: Vec::new(), limit: None, callback: None }
     }
 }

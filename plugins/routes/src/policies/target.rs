@@ -81,6 +81,8 @@ pub(crate) fn apply(translation: &mut Translation, mut request: Request) -> Resu
     layers.effect.is_restricted = is_restricted;
     let logins = layers.outer_checks.iter().chain(&layers.own.resolved.checks);
     layers.effect.callbacks = logins.filter_map(|it| Some([it.check.id.clone(), it.callback.clone()?])).collect();
+    layers.effect.own_login =
+        layers.own.resolved.checks.iter().find_map(|it| it.callback.as_ref().map(|_| it.check.id.clone()));
     layers.add_backend(translation, &request)?;
     layers.add_targets(&request, &settings)?;
     Ok(layers.effect)

@@ -39,7 +39,8 @@ use self::{
 /// The number of haptic processes that one test runs at a time.
 const PARALLEL_GROUPS: usize = 2;
 /// The starts of the keys whose valid values need other programs, each with the file that tests them in both forms.
-const TESTED_ELSEWHERE: [(&str, &str); 4] = [
+const TESTED_ELSEWHERE: [(&str, &str); 5] = [
+    ("haptic.rs/issuer-", include_str!("request_checks/providers.rs")),
     ("haptic.rs/oidc-", include_str!("request_checks/policies.rs")),
     ("haptic.rs/jwt-jwks-url", include_str!("request_checks/policies.rs")),
     ("haptic.rs/plugins", include_str!("request_checks/policies.rs")),

@@ -11,5 +11,6 @@ mod grants;
 mod jwt;
 mod oidc;
 mod policies;
+mod providers;
 mod rate_limits;
 mod rules;

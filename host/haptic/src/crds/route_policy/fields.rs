@@ -155,7 +155,8 @@ impl Row {
                 self.list(json!({ "type": "string", "enum": CONDITIONS.split(' ').collect::<Value>() }), None)
             }
             "headers" => self.list(header(), Some(100)),
-            "texts" | "claims" => self.list(matching(r"[^\x00-\x1f\x7f,]{1,256}"), Some(32)),
+            "texts" => self.list(matching(r"[^\x00-\x1f\x7f,]{1,256}"), Some(32)),
+            "claims" => self.list(matching(r"[^\x00-\x1f\x7f]+"), Some(32)),
             "scopes" => self.list(matching(r"[^\s,]{1,256}"), Some(32)),
             "algorithms" => {
                 self.list(json!({ "type": "string", "enum": ALGORITHMS.split(' ').collect::<Value>() }), Some(32))

@@ -99,7 +99,8 @@ pub(super) fn translate(
         annotated: Annotated::default(),
     };
     let listed = paths::list(spec, Some(&main.options), &context.marks);
-    checks.report_callbacks(translation, &listed.iter().map(|path| &path.matching).collect::<Vec<_>>());
+    let matches: Vec<_> = listed.iter().filter_map(|path| Some((path.host.as_deref()?, &path.matching))).collect();
+    checks.report_callbacks(translation, metadata, &matches);
     planner.add_roots(translation, &main, &listed)?;
     planner.add_redirects(translation, &main, &listed)?;
     let plan_path = |path: IngressPath<'_>| {

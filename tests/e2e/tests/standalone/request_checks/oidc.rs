@@ -1,5 +1,7 @@
 //! A login in Chromium against npm's `oidc-provider`, through two instances of haptic behind a load balancer.
 
+mod keycloak;
+
 use std::{env, net::SocketAddr, path::PathBuf, process::Stdio, sync::Arc};
 
 use anyhow::{Context as _, Result, ensure};
@@ -70,8 +72,9 @@ async fn a_session_survives_other_pods_restarts_and_refreshes_until_its_logout()
     click(&browser, "[name=logout]").await;
     eventually("the provider's logout", async || browser.url().await.ok().filter(|it| it.contains("/success"))).await;
 
-    // This user's ID token needs three cookies.
-    let user = "b".repeat(7000);
+    // This user's ID token needs three cookies, even when it is compressed.
+    let mut rng = fastrand::Rng::with_seed(1);
+    let user: String = (0..8000).map(|_| rng.alphanumeric()).collect();
     browser.open(&page).await?;
     log_in(&browser, &user, &page).await?;
     for shop in [&first, &second] {

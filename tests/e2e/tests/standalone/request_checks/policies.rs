@@ -132,16 +132,30 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
         ("haptic.rs/oidc-scopes", "openid email"),
         ("haptic.rs/oidc-redirect-path", "/app/callback"),
         ("haptic.rs/oidc-logout-path", "/app/logout"),
-        ("haptic.rs/oidc-required-claims", "email, group=Shop Staff"),
+        ("haptic.rs/oidc-required-claims", "email, group=CN=Staff,DC=shop, role in (a, b)"),
         ("haptic.rs/oidc-claim-headers", "X-User: sub"),
         ("haptic.rs/oidc-forward-token", "true"),
         ("haptic.rs/oidc-session-lifetime", "2h"),
+        ("haptic.rs/oidc-discovery-url", &keys),
+        ("haptic.rs/oidc-tenants", "a, b"),
+        ("haptic.rs/oidc-client-method", "client_secret_post"),
+        ("haptic.rs/oidc-login-parameters", "prompt=login&hd=a"),
+        ("haptic.rs/oidc-post-logout-url", "/bye"),
+        ("haptic.rs/oidc-cookie-domain", "shop.test"),
+        ("haptic.rs/oidc-id-token-header", "X-Token"),
+        ("haptic.rs/oidc-pass-preflight", "true"),
+        ("haptic.rs/jwt-issuer", "https://a.test, a.test"),
+        ("haptic.rs/jwt-audiences", "b"),
+        ("haptic.rs/jwt-jwks-url", &keys),
     ];
     let oidc_fields = json!({
         "oidcIssuer": provider, "oidcClientId": "shop", "oidcSecret": "login", "oidcScopes": ["openid", "email"],
         "oidcRedirectPath": "/app/callback", "oidcLogoutPath": "/app/logout",
-        "oidcRequiredClaims": ["email", "group=Shop Staff"], "oidcClaimHeaders": [{ "name": "X-User", "claim": "sub" }],
-        "oidcForwardToken": true, "oidcSessionLifetime": "2h",
+        "oidcRequiredClaims": ["email", "group=CN=Staff,DC=shop", "role in (a, b)"], "oidcClaimHeaders": [{ "name": "X-User", "claim": "sub" }],
+        "oidcForwardToken": true, "oidcSessionLifetime": "2h", "oidcDiscoveryUrl": keys, "oidcTenants": ["a", "b"],
+        "oidcClientMethod": "post", "oidcLoginParameters": "prompt=login&hd=a", "oidcPostLogoutUrl": "/bye",
+        "oidcCookieDomain": "shop.test", "oidcIdTokenHeader": "X-Token", "oidcPassPreflight": true,
+        "jwtIssuer": "https://a.test, a.test", "jwtAudiences": ["b"], "jwtJwksUrl": keys,
     });
     let jwt = [("haptic.rs/jwt-issuer", "a"), ("haptic.rs/jwt-audiences", "b"), ("haptic.rs/jwt-jwks-url", &*keys)];
     let secret = json!({
@@ -169,7 +183,14 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
     }
     let expected = json!({
         "issuer": provider, "client_id": "shop", "scopes": ["openid", "email"], "redirect_path": "/app/callback",
-        "logout_path": "/app/logout", "required_claims": [["email", null], ["group", "Shop Staff"]],
+        "logout_path": "/app/logout", "discovery_url": keys, "tenants": ["a", "b"], "client_method": "post",
+        "required_claims": [["email", null], ["group", "CN=Staff,DC=shop"], ["role", ["a", "b"]]],
+        "login_parameters": "prompt=login&hd=a", "post_logout_url": "/bye", "cookie_domain": "shop.test",
+        "id_token_header": "X-Token", "pass_preflight": true,
+        "bearer": {
+            "issuer": "https://a.test", "other_issuers": ["a.test"], "audiences": ["b"], "jwks_url": keys,
+            "algorithms": ["RS256"], "required_claims": [], "claim_headers": [],
+        },
         "claim_headers": [["X-User", "sub"]], "forward_token": true, "session_seconds": 7200,
     });
     assert_eq!([&settings["Ingress/oidc"], &settings["RoutePolicy/oidc"]], [&expected; 2]);
@@ -181,6 +202,44 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
     let findings = eventually("the findings", async || haptic.status("objects").ok()?.as_object().cloned()).await;
     let warned = findings.iter().filter(|(_, found)| found.to_string().contains("redirect path /app/callback"));
     assert_eq!(warned.map(|(object, _)| object).collect::<Vec<_>>(), ["HTTPRoute shop/narrow", "Ingress shop/narrow"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_login_is_reported_while_a_route_without_it_takes_its_redirect_path() -> Result<()> {
+    let (shop, listener) = (open().await?, TcpListener::bind("127.0.0.1:0")?);
+    let provider = &*format!("https://{}", listener.local_addr()?);
+    shop.configure(&json!({ "request_checks": { "allowed_urls": [provider] } }))?;
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "login", "namespace": "shop" },
+        "stringData": { "client-secret": "x".repeat(32) },
+    });
+    let fields = json!({ "oidcIssuer": provider, "oidcClientId": "shop", "oidcSecret": "login" });
+    let objects = [
+        secret.to_string(),
+        ingress("app", "ingress.test", "/", &[], "web"),
+        ingress("old", "ingress.test", "/oauth2", &[], "web"),
+        route("app", "/"),
+        route("old", "/oauth2").replace("old.test", "app.test"),
+    ];
+    shop.apply("routes", &objects)?;
+    shop.apply("login", &[policy("login", &["Ingress/app", "HTTPRoute/app"], &fields)])?;
+    let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
+    let wait_for = async |expected: &[&str]| {
+        eventually(&format!("findings for {expected:?}"), async || {
+            let findings = haptic.status("objects").ok()?.as_object()?.clone();
+            let warned = findings.iter().filter(|(_, found)| found.to_string().contains("another route takes"));
+            warned.map(|(object, _)| object).eq(expected).then_some(())
+        })
+        .await;
+    };
+    wait_for(&["HTTPRoute shop/app", "Ingress shop/app"]).await;
+    shop.apply("login", &[policy("login", &["Ingress/app", "HTTPRoute/app", "HTTPRoute/old"], &fields)])?;
+    wait_for(&["Ingress shop/app"]).await;
+    shop.apply("login", &[policy("login", &["Ingress/app", "Ingress/old", "HTTPRoute/app"], &fields)])?;
+    wait_for(&["HTTPRoute shop/app"]).await;
+    shop.apply("routes", &objects[..4])?;
+    wait_for(&[]).await;
     Ok(())
 }
 

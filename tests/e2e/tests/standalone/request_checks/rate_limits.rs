@@ -1,5 +1,7 @@
 //! Rate limits that three instances share in a real Valkey or Redis.
 
+mod failover;
+
 use std::{fs, net::SocketAddr, process::Stdio};
 
 use anyhow::{Context as _, Result};
@@ -136,7 +138,7 @@ impl Store {
 impl Pod {
     async fn start(shop: Shop, environment: Vec<(&'static str, String)>) -> Result<Self> {
         shop.add_libraries(&["annotations"])?;
-        let rate = format!("1/24h burst {LIMIT}");
+        let rate = format!("100000/1s, 1/24h burst {LIMIT}");
         let limit = [("haptic.rs/shared-rate-limit", &*rate), ("haptic.rs/shared-rate-limit-key", "header:X-Key")];
         let limited = ["limited", "other"].map(|name| ingress(name, &format!("{name}.localhost"), "/", &limit, "web"));
         shop.apply("limited", &limited)?;

@@ -95,6 +95,12 @@ spec:
             secretKeyRef:
               name: valkey
               key: password
+        - name: HAPTIC_RATE_LIMIT_STORE_TLS_DIR
+          value: /store-tls
+        - name: HAPTIC_REQUEST_PROXY
+          value: http://proxy.example:3128
+        - name: HAPTIC_REQUEST_NO_PROXY
+          value: .svc,10.0.0.0/8
         - name: MEMORY_LIMIT_BYTES
           valueFrom:
             resourceFieldRef:
@@ -149,6 +155,9 @@ spec:
         - name: tls
           mountPath: /tls
           readOnly: true
+        - name: haptic-store-tls
+          mountPath: /store-tls
+          readOnly: true
       volumes:
       - name: data
         emptyDir: {}
@@ -161,6 +170,10 @@ spec:
       - name: tls
         secret:
           secretName: haptic-agent
+          defaultMode: 288
+      - name: haptic-store-tls
+        secret:
+          secretName: valkey-client
           defaultMode: 288
 ---
 apiVersion: haptic.rs/v1alpha1

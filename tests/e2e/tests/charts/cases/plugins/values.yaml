@@ -15,7 +15,8 @@ plugins:
       - files: ["maps/*.map"]
 requestChecks:
   allowedUrls: [https://login.example/realms/shop]
-  rateLimitStore: {url: "rediss://haptic@valkey.example:6379/1", passwordSecret: valkey}
+  rateLimitStore: {url: "rediss://haptic@valkey.example:6379/1", passwordSecret: valkey, tlsSecret: valkey-client}
+  proxy: {url: "http://proxy.example:3128", exceptions: [.svc, 10.0.0.0/8]}
 config:
   extraContext:
     dns_servers: ["10.96.0.10:53"]

@@ -1,0 +1,229 @@
+//! Decides on one request: with its session or its bearer token, or as a logout.
+
+use std::{sync::Arc, time::Duration};
+
+use haptic_request::{Check as _, CheckError, Decision, HeaderEdit, Headers, Request};
+use tokio::time::timeout;
+use url::Url;
+
+use super::{
+    LoginError, Oidc,
+    cookies::Cookies,
+    pages::{self, Page},
+    refresh::{Freshness, keep_fresh},
+    session::{Session, now_ms},
+    storage::Place,
+};
+use crate::{
+    claims::{self, Claims},
+    jwt::bearer_token,
+    response::{anonymous, header, is_preflight},
+};
+
+/// A logout removes the cookies even if the provider does not respond.
+const MAX_LOGOUT_WAIT: Duration = Duration::from_secs(2);
+/// The size of the request headers that the request host lets a check set.
+const MAX_IDENTITY_BYTES: usize = 12 << 10;
+
+/// One request to a check.
+pub(super) struct Visit<'a> {
+    pub(super) oidc: &'a Oidc,
+    pub(super) request: &'a Request,
+    /// The redirect URI on the request's host.
+    pub(super) callback: Url,
+    pub(super) cookies: Cookies<'a>,
+}
+
+// === impl Visit ===
+
+impl<'a> Visit<'a> {
+    pub(super) fn new(oidc: &'a Oidc, request: &'a Request, callback: Url) -> Self {
+        let cookies = Cookies::new(&oidc.cookie_key, request, callback.host_str().unwrap_or_default());
+        Self { oidc, request, callback, cookies }
+    }
+
+    pub(super) async fn decide(&self) -> Result<Decision, LoginError> {
+        let (oidc, path) = (self.oidc, self.request.path());
+        let passes_preflight = oidc.passes_preflight || oidc.bearer.as_ref().is_some_and(|jwt| jwt.passes_preflight);
+        if path == oidc.redirect_path && !self.is_for_another_login() {
+            return self.continue_login().await;
+        } else if path == oidc.logout_path {
+            return Ok(self.log_out().await);
+        } else if passes_preflight && is_preflight(self.request) {
+            return Ok(self.without_session(anonymous([].into_iter())));
+        }
+        let has_token = self.request.header_values("authorization").any(|value| bearer_token(value).is_some());
+        let of_token = match oidc.bearer.as_ref().filter(|_| has_token) {
+            Some(jwt) => Some(jwt.check(self.request).await),
+            None => None,
+        };
+        if let Some(Ok(decision @ Decision::Continue { .. })) = of_token {
+            return Ok(self.without_session(decision));
+        }
+        match (self.fresh_session().await, of_token) {
+            (Ok(Some((session, cookies))), _) => self.admit(&session, cookies),
+            (_, Some(result)) => Ok(result?),
+            // A new login can solve any error of a provider that is running.
+            (Err(error), _) if matches!(error, LoginError::Unavailable(_)) || !self.is_navigation() => Err(error),
+            _ if self.is_navigation() => self.begin_login(&self.request.target).await,
+            _ => Ok(self.login_required()),
+        }
+    }
+
+    /// Returns the session with valid tokens, and the cookies that the browser needs for it.
+    pub(super) async fn fresh_session(&self) -> Result<Option<(Session, Headers)>, LoginError> {
+        let Some((session, place)) = self.session().await? else { return Ok(None) };
+        let Oidc { client, storage, .. } = self.oidc;
+        Ok(match keep_fresh(client, storage, &self.cookies.cipher, session).await? {
+            Freshness::Current(session) => Some((session, Vec::new())),
+            Freshness::Refreshed(session) => {
+                let cookies = self.save(&session, Some(&place)).await?;
+                Some((session, cookies))
+            }
+            // The cookies stay, because another pod may just have replaced them with valid ones.
+            Freshness::Ended => None,
+        })
+    }
+
+    async fn session(&self) -> Result<Option<(Session, Place)>, LoginError> {
+        let is_valid = |(session, _): &(Session, Place)| {
+            let outer_users = session.details.outer_user.as_ref().zip(self.outer_user());
+            self.remaining_ms(session) > 0
+                && session.details.reduced_for.as_ref().is_none_or(|rules| *rules == self.oidc.client.rules_id)
+                && self.oidc.client.has_tenant_of(session)
+                && outer_users.is_none_or(|(then, now)| *then == now)
+        };
+        Ok(self.oidc.storage.load(&self.cookies).await?.filter(is_valid))
+    }
+
+    /// Returns the cookies for a session. `place` is `None` for a new one.
+    pub(super) async fn save(&self, session: &Session, place: Option<&Place>) -> Result<Headers, LoginError> {
+        let lifetime = Duration::from_millis(self.remaining_ms(session).max(1));
+        self.oidc.storage.save(&self.cookies, &self.oidc.client, session, place, lifetime).await
+    }
+
+    /// Returns the user whom the check of an outer policy has authenticated.
+    pub(super) fn outer_user(&self) -> Option<String> {
+        Some(claims::text(self.request.claims.as_ref()?.get("sub")?).into_owned())
+    }
+
+    fn remaining_ms(&self, session: &Session) -> u64 {
+        session.logged_in_at.saturating_add(self.oidc.session_ms).saturating_sub(now_ms())
+    }
+
+    fn admit(&self, session: &Session, cookies: Headers) -> Result<Decision, LoginError> {
+        let claims = session.claims();
+        if let Some(reason) = self.oidc.client.claim_rules.unmet_by(&claims) {
+            let page = self.page(403, &format!("Your account has no access: {reason}."));
+            return Ok(page.link("Log out", self.oidc.logout_path.clone()).respond(cookies));
+        }
+        let mut request_edits = self.identity_edits(session, &claims)?;
+        request_edits.push(self.cookies.hide());
+        let mut response_edits: Vec<_> = cookies.into_iter().map(|(name, it)| HeaderEdit::Add(name, it)).collect();
+        if !response_edits.is_empty() {
+            // A shared cache would give the session to other users.
+            response_edits.push(HeaderEdit::Set("cache-control".to_owned(), b"no-store".to_vec()));
+        }
+        Ok(Decision::Continue { request_edits, response_edits, claims: Some(Arc::new(claims)) })
+    }
+
+    fn identity_edits(&self, session: &Session, claims: &Claims) -> Result<Vec<HeaderEdit>, LoginError> {
+        let client = &self.oidc.client;
+        // The backend of a route that accepts bearer tokens may take any such token for a verified one.
+        let of_bearer = self.oidc.bearer.iter().flat_map(|jwt| jwt.claim_rules.header_names().chain(["authorization"]));
+        let mut edits: Vec<_> = of_bearer.map(|name| HeaderEdit::Remove(name.to_owned())).collect();
+        edits.extend(client.claim_rules.header_edits(claims));
+        let access = client.forwards_token.then_some(("authorization", &session.access_token));
+        for (name, token) in access.into_iter().chain(client.id_token_header.as_deref().zip(Some(&session.id_token))) {
+            let scheme = if name == "authorization" { "Bearer " } else { "" };
+            edits.push(HeaderEdit::Set(name.to_owned(), format!("{scheme}{token}").into()));
+        }
+        let size = |edit: &HeaderEdit| match edit {
+            HeaderEdit::Set(name, value) | HeaderEdit::Add(name, value) => name.len() + value.len() + 4,
+            HeaderEdit::Remove(name) => name.len() + 4,
+        };
+        match edits.iter().map(size).sum::<usize>() {
+            ..=MAX_IDENTITY_BYTES => Ok(edits),
+            bytes => Err(LoginError::Failed(format!(
+                "the claims and tokens for the backend need {bytes} bytes of headers, and the limit is {MAX_IDENTITY_BYTES}"
+            ))),
+        }
+    }
+
+    /// Adds the removal of the session's cookies and headers to a decision that does not use the session.
+    fn without_session(&self, mut decision: Decision) -> Decision {
+        if let Decision::Continue { request_edits, claims, .. } = &mut decision {
+            let is_forged = |name: &&str| claims.is_none() || *name != "authorization";
+            let removals =
+                self.oidc.identity_headers().filter(is_forged).map(|name| HeaderEdit::Remove(name.to_owned()));
+            request_edits.splice(..0, removals.chain([self.cookies.hide()]));
+        }
+        decision
+    }
+
+    async fn log_out(&self) -> Decision {
+        if self.request.header_values("sec-fetch-site").any(|site| site == b"cross-site") {
+            let page = Page::new(self.request, 403, "Another site cannot log you out.");
+            return page.link("Log out", self.oidc.logout_path.clone()).respond(Vec::new());
+        }
+        let (client, session) = (&self.oidc.client, self.oidc.storage.remove(&self.cookies).await);
+        let revoke = async {
+            let Some(session) = session.as_ref().filter(|it| !it.refresh_token.is_empty()) else { return };
+            let result = timeout(MAX_LOGOUT_WAIT, client.revoke(&session.refresh_token)).await;
+            if let Err(error) = result.unwrap_or_else(|elapsed| Err(CheckError::Unavailable(elapsed.to_string()))) {
+                tracing::warn!(policy = %client.policy, %error, "cannot revoke a refresh token");
+            }
+        };
+        let target =
+            self.oidc.post_logout_url.as_ref().map(|it| if it.starts_with('/') { self.url_of(it) } else { it.clone() });
+        let logout = timeout(MAX_LOGOUT_WAIT, client.logout_request(session.as_ref(), target.as_deref()));
+        let cookies = self.cookies.clear_session();
+        match (tokio::join!(logout, revoke).0, &target) {
+            (Ok(Some((url, fields))), _) => pages::submit(url, &fields, cookies),
+            (_, Some(target)) => pages::redirect(target, cookies),
+            _ => self.page(200, "You are logged out.").respond(cookies),
+        }
+    }
+
+    /// Returns the URL of a target on the request's host. As a reference, `//example.com` would select another host.
+    pub(super) fn url_of(&self, target: &str) -> String {
+        let origin = self.callback.origin().ascii_serialization();
+        Url::parse(&format!("{origin}{target}"))
+            .ok()
+            .filter(|_| target.starts_with('/'))
+            .map_or(origin + "/", String::from)
+    }
+
+    fn login_required(&self) -> Decision {
+        let schemes = ["OIDC"].into_iter().chain(self.oidc.bearer.as_ref().map(|_| "Bearer"));
+        let challenges = schemes.map(|scheme| header("www-authenticate", format!(r#"{scheme} realm="restricted""#)));
+        self.page(401, "Log in first.").respond(challenges.collect())
+    }
+
+    pub(super) fn failure(&self, error: &LoginError) -> CheckError {
+        let cause = match error {
+            LoginError::Unavailable(_) => {
+                "the identity provider is unavailable, or the settings for it are wrong".to_owned()
+            }
+            other => other.to_string(),
+        };
+        let page = self.page(503, &format!("The login has failed: {cause}.")).response(Vec::new());
+        CheckError::WithPage { reason: error.to_string(), page }
+    }
+
+    /// Returns a page that links to a new login.
+    pub(super) fn page(&self, status: u16, text: &str) -> Page {
+        Page::new(self.request, status, text).link("Log in", self.login_link())
+    }
+
+    /// Returns whether the browser will show the response. A service worker's own request has the mode `same-origin`.
+    fn is_navigation(&self) -> bool {
+        let mode = self.request.header_values("sec-fetch-mode").next();
+        matches!(self.request.method.as_str(), "GET" | "HEAD")
+            && match mode {
+                Some(b"navigate") => true,
+                None | Some(b"same-origin") => pages::accepts_html(self.request),
+                Some(_) => false,
+            }
+    }
+}

@@ -1,0 +1,226 @@
+//! The Valkey or Redis store that all pods share, for rate limits and sessions.
+
+mod connect;
+
+use std::{
+    convert::Infallible,
+    sync::{Arc, LazyLock, OnceLock},
+    time::Duration,
+};
+
+use haptic_request::CheckError;
+use parking_lot::Mutex;
+use prometheus_client::{
+    metrics::{counter::Counter, gauge::Gauge},
+    registry::Registry,
+};
+use redis::{Cmd, FromRedisValue, RedisResult, Script};
+use tokio::{
+    runtime::Handle,
+    sync::watch,
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+
+pub use self::connect::StoreSettings;
+use self::connect::{Address, Connection};
+use crate::rate_limit::{Budgets, Rate};
+
+/// The pause between two probes, and between two attempts to connect.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+/// They admit every probe, so that each one writes. A cluster rejects their keys unless these have a hash tag.
+const PROBE_RATES: [Rate; 2] = [Rate { interval: 1, tolerance: 1_000_000 }, Rate { interval: 2, tolerance: 1_000_000 }];
+
+static ADMIT: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("store/admit.lua")));
+
+/// The state that all pods share. The default has no server.
+#[derive(Clone, Default)]
+pub struct Store {
+    server: Option<Arc<Server>>,
+    local_decisions: Counter,
+    pub(crate) local_budgets: Arc<Budgets>,
+}
+
+/// There is no store, or it has failed. The store logs the reason.
+#[derive(Debug)]
+pub(crate) struct StoreUnavailable;
+
+struct Server {
+    monitor: Arc<Monitor>,
+    /// Dropping the set stops the task.
+    task: OnceLock<JoinSet<Infallible>>,
+}
+
+/// The task that connects and probes. Requests never do, so they do not wait for a store that is down.
+struct Monitor {
+    addresses: Vec<Address>,
+    link: watch::Sender<Link>,
+    /// The error of a request's call since the last probe.
+    failed_call: Mutex<Option<String>>,
+    is_up: Gauge,
+}
+
+enum Link {
+    Starting,
+    Up(Connection),
+    Down,
+}
+
+// === impl Store ===
+
+impl Store {
+    /// Registers the metrics. It connects once a check needs it.
+    pub fn new(settings: &StoreSettings, registry: &mut Registry) -> Result<Self, CheckError> {
+        let (mut store, is_up) = (Self::default(), Gauge::default());
+        let invalid = || CheckError::Settings("the rate limit store must be a redis:// or rediss:// URL".to_owned());
+        let addresses = settings.addresses().ok_or_else(invalid)?;
+        if !addresses.is_empty() {
+            let link = watch::Sender::new(Link::Starting);
+            let monitor = Arc::new(Monitor { addresses, link, failed_call: Mutex::default(), is_up: is_up.clone() });
+            store.server = Some(Arc::new(Server { monitor, task: OnceLock::new() }));
+        }
+        registry.register("haptic_rate_limit_store_up", "Whether the store of shared rate limits is in use", is_up);
+        registry.register(
+            "haptic_rate_limit_fallbacks",
+            "Requests that the limit per pod decided, because there is no store or it did not respond",
+            store.local_decisions.clone(),
+        );
+        Ok(store)
+    }
+
+    /// Starts to connect, unless there is no runtime.
+    pub(crate) fn start(&self) {
+        if let (Some(server), Ok(runtime)) = (&self.server, Handle::try_current()) {
+            server.task.get_or_init(|| {
+                let mut task = JoinSet::new();
+                task.spawn_on(Arc::clone(&server.monitor).run(), &runtime);
+                task
+            });
+        }
+    }
+
+    /// Counts a request if all rates admit it, and returns their backlogs from before. Returns `None` if the store fails.
+    pub(crate) async fn admit(&self, name: &str, rates: &[Rate], limit: Duration) -> Option<Vec<u64>> {
+        let backlogs = self.call(limit, |mut connection| async move { connection.admit(name, rates).await }).await;
+        let backlogs = backlogs.ok().filter(|backlogs| backlogs.len() == rates.len());
+        if backlogs.is_none() {
+            self.local_decisions.inc();
+        }
+        backlogs
+    }
+
+    /// Records that the local limit rejected a request. That is a fallback only if the store is down.
+    pub(crate) fn skip(&self) {
+        if self.server.as_ref().is_none_or(|server| server.monitor.is_up.get() == 0) {
+            self.local_decisions.inc();
+        }
+    }
+
+    /// Runs a command that has one key.
+    pub(crate) async fn query<T: FromRedisValue>(&self, command: &Cmd, limit: Duration) -> Result<T, StoreUnavailable> {
+        self.call(limit, |mut connection| async move { command.query_async(&mut connection).await }).await
+    }
+
+    async fn call<T, F: Future<Output = RedisResult<T>>>(
+        &self,
+        limit: Duration,
+        call: impl FnOnce(Connection) -> F,
+    ) -> Result<T, StoreUnavailable> {
+        self.start();
+        let monitor = &self.server.as_ref().ok_or(StoreUnavailable)?.monitor;
+        let error = match timeout(limit, async { Some(call(monitor.connection().await?).await) }).await {
+            Ok(Some(Ok(value))) => return Ok(value),
+            Ok(None) => return Err(StoreUnavailable),
+            Ok(Some(Err(error))) => error.to_string(),
+            Err(_) => format!("no response within {} ms", limit.as_millis()),
+        };
+        *monitor.failed_call.lock() = Some(error);
+        monitor.is_up.set(0);
+        Err(StoreUnavailable)
+    }
+}
+
+// === impl Connection ===
+
+impl Connection {
+    async fn admit(&mut self, name: &str, rates: &[Rate]) -> RedisResult<Vec<u64>> {
+        let name = if self.has_slots { format!("{{{name}}}") } else { name.to_owned() };
+        let mut call = ADMIT.prepare_invoke();
+        for Rate { interval, tolerance } in rates {
+            call.key(format!("haptic:rate-limit:{name}:{interval}:{tolerance}")).arg(interval).arg(tolerance);
+        }
+        call.invoke_async(self).await
+    }
+
+    /// Runs the real script, which also fails on a replica, without permission and without free memory.
+    async fn probe(&mut self) -> RedisResult<()> {
+        self.admit("probe", &PROBE_RATES).await.map(drop)
+    }
+}
+
+// === impl Monitor ===
+
+impl Monitor {
+    /// Waits only for the first attempt to connect.
+    async fn connection(&self) -> Option<Connection> {
+        match &*self.link.subscribe().wait_for(|link| !matches!(link, Link::Starting)).await.ok()? {
+            Link::Up(connection) => Some(connection.clone()),
+            Link::Starting | Link::Down => None,
+        }
+    }
+
+    async fn run(self: Arc<Self>) -> Infallible {
+        let mut logged = String::new();
+        loop {
+            let error = match self.connect().await {
+                Ok(connection) => {
+                    logged.clear();
+                    let Err(error) = self.watch(connection).await;
+                    error.to_string()
+                }
+                Err(error) => error,
+            };
+            self.is_up.set(0);
+            self.link.send_replace(Link::Down);
+            if logged != error {
+                tracing::warn!(error, "the rate limit store is unavailable, so each pod limits on its own");
+                logged = error;
+            }
+            sleep(PROBE_INTERVAL).await;
+        }
+    }
+
+    /// Returns the first connection that works, or else all errors.
+    async fn connect(&self) -> Result<Connection, String> {
+        let mut errors = Vec::new();
+        for address in &self.addresses {
+            match address.connect().await {
+                Ok(connection) => return Ok(connection),
+                Err(error) => errors.push(error.to_string()),
+            }
+        }
+        errors.dedup();
+        Err(errors.join("; "))
+    }
+
+    /// Probes until a probe fails. The store counts as up only while the calls of requests succeed too.
+    async fn watch(&self, mut connection: Connection) -> RedisResult<Infallible> {
+        self.link.send_replace(Link::Up(connection.clone()));
+        self.is_up.set(1);
+        tracing::info!("connected to the rate limit store");
+        let mut warned_at: Option<Instant> = None;
+        loop {
+            sleep(PROBE_INTERVAL).await;
+            connection.probe().await?;
+            let Some(error) = self.failed_call.lock().take() else {
+                self.is_up.set(1);
+                continue;
+            };
+            if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+                tracing::warn!(error, "a call to the rate limit store has failed");
+                warned_at = Some(Instant::now());
+            }
+        }
+    }
+}

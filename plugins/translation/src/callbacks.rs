@@ -1,0 +1,89 @@
+//! Finds the logins that cannot finish, because no route with the login gets the request for their redirect path.
+
+use std::collections::BTreeSet;
+
+use route_model::{Match, PathType};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::{Finding, Query, Reason, Result, Translation};
+
+const HINT: &str = "choose another redirect path, or give that route the same RoutePolicy";
+
+/// The redirect path of a login on one host.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Callback {
+    /// The ID of the check.
+    pub login: String,
+    /// `None` for an Ingress.
+    pub listener: Option<String>,
+    pub host: String,
+    pub path: String,
+}
+
+/// Returns the finding for a login whose redirect path is not among the paths that have the login.
+pub fn uncovered(path: &str) -> Finding {
+    let message = format!("no path with the OIDC login covers its redirect path {path}, so a login may not finish");
+    let hint = "add that path, or choose a redirect path below one of the existing paths";
+    Finding::warning(Reason::InvalidValue, message, hint)
+}
+
+/// Returns the length of the most specific match for a path. One that no prefix can beat has the greatest length.
+pub fn match_length<'a>(matches: impl IntoIterator<Item = &'a Match>, path: &str) -> Option<usize> {
+    let length = |matching: &Match| match matching.kind {
+        PathType::Prefix | PathType::Begin => matching.path.trim_end_matches('/').len(),
+        PathType::Default | PathType::Root => 0,
+        PathType::Exact | PathType::Regex => path.len() + 1,
+    };
+    matches.into_iter().filter(|matching| matching.may_take(path)).map(length).max()
+}
+
+// === impl Callback ===
+
+impl Callback {
+    /// Returns the collection with the length of each path that takes a login's redirect path. The one of Ingresses is
+    /// read before routes are rendered.
+    fn collection(&self) -> &'static str {
+        if self.listener.is_some() { "_route-callback-lengths" } else { "_ingress-callback-lengths" }
+    }
+
+    /// Records that a route with the login takes the path, with a [`match_length`].
+    pub fn cover(&self, translation: &mut Translation, length: usize) {
+        translation.emit(
+            self.collection(),
+            json!([self.login, self.listener.as_deref().unwrap_or_default(), self.host]),
+            length.into(),
+        );
+    }
+
+    /// Warns while a more specific route exists than those with the login. It runs in a later unit than [`Self::cover`].
+    pub fn report_if_taken(&self, translation: &mut Translation) -> Result<()> {
+        let Self { login, listener, host, path } = self;
+        let key = json!([login, listener.as_deref().unwrap_or_default(), host]);
+        let longest = translation
+            .get::<Vec<usize>>(Query::collected(self.collection(), key))?
+            .into_iter()
+            .max()
+            .unwrap_or_default();
+        if longest > path.len() {
+            return Ok(());
+        }
+        let scope = listener.as_ref().map_or(host.clone(), |listener| format!("{listener}|{host}|"));
+        let ends = path.match_indices('/').map(|(end, _)| end).chain([path.len()]).filter(|end| *end > longest);
+        let mut prefixes: BTreeSet<_> = ends.map(|end| format!("{scope}{}/", &path[..end])).collect();
+        let message =
+            format!("another route takes the redirect path {host}{path} of the OIDC login, so no login can finish");
+        let finding = Finding::warning(Reason::RouteConflict, message, HINT);
+        if listener.is_some() {
+            prefixes.insert(format!("{scope}{path}/?"));
+            translation.warn_while_entry(&finding, "routes.map", &prefixes);
+        } else {
+            // A prefix of the text has no final slash.
+            let starts: Vec<_> = prefixes.iter().map(|key| key.trim_end_matches('/').to_owned()).collect();
+            prefixes.extend(starts);
+            translation.warn_while_entry(&finding, "path-prefix.map", &prefixes);
+            translation.warn_while_entry(&finding, "path-exact.map", &[format!("{scope}{path}")].into());
+        }
+        Ok(())
+    }
+}
