@@ -7,6 +7,7 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_e2e::{
     Browser, CommandOutput, Curl, Haptic, RunOptions, Scripts, Shop, binary, builds, eventually, ingress, within,
 };
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{
@@ -22,7 +23,7 @@ const GROUPS: usize = 100;
 
 struct Keycloak {
     issuer: String,
-    _process: Child,
+    process: Child,
     _directory: TempDir,
 }
 
@@ -195,17 +196,29 @@ impl Keycloak {
         });
         let file = directory.path().join("realm.json");
         fs::write(&file, realm.to_string())?;
+        let import = "-Dkeycloak.migration.action=import -Dkeycloak.migration.provider=singleFile";
         let process = Command::new(script)
             .args(["start", "--optimized", "--cache=local", "--http-enabled=true", "--hostname-strict=false"])
             .arg(format!("--http-host={address}"))
-            .env("JAVA_OPTS_APPEND", format!("-XX:TieredStopAtLevel=1 -Dkeycloak.import={}", file.display()))
+            .env(
+                "JAVA_OPTS_APPEND",
+                format!("-XX:TieredStopAtLevel=1 {import} -Dkeycloak.migration.file={}", file.display()),
+            )
             .stdout(Stdio::null())
-            .kill_on_drop(true)
             .spawn()?;
-        let issuer = format!("http://{address}:8080/realms/shop");
-        let request = Curl::new(format!("{address}:8080").parse()?, &issuer);
+        let keycloak = Self { issuer: format!("http://{address}:8080/realms/shop"), process, _directory: directory };
+        let request = Curl::new(format!("{address}:8080").parse()?, &keycloak.issuer);
         within(Duration::from_mins(4), "Keycloak", async || request.send().await.ok().filter(|it| it.status == 200))
             .await;
-        Ok(Self { issuer, _process: process, _directory: directory })
+        Ok(keycloak)
+    }
+}
+
+impl Drop for Keycloak {
+    fn drop(&mut self) {
+        // `kc.sh` forwards SIGTERM to the JVM, which SIGKILL would leave running.
+        if let Some(pid) = self.process.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
+            let _ = kill_process(pid, Signal::TERM);
+        }
     }
 }
