@@ -66,20 +66,20 @@ spec:
                     description: 'The memory limit for one instance. Default: 64Mi.'
                     maxLength: 32
                     nullable: true
-                    pattern: ^[0-9]+(\.[0-9]+)?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]+)?$
+                    pattern: '^(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?)$'
                     x-kubernetes-int-or-string: true
                   outputBytes:
                     default: 1Mi
                     description: 'The maximum size of the result of one call. Default: 1Mi.'
                     maxLength: 32
                     nullable: true
-                    pattern: ^[0-9]+(\.[0-9]+)?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]+)?$
+                    pattern: '^(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?)$'
                     x-kubernetes-int-or-string: true
                   timeout:
                     default: 100ms
                     description: 'The time limit for one call. Default: 100ms.'
                     maxLength: 64
-                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                    pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                     type: string
                 type: object
               module:
@@ -227,7 +227,7 @@ spec:
                     default: 100ms
                     description: 'The time limit for one request, including its time in the queue. At most 5s. Default: 100ms.'
                     maxLength: 64
-                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                    pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                     type: string
                 type: object
               sha256:

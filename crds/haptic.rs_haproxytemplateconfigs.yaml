@@ -54,7 +54,7 @@ spec:
                       Default: 1Mi. Ignored in standalone mode.
                     maxLength: 32
                     nullable: true
-                    pattern: ^[0-9]+(\.[0-9]+)?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]+)?$
+                    pattern: '^(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?)$'
                     x-kubernetes-int-or-string: true
                   ingressStatus:
                     description: |-
@@ -111,7 +111,7 @@ spec:
                         default: 12s
                         description: 'How long followers wait after the last renewal before they take over the Lease. Default: 12s.'
                         maxLength: 64
-                        pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                        pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                         type: string
                       leaseName:
                         default: haptic-leader
@@ -123,13 +123,13 @@ spec:
                           How long the leader keeps trying to renew the Lease before it steps down. Capped at two thirds of
                           `leaseDuration`. Default: 8s.
                         maxLength: 64
-                        pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                        pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                         type: string
                       retryPeriod:
                         default: 2s
                         description: 'How often the leader renews the Lease. Capped at a quarter of `renewDeadline`. Default: 2s.'
                         maxLength: 64
-                        pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                        pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                         type: string
                     type: object
                 type: object
@@ -177,13 +177,13 @@ spec:
                     default: 1m30s
                     description: 'How long a deployment to one pod may take before it fails and is retried. Must not be 0. Default: 90s.'
                     maxLength: 64
-                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                    pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                     type: string
                   driftPreventionInterval:
                     default: 1m
                     description: 'How often the pods are checked for drift from the desired state. `0` disables the check. Default: 60s.'
                     maxLength: 64
-                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                    pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                     type: string
                   maxParallel:
                     default: 0
@@ -195,7 +195,7 @@ spec:
                     default: 2s
                     description: 'The minimum time between two reloads of the same pod. Runtime changes are never delayed. Default: 2s.'
                     maxLength: 64
-                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                    pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                     type: string
                 type: object
               extraContext:
@@ -248,19 +248,19 @@ spec:
                       description: 'How often the content is refreshed. Must be at least 1s. Default: 5m.'
                       maxLength: 64
                       nullable: true
-                      pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                      pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                       type: string
                     maxSize:
                       description: 'The size limit for a response body. Default: 10Mi.'
                       maxLength: 32
                       nullable: true
-                      pattern: ^[0-9]+(\.[0-9]+)?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]+)?$
+                      pattern: '^(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?)$'
                       x-kubernetes-int-or-string: true
                     timeout:
                       description: 'The time limit for one fetch, including its redirects. Must be above 0 and at most 1m. Default: 10s.'
                       maxLength: 64
                       nullable: true
-                      pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                      pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                       type: string
                     url:
                       description: |-
@@ -410,7 +410,7 @@ spec:
                       least 64Mi. Default: 2Gi.
                     maxLength: 32
                     nullable: true
-                    pattern: ^[0-9]+(\.[0-9]+)?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]+)?$
+                    pattern: '^(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?)$'
                     x-kubernetes-int-or-string: true
                   timeout:
                     default: 10s
@@ -418,7 +418,7 @@ spec:
                       The base time limit for every `haproxy -c` run, including those of the load gate and the admission webhook. The
                       limit grows by 1ms for each certificate. Must not be 0. Default: 10s.
                     maxLength: 64
-                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                    pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                     type: string
                 type: object
               sslCertificates:
@@ -771,7 +771,7 @@ spec:
                         The window in which changes to this resource are batched. The first change is processed immediately. `0`
                         disables batching. Default: 100ms.
                       maxLength: 64
-                      pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                      pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                       type: string
                     enableValidationWebhook:
                       description: 'Validate changes to these objects in the admission webhook. Ignored in standalone mode. Default: false.'
@@ -846,7 +846,7 @@ spec:
                         `fieldSelector` can then refer only to metadata and top-level fields. Ignored in standalone mode. Default: no limit.
                       maxLength: 32
                       nullable: true
-                      pattern: ^[0-9]+(\.[0-9]+)?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]+)?$
+                      pattern: '^(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?)$'
                       x-kubernetes-int-or-string: true
                     optional:
                       description: |-

@@ -483,7 +483,7 @@ spec:
                         The window in which changes to this resource are batched. The first change is processed immediately. `0`
                         disables batching. Default: 100ms.
                       maxLength: 64
-                      pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                      pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
                       type: string
                     enableValidationWebhook:
                       description: 'Validate changes to these objects in the admission webhook. Ignored in standalone mode. Default: false.'
@@ -558,7 +558,7 @@ spec:
                         `fieldSelector` can then refer only to metadata and top-level fields. Ignored in standalone mode. Default: no limit.
                       maxLength: 32
                       nullable: true
-                      pattern: ^[0-9]+(\.[0-9]+)?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]+)?$
+                      pattern: '^(?:[0-9]+(?:\.[0-9]+)?(?: ?(?i:[kmgtpe]i?b?|b)|[eE][0-9]+)?)$'
                       x-kubernetes-int-or-string: true
                     optional:
                       description: |-

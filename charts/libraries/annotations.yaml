@@ -28,9 +28,9 @@ spec:
       integer:
         expected: an integer
       size:
-        expected: a number of bytes with an optional k, m or g, such as 8m
+        expected: a size such as 4096, 512k, 10Mi or 10MB
       duration:
-        expected: an integer with the unit ms, s, m, h or d, such as 30s
+        expected: a duration with units, such as 500ms, 30s, 1h30m or 7d
       seconds:
         expected: a number of seconds without a unit
       haproxy-time:
@@ -46,7 +46,7 @@ spec:
       names:
         expected: header or method names, separated by commas
       networks:
-        expected: IP addresses or networks, separated by commas
+        expected: IP addresses or networks such as 10.0.0.0/8, separated by commas
       statuses:
         expected: status codes from 400 to 599, separated by commas
       hosts:
@@ -72,7 +72,7 @@ spec:
       headers:
         expected: 'lines of the form `Name: value`, which may have variables'
       rates:
-        expected: rates such as `10/1s` or `100/1m burst 20`, separated by commas
+        expected: rates such as `10/s`, `1000/1d` or `100/m burst 20`, separated by commas
       conditions:
         expected: '`none`, or some of conn-failure, empty-response, response-timeout, junk-response, 403, 404, 429, 500, 502, 503 and 504'
       texts:
@@ -108,13 +108,13 @@ spec:
           timeout-server:
             basic: true
             pattern: '[0-9]{1,9}(?:us|ms|s|m|h|d)?'
-            expected: an integer with the unit us, ms, s, m, h or d
+            expected: a duration with units, such as 500ms, 30s or 1h30m
             text: Sets `timeout server` in the backend. Prefer `response-timeout`, which needs no reload.
             reload: true
           timeout-connect:
             basic: true
             pattern: '[0-9]{1,9}(?:us|ms|s|m|h|d)?'
-            expected: an integer with the unit us, ms, s, m, h or d
+            expected: a duration with units, such as 500ms, 30s or 1h30m
             text: Sets `timeout connect` in the backend. Prefer `connect-timeout`, which needs no reload.
             reload: true
           request-header:

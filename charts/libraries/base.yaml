@@ -254,7 +254,7 @@ spec:
     hsts:
       description: The `Strict-Transport-Security` header of HTTPS responses, such as `max-age=31536000; includeSubDomains`.
       type: string
-      pattern: ^(?:max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?)?$
+      pattern: '^(?i:max-age=[0-9]{1,10}(?: ?; ?(?:includeSubDomains(?: ?; ?preload)?|preload(?: ?; ?includeSubDomains)?))?;?)?$'
     server_header:
       description: The `Server` header of every response. Empty leaves the backend's header unchanged.
       type: string
@@ -796,4 +796,4 @@ spec:
         http-request set-var-fmt(txn.hsts) {{ hsts | log_format }} if { var(txn.scheme) -m str https }
         {% endif %}
         http-request set-var(txn.hsts) var(txn.backend),map_str({{ map_file("hsts.map") }}) if { var(txn.scheme) -m str https }
-        http-after-response set-header Strict-Transport-Security %[var(txn.hsts)] if { var(txn.hsts) -m beg max-age }
+        http-after-response set-header Strict-Transport-Security %[var(txn.hsts)] if { var(txn.hsts) -i -m beg max-age }

@@ -708,6 +708,10 @@ spec:
             or collected("_route-policy-targets", metadata.namespace, "ingress", metadata.name) %}
           {% from "_ingress-annotations" import context %}
         {% endif %}
+        {% for key in item.metadata.labels or {} if key | regex_match("^haptic[.]rs/|ingress[.]kubernetes[.]io/|haproxy[a-z.-]*/")
+            and key not in (item.metadata.annotations or {}) %}
+          {% do translate("haptic_misplaced_annotations", select_keys(item.metadata.labels, [key])) %}
+        {% endfor %}
         {% set declared = translate("haptic_ingress", {"metadata": metadata, "spec": spec, "facts": facts, "annotations": context,
             "normalize_paths": normalize_paths is true, "untrusted_tenants": untrusted_tenants, "tls_passthrough": tls_passthrough is true}) %}
         {% for key in declared.host_keys %}{{ emit("_ingress-host-users", key=key, value=item) }}{% endfor %}

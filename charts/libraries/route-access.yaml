@@ -127,27 +127,27 @@ spec:
         {# Reads the Secrets of a check, and declares it for the request host. Secrets never reach a filter plugin. #}
         {% from "_secrets" import find, read %}
 
-        {# Returns `{entries}` with a pair of name and text for each key, or `{error}`. Without `keys`, it reads all, as REFERENCE/KEY. #}
-        {% macro read_secret(tenant, reference, keys=none, optional_keys=[], kind="Secret") %}
+        {# Returns `{entries}` with a pair of name and text for each key, or `{error}`. #}
+        {% macro read_secret(tenant, reference, keys, optional_keys=[], kind="Secret") %}
           {% set path = reference.split("/") if "/" in reference else [tenant, reference] %}
           {% set secret, label = result_of(find, kind | lower ~ "s", *path), "the " ~ kind ~ " " ~ path | join("/") %}
           {% set data = dict(secret | dig("data") or {}, **(secret | dig("stringData") or {})) %}
           {% set used = (data | list if keys is none else keys + (optional_keys | select("in", data) | list)) %}
+          {# Without `keys`, a plugin gets all that exist, as REFERENCE/KEY. Bytes that are not text stay encoded. #}
           {% macro entry(key) %}
-            {{ returns([reference ~ "/" ~ key if keys is none else key, result_of(read, secret, key, "")]) }}
+            {% set text = result_of(read, secret, key, "") %}
+            {{ returns([key, text] if keys is not none else [reference ~ "/" ~ key, text] if text or not data[key]
+                else [reference ~ "/" ~ key ~ ":base64", data[key]]) }}
           {% endmacro %}
-          {% macro problem(key) %}
-            {{ returns(label ~ " has no text under the key `" ~ key ~ "`"
-                if not result_of(entry, key)[1] and (keys is not none or data[key]) else none) }}
-          {% endmacro %}
+          {% macro problem(key) %}{{ returns(none if result_of(entry, key)[1] else label ~ " has no text under the key `" ~ key ~ "`") }}{% endmacro %}
           {# The check's ID is a published digest of the entries. With the UID, it cannot confirm a guess of a weak Secret. #}
           {% set uid = secret | dig("metadata", "uid") %}
           {{ returns({"entries": results_of(entry, used) + ([[reference ~ "/:uid", uid]] if uid else []),
-              "error": results_of(problem, used) | select | first | default(none) if secret else label ~ " is missing"}) }}
+              "error": none if keys is none else results_of(problem, used) | select | first | default(none) if secret else label ~ " is missing"}) }}
         {% endmacro %}
 
         {# `check` has tenant, owner, kind, plugin, settings, on_failure, ca_config_map, and secret and other_secrets: {name, keys, optional_keys}. #}
-        {% macro read_granted(reference) %}{{ returns(result_of(read_secret, check.tenant, reference)) }}{% endmacro %}
+        {% macro read_granted(reference) %}{{ returns(result_of(read_secret, check.tenant, reference, none)) }}{% endmacro %}
         {% macro read_own(own) %}{{ returns(result_of(read_secret, check.tenant, own.name, own | dig("keys") or [], own.optional_keys or [])) }}{% endmacro %}
         {% macro read_ca(name) %}
           {{ returns(result_of(read_secret, check.tenant, name, ["ca.crt"], [], "ConfigMap") if resources.configmaps is defined

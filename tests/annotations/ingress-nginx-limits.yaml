@@ -7,9 +7,9 @@ cases:
       - {paths: [/medium], annotations: {proxy-body-size: 100K}}
       - {paths: [/unlimited], annotations: {proxy-body-size: 0}}
       - {paths: [/huge], annotations: {proxy-body-size: 16384m}}
-      - {paths: [/bad], annotations: {proxy-body-size: 50MB}}
+      - {paths: [/bad], annotations: {proxy-body-size: 50 megs}}
       - {paths: [/]}
-    findings: [InvalidValue proxy-body-size ... 50MB ... 8m]
+    findings: [InvalidValue proxy-body-size ... 50 megs ... 10MB]
     requests:
       - {path: /small, scheme: both, body: 1024, expect: {saw: {body: 1024}}}
       - {path: /small, scheme: both, body: 1025, expect: &too-large {status: 413, backend: none}}

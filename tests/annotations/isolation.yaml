@@ -89,9 +89,9 @@ cases:
     findings: [ReferenceNotPermitted]
     requests: [{user: "alice:secret", expect: 403}]
   - name: service-access-with-invalid-key
-    annotations: {haptic.rs/load-balance: bad}
+    annotations: {haptic.rs/backend-protocol: bad}
     paths: [/admin]
     service_annotations: {app: {haproxy-ingress.github.io/allowlist-source-range: <net>.7}}
     ingresses: [{paths: [/], service: other}]
-    findings: [InvalidValue load-balance]
+    findings: [InvalidValue backend-protocol]
     requests: [{path: /admin, expect: 403}]

@@ -14,7 +14,7 @@ cases:
       upstream-host: "a\nb"
       request-headers: no colon
       remove-response-headers: a:b
-      max-body-size: 10 MB
+      max-body-size: 10 megs
       rate-limit: 10 per second
       connection-limit: -1
       limit-status: 200
@@ -36,7 +36,7 @@ cases:
       - InvalidValue haptic.rs/upstream-host
       - InvalidValue haptic.rs/request-headers
       - InvalidValue haptic.rs/remove-response-headers
-      - InvalidValue haptic.rs/max-body-size ... 10 MB ... 8m
+      - InvalidValue haptic.rs/max-body-size ... 10 megs ... 10MB
       - InvalidValue haptic.rs/rate-limit
       - InvalidValue haptic.rs/connection-limit
       - InvalidValue haptic.rs/limit-status
@@ -53,7 +53,7 @@ cases:
       - {path: [/, /a], scheme: both, expect: {saw: {headers: {host: "~^<host>"}}, headers: {x-valid: applied}}}
 
   - name: skipped-keys-of-ingresses
-    annotations: {use-regex: maybe, path-type: glob, host-aliases: not a host}
+    annotations: {use-regex: maybe, path-type: glob, host-aliases: not/a/host}
     findings:
       - InvalidValue haptic.rs/use-regex ... maybe ... true or false
       - InvalidValue haptic.rs/path-type ... glob ... prefix
@@ -132,15 +132,15 @@ cases:
   - name: basic-keys-on-protected-routes
     annotations_only: A policy skips such a field, so that the Ingress does not fail.
     ingresses:
-      - {paths: [/a], annotations: {allow-list: <net>.7, load-balance: heavy}}
-      - {paths: [/b], annotations: {auth-url: *url, timeout-server: soon}}
-      - {paths: [/c], annotations: {allow-list: <net>.7, hsts: forever}}
+      - {paths: [/a], annotations: {allow-list: <net>.7, backend-protocol: heavy}}
+      - {paths: [/b], annotations: {auth-url: *url, backend-server-name: a_b}}
+      - {paths: [/c], annotations: {allow-list: <net>.7, backend-ca-secret: A}}
       - {paths: [/d], annotations: {allow-list: <net>.7, backend-protocol: gopher}}
       - {paths: [/e], annotations: {allow-list: <net>.7, backend-snippet: retries 1}}
       - {paths: [/f], annotations: {allow-list: <net>.7, tls-passthrough: true}}
       - {paths: [/g], annotations: {allow-list: <net>.7, request-header: "a\nb"}}
       - {paths: [/]}
-    findings: [RouteClosed, InvalidValue haptic.rs/load-balance, InvalidValue, UnsafeValue ingress-5, UnsafeValue ingress-7]
+    findings: [RouteClosed, InvalidValue haptic.rs/backend-protocol, InvalidValue, UnsafeValue ingress-5, UnsafeValue ingress-7]
     requests:
       - {path: [/a, /b, /c, /d, /e, /f, /g], scheme: both, expect: 403}
       - {path: /z}

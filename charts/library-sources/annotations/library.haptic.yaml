@@ -14,8 +14,8 @@ spec:
     annotation_forms:
       boolean: {expected: "true or false"}
       integer: {expected: an integer}
-      size: {expected: "a number of bytes with an optional k, m or g, such as 8m"}
-      duration: {expected: "an integer with the unit ms, s, m, h or d, such as 30s"}
+      size: {expected: "a size such as 4096, 512k, 10Mi or 10MB"}
+      duration: {expected: "a duration with units, such as 500ms, 30s, 1h30m or 7d"}
       seconds: {expected: a number of seconds without a unit}
       haproxy-time: {expected: "an integer with the unit ms, s, m, h or d, or a number of milliseconds"}
       haproxy-balance: {expected: "roundrobin, static-rr, leastconn, first, random, source, uri, `url_param NAME` or `hdr(NAME)`"}
@@ -23,7 +23,7 @@ spec:
       haproxy-headers: {expected: "lines of the form `Name value`, which may have `%[src]`, `%[path]`, `%[pathq]`, `%[query]`, `%[method]`, `%[unique-id]` and `%[req.hdr(NAME)]`, and `%%` for `%`"}
       name: {expected: a header or cookie name}
       names: {expected: "header or method names, separated by commas"}
-      networks: {expected: "IP addresses or networks, separated by commas"}
+      networks: {expected: "IP addresses or networks such as 10.0.0.0/8, separated by commas"}
       statuses: {expected: "status codes from 400 to 599, separated by commas"}
       hosts: {expected: "DNS names, separated by commas"}
       origins: {expected: "`*`, or origins such as `https://app.example` or `https://*.example`, separated by commas"}
@@ -36,7 +36,7 @@ spec:
       regex: {expected: a regular expression of at most 512 characters}
       replacements: {expected: "lines of the form `REGEX REPLACEMENT`, with `$1` for a group"}
       headers: {expected: "lines of the form `Name: value`, which may have variables"}
-      rates: {expected: "rates such as `10/1s` or `100/1m burst 20`, separated by commas"}
+      rates: {expected: "rates such as `10/s`, `1000/1d` or `100/m burst 20`, separated by commas"}
       conditions: {expected: "`none`, or some of conn-failure, empty-response, response-timeout, junk-response, 403, 404, 429, 500, 502, 503 and 504"}
       texts: {expected: "up to 32 texts, separated by commas"}
       scopes: {expected: "up to 32 OAuth scopes, separated by commas"}
@@ -54,7 +54,7 @@ spec:
         keys:
           # The library `ingress` reads these itself and reports their errors.
           load-balance: {basic: true, pattern: roundrobin|leastconn|random|first|source|uri, expected: "roundrobin, leastconn, random, first, source or uri", text: "Selects the balancing algorithm. The default is `roundrobin`. `source` and `uri` use consistent hashing.", reload: true}
-          timeout-server: {basic: true, pattern: &time "[0-9]{1,9}(?:us|ms|s|m|h|d)?", expected: &units "an integer with the unit us, ms, s, m, h or d", text: "Sets `timeout server` in the backend. Prefer `response-timeout`, which needs no reload.", reload: true}
+          timeout-server: {basic: true, pattern: &time "[0-9]{1,9}(?:us|ms|s|m|h|d)?", expected: &units "a duration with units, such as 500ms, 30s or 1h30m", text: "Sets `timeout server` in the backend. Prefer `response-timeout`, which needs no reload.", reload: true}
           timeout-connect: {basic: true, pattern: *time, expected: *units, text: "Sets `timeout connect` in the backend. Prefer `connect-timeout`, which needs no reload.", reload: true}
           request-header: {basic: true, form: text, text: Sets the request header `X-Haptic-Note`., reload: true}
           backend-snippet: {basic: true, form: lines, text: "Adds HAProxy directives to the backend. Requires `templating.rawText: Allowed`.", reload: true}

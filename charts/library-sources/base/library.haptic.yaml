@@ -174,7 +174,7 @@ spec:
     hsts:
       description: The `Strict-Transport-Security` header of HTTPS responses, such as `max-age=31536000; includeSubDomains`.
       type: string
-      pattern: "^(?:max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?)?$"
+      pattern: "^(?i:max-age=[0-9]{1,10}(?: ?; ?(?:includeSubDomains(?: ?; ?preload)?|preload(?: ?; ?includeSubDomains)?))?;?)?$"
     server_header:
       description: The `Server` header of every response. Empty leaves the backend's header unchanged.
       type: string

@@ -264,15 +264,12 @@ impl SchemaValidator<'_> {
         if let Some(pattern) = schema["pattern"].as_str()
             && Regex::new(pattern).is_ok_and(|regex| !regex.is_match(text))
         {
-            let path_text = self.path_text();
-            self.report(
-                if is_safe_to_print(text) {
-                    format!("{path_text} is `{text}`, which does not match `{pattern}`")
-                } else {
-                    format!("{path_text} does not match `{pattern}`")
-                },
-                None,
-            );
+            let found = if is_safe_to_print(text) { format!(" is `{text}`, which") } else { String::new() };
+            // Words are more helpful than the pattern.
+            let hint = schema["description"].as_str().map(|text| format!("correct it. {text}"));
+            let problem =
+                if hint.is_some() { "is not valid".to_owned() } else { format!("does not match `{pattern}`") };
+            self.report(format!("{}{found} {problem}", self.path_text()), hint);
         }
     }
 

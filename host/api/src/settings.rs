@@ -34,7 +34,8 @@ const KEYWORDS: &[&str] = &[
     "x-kubernetes-preserve-unknown-fields",
 ];
 const TYPES: &[&str] = &["array", "boolean", "integer", "number", "object", "string"];
-const FORMATS: &[&str] = &["haproxy-duration", "network"];
+const DURATION: &str = "haproxy-duration";
+const FORMATS: &[&str] = &[DURATION, "network"];
 
 /// Validates each setting that has a schema. An error without a hint gets the setting's description.
 pub fn check(schemas: &Map<String, Value>, settings: &Map<String, Value>) -> Vec<FieldError> {
@@ -44,10 +45,35 @@ pub fn check(schemas: &Map<String, Value>, settings: &Map<String, Value>) -> Vec
         for mut error in validate(schema, value, path(&["spec", "extraContext", name])) {
             let described = schema["description"].as_str().map(|text| format!("correct the setting. {text}"));
             error.hint = error.hint.or(described);
+            if let Some((start, _)) = error.message.split_once("does not match `").filter(|_| error.hint.is_some()) {
+                error.message = format!("{start}is not valid");
+            }
             errors.push(error);
         }
     }
     errors
+}
+
+/// Rewrites each duration that HAProxy cannot read, such as `1m30s`, so that templates can print it.
+pub fn normalize(schemas: &Map<String, Value>, settings: &mut Map<String, Value>) {
+    for (name, value) in settings {
+        schemas.get(name).inspect(|schema| normalize_value(schema, value));
+    }
+}
+
+fn normalize_value(schema: &Value, value: &mut Value) {
+    match value {
+        Value::String(text) if schema["format"] == DURATION && violation(DURATION, text).is_some() => {
+            values::milliseconds(text).inspect(|time| *text = format!("{time}ms"));
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| normalize_value(&schema["items"], item)),
+        Value::Object(fields) if !schema.is_null() => {
+            for (name, field) in fields {
+                normalize_value(schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]), field);
+            }
+        }
+        _ => {}
+    }
 }
 
 /// Returns the fields of an object that its schema lacks, but that resemble a field of the schema.
@@ -101,10 +127,10 @@ fn check_schema(schema: &Value, at: &[Step], errors: &mut Vec<FieldError>) {
 
 /// Describes the expected value if `text` does not have this format.
 pub(crate) fn violation(format: &str, text: &str) -> Option<&'static str> {
-    static DURATION: LazyLock<Regex> =
+    static TIME: LazyLock<Regex> =
         LazyLock::new(|| Regex::new("^[0-9]{1,10}(?:us|ms|s|m|h|d)?$").expect("the pattern is valid"));
     match format {
-        "haproxy-duration" if !DURATION.is_match(text) => Some("a duration such as 500ms, 30s, 5m or 1h"),
+        DURATION if !TIME.is_match(text) => Some("a duration such as 500ms, 30s or 1h30m"),
         "network" if !is_network(text) => Some("an IP address or a network such as 10.0.0.0/8"),
         _ => None,
     }

@@ -5,8 +5,9 @@ use std::{borrow::Cow, fmt, str::FromStr, time};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use thiserror::Error;
+use values::{DURATION_PATTERN, Multiples, SIZE_PATTERN};
 
-/// A duration in Go notation: `0`, or a sequence of numbers with units (`ns`, `us`, `ms`, `s`, `m`, `h`).
+/// A duration: `0`, or a sequence of numbers with units such as `ms`, `s`, `m`, `h` and `d`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Duration(pub time::Duration);
 
@@ -21,11 +22,10 @@ pub struct InvalidDuration(String);
 
 /// An error from parsing [`Bytes`].
 #[derive(Debug, Error)]
-#[error("`{0}` is not a number of bytes: write a whole number with an optional unit, such as `64Mi`")]
+#[error(
+    "`{0}` is not a number of bytes: write a number with an optional unit, such as `64Mi`, or `64M` for a power of 1000"
+)]
 pub struct InvalidBytes(String);
-
-const DURATION_PATTERN: &str = r"^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$";
-const BYTES_PATTERN: &str = r"^[0-9]+(\.[0-9]+)?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]+)?$";
 
 // === impl Duration ===
 
@@ -50,34 +50,9 @@ impl FromStr for Duration {
     type Err = InvalidDuration;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = || InvalidDuration(text.to_owned());
-        if text == "0" {
-            return Ok(Self::default());
-        }
-        let mut nanos: u128 = 0;
-        let mut rest = text;
-        while !rest.is_empty() {
-            let (number, after) = split_at_first(rest, |c| !c.is_ascii_digit() && c != '.');
-            let (unit, after) = split_at_first(after, |c| c.is_ascii_digit() || c == '.');
-            let scale = match unit {
-                "ns" => 1,
-                "us" | "µs" | "μs" => 1_000,
-                "ms" => 1_000_000,
-                "s" => 1_000_000_000,
-                "m" => 60_000_000_000,
-                "h" => 3_600_000_000_000,
-                _ => return Err(invalid()),
-            };
-            let (scaled, _) = scale_decimal(number, scale).ok_or_else(invalid)?;
-            nanos = nanos.checked_add(scaled).ok_or_else(invalid)?;
-            rest = after;
-        }
-        if text.is_empty() {
-            return Err(invalid());
-        }
         // Go limits a duration to a signed 64-bit count of nanoseconds.
-        let nanos = i64::try_from(nanos).map_err(|_| invalid())?;
-        Ok(Self(time::Duration::from_nanos(nanos.unsigned_abs())))
+        let duration = values::duration(text).filter(|duration| i64::try_from(duration.as_nanos()).is_ok());
+        duration.map(Self).ok_or_else(|| InvalidDuration(text.to_owned()))
     }
 }
 
@@ -128,7 +103,7 @@ impl JsonSchema for Duration {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "type": "string", "pattern": DURATION_PATTERN, "maxLength": 64 })
+        json_schema!({ "type": "string", "pattern": format!("^(?:{DURATION_PATTERN})$"), "maxLength": 64 })
     }
 }
 
@@ -150,31 +125,7 @@ impl FromStr for Bytes {
     type Err = InvalidBytes;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = || InvalidBytes(text.to_owned());
-        let (number, unit) = split_at_first(text, |c| !c.is_ascii_digit() && c != '.');
-        let scale: u64 = match unit {
-            "" => 1,
-            "k" => 1_000,
-            "M" => 1_000_000,
-            "G" => 1_000_000_000,
-            "T" => 1_000_000_000_000,
-            "P" => 1_000_000_000_000_000,
-            "E" => 1_000_000_000_000_000_000,
-            "Ki" => 1 << 10,
-            "Mi" => 1 << 20,
-            "Gi" => 1 << 30,
-            "Ti" => 1 << 40,
-            "Pi" => 1 << 50,
-            "Ei" => 1 << 60,
-            exponent => {
-                let digits = exponent.strip_prefix(['e', 'E']).ok_or_else(invalid)?;
-                10_u64.checked_pow(digits.parse().map_err(|_| invalid())?).ok_or_else(invalid)?
-            }
-        };
-        match scale_decimal(number, scale.into()) {
-            Some((bytes, Exact::Yes)) => u64::try_from(bytes).map(Self).map_err(|_| invalid()),
-            _ => Err(invalid()),
-        }
+        values::size(text, Multiples::Decimal).map(Self).ok_or_else(|| InvalidBytes(text.to_owned()))
     }
 }
 
@@ -222,33 +173,10 @@ impl JsonSchema for Bytes {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "x-kubernetes-int-or-string": true,
-            "pattern": BYTES_PATTERN,
+            "pattern": format!("^(?:{SIZE_PATTERN})$"),
             "maxLength": 32,
         })
     }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Exact {
-    Yes,
-    No,
-}
-
-fn split_at_first(text: &str, stop: impl Fn(char) -> bool) -> (&str, &str) {
-    text.split_at(text.find(stop).unwrap_or(text.len()))
-}
-
-/// Computes `number` × `scale` without floating point. A fractional result is truncated and marked [`Exact::No`].
-fn scale_decimal(number: &str, scale: u128) -> Option<(u128, Exact)> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    if !digits(whole) || !digits(fraction) || fraction.len() > 18 {
-        return None;
-    }
-    let unit = 10_u128.pow(u32::try_from(fraction.len()).ok()?);
-    let part = fraction.parse::<u128>().ok()?.checked_mul(scale)?;
-    let total = whole.parse::<u128>().ok()?.checked_mul(scale)?.checked_add(part / unit)?;
-    Some((total, if part % unit == 0 { Exact::Yes } else { Exact::No }))
 }
 
 #[cfg(test)]
@@ -278,7 +206,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_durations() {
-        for text in ["", "2", "s", "1.s", ".5s", "-1s", "1 s", "1d", "1s2", "1..2s", "9999999h", "1ss"] {
+        for text in ["", "2", "s", "1.s", ".5s", "-1s", "1M", "1s2", "1..2s", "9999999h", "1ss"] {
             assert!(text.parse::<Duration>().is_err(), "{text}");
         }
     }
@@ -311,7 +239,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_byte_quantities() {
-        for text in ["", "Mi", "64mi", "64MB", "-1", "1m", "0.5", "1e99", "16Ei", "1 Mi"] {
+        for text in ["", "Mi", "-1", "1m", "0.5", "1e99", "16Ei"] {
             assert!(text.parse::<Bytes>().is_err(), "{text}");
         }
     }

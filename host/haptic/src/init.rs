@@ -49,7 +49,8 @@ pub(crate) fn create_files(directory: &Path, files: &[(impl AsRef<Path>, &str)])
     }
     fs::create_dir_all(directory).with_context(|| format!("creating {}", directory.display()))?;
     for (path, (_, text)) in paths.iter().zip(files) {
-        let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
+        let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| File::create_new(path));
+        let written = written.and_then(|mut file| file.write_all(text.as_bytes()));
         written.with_context(|| format!("writing {}", path.display()))?;
     }
     Ok(paths.iter().map(|path| path.display().to_string()).collect())

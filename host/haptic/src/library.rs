@@ -8,13 +8,22 @@ use std::{
 use anyhow::{Context as _, ensure};
 use clap::Subcommand;
 use haptic_pipeline::config::{BUNDLED_LIBRARIES, BundledLibrary, snippet_to_override};
-use haptic_store::{DirectorySource, LIBRARY_MANIFEST};
+use haptic_plugin_testing::manifest::check_name;
+use haptic_store::{DirectorySource, LIBRARY_MANIFEST, library_manifest};
 use serde_json::json;
 
 use crate::{failure::CheckFailed, init, output::OutputOption};
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum LibraryCommand {
+    /// Create a library with a route for a custom resource, and a test
+    New {
+        /// Directory for the library, whose last part is its name; existing files are never replaced
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
+        #[command(flatten)]
+        output: OutputOption,
+    },
     /// List the bundled libraries
     List(OutputOption),
     /// Print the manifest of a bundled library, or one of its snippets
@@ -53,6 +62,7 @@ pub(crate) enum LibraryCommand {
 impl LibraryCommand {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         match self {
+            Self::New { directory, output } => create(&directory, output)?,
             Self::List(output) => {
                 let (mut libraries, mut text) = (Vec::new(), "NAME              REVISION  CONTENT\n".to_owned());
                 for library @ BundledLibrary { name, summary, .. } in &BUNDLED_LIBRARIES {
@@ -89,8 +99,28 @@ impl LibraryCommand {
     }
 }
 
+fn create(directory: &Path, output: OutputOption) -> anyhow::Result<()> {
+    let name = directory.file_name().unwrap_or_default().to_string_lossy();
+    ensure!(
+        check_name(&name).is_ok() && BundledLibrary::find(&name).is_none(),
+        "`{name}` cannot be the library's name; use lower-case letters, digits and `-`, and no name of a bundled library"
+    );
+    let files = [
+        (LIBRARY_MANIFEST.to_owned(), include_str!("library/manifest.yaml")),
+        (format!("snippets/units/60-{name}.j2"), include_str!("library/units.j2")),
+        (format!("snippets/{name}-site.j2"), include_str!("library/site.j2")),
+        ("tests/routes.yaml".to_owned(), include_str!("library/test.yaml")),
+    ];
+    let files = files.map(|(path, text)| (path, text.replace("NAME", &name)));
+    let written = init::create_files(directory, &files.each_ref().map(|(path, text)| (path, text.as_str())))?;
+    let next_step = format!(
+        "\nAdd `{{name: {name}}}` to spec.libraryRefs of the configuration. `haptic validate` then runs the library's test.\n"
+    );
+    output.print(&json!({ "written": written }), || init::list_written(&written) + &next_step)
+}
+
 fn pack(directory: &Path, output: OutputOption) -> anyhow::Result<()> {
-    let manifest = directory.join(LIBRARY_MANIFEST);
+    let manifest = library_manifest(directory);
     ensure!(
         manifest.is_file(),
         "{} does not exist; `haptic docs templates#libraries-as-directories` shows the layout",

@@ -69,6 +69,8 @@ pub(crate) struct Prepared {
     pub(crate) plugins: Arc<PluginSet>,
     pub(crate) resources: Vec<WatchedResource>,
     pub(crate) store: Store,
+    /// The findings of the plugins.
+    warnings: Vec<Finding>,
     check: CheckBudget,
     http_sources: Arc<HttpSources>,
 }
@@ -161,21 +163,21 @@ impl Loaded {
             vec![Finding::error(FindingCode::PluginFailed, format!("fetching plugin modules: {error:#}"))]
         })?;
         let loading = loader.load(candidate);
-        print_findings(&loading.warnings);
-        let plugins = loading.set?;
+        let (warnings, plugins) = (loading.warnings, loading.set);
+        let plugins = plugins.map_err(|errors| merged(errors, warnings.clone()))?;
         let renderer = Renderer::compile(candidate.templates.clone(), plugins.clone()).map_err(located)?;
         let resources = candidate.resources().map_err(located)?;
         let mut store = Store::new(resources.clone());
         store.sync(&self.objects);
         let (check, http_sources) = (candidate.settings.check, candidate.http_sources.clone());
-        Ok(Prepared { renderer: Arc::new(renderer), plugins, resources, store, check, http_sources })
+        Ok(Prepared { renderer: Arc::new(renderer), plugins, resources, store, warnings, check, http_sources })
     }
 
     /// Adds the findings of the files and the store to those of a render, and points all of them at manifests.
     pub(crate) fn complete_findings(&self, prepared: &Prepared, findings: Vec<Finding>) -> Vec<Finding> {
         let mut findings = prepared.store.locate(self.candidate.sources.all_in_manifests(findings));
         findings.extend(prepared.store.findings());
-        findings.extend(self.candidate.warnings.iter().cloned());
+        findings.extend(self.candidate.warnings.iter().chain(&prepared.warnings).cloned());
         route_policies::check(&self.objects_for(prepared), &mut findings);
         merged(self.findings.clone(), findings)
     }

@@ -3,13 +3,15 @@
 mod ignored;
 mod profile;
 mod report;
+mod routes;
 
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
-use haptic_model::{Finding, FindingCode};
+use haptic_model::{Finding, FindingCode, Severity};
 use haptic_pipeline::{
     check::Cancellation,
+    explain::{RouteList, RouteTracer},
     validation_tests::{TestResults, TestRun, TestSelection, request::Requests},
 };
 
@@ -33,6 +35,9 @@ pub(crate) struct ValidateOptions {
     /// Whether to run request assertions, which need user and network namespaces
     #[arg(long, value_enum, default_value_t, value_name = "WHEN")]
     requests: RequestMode,
+    /// Also fail if there are warnings
+    #[arg(long)]
+    strict: bool,
     /// Output format
     #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     output: Output,
@@ -67,11 +72,16 @@ enum RequestMode {
 
 impl ValidateOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let (results, findings) = match self.manifests.load_for(&|| self.haproxy.engine_failure())? {
+        let (results, findings, closed_routes) = match self.manifests.load_for(&|| self.haproxy.engine_failure())? {
             Ok(loaded) => self.validate(&loaded)?,
-            Err(findings) => (report::none(), findings),
+            Err(findings) => (report::none(), findings, None),
         };
-        let report = Report::new(&results, &findings);
+        let report = Report::new(
+            &results,
+            &findings,
+            closed_routes,
+            if self.strict { Severity::Warning } else { Severity::Error },
+        );
         match self.output {
             Output::Text => output::print(&report.text()),
             Output::Json => output::print_json(&report)?,
@@ -85,14 +95,15 @@ impl ValidateOptions {
         Ok(failure::exit_code(&findings, report.valid))
     }
 
-    /// Runs the validation tests, then a strict render of the objects in the directories.
-    fn validate(&self, loaded: &Loaded) -> anyhow::Result<(TestResults, Vec<Finding>)> {
+    /// Runs the validation tests, then a strict render of the objects in the directories. Also returns the number of
+    /// closed routes, if the render has succeeded.
+    fn validate(&self, loaded: &Loaded) -> anyhow::Result<(TestResults, Vec<Finding>, Option<usize>)> {
         let (binary, checkers) = self.haproxy.checkers()?;
         let haproxy = binary.minor;
         let loader = offline::plugin_loader()?;
         let mut prepared = match loaded.prepare(&loader) {
             Ok(prepared) => prepared,
-            Err(findings) => return Ok((report::none(), offline::merged(loaded.findings.clone(), findings))),
+            Err(findings) => return Ok((report::none(), offline::merged(loaded.findings.clone(), findings), None)),
         };
         let cancelled = Cancellation::default();
         let selection = match self.tests.as_slice() {
@@ -123,6 +134,7 @@ impl ValidateOptions {
         let snapshot = prepared.store.snapshot();
         let strict =
             prepared.pipeline().execute_strict(&snapshot, haproxy, &checkers, offline::now(), &mut memo, &cancelled);
+        let mut closed_routes = None;
         let mut findings = match strict {
             Ok(output) => {
                 let mut findings = output.findings;
@@ -131,6 +143,10 @@ impl ValidateOptions {
                 findings.extend(ignored::foreign_policies(&objects, &output.rendered, settings));
                 findings.extend(ignored_class::findings(&prepared.renderer, &snapshot, &output.rendered));
                 findings.extend(ignored::orphans(&objects, &output.rendered));
+                findings.extend(ignored::without_library(&objects));
+                let list = RouteList::build(&RouteTracer::new(&loader), &output.rendered, &snapshot, &findings);
+                findings.extend(routes::without_backend(&list, &output.rendered));
+                closed_routes = list.error.is_none().then(|| routes::count_closed(&list));
                 findings
             }
             Err(error) => error.findings,
@@ -144,6 +160,6 @@ impl ValidateOptions {
             let hint = "run the tests on a machine that allows unprivileged user namespaces, or pass --requests never";
             findings.push(Finding::warning(FindingCode::ConfigInvalid, message).hint(hint));
         }
-        Ok((results, loaded.complete_findings(&prepared, findings)))
+        Ok((results, loaded.complete_findings(&prepared, findings), closed_routes))
     }
 }

@@ -218,9 +218,26 @@ impl ConfigObjects {
         let edition::Selection { edition, libraries, mut warnings, engine } =
             edition::select(raw, named, &dependencies.libraries(&libraries)?, engine_failure)?;
         let required_plugins = dependencies.plugins(&libraries, &plugins);
+        warnings.extend(self.unused_libraries(&config));
         let mut candidate = merge::candidate(raw, config, edition, libraries, plugins)?;
         warnings.append(&mut candidate.warnings);
         Ok(Candidate { required_plugins, attached: self.attached.clone(), warnings, engine, ..candidate })
+    }
+
+    /// Reports the user's libraries that the configuration does not name. Copies of bundled ones may be for reference.
+    fn unused_libraries(&self, config: &HAProxyTemplateConfig) -> Vec<Finding> {
+        let is_used = |name: &str| {
+            BundledLibrary::find(name).is_some() || config.spec.library_refs.iter().any(|it| it.name == name)
+        };
+        let warning = |library: &Arc<RawObject>| {
+            let finding = invalid_config(
+                library,
+                "the library has no effect, because the configuration does not name it".to_owned(),
+            );
+            let hint = format!("add `{{name: {}}}` to spec.libraryRefs, or remove the library", library.name);
+            Finding { severity: haptic_model::Severity::Warning, ..finding.hint(hint) }
+        };
+        self.libraries.iter().filter(|library| !is_used(&library.name)).map(warning).collect()
     }
 
     fn resolve_libraries(

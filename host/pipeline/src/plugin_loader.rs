@@ -120,6 +120,11 @@ impl PluginLoader {
                 if handles_requests(&plugin) {
                     checks.add(RequestPlugin::new(plugin.clone(), bytes, spec));
                 }
+                let is_validator =
+                    |contract: &Contract| matches!(contract, Contract::AuxiliaryFile | Contract::RenderedOutput);
+                if validators.is_empty() && plugin.contracts().iter().all(is_validator) {
+                    result.warnings.push(unused_warning(named));
+                }
                 uses.push(PluginUse { plugin, validators });
             }
             result.states.push(state);
@@ -267,6 +272,14 @@ fn closed_routes_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
         named.raw.name, fault.reason, fault.message
     );
     locate(named, Finding::warning(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
+}
+
+fn unused_warning(named: &NamedPlugin) -> Finding {
+    let name = &named.raw.name;
+    let message = format!("the validator `{name}` is never called, because it is in no entry of spec.validators");
+    let hint =
+        format!("add `{{plugin: {name}}}` to spec.validators of the configuration, with `files` if it checks files");
+    locate(named, Finding::warning(FindingCode::ConfigInvalid, message)).hint(hint)
 }
 
 fn handles_requests(plugin: &LoadedPlugin) -> bool {

@@ -1,5 +1,6 @@
 //! A single attempt to get a module: from the cache if the entry verifies, otherwise from its source.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -49,6 +50,7 @@ pub struct Pulled {
     pub module: Bytes,
     /// The image by the digest of its manifest.
     pub image: ImageReference,
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// Fetches and verifies modules. Cheap to clone.
@@ -177,7 +179,7 @@ impl Fetcher {
     ) -> Result<Pulled, FetchError> {
         let pull = self.pull_with_any(image, credentials, pin, key);
         let (fetched, image) = self.transport.with_timeout(&image.to_string(), pull).await?;
-        Ok(Pulled { module: fetched.module, image })
+        Ok(Pulled { module: fetched.module, image, annotations: fetched.annotations })
     }
 
     /// Reads a module from the cache and verifies its digest and signature again. Blocks.
@@ -285,7 +287,8 @@ impl Fetcher {
             let message = format!("{image} was not found in the registry");
             FetchError::new(Reason::NotFound, message, "push the image, or correct module.oci.image")
         })?;
-        let layer = Manifest::parse(&raw.bytes, image)?.wasm_layer(image)?;
+        let manifest = Manifest::parse(&raw.bytes, image)?;
+        let layer = manifest.wasm_layer(image)?;
         let pin = pin.unwrap_or(layer.digest);
         if layer.digest != pin {
             return Err(digest_mismatch(image, layer.digest, pin));
@@ -306,7 +309,7 @@ impl Fetcher {
             }
         };
         let module = repository.blob(pin, limit).await?;
-        Ok((Fetched { module, signed }, image.at(raw.digest)))
+        Ok((Fetched { module, signed, annotations: manifest.annotations }, image.at(raw.digest)))
     }
 
     async fn fetch_http(&self, url: &str) -> Result<Bytes, FetchError> {
@@ -347,13 +350,14 @@ impl Fetcher {
 struct Fetched {
     module: Bytes,
     signed: Option<(ImageReference, SignedManifest)>,
+    annotations: BTreeMap<String, String>,
 }
 
 impl Fetched {
     fn plain(module: Bytes, redacted: &str, pin: Digest) -> Result<Self, FetchError> {
         let actual = Digest::of(&module);
         if actual == pin {
-            return Ok(Self { module, signed: None });
+            return Ok(Self { module, signed: None, annotations: BTreeMap::new() });
         }
         let message = format!("{redacted} has sha256 {actual}, but {pin} is pinned");
         Err(FetchError::new(Reason::DigestMismatch, message, "if the change is intended, pin the new digest"))

@@ -169,7 +169,7 @@ impl Drop for Call {
 
 impl WasiView for Call {
     fn ctx(&mut self) -> WasiCtxView<'_> {
-        let ctx = self.wasi.get_or_insert_with(|| wasi::context(&self.stderr, self.sources));
+        let ctx = self.wasi.get_or_insert_with(|| wasi::context(&self.stderr, &self.sources));
         WasiCtxView { ctx, table: &mut self.table }
     }
 }

@@ -68,3 +68,4 @@ pub use plugin::LoadedPlugin;
 pub use probe::{DirectFilters, ProbeResult, ProbeVerdict, RawReport};
 pub use set::{InvalidPluginSet, PluginSet, PluginUse, ValidatorScope};
 pub use validate::ValidatorRequest;
+pub use wasi::ManualClock;

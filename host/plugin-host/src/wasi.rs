@@ -45,11 +45,16 @@ const RANDOM_BYTES: u64 = 64 << 10;
 pub(crate) struct Stderr(Arc<Mutex<Vec<u8>>>);
 
 /// The sources of time and random numbers. Unless granted, they give every instance the same values.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone)]
 pub(crate) struct Sources {
-    pub(crate) real_clock: bool,
+    /// `None` for the real time.
+    pub(crate) clock: Option<ManualClock>,
     pub(crate) real_random: bool,
 }
+
+/// A clock that stays at the Unix epoch until it is set.
+#[derive(Clone, Default)]
+pub struct ManualClock(Arc<Mutex<Duration>>);
 
 /// The supported interfaces, in any 0.2.x version. Must match [`link`].
 pub(crate) const OFFERED: [&str; 20] = [
@@ -76,7 +81,7 @@ pub(crate) const OFFERED: [&str; 20] = [
 ];
 
 /// Creates an empty context.
-pub(crate) fn context(stderr: &Stderr, sources: Sources) -> WasiCtx {
+pub(crate) fn context(stderr: &Stderr, sources: &Sources) -> WasiCtx {
     let mut builder = WasiCtx::builder();
     builder
         .stdin(NullStream)
@@ -86,8 +91,8 @@ pub(crate) fn context(stderr: &Stderr, sources: Sources) -> WasiCtx {
         .allow_udp(false)
         .allow_ip_name_lookup(false)
         .max_random_size(RANDOM_BYTES);
-    if !sources.real_clock {
-        builder.wall_clock(FrozenClock).monotonic_clock(FrozenClock);
+    if let Some(clock) = &sources.clock {
+        builder.wall_clock(clock.clone()).monotonic_clock(clock.clone());
     }
     if !sources.real_random {
         builder
@@ -130,9 +135,6 @@ impl HasData for Io {
 
 /// Stream and poll implementations that never block.
 struct NonBlockingIo<'a>(&'a mut ResourceTable);
-
-/// A clock frozen at zero.
-struct FrozenClock;
 
 /// A stream that discards writes and is always at EOF.
 struct NullStream;
@@ -251,25 +253,37 @@ impl OutputStream for NullStream {
     }
 }
 
-// === impl FrozenClock ===
+// === impl ManualClock ===
 
-impl HostWallClock for FrozenClock {
+impl ManualClock {
+    pub fn set(&self, since_epoch: Duration) {
+        *self.0.lock() = since_epoch;
+    }
+}
+
+impl Default for Sources {
+    fn default() -> Self {
+        Self { clock: Some(ManualClock::default()), real_random: false }
+    }
+}
+
+impl HostWallClock for ManualClock {
     fn resolution(&self) -> Duration {
         Duration::from_secs(1)
     }
 
     fn now(&self) -> Duration {
-        Duration::ZERO
+        *self.0.lock()
     }
 }
 
-impl HostMonotonicClock for FrozenClock {
+impl HostMonotonicClock for ManualClock {
     fn resolution(&self) -> u64 {
         1_000_000_000
     }
 
     fn now(&self) -> u64 {
-        0
+        self.0.lock().as_nanos().try_into().unwrap_or(u64::MAX)
     }
 }
 

@@ -41,6 +41,9 @@ pub struct RequestText {
     pub body_complete: Option<bool>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claims: Option<Map<String, Value>>,
+    /// The time from this request on, in RFC 3339. Only in cases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<String>,
     /// Only in cases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<DecisionText>,

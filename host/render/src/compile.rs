@@ -18,7 +18,7 @@ use minijinja::{
 use crate::{
     RawText, Template, TemplateSet, UnitFailure, WriteAccess,
     builtins::joins,
-    declare, failure,
+    call_sites, declare, failure,
     failure::Cause,
     filters, functions,
     http::{self, Http},
@@ -104,6 +104,7 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
                 .hint("rename the filter in the plugin, or remove one of the two plugins"),
         );
     }
+    call_sites::register(&mut env);
     request_check::register(&mut env, filters.request_checks());
     add_context(&mut env, &set.extra_context, &mut findings);
     let mut write_access = set.write_access.clone();
@@ -117,7 +118,9 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
             let finding =
                 Finding::error(FindingCode::ConfigInvalid, "a template must not contain the character U+0001");
             findings.push(finding.at(Arc::clone(&template.name), 0, 0));
-        } else if let Err(error) = env.add_template_owned(name.to_string(), template.source.to_string()) {
+        } else if let Err(error) =
+            env.add_template_owned(name.to_string(), call_sites::mark(&template.name, &template.source).into_owned())
+        {
             findings.push(failure::finding(&names, &error, None));
         }
     }

@@ -14,6 +14,7 @@ mod assemble;
 mod bind;
 mod blocks;
 mod builtins;
+mod call_sites;
 mod certificates;
 mod compile;
 mod declare;

@@ -31,7 +31,7 @@ mod tree;
 mod watch;
 
 pub use library::template_file;
-pub use tree::LIBRARY_MANIFEST;
+pub use tree::{LIBRARY_MANIFEST, library_manifest};
 pub use watch::{Notified, WatchDirectoryError, Watcher};
 
 use last_good::LastGood;
@@ -222,11 +222,12 @@ impl DirectorySource {
 
     /// Returns the paths to scan after a change. The files of a library directory are all part of its manifest.
     fn affected_by(&self, root: usize, below: &Path) -> Vec<FileId> {
-        let manifest = |directory: &Path| self.file_id(root, &directory.join(LIBRARY_MANIFEST));
-        let is_library = |directory: &&Path| manifest(directory).path.exists();
-        let former = below.parent().filter(|_| below.ends_with(LIBRARY_MANIFEST));
+        let manifests =
+            |directory: &Path| tree::LIBRARY_MANIFESTS.map(|name| self.file_id(root, &directory.join(name)));
+        let is_library = |directory: &&Path| manifests(directory).iter().any(|manifest| manifest.path.exists());
+        let former = below.parent().filter(|_| tree::LIBRARY_MANIFESTS.iter().any(|name| below.ends_with(name)));
         match below.ancestors().filter(is_library).last().or(former) {
-            Some(directory) => vec![manifest(directory), self.file_id(root, directory)],
+            Some(directory) => manifests(directory).into_iter().chain([self.file_id(root, directory)]).collect(),
             None => vec![self.file_id(root, below)],
         }
     }
@@ -315,7 +316,7 @@ impl DirectorySource {
     fn read(&mut self, id: &FileId, touched: &mut BTreeSet<RawKey>) {
         let display_path: Arc<str> = id.path.to_string_lossy().into();
         let (stamp, parsed) = match tree::read(&id.path) {
-            Read::Text { stamp, text } if id.path.ends_with(LIBRARY_MANIFEST) => {
+            Read::Text { stamp, text } if tree::is_library_manifest(&id.path) => {
                 (Some(stamp), library::pack(&id.path, manifest::parse(&display_path, &text)))
             }
             Read::Text { stamp, text } => (Some(stamp), manifest::parse(&display_path, &text)),

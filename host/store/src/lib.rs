@@ -27,7 +27,7 @@ mod yaml;
 pub use bodies::{BodyReader, UnreadableBody};
 pub use directory::{
     DirectorySource, LIBRARY_MANIFEST, Notified, OpenDirectoryError, RawObjects, SKIP_MARKER, Scan,
-    WatchDirectoryError, Watcher, manifest_text, parse_manifest, template_file,
+    WatchDirectoryError, Watcher, library_manifest, manifest_text, parse_manifest, template_file,
 };
 pub(crate) use field_lines::FieldLines;
 pub use http::{HttpAccess, HttpContent, HttpContents, HttpEntry, HttpRequest, UrlPolicy};

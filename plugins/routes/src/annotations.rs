@@ -10,11 +10,13 @@ mod haproxy_forms;
 mod haproxy_ingress;
 mod haproxytech;
 mod ingress_nginx;
+pub(crate) mod labels;
 mod nginx_snippets;
 mod pending;
 pub(crate) mod precedence;
 mod reader;
 pub(crate) mod restricting;
+mod spellings;
 mod table;
 pub(crate) mod unhandled;
 
@@ -157,6 +159,7 @@ fn read_tables(input: &Input) -> Result<(Reading, Pending), String> {
         reading.rejected = input.annotations.keys().filter(|key| !accepted.contains(key)).cloned().collect();
     } else if controller.is_some() || !input.defaults.is_empty() || is_extended {
         reading.summary.apply_defaults(input, controller, &mut reading.findings)?;
+        reading.check_cors(input);
     }
     Ok((reading, pending))
 }
@@ -194,6 +197,16 @@ impl Reading {
             self.findings.push(Finding::invalid(problem, hint));
         }
         self.summary.closed = true;
+    }
+
+    /// Reports the native options for CORS if nothing turns it on or off.
+    fn check_cors(&mut self, input: &Input) {
+        let is_unset =
+            input.origin == Origin::Ingress && self.summary.options.as_ref().is_some_and(|it| it.cors.is_none());
+        if let Some(key) = input.annotations.keys().find(|key| is_unset && key.starts_with("haptic.rs/cors-")) {
+            let message = format!("{key} has no effect, because CORS is off");
+            self.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "set haptic.rs/cors to true"));
+        }
     }
 
     fn combine(&mut self, mut options: Options, table: &Table, origin: &Origin) {

@@ -1,6 +1,7 @@
 //! The filter behind `declare_route`.
 
 mod groups;
+mod position;
 
 use haptic_plugin_sdk::FilterError;
 use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, TableFormat, text};
@@ -76,7 +77,14 @@ pub(crate) fn of_route(declaration: &str) -> Result<Declared, FilterError> {
 }
 
 fn parse(route: &str) -> Result<Route, String> {
-    decode(route).map_err(|error| error.to_string())
+    serde_json::from_str(route).map_err(|error| {
+        let message = error.to_string();
+        let message = message.rsplit_once(" at line ").map_or(&*message, |(start, _)| start);
+        match position::field_at(route, error.column()) {
+            field if field.is_empty() => message.to_owned(),
+            field => format!("`{field}`: {message}"),
+        }
+    })
 }
 
 /// Returns the route that responds with 403 in the place of an invalid one.

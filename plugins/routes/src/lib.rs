@@ -28,6 +28,7 @@ impl TemplateFilters for Routes {
         "haptic_default_checks" => translating(checks::declare_defaults): "Declares their checks.",
         "haptic_annotation_precedence" => direct(annotations::precedence::resolve): "Finds the row of each key.",
         "haptic_unhandled_annotations" => translating(annotations::unhandled::report): "Reports keys without effect.",
+        "haptic_misplaced_annotations" => translating(annotations::labels::report): "Reports those among labels.",
         "haptic_unenforced_keys" => translating(annotations::restricting::unenforced): "Finds ignored restrictions.",
         "haptic_ingress_options" => translating(ingress::summary::read): "Reads all annotations of an Ingress.",
         "haptic_ingress_canary" => translating(ingress::canary::offer): "Offers the paths of a canary.",

@@ -63,15 +63,15 @@ fn cases() {
 #[test]
 fn each_form_parses_its_values_and_rejects_others() {
     for (form, text, value, invalid) in [
-        ("boolean", " False ", json!(false), &["yes"][..]),
+        ("boolean", " False ", json!(false), &["maybe"][..]),
         ("integer", "007", json!(7), &["-1", "+1", "2147483648"]),
-        ("size", "8M", json!(8 << 20), &["8mb", "999999999999999g"]),
-        ("duration", "2m", json!(120_000), &["2", "1m30s"]),
+        ("size", "8M", json!(8 << 20), &["8x", "999999999999999g"]),
+        ("duration", "2m", json!(120_000), &["2", "1M"]),
         ("networks", "10.0.0.0/8 ::A", json!(["10.0.0.0/8", "::a"]), &["010.0.0.1", "::1/129", "1.2.3.4/08", ","]),
         ("hosts", "A.b,a.b,*.c", json!(["a.b", "*.c"]), &["a..b", "-a", "a.*"]),
         ("template", "$1$$${Host}$http_a", json!("$1$$${Host}$http_a"), &["$hosts", "${host", "$", "a\nb"]),
         ("headers", "A: b:c\n\nD:", json!([["A", "b:c"], ["D", ""]]), &["A", "Connection: close"]),
-        ("rates", "10/1s, 9/2m burst 3", json!([[10, 1000, 9], [9, 120_000, 2]]), &["0/1s", "1/s"]),
+        ("rates", "10/1s, 9/2m burst 3", json!([[10, 1000, 9], [9, 120_000, 2]]), &["0/1s", "1/500ms", "1/s x"]),
         ("secret", "users", json!("shop/users"), &["a/b/c", "../a"]),
         ("haproxy-headers", "A \"$ %[req.hdr(X-B)]\"", json!([["A", "$$ ${http_x_b}"]]), &["A %[env(B)]"]),
         ("haproxytech-rewrite", r"/a/(.*) /\1", json!([["/a/(.*)", "/$1"]]), &["a b c"]),

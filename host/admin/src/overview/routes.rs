@@ -54,6 +54,8 @@ pub struct RoutePage {
     pods: usize,
     /// Why figures are unknown.
     unknown: Vec<String>,
+    /// The number of listed routes with a backend that fails its requests.
+    failing: usize,
     /// Whether a rate needs a second reading.
     pub measuring: bool,
 }
@@ -88,6 +90,8 @@ struct TargetEntry {
     endpoints: Option<usize>,
     /// `None` if they are unknown.
     figures: Option<Figures>,
+    /// Whether most of the backend's requests fail.
+    failing: bool,
 }
 
 // === impl RouteCache ===
@@ -143,6 +147,7 @@ impl RoutePage {
             shown: shown.map(|route| RouteEntry::new(route, list, render, of_pods, now)).collect(),
             error: list.error.clone(),
             pods: 0,
+            failing: 0,
             unknown: Vec::new(),
             measuring: false,
         }
@@ -156,7 +161,9 @@ impl RoutePage {
         for entry in self.shown.iter_mut().flat_map(|route| &mut route.targets) {
             entry.figures = traffic.figures(&entry.target);
             self.measuring |= entry.figures.as_ref().is_some_and(Figures::is_measuring);
+            entry.failing = entry.figures.as_ref().is_some_and(Figures::is_failing);
         }
+        self.failing = self.shown.iter().filter(|route| route.targets.iter().any(|target| target.failing)).count();
         (self.pods, self.unknown) = (traffic.pods(), traffic.unknown);
     }
 }
@@ -176,6 +183,7 @@ impl RouteEntry {
                 routes: list.users(name),
                 endpoints: backend.map(|backend| backend.servers.iter().filter(|it| is_endpoint(it)).count()),
                 figures: None,
+                failing: false,
             }
         };
         let expires = route.certificate.as_ref().and_then(|certificate| certificate.expires);

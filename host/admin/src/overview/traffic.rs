@@ -129,6 +129,14 @@ impl FleetTraffic {
 // === impl Figures ===
 
 impl Figures {
+    /// Returns whether over half of the requests fail: the recent ones, or without any all since the last reload.
+    pub(super) fn is_failing(&self) -> bool {
+        match self.rates.as_ref().filter(|rates| rates.requests_per_second > 0.0) {
+            Some(rates) => 2.0 * rates.errors_per_second > rates.requests_per_second,
+            None => self.errors > self.requests / 2,
+        }
+    }
+
     pub(super) fn is_measuring(&self) -> bool {
         self.rates.is_none()
     }

@@ -54,7 +54,8 @@ fn reports_wrong_types_and_values_with_path_and_line() {
             "6:5: spec.maps[\"a.map\"] must be an object, but is a string",
             "8:5: spec.deployment.minDeploymentInterval must be a string (put it in quotes if it looks like a \
              number), but is a number",
-            "9:5: spec.deployment.deploymentTimeout is `soon`, which does not match `^(0|([0-9]+(\\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$`",
+            "9:5: spec.deployment.deploymentTimeout is `soon`, which is not valid (next step: correct it. How long a \
+             deployment to one pod may take before it fails and is retried. Must not be 0. Default: 90s.)",
             "10:5: spec.deployment.maxParallel is -1, less than 0",
             "13:5: spec.libraryRefs[1].name is missing",
             "14:5: spec.libraryRefs[2] has the same name as an earlier item",
@@ -70,12 +71,15 @@ fn does_not_print_values_that_may_be_secret() {
         let text = format!("{PLUGIN}spec:\n  sha256: '{pin}'\n  module:\n    http:\n      url: '{url}'\n");
         assert_eq!(
             decode_errors::<HAProxyPlugin>(&text),
-            ["8:7: spec.module.http.url does not match `^https?://`"],
+            [
+                "8:7: spec.module.http.url is not valid (next step: correct it. The `https://` or `http://` URL of the component.)"
+            ],
             "{url}"
         );
     }
     let text = format!("{PLUGIN}spec:\n  sha256: ABCD\n  module: {{file: {{path: a.wasm}}}}\n");
-    let expected = "5:3: spec.sha256 is `ABCD`, which does not match `^[0-9a-f]{64}$`";
+    let expected = "5:3: spec.sha256 is `ABCD`, which is not valid (next step: correct it. The SHA-256 digest of the \
+                    component, as 64 lower-case hex digits. Required unless the module is `builtin`.)";
     assert_eq!(decode_errors::<HAProxyPlugin>(&text), [expected]);
 }
 

@@ -10,12 +10,7 @@ spec:
     - {name: base, bundled: true}
     - {name: ssl, bundled: true}
     - {name: ingress, bundled: true}
-    # These six add the remaining haptic.rs/ annotations.
-    - {name: routing, bundled: true}
-    - {name: route-policies, bundled: true}
-    - {name: route-access, bundled: true}
-    - {name: route-rules, bundled: true}
-    - {name: annotation-routes, bundled: true}
+    # This adds the remaining haptic.rs/ annotations, and RoutePolicies.
     - {name: annotations, bundled: true}
   extraContext:
     # Remove this line to accept connections from other machines.
@@ -28,7 +23,7 @@ spec:
     # A snippet named HOOK/NAME is added where a library calls that hook.
     default-backend/50-welcome:
       template: |
-        http-request return status 200 content-type text/plain string "haptic is running\n" if { path / }
+        http-request return status 200 content-type text/plain string "haptic is running\n" if { path / } { req.hdr(host),host_only -m reg ^(localhost|127[.][0-9.]+)$ }
     frontend/40-error-page:
       template: |
         errorfile 503 general/503.http

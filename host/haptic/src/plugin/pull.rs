@@ -1,6 +1,6 @@
 //! `haptic plugin pull`, which fetches and verifies a published module.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{collections::BTreeMap, path::PathBuf, process::ExitCode};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
@@ -14,7 +14,7 @@ use crate::{
     output::{self, OutputOption},
     plugin::{
         login, module,
-        snippet::{Snippet, default_manifest},
+        snippet::{Snippet, manifest_of},
         source::{Module, Origin, Verification},
     },
 };
@@ -40,15 +40,15 @@ impl PullOptions {
         let Self { plugin, out, verification, output: format } = self;
         let Module { name, bytes, origin } = Module::open(&plugin, &verification).await?;
         let path = out.unwrap_or_else(|| format!("{name}.wasm").into());
-        let (module, cosign_key) = match origin {
-            Origin::Image { image, cosign_key } => {
+        let (module, cosign_key, annotations) = match origin {
+            Origin::Image { image, cosign_key, annotations } => {
                 let oci = OciModule { image: image.to_string(), pull_secret: None };
-                (PluginModule { oci: Some(oci), ..PluginModule::default() }, cosign_key)
+                (PluginModule { oci: Some(oci), ..PluginModule::default() }, cosign_key, annotations)
             }
             Origin::BuiltIn => {
                 let absolute = std::path::absolute(&path).with_context(|| format!("resolving {}", path.display()))?;
                 let file = FileModule { path: absolute.display().to_string() };
-                (PluginModule { file: Some(file), ..PluginModule::default() }, None)
+                (PluginModule { file: Some(file), ..PluginModule::default() }, None, BTreeMap::new())
             }
             Origin::Project(_) | Origin::File => {
                 bail!("{plugin} is already on this machine; specify an OCI reference or a built-in plugin")
@@ -64,9 +64,13 @@ impl PullOptions {
         output::print_error(&format!("wrote {}\n  digest     {digest}\n  signature  {signature}", path.display()));
         // A repository name may contain `.` and `_`, which a plugin name may not.
         let name = Some(name.replace(['.', '_'], "-")).filter(|name| check_name(name).is_ok());
-        let manifest = default_manifest(name.unwrap_or_else(|| "plugin".to_owned()));
+        let manifest = manifest_of(name.unwrap_or_else(|| "plugin".to_owned()), &annotations)?;
+        let heading = manifest
+            .request
+            .as_ref()
+            .map_or("", |_| "# The grants are those that the publisher asks for. Review them.\n");
         let result = json!({ "path": path.display().to_string(), "signatureVerified": cosign_key.is_some() });
-        Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key }.print(format, "", result)?;
+        Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key }.print(format, heading, result)?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -20,7 +20,7 @@ use crate::{
     plugin::{
         login, module,
         project::Project,
-        snippet::{Snippet, default_manifest},
+        snippet::{Snippet, annotations_of, default_manifest},
     },
 };
 
@@ -59,7 +59,8 @@ impl PushOptions {
             )));
         }
         let credentials = self.credentials().await?;
-        let names = ComponentNames { exports: inspection.exports.clone(), imports: inspection.imports.clone() };
+        let (exports, imports) = (inspection.exports.clone(), inspection.imports.clone());
+        let names = ComponentNames { exports, imports, annotations: annotations_of(&manifest) };
         let transport = Transport::new(Limits::default())?;
         output::print_error(&format!("pushing {path} ({} bytes) to {}", bytes.len(), self.image));
         let image = match push(&transport, &self.image, bytes.into(), &names, credentials.as_ref()).await {

@@ -1,6 +1,6 @@
 //! The HAProxyPlugin manifest that `build`, `push` and `pull` print.
 
-use std::fmt::Write as _;
+use std::{collections::BTreeMap, fmt::Write as _};
 
 use anyhow::Context as _;
 use haptic_api::{HAProxyPlugin, HAProxyPluginSpec, PluginLimits, PluginModule};
@@ -17,6 +17,27 @@ pub(crate) struct Snippet<'a> {
     pub(crate) inspection: &'a Inspection,
     pub(crate) module: PluginModule,
     pub(crate) cosign_key: Option<String>,
+}
+
+/// The annotation of an image with the parts of `plugin.yaml` that a request handler needs.
+const NEEDS: &str = "rs.haptic.plugin.needs";
+
+/// Returns the annotations for the image of a project.
+pub(crate) fn annotations_of(manifest: &Manifest) -> BTreeMap<String, String> {
+    let needs = |request| (NEEDS.to_owned(), json!({ "request": request, "limits": manifest.limits }).to_string());
+    manifest.request.iter().map(needs).collect()
+}
+
+/// Returns the manifest for a pulled image.
+pub(crate) fn manifest_of(name: String, annotations: &BTreeMap<String, String>) -> anyhow::Result<Manifest> {
+    let Some(text) = annotations.get(NEEDS) else { return Ok(default_manifest(name)) };
+    let read = || {
+        let mut needs: serde_json::Map<String, Value> = serde_json::from_str(text)?;
+        let mut take = |name| needs.remove(name).unwrap_or_default();
+        let (request, limits) = (serde_json::from_value(take("request"))?, serde_json::from_value(take("limits"))?);
+        serde_json::Result::Ok(Manifest { limits, request, ..default_manifest(name) })
+    };
+    read().with_context(|| format!("reading the image's annotation {NEEDS}, which a newer haptic may have written"))
 }
 
 /// Returns the manifest for a component that has no project.
@@ -96,5 +117,20 @@ impl Snippet<'_> {
             ..HAProxyPluginSpec::default()
         };
         HAProxyPlugin::new(&manifest.name, spec)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_keeps_the_grants_and_limits_of_its_project() -> anyhow::Result<()> {
+        let request = json!({ "bodyBytes": 9, "grants": { "clock": true, "secrets": ["a"] } });
+        let project = json!({ "name": "p", "language": "rust", "limits": { "memory": "8Mi" }, "request": request });
+        let project: Manifest = serde_json::from_value(project)?;
+        assert_eq!(manifest_of("p".to_owned(), &annotations_of(&project))?, project);
+        assert!(annotations_of(&default_manifest("p".to_owned())).is_empty());
+        Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! Resolves a `PLUGIN` argument to a module: a project directory, a component file, a built-in name or an OCI image.
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
 };
@@ -44,6 +45,7 @@ pub(super) enum Origin {
     Image {
         image: ImageReference,
         cosign_key: Option<String>,
+        annotations: BTreeMap<String, String>,
     },
 }
 
@@ -111,7 +113,11 @@ impl Module {
         let pulled = fetcher.pull_image(image, &credentials, verification.sha256, key.as_ref()).await;
         let pulled = pulled.map_err(|error| fetch_error(image, &error))?;
         let name = image.repository().rsplit('/').next().unwrap_or_default().to_owned();
-        Ok(Self { name, bytes: pulled.module, origin: Origin::Image { image: pulled.image, cosign_key } })
+        Ok(Self {
+            name,
+            bytes: pulled.module,
+            origin: Origin::Image { image: pulled.image, cosign_key, annotations: pulled.annotations },
+        })
     }
 }
 

@@ -68,6 +68,22 @@ pub(super) fn orphans(objects: &Objects<'_>, rendered: &Rendered) -> Vec<Finding
     objects.all().filter(|it| gateway_api::has_parents(it) && objects.is_watched(it)).filter_map(check).collect()
 }
 
+/// Reports the Gateways and routes if no library reads them, unless the manifests show that they are another controller's.
+pub(super) fn without_library(objects: &Objects<'_>) -> Vec<Finding> {
+    let of_gateway_api = || objects.all().filter(|object| object.group() == GROUP);
+    let classes: Vec<_> = of_gateway_api().filter(|it| &*it.kind == "GatewayClass").map(RawObject::value).collect();
+    let is_own = |class: &Value| class["spec"]["controllerName"].as_str().is_some_and(|name| name.contains("haptic"));
+    if !classes.is_empty() && !classes.iter().any(is_own) {
+        return Vec::new();
+    }
+    let unread = of_gateway_api()
+        .filter(|it| (&*it.kind == "Gateway" || gateway_api::has_parents(it)) && !objects.is_watched(it));
+    let finding =
+        Finding::warning(FindingCode::ConfigInvalid, "nothing serves this object, because no library reads its kind");
+    let finding = finding.hint("add `{name: gateway, bundled: true}` to spec.libraryRefs of the configuration");
+    unread.map(|object| finding_about(object, "NoParent", finding.clone())).collect()
+}
+
 /// Returns the objects for which the templates have declared a status or any output.
 fn served(rendered: &Rendered) -> BTreeSet<&ObjectRef> {
     let mut served = rendered.owners.as_ref().map(|owners| owners.objects_with_output()).unwrap_or_default();

@@ -1,21 +1,35 @@
 //! The result of `haptic validate` as text, JUnit and, through `serde`, JSON and YAML.
 
-use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
+    time::Duration,
+};
 
 use haptic_model::{Finding, Severity};
 use haptic_pipeline::validation_tests::{TestResult, TestResults};
 use haptic_util::html_escape;
 use serde::Serialize;
 
+/// The reasons of a RoutePolicy's findings with which it does not apply to a target, or to anything.
+const NOT_APPLIED: [&str; 3] = ["TargetNotFound", "TargetNotServed", "UnusedPolicy"];
+
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct Report<'a> {
-    /// Whether every test passed and no finding is an error.
+    /// Whether every test passed and no finding fails the validation.
     pub(super) valid: bool,
     #[serde(flatten)]
     results: &'a TestResults,
     errors: usize,
     warnings: usize,
+    /// `None` if there is no render.
+    closed_routes: Option<usize>,
+    unapplied_policies: usize,
     findings: &'a [Finding],
+    /// The mildest severity that fails.
+    #[serde(skip)]
+    limit: Severity,
 }
 
 pub(super) fn none() -> TestResults {
@@ -32,10 +46,24 @@ pub(super) fn none() -> TestResults {
 // === impl Report ===
 
 impl<'a> Report<'a> {
-    pub(super) fn new(results: &'a TestResults, findings: &'a [Finding]) -> Self {
-        let errors = findings.iter().filter(|finding| is_error(finding)).count();
-        let valid = errors == 0 && results.failed_tests == 0;
-        Self { valid, results, errors, warnings: findings.len() - errors, findings }
+    pub(super) fn new(
+        results: &'a TestResults,
+        findings: &'a [Finding],
+        closed_routes: Option<usize>,
+        limit: Severity,
+    ) -> Self {
+        let errors = findings.iter().filter(|finding| finding.severity == Severity::Error).count();
+        let unapplied =
+            findings.iter().filter(|it| NOT_APPLIED.contains(&it.reason())).filter_map(|it| it.object.as_ref());
+        let unapplied_policies = unapplied.filter(|it| &*it.kind == "RoutePolicy").collect::<BTreeSet<_>>().len();
+        let warnings = findings.len() - errors;
+        let report =
+            Self { valid: false, results, errors, warnings, closed_routes, unapplied_policies, findings, limit };
+        Self { valid: results.failed_tests == 0 && !findings.iter().any(|it| report.fails(it)), ..report }
+    }
+
+    fn fails(&self, finding: &Finding) -> bool {
+        finding.severity == Severity::Error || self.limit == Severity::Warning
     }
 
     /// Formats the tests and the number of findings. The findings themselves go to standard error.
@@ -58,10 +86,13 @@ impl<'a> Report<'a> {
             let _ = writeln!(
                 text,
                 "{} manifests (errors: {}, warnings: {})",
-                mark(self.errors == 0),
+                mark(!self.findings.iter().any(|finding| self.fails(finding))),
                 self.errors,
                 self.warnings
             );
+        }
+        if let Some(closed) = self.closed_routes {
+            let _ = writeln!(text, "{closed} closed routes, {} policies that miss a target", self.unapplied_policies);
         }
         let _ = writeln!(
             text,
@@ -86,7 +117,7 @@ impl<'a> Report<'a> {
             };
             subjects.entry(subject).or_default().push(finding);
         }
-        let failed = subjects.values().filter(|findings| findings.iter().copied().any(is_error)).count();
+        let failed = subjects.values().filter(|findings| findings.iter().any(|it| self.fails(it))).count();
         let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
         let _ = writeln!(
             xml,
@@ -106,9 +137,9 @@ impl<'a> Report<'a> {
         }
         for (subject, findings) in &subjects {
             let _ = write!(xml, "  <testcase classname=\"manifests\" name=\"{}\">", escaped(subject));
-            for (severity, element) in [(Severity::Error, "failure"), (Severity::Warning, "system-out")] {
+            for (fails, element) in [(true, "failure"), (false, "system-out")] {
                 let lines: Vec<String> =
-                    findings.iter().filter(|finding| finding.severity == severity).map(ToString::to_string).collect();
+                    findings.iter().filter(|finding| self.fails(finding) == fails).map(ToString::to_string).collect();
                 if !lines.is_empty() {
                     let _ = write!(xml, "<{element}>{}</{element}>", escaped(&lines.join("\n")));
                 }
@@ -118,10 +149,6 @@ impl<'a> Report<'a> {
         xml.push_str("</testsuite>\n");
         xml
     }
-}
-
-fn is_error(finding: &Finding) -> bool {
-    finding.severity == Severity::Error
 }
 
 /// Formats the rendered files of all tests. Certificates are excluded, because they contain private keys.

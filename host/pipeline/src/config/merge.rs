@@ -137,6 +137,7 @@ pub(super) fn candidate(
     edition::limit_tables(&merged.snippets, &mut merged.extra_context);
     let warnings = merged.resolve_names(&authors, &mut schemas);
     merged.locate_port_settings(&authors, raw);
+    settings::normalize(&schemas, &mut merged.extra_context);
     for error in settings::check(&schemas, &merged.extra_context) {
         // The last layer that has the value is the one to correct.
         let layer = layers.iter().chain([raw]).rfind(|layer| value_at(layer, &error.path).is_some());

@@ -89,25 +89,31 @@ fn backend_without_annotations_uses_the_preloaded_profile() {
 #[test]
 fn malicious_objects_are_skipped_and_reported_without_injection() {
     let good = ingress("good", &rule("good.example", "/", "Prefix"));
-    let baseline = text(&Fixture::libraries().render(&format!("{SHOP}ingresses:\n{good}")), "haproxy.cfg");
-    for hostile in [
+    let config =
+        |more: &str| text(&Fixture::libraries().render(&format!("{SHOP}ingresses:\n{good}{more}")), "haproxy.cfg");
+    let (without_object, without_option) = (config(""), config(&ingress("evil", &rule("evil.example", "/", "Exact"))));
+    let options = [
+        annotated("timeout-server", "30s\\n  http-request deny"),
+        annotated("timeout-server", "30s # x"),
+        annotated("load-balance", "roundrobin\\\""),
+    ];
+    let objects = [
         ingress("evil", &rule("good.example", r"/a b", "Exact")),
         ingress("evil", &rule("a.b c", "/", "Exact")),
         ingress("evil", &rule("A.b", "/", "Exact")),
         "- {metadata: {name: evil, namespace: shop}, spec: {ingressClassName: haptic, rules: [{host: \"a\\nb\"}]}}\n"
             .to_owned(),
-        annotated("timeout-server", "30s\\n  http-request deny"),
-        annotated("timeout-server", "30s # x"),
-        annotated("load-balance", "roundrobin\\\""),
         annotated("request-header", "x\\n  http-request deny"),
         annotated("backend-snippet", "http-request deny"),
-    ] {
+    ];
+    for hostile in options.iter().chain(&objects) {
+        let baseline = if options.contains(hostile) { &without_option } else { &without_object };
         let rendered = Fixture::libraries().render(&format!("{SHOP}ingresses:\n{good}{hostile}"));
         let findings = findings(&rendered);
         assert_eq!(findings.len(), 1, "{hostile}: {findings:?}");
         assert!(findings[0].starts_with("Ingress shop/evil: "), "{findings:?}");
         assert!(findings[0].contains("next step"), "{findings:?}");
-        assert_eq!(text(&rendered, "haproxy.cfg"), baseline, "{hostile}");
+        assert_eq!(text(&rendered, "haproxy.cfg"), *baseline, "{hostile}");
     }
 }
 
@@ -211,7 +217,7 @@ fn unsupported_access_annotations_close_the_route_and_others_only_warn() {
     let nginx = "nginx.ingress.kubernetes.io";
     for (annotations, closed) in [
         (format!("{nginx}/auth-url: 'https://a.b/auth'"), true),
-        (format!("{nginx}/auth-type: basic, haptic.rs/timeout-server: nonsense"), true),
+        (format!("{nginx}/auth-type: basic, haptic.rs/backend-protocol: nonsense"), true),
         (format!("{nginx}/auth-tls-secret: a/b"), true),
         (format!("{nginx}/auth-tls-secret: a/b, {nginx}/auth-tls-verify-client: 'off'"), false),
         (format!("{nginx}/whitelist-source-range: 10.0.0.0/8"), true),

@@ -18,11 +18,13 @@ use crate::{
     transport::{HttpResponse, Request, Transport},
 };
 
-/// A component's exports and imports, recorded in the image config.
+/// What the image records about a component.
 #[derive(Clone, Debug, Default)]
 pub struct ComponentNames {
     pub exports: Vec<String>,
     pub imports: Vec<String>,
+    /// The annotations of the image's manifest.
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// The result of a push.
@@ -36,7 +38,7 @@ pub struct Pushed {
     pub module: Digest,
 }
 
-/// Pushes a module. The manifest is reproducible: the same module always has the same manifest digest.
+/// Pushes a module. The manifest is reproducible: the same module and annotations always have the same manifest digest.
 ///
 /// # Errors
 ///
@@ -82,7 +84,7 @@ async fn push_all(
         artifact_type: None,
         config: Descriptor::of(WASM_CONFIG_TYPE, &config),
         layers: vec![layer],
-        annotations: BTreeMap::new(),
+        annotations: names.annotations.clone(),
     };
     let manifest = Bytes::from(serde_json::to_vec(&manifest).expect("a manifest serializes to JSON"));
     let pushed = Digest::of(&module);

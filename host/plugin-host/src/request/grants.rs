@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use haptic_request::{CheckError, Headers, Response};
 use wasmtime::{StoreContextMut, component::Linker};
 
@@ -43,8 +44,10 @@ const NO_URLS: &str = "no URL is granted; list it in `spec.request.grants.urls` 
 /// Adds the `secrets` and `http` interfaces to the linker.
 pub(crate) fn link(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     let get = |store: StoreContextMut<'_, Call>, (name,): (String,)| {
-        let secret = store.data().granted.as_ref().and_then(|granted| granted.secrets.get(&name));
-        Ok((secret.map(|value| value.as_bytes().to_vec()),))
+        let secrets = store.data().granted.as_ref().map(|granted| &granted.secrets);
+        // A check's file is JSON, so it has other bytes than text in Base64. No key of a Secret has a colon.
+        let binary = || STANDARD.decode(secrets?.get(&format!("{name}:base64"))?).ok();
+        Ok((secrets.and_then(|all| all.get(&name)).map(|text| text.as_bytes().to_vec()).or_else(binary),))
     };
     let send = |mut store: StoreContextMut<'_, Call>,
                 (method, url, headers, body): (String, String, Headers, Vec<u8>)| {

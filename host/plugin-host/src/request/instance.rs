@@ -20,7 +20,7 @@ use crate::{
     },
     stack::with_guest_stack,
     ticker::Ticker,
-    wasi::Sources,
+    wasi::{ManualClock, Sources},
 };
 
 /// Maximum length of an error message from a plugin.
@@ -48,6 +48,8 @@ pub struct InstanceOptions {
     /// The granted values by `NAME/KEY`.
     pub secrets: Arc<BTreeMap<String, String>>,
     pub grants: Grants,
+    /// Replaces the real time of the grant `clock`.
+    pub clock: Option<ManualClock>,
     pub memory_bytes: u64,
     pub memory_budget: Option<Arc<dyn MemoryBudget>>,
     /// Called only if `grants` has URLs.
@@ -69,14 +71,16 @@ pub enum StartError {
 impl RequestModule {
     /// Creates an instance and calls its `configure`.
     pub fn instantiate(&self, options: InstanceOptions, deadline: Instant) -> Result<RequestInstance, StartError> {
-        let InstanceOptions { name, config, settings, secrets, grants, memory_bytes, memory_budget, http } = options;
+        let InstanceOptions { name, config, settings, secrets, grants, clock, memory_bytes, memory_budget, http } =
+            options;
         let timeout = deadline.saturating_duration_since(Instant::now());
         let limits = Limits { timeout, memory_bytes, ..Limits::default() };
         let _in_flight = self.ticker.enter();
         let mut store = call::store(self.pre.engine(), &self.totals.of(&name), limits);
         store.data_mut().limiter.budget = memory_budget;
         // Language runtimes seed their generators at startup, so these grants apply from the beginning.
-        store.data_mut().sources = Sources { real_clock: grants.clock, real_random: grants.random };
+        let clock = if grants.clock { clock } else { Some(ManualClock::default()) };
+        store.data_mut().sources = Sources { clock, real_random: grants.random };
         let started = with_guest_stack(|| {
             let instance = self.pre.instantiate(&mut store)?;
             let (configure, handle) = self.indices.load(&mut store, &instance)?;
@@ -181,6 +185,7 @@ impl InstanceOptions {
             settings: "{}".to_owned(),
             secrets: Arc::default(),
             grants: Grants::default(),
+            clock: None,
             memory_bytes: Limits::default().memory_bytes,
             memory_budget: None,
             http: Arc::new(NoHttp),

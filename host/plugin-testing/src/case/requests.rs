@@ -1,9 +1,10 @@
 //! The case of a request handler: the settings and grants of one instance, and the requests that it gets in order.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use haptic_request::Request;
 use haptic_request_checks::http::is_allowed;
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -29,6 +30,9 @@ pub(crate) struct RequestDocument {
     secrets: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     http: Vec<CannedCall>,
+    /// The time until a request sets another, in RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    time: Option<String>,
     #[serde(default)]
     pub(super) requests: Vec<RequestText>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -69,6 +73,10 @@ impl RequestDocument {
         if let Some(CannedCall { url, .. }) = self.http.iter().find(|call| !is_allowed(&grants.urls, &call.url)) {
             return Err(format!("{url} is not granted; add a prefix of it to `grants.urls` {place}"));
         }
+        let times = self.times()?;
+        if !times.is_empty() && !grants.clock {
+            return Err(format!("the case sets a time, but the plugin has no clock; set `grants.clock` {place}"));
+        }
         let mut requests = self.plugin_requests()?;
         for request in &mut requests {
             request.is_body_complete &= project.body_bytes > 0;
@@ -86,8 +94,22 @@ impl RequestDocument {
             grants: grants.to_grants(),
             secrets: self.secrets.clone(),
             http: self.http.clone(),
+            times,
         };
         Ok((environment, requests))
+    }
+
+    /// Returns the time of each request, or none if the case sets no time.
+    fn times(&self) -> Result<Vec<Duration>, String> {
+        let first = self.time.as_ref().or(self.requests.iter().find_map(|request| request.time.as_ref()));
+        let Some(mut current) = first else { return Ok(Vec::new()) };
+        let mut times = Vec::new();
+        for request in &self.requests {
+            current = request.time.as_ref().unwrap_or(current);
+            let time = current.parse::<Timestamp>().ok().and_then(|time| time.as_duration().try_into().ok());
+            times.push(time.ok_or_else(|| format!("`{current}` is not a time such as `2030-01-31T12:00:00Z`"))?);
+        }
+        Ok(times)
     }
 
     fn plugin_requests(&self) -> Result<Vec<Request>, String> {

@@ -9,13 +9,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::request::ResponseText;
 
-/// An HTTP call that the plugin may make any number of times, with its result.
+/// An HTTP call that the plugin may make, with its result. Entries that match the same call answer in order, and the
+/// last one repeats.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct CannedCall {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     method: Option<String>,
     pub(crate) url: String,
+    /// The request's whole body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    body: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    body_contains: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) response: Option<ResponseText>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -24,7 +30,8 @@ pub(crate) struct CannedCall {
 
 /// The HTTP client of one instance under test.
 pub(super) struct CannedHttp {
-    calls: Vec<CannedCall>,
+    /// Each call, and whether it has answered.
+    calls: Mutex<Vec<(CannedCall, bool)>>,
     /// The latest call that has no canned result, as `METHOD URL`.
     pub(super) unlisted: Mutex<Option<String>>,
 }
@@ -33,18 +40,45 @@ pub(super) struct CannedHttp {
 
 impl CannedHttp {
     pub(super) fn new(calls: Vec<CannedCall>) -> Self {
-        Self { calls, unlisted: Mutex::default() }
+        Self { calls: Mutex::new(calls.into_iter().map(|call| (call, false)).collect()), unlisted: Mutex::default() }
     }
 }
 
 impl HttpCaller for CannedHttp {
-    fn call(&self, method: &str, url: &str, _: &Headers, _: Vec<u8>, _: Instant) -> Result<Response, CheckError> {
-        let matches = |call: &&CannedCall| call.url == url && call.method.as_deref().unwrap_or("GET") == method;
-        let Some(CannedCall { response, error, .. }) = self.calls.iter().find(matches) else {
+    fn call(&self, method: &str, url: &str, _: &Headers, body: Vec<u8>, _: Instant) -> Result<Response, CheckError> {
+        let (body, mut calls) = (String::from_utf8_lossy(&body), self.calls.lock());
+        let matches = |call: &CannedCall| {
+            (call.url == url && call.method.as_deref().unwrap_or("GET") == method)
+                && call.body.as_ref().is_none_or(|whole| *whole == body)
+                && call.body_contains.as_ref().is_none_or(|part| body.contains(part))
+        };
+        let next = calls.iter().position(|(call, is_used)| !is_used && matches(call));
+        let index = next.or(calls.iter().rposition(|(call, _)| matches(call)));
+        let Some((CannedCall { response, error, .. }, is_used)) = index.and_then(|index| calls.get_mut(index)) else {
             *self.unlisted.lock() = Some(format!("{method} {url}"));
             return Err(CheckError::Unavailable("the case has no response for this request".to_owned()));
         };
+        *is_used = true;
         let response = response.as_ref().map(ResponseText::to_response);
         response.ok_or_else(|| CheckError::Unavailable(error.clone().unwrap_or_default()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "tests")]
+
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn calls_answer_in_order_and_by_their_body() {
+        let call = |status: u16| json!({ "url": "u", "response": { "status": status } });
+        let [mut exact, mut partial] = [call(201), call(202)];
+        (exact["body"], partial["bodyContains"]) = (json!("a"), json!("b"));
+        let http = CannedHttp::new(serde_json::from_value(json!([exact, partial, call(503), call(200)])).unwrap());
+        let status = |body: &str| http.call("GET", "u", &Vec::new(), body.into(), Instant::now()).unwrap().status;
+        assert_eq!(["", "abc", "", "a", ""].map(status), [503, 202, 200, 201, 200]);
     }
 }

@@ -4,11 +4,12 @@ use std::{
     collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
+    vec,
 };
 
 use haptic_model::ports::PluginFailureKind;
 use haptic_plugin_host::{
-    GUARANTEED_CPU_DIVISOR, LoadedPlugin,
+    GUARANTEED_CPU_DIVISOR, LoadedPlugin, ManualClock,
     request::{InstanceOptions, RequestInstance, StartError},
     thread_cpu_time,
 };
@@ -25,12 +26,17 @@ pub(crate) struct Environment {
     pub(crate) grants: Grants,
     pub(crate) secrets: BTreeMap<String, String>,
     pub(crate) http: Vec<CannedCall>,
+    /// The time since the Unix epoch at each request. Without any, the clock is the real one.
+    pub(crate) times: Vec<Duration>,
 }
 
 /// One configured instance.
 pub(crate) struct Handler {
     instance: RequestInstance,
     http: Arc<CannedHttp>,
+    clock: ManualClock,
+    /// The times of the coming requests. The last one stays.
+    times: vec::IntoIter<Duration>,
 }
 
 /// The result of one request.
@@ -57,16 +63,20 @@ impl Handler {
         options.grants = environment.grants.clone();
         options.memory_bytes = plugin.limits().memory_bytes;
         options.http = http.clone();
+        let clock = ManualClock::default();
+        clock.set(environment.times.first().copied().unwrap_or_default());
+        options.clock = (!environment.times.is_empty()).then(|| clock.clone());
         let timeout = plugin.limits().timeout;
         let (started, cpu_time) = with_cpu_time(timeout, |deadline| module.instantiate(options, deadline));
         if cpu_time > timeout {
             return Err(StartError::Failed(timed_out(timeout)));
         }
-        Ok(Self { instance: started?, http })
+        Ok(Self { instance: started?, http, clock, times: environment.times.clone().into_iter() })
     }
 
     /// Handles a request. Only CPU time counts against `timeout`, so a busy machine does not change the result.
     pub(crate) fn handle(&mut self, request: &Request, timeout: Duration) -> Handled {
+        self.times.next().inspect(|time| self.clock.set(*time));
         let ((result, wall_time), cpu_time) =
             with_cpu_time(timeout, |deadline| crate::probe::time(|| self.instance.handle(request, deadline)));
         let result = match result {

@@ -92,6 +92,17 @@ fn each_bug_of_a_handler_is_detected_by_its_check() {
 }
 
 #[test]
+fn a_case_sets_the_time_of_a_plugin_with_a_clock() {
+    let case = |time: &str| {
+        let grants = json!({ "clock": true, "secrets": ["api"], "urls": [URL] });
+        HandlerProject::new(json!({ "settings": { "mistake": "clock-at-start" }, "grants": grants, "time": time }))
+    };
+    let result = |project: HandlerProject| result_of(&project.run(&only("denied")), "denied").1;
+    assert!(result(case("2001-01-01T00:00:00Z")).contains("the licence is not valid yet"));
+    assert!(!result(case("2030-01-01T00:00:00Z")).contains("the licence"));
+}
+
+#[test]
 fn blessing_records_edits_errors_and_rejected_settings() {
     let http = |field: &str, value: Value| json!({ "http": [{ "method": "POST", "url": URL, field: value }] });
     let expect = |changes| {

@@ -25,9 +25,12 @@ const DIRECTORIES: [(&str, &str, &str); 5] = [
 
 /// Returns the file with the template at `path`, if the object is from a library directory.
 pub fn template_file(library: &RawObject, path: &[Step]) -> Option<Arc<str>> {
-    let manifest = Some(Path::new(&*library.source.file)).filter(|file| file.ends_with(LIBRARY_MANIFEST))?;
+    let manifest = Some(Path::new(&*library.source.file)).filter(|file| tree::is_library_manifest(file))?;
     let file = match path {
         [_, Step::Field(field), ..] if field == "haproxyConfig" => MAIN_TEMPLATE.to_owned(),
+        [_, Step::Field(field), Step::Field(name), ..] if field == "validationTests" => {
+            format!("tests/{}.yaml", name.strip_prefix(&*library.name)?.strip_prefix('-')?)
+        }
         [_, Step::Field(field), Step::Field(name), ..] => {
             let (_, directory, suffix) = DIRECTORIES.iter().find(|(known, ..)| known == field)?;
             format!("{directory}{name}{suffix}")
@@ -57,6 +60,10 @@ fn with_templates(manifest: &Path, library: &RawObject) -> Result<RawObject, Box
     let (mut value, mut bytes) = (library.value(), 0);
     for relative in files.keys() {
         let file = manifest.with_file_name(relative);
+        if relative.starts_with("tests") {
+            add_test(&mut value, &library.name, &file)?;
+            continue;
+        }
         let fields = relative.to_str().and_then(fields_of).ok_or_else(|| {
             let names = DIRECTORIES.map(|(_, directory, suffix)| format!("{directory}NAME{suffix}")).join(", ");
             let hint = format!("name it {names} or {MAIN_TEMPLATE}, or move it to tests/");
@@ -91,6 +98,36 @@ fn with_templates(manifest: &Path, library: &RawObject) -> Result<RawObject, Box
     let mut packed = RawObject::new(&value, &library.namespace, library.source.clone()).expect("only `spec` changed");
     packed.manifest.clone_from(&library.manifest);
     Ok(packed)
+}
+
+/// Adds the test in a file as `LIBRARY-FILE`, or its `validationTests`. Any other file is data, such as a manifest.
+fn add_test(library: &mut Value, library_name: &str, file: &Path) -> Result<(), Box<Finding>> {
+    let Read::Text { text, .. } = tree::read(file) else { return Ok(()) };
+    let tests = match crate::parse_yaml(&text) {
+        Ok(test) if !test["kind"].is_null() => return Ok(()),
+        Ok(test) if ["assertions", "fixtures"].iter().any(|field| test.get(field).is_some()) => {
+            vec![(format!("{library_name}-{}", file.file_stem().unwrap_or_default().display()), test)]
+        }
+        Ok(several) => several["validationTests"].as_object().cloned().into_iter().flatten().collect(),
+        Err(cause) if text.lines().any(|line| line.starts_with("assertions:")) => {
+            return Err(error(file, 1, format!("the test {cause}"), "correct its YAML"));
+        }
+        Err(_) => return Ok(()),
+    };
+    for (name, test) in tests {
+        let known = ["spec", "validationTests"]
+            .iter()
+            .try_fold(&mut *library, |value, field| Some(value.as_object_mut()?.entry(*field).or_insert(json!({}))));
+        if known.and_then(Value::as_object_mut).is_none_or(|known| known.insert(name.clone(), test).is_some()) {
+            return Err(error(file, 0, format!("the library cannot have another test `{name}`"), "rename the test"));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn has_templates(manifest: &Path) -> bool {
+    let places = DIRECTORIES.iter().map(|(_, directory, _)| *directory).chain([MAIN_TEMPLATE]);
+    places.map(|place| manifest.with_file_name(place)).any(|path| path.exists())
 }
 
 fn fields_of(file: &str) -> Option<Vec<&str>> {

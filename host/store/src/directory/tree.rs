@@ -19,6 +19,7 @@ pub(super) const MAX_FILE_BYTES: u64 = 8 << 20;
 
 /// The name of the manifest that makes its directory the source of a template library.
 pub const LIBRARY_MANIFEST: &str = "library.haptic.yaml";
+pub(super) const LIBRARY_MANIFESTS: [&str; 2] = [LIBRARY_MANIFEST, "library.haptic.yml"];
 /// The limit for the files and directories of a library. It also stops a walk through a cycle of symlinks.
 const MAX_LIBRARY_ENTRIES: usize = 4096;
 
@@ -92,11 +93,29 @@ pub(super) fn is_skipped(name: &OsStr) -> bool {
     name.starts_with(b".") || name.starts_with(b"#") || name.ends_with(b"~")
 }
 
-/// Returns the files beside and below a library's manifest, by relative path, without its tests and documentation.
+/// Returns the path of a directory's library manifest, which may not exist.
+pub fn library_manifest(directory: &Path) -> PathBuf {
+    let existing = LIBRARY_MANIFESTS
+        .map(|name| directory.join(name))
+        .into_iter()
+        .find(|path| path.is_file() && is_library_manifest(path));
+    existing.unwrap_or_else(|| directory.join(LIBRARY_MANIFEST))
+}
+
+/// Without templates beside it, a `.yml` file is an ordinary manifest, as it is in 0.2.0.
+pub(super) fn is_library_manifest(path: &Path) -> bool {
+    let [yaml, yml] = LIBRARY_MANIFESTS;
+    path.ends_with(yaml) || (path.ends_with(yml) && super::library::has_templates(path))
+}
+
+/// Returns the files beside and below a library's manifest, by relative path, without its documentation. Of its tests,
+/// it returns only the manifests directly in `tests`.
 pub(super) fn library_files(manifest: &Path) -> io::Result<BTreeMap<PathBuf, FileStamp>> {
     let is_template = |path: &Path| {
         let is_document = path.iter().count() == 1 && path.extension().is_some_and(|extension| extension == "md");
-        !is_document && ![LIBRARY_MANIFEST, "tests", "LICENSE"].map(Path::new).contains(&path)
+        let is_test_data = path.parent() == Some(Path::new("tests"))
+            && !(is_manifest(path) && manifest.with_file_name(path).is_file());
+        !is_document && !is_test_data && path != Path::new("LICENSE") && Some(path.as_os_str()) != manifest.file_name()
     };
     let (mut files, mut pending, mut entries) = (BTreeMap::new(), vec![PathBuf::new()], 0);
     while let Some(directory) = pending.pop() {
@@ -133,8 +152,8 @@ impl Walk {
                 self.files.insert(path.to_owned(), FileStamp::of_manifest(path, &metadata));
             }
         } else if metadata.is_dir() && (is_root || !is_marked(path)) {
-            if path.join(LIBRARY_MANIFEST).is_file() {
-                return self.visit(&path.join(LIBRARY_MANIFEST), false, ancestors);
+            if library_manifest(path).is_file() {
+                return self.visit(&library_manifest(path), false, ancestors);
             }
             let id = identity(&metadata);
             if ancestors.contains(&id) {
@@ -188,7 +207,7 @@ impl FileStamp {
     }
 
     fn of_manifest(path: &Path, metadata: &Metadata) -> Self {
-        if !path.ends_with(LIBRARY_MANIFEST) {
+        if !is_library_manifest(path) {
             return Self::of(metadata);
         }
         let templates = BuildHasherDefault::<DefaultHasher>::default().hash_one(library_files(path).ok());

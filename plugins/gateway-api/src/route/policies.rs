@@ -142,8 +142,5 @@ fn keep_streams_open(translation: &mut Translation, effect: &mut Effect) {
 /// Parses a time as HAProxy writes it.
 fn milliseconds(setting: &Value) -> Option<u64> {
     let text = text_of(setting);
-    let (digits, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
-    let units = [("", 1), ("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
-    let (_, factor) = units.into_iter().find(|(name, _)| *name == unit)?;
-    Some(digits.parse::<u64>().ok()?.saturating_mul(factor).min((1 << 31) - 1)).filter(|time| *time > 0)
+    Some(text.parse().ok().or(values::milliseconds(&text))?.min((1 << 31) - 1)).filter(|time| *time > 0)
 }

@@ -6,13 +6,18 @@ use route_model::text;
 use serde::Serialize;
 use translation::{FIX_ANNOTATION, Finding, Reason, text_of};
 
-use super::reader::matches_ascii;
+use super::{
+    reader::{excerpt, matches_ascii},
+    spellings,
+};
 use crate::options::OptionMap;
 
 const PREFIX: &str = "haptic.rs/";
 const BOOLEAN: &str = "true|false";
 const NAME: &str = "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?";
 const TIME: &str = "[0-9]{1,9}(?:us|ms|s|m|h|d)?";
+/// The annotations without which requests can still be served. The others decide how a backend is reached and trusted.
+const DISPENSABLE: [&str; 5] = ["https-redirect", "hsts", "load-balance", "timeout-server", "timeout-connect"];
 pub(crate) const DEFAULT_BALANCE: &str = "roundrobin";
 
 /// The fields of `state.policy`, with their annotations and patterns.
@@ -32,13 +37,16 @@ const BACKEND: [&str; 6] =
 pub(crate) struct Basic {
     /// The redirect, HSTS, passthrough and the protocol.
     pub(crate) policy: BTreeMap<&'static str, String>,
+    /// Why the Ingress cannot be served.
     pub(crate) policy_error: Option<String>,
     /// The other settings of the backends.
     pub(crate) balance: String,
     pub(crate) timeouts: Vec<(&'static str, String)>,
+    pub(crate) has_check: bool,
     pub(crate) warnings: Vec<Finding>,
-    pub(crate) error: Option<String>,
-    /// The hint for both errors.
+    /// Always null. The second edition reads it.
+    error: (),
+    /// The hint for the error.
     pub(crate) hint: &'static str,
 }
 
@@ -61,32 +69,51 @@ pub(crate) fn read(annotations: OptionMap) -> Basic {
 }
 
 pub(crate) fn of(annotations: &OptionMap) -> Basic {
-    let given = |name: &str| annotations.get(&[PREFIX, name].concat()).filter(|it| !it.is_null()).map(text_of);
+    let written = |name: &str| annotations.get(&[PREFIX, name].concat()).filter(|it| !it.is_null()).map(text_of);
+    let given = |name: &str| written(name).map(|text| spellings::plain(name, &text));
     let mut basic = Basic { balance: DEFAULT_BALANCE.to_owned(), hint: FIX_ANNOTATION, ..Basic::default() };
     for (field, name, pattern) in POLICY {
-        let Some(text) = given(name) else { continue };
-        match checked(name, if pattern == BOOLEAN { text.trim().to_lowercase() } else { text }, pattern) {
-            Ok(text) if field == "passthrough" && text != "true" => {}
-            Ok(text) => basic.policy.extend([(field, text)]),
-            Err(error) => basic.policy_error = basic.policy_error.or(Some(error)),
-        }
+        let text = given(name).and_then(|text| basic.checked(name, text, pattern));
+        basic.policy.extend(text.filter(|text| field != "passthrough" || text == "true").map(|text| (field, text)));
     }
-    basic.error = basic.read_backend(given).err();
+    basic.read_backend(given);
     basic
 }
 
 impl Basic {
-    fn read_backend(&mut self, given: impl Fn(&str) -> Option<String>) -> Result<(), String> {
-        if let Some(text) = given("load-balance") {
-            self.balance = checked("load-balance", text, "roundrobin|leastconn|random|first|source|uri")?;
+    /// Returns a valid value. Another one is skipped, or becomes the error.
+    fn checked(&mut self, name: &str, value: String, pattern: &str) -> Option<String> {
+        if is_valid(&value, pattern) {
+            return Some(value);
         }
+        let expected = match pattern {
+            NAME => "a name in lower case".to_owned(),
+            TIME => "a duration such as 30s".to_owned(),
+            _ if name == "hsts" => "false, or a header value such as `max-age=31536000; includeSubDomains`".to_owned(),
+            words => format!("one of {}", words.replace('|', ", ")),
+        };
+        let message = format!("annotation {PREFIX}{name} is not valid: `{}`; expected {expected}", excerpt(&value));
+        if DISPENSABLE.contains(&name) {
+            self.warnings.push(Finding::invalid(message, FIX_ANNOTATION));
+        } else {
+            self.policy_error.get_or_insert(message);
+        }
+        None
+    }
+
+    fn read_backend(&mut self, given: impl Fn(&str) -> Option<String>) {
+        let balance = given("load-balance");
+        let balance =
+            balance.and_then(|text| self.checked("load-balance", text, "roundrobin|leastconn|random|first|source|uri"));
+        self.balance = balance.unwrap_or(DEFAULT_BALANCE.to_owned());
+        self.has_check = given("check").is_some_and(|text| text == "true");
         if given("check").is_some_and(|text| text != "true" && text != "false") {
             let message = "annotation haptic.rs/check is neither true nor false and is read as false";
             self.warnings.push(Finding::warning(Reason::InvalidValue, message, "write true or false"));
         }
         for (kind, name) in [("server", "timeout-server"), ("connect", "timeout-connect")] {
             let Some(text) = given(name).filter(|text| !text.is_empty()) else { continue };
-            let written = checked(name, text, TIME)?;
+            let Some(written) = self.checked(name, text, TIME) else { continue };
             let text = with_unit(name, &written);
             if text != written {
                 let message = format!("annotation {PREFIX}{name} has no unit and is read as {text}");
@@ -94,7 +121,6 @@ impl Basic {
             }
             self.timeouts.push((kind, text));
         }
-        Ok(())
     }
 }
 
@@ -108,11 +134,10 @@ pub(crate) fn with_unit(name: &str, time: &str) -> String {
     }
 }
 
-fn checked(name: &str, value: String, pattern: &str) -> Result<String, String> {
-    let is_valid = match pattern {
-        NAME => text::is_lower_word(&value, 1..=253, ".-") && value.trim_matches(['.', '-']) == value,
+fn is_valid(value: &str, pattern: &str) -> bool {
+    match pattern {
+        NAME => text::is_lower_word(value, 1..=253, ".-") && value.trim_matches(['.', '-']) == value,
         words if !words.contains('(') => words.split('|').any(|word| word == value),
-        _ => matches_ascii(&format!("^(?:{pattern})$"), &value) == Some(true),
-    };
-    is_valid.then_some(value).ok_or_else(|| format!("annotation {PREFIX}{name} is not valid: it must match {pattern}"))
+        _ => matches_ascii(&format!("^(?:{pattern})$"), value) == Some(true),
+    }
 }

@@ -18,7 +18,16 @@ const MAX_PLUGINS: usize = 4;
 const ALGORITHMS: &str = "RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 EdDSA HS256 HS384 HS512";
 
 pub(super) fn texts(text: &str) -> Option<Vec<String>> {
-    checked(items(text).map(str::to_owned).collect(), MAX_ITEMS, |item| is_line(item, 256))
+    checked(items(text).map(|item| unquoted(item).to_owned()).collect(), MAX_ITEMS, |item| is_line(item, 256))
+}
+
+/// Returns an item that is more likely several, because it has a space and no quotes.
+pub(super) fn ambiguous_item(text: &str) -> Option<&str> {
+    items(text).find(|item| item.contains(' ') && unquoted(item) == *item)
+}
+
+fn unquoted(item: &str) -> &str {
+    item.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|it| !it.is_empty()).unwrap_or(item)
 }
 
 pub(super) fn scopes(text: &str) -> Option<Vec<String>> {
@@ -26,7 +35,9 @@ pub(super) fn scopes(text: &str) -> Option<Vec<String>> {
 }
 
 pub(super) fn algorithms(text: &str) -> Option<Vec<String>> {
-    checked(words(text), MAX_ITEMS, |name| is_in(ALGORITHMS, name))
+    let spelling =
+        |name: &String| ALGORITHMS.split(' ').find(|known| known.eq_ignore_ascii_case(name)).map(str::to_owned);
+    checked(words(text), MAX_ITEMS, |_| true)?.iter().map(spelling).collect()
 }
 
 pub(super) fn claim_headers(text: &str) -> Option<Vec<Header>> {
@@ -47,8 +58,8 @@ pub(super) fn is_identity_header(name: &str) -> bool {
 
 /// Returns the document for a list of names or for JSON. Any other text may be YAML.
 pub(super) fn plugin_document(text: &str) -> Option<Value> {
-    if items(text).all(is_plugin) {
-        return Some(items(text).map(|name| serde_json::json!({ "name": name })).collect());
+    if words(text).iter().all(|name| is_plugin(name)) {
+        return Some(words(text).iter().map(|name| serde_json::json!({ "name": name })).collect());
     }
     serde_json::from_str(text).ok()
 }

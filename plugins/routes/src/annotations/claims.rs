@@ -9,7 +9,18 @@ const MAX_ITEMS: usize = 32;
 /// Parses items that are separated by commas or lines, or a JSON list of items.
 pub(super) fn parse(text: &str) -> Option<Vec<RequiredClaim>> {
     let items = serde_json::from_str(text).unwrap_or_else(|_| split(text));
-    (1..=MAX_ITEMS).contains(&items.len()).then(|| items.iter().map(|item| requirement(item.trim())).collect())?
+    let required: Option<Vec<_>> = items.iter().map(|item| requirement(item.trim())).collect();
+    Some(required.filter(|all| (1..=MAX_ITEMS).contains(&all.len()))?.into_iter().flat_map(split_scopes).collect())
+}
+
+/// OAuth writes several scopes with spaces between them, and no scope has one.
+fn split_scopes(required: RequiredClaim) -> Vec<RequiredClaim> {
+    match &required {
+        (name, Some(ClaimValues::One(scopes))) if ["scope", "scp"].contains(&name.as_str()) => {
+            scopes.split_whitespace().map(|scope| (name.clone(), Some(ClaimValues::One(scope.to_owned())))).collect()
+        }
+        _ => vec![required],
+    }
 }
 
 pub(super) fn is_claim(name: &str) -> bool {
@@ -44,7 +55,7 @@ fn requirement(item: &str) -> Option<RequiredClaim> {
 fn value(text: &str) -> Option<String> {
     let text = text.trim();
     let text = text.strip_prefix('"').map_or(Some(text), |rest| rest.strip_suffix('"'))?;
-    (!text.is_empty() && is_line(text, 256)).then(|| text.to_owned())
+    (!text.trim().is_empty() && is_line(text, 256)).then(|| text.to_owned())
 }
 
 #[cfg(test)]
@@ -57,6 +68,7 @@ mod tests {
     fn commas_separate_items_except_in_values() {
         for (text, expected) in [
             ("a, b=1,\nc = x y", json!([["a", null], ["b", "1"], ["c", "x y"]])),
+            ("scope=a b", json!([["scope", "a"], ["scope", "b"]])),
             ("sub=auth0|7, url=a?b=c, ou=x", json!([["sub", "auth0|7"], ["url", "a?b=c"], ["ou", "x"]])),
             ("g=CN=Staff,OU=A, DC=b, role=x", json!([["g", "CN=Staff,OU=A, DC=b"], ["role", "x"]])),
             (r"g=cn=Doe\, J,dc=b", json!([["g", r"cn=Doe\, J,dc=b"]])),
@@ -69,7 +81,9 @@ mod tests {
         ] {
             assert_eq!(json!(parse(text)), expected, "{text}");
         }
-        for text in ["", "a=", r#"a="""#, r#"a="x"#, "g in ()", "g in (x", "g in (x) y", "a b", "[]", "=x"] {
+        for text in
+            ["", "a=", r#"a="""#, r#"a="x"#, "g in ()", "g in (x", "g in (x) y", "a b", "[]", "=x", r#"scope=" ""#]
+        {
             assert_eq!(json!(parse(text)), json!(null), "{text}");
         }
     }

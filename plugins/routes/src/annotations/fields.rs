@@ -77,7 +77,11 @@ fn text_of(key: &Key, value: &Value) -> std::result::Result<String, &'static str
         "size" if value.is_i64() => Ok(value.to_string()),
         "statuses" => joined(value, ",", |status| status.as_i64().map(|it| it.to_string())).ok_or("a list of integers"),
         "names" | "networks" | "hosts" | "origins" | "conditions" | "rates" | "texts" | "scopes" | "algorithms" => {
-            let item = |item: &Value| item.as_str().filter(|it| !it.trim().is_empty()).map(str::to_owned);
+            // An item of a list is one value, whatever spaces it has.
+            let quoted = |it: &str| {
+                if form == "texts" && it.trim().contains(' ') { format!("\"{}\"", it.trim()) } else { it.to_owned() }
+            };
+            let item = |item: &Value| item.as_str().filter(|it| !it.trim().is_empty()).map(quoted);
             joined(value, ",", item).ok_or("a list of strings with one value each")
         }
         "claims" => parse::<Vec<String>>(value).map(|_| value.to_string()).map_err(|_| "a list of strings"),

@@ -6,11 +6,13 @@ use route_model::{
 };
 use serde_json::{Value, json};
 use translation::{distinct, pair};
+use values::Multiples;
 
 use super::{Input, check_forms, claims, haproxy_forms as haproxy, ingress_nginx};
 use crate::options::Rate;
 
-const TIME_UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
+/// HAProxy's limit for a period is lower, but a shared limit may be this long.
+const MAX_PERIOD_MS: u64 = 9999 * 3_600_000;
 const RETRY_CONDITIONS: &str = "conn-failure empty-response junk-response response-timeout 403 404 429 500 502 503 504";
 /// The variables that the request engine expands, besides those for headers, cookies and query parameters.
 const VARIABLES: &str = "host best_host best_http_host server_name server_port server_protocol scheme pass_access_scheme \
@@ -26,10 +28,10 @@ pub(super) fn parse(form: &str, untrimmed: &str, input: &Input) -> Result<Value,
     let known = || without_variables(text, &input.resolved.variables);
     Ok(match form {
         "boolean" => json!(boolean(text)),
-        "integer" => json!(quantity(text, 15, &[("", 1)])),
+        "integer" => json!(number(text)),
         "size" => json!(size(text)),
-        "duration" => json!(quantity(text, 10, &TIME_UNITS)),
-        "seconds" => json!(quantity(text, 10, &[("", 1000)])),
+        "duration" => json!(values::milliseconds(text)),
+        "seconds" => json!(number(text).map(|seconds| seconds * 1000)),
         "name" => text_if(is_word(text, 1..=128, "!#%&'*+.^_`|~-")),
         "names" => json!(names(text)),
         "networks" => json!(networks(text)),
@@ -63,7 +65,7 @@ pub(super) fn parse(form: &str, untrimmed: &str, input: &Input) -> Result<Value,
         "haproxy-balance" => json!(haproxy::balance(text)),
         "haproxy-format" => json!(haproxy::log_format(text)),
         "haproxy-headers" => json!(haproxy::headers(text)),
-        "haproxytech-boolean" => json!(boolean(text).or(switch(text))),
+        "haproxytech-boolean" => json!(values::switch(text)),
         "haproxytech-rewrite" => json!(haproxy::rewrites(text)),
         "haproxytech-origin" if text == "*" => json!({ "cors-origins": ["*"] }),
         "haproxytech-origin" => json!(haproxy::alternatives(text).map(|it| json!({ "cors-origin-pattern": it }))),
@@ -82,7 +84,7 @@ pub(super) fn parse(form: &str, untrimmed: &str, input: &Input) -> Result<Value,
 
 /// Parses a time as HAProxy writes it.
 pub(super) fn milliseconds(text: &str) -> Option<u64> {
-    quantity(text, 10, &TIME_UNITS).or(quantity(text, 10, &[("", 1)]))
+    number(text).or(values::milliseconds(text))
 }
 
 pub(super) fn names(text: &str) -> Option<Vec<String>> {
@@ -140,7 +142,7 @@ pub(super) fn lines(text: &str) -> impl Iterator<Item = &str> {
 }
 
 pub(super) fn items(text: &str) -> impl Iterator<Item = &str> {
-    text.split(',').map(str::trim).filter(|item| !item.is_empty())
+    text.split([',', '\n']).map(str::trim).filter(|item| !item.is_empty())
 }
 
 pub(super) fn is_in(words: &str, word: &str) -> bool {
@@ -176,58 +178,59 @@ fn skip_variable(text: &str) -> Option<&str> {
     single.or((has_family || is_in(VARIABLES, name)).then(|| &text[name.len()..]))
 }
 
+/// Parses a Boolean as Go does. The other controllers read any other word as their default.
 fn boolean(text: &str) -> Option<bool> {
-    match text.to_ascii_lowercase().as_str() {
-        "1" | "t" | "true" => Some(true),
-        "0" | "f" | "false" => Some(false),
-        _ => None,
-    }
+    values::switch(text).filter(|_| is_in("1 t true 0 f false", &text.to_ascii_lowercase()))
 }
 
-fn switch(text: &str) -> Option<bool> {
-    let text = text.to_ascii_lowercase();
-    is_in("on enabled off disabled", &text).then(|| is_in("on enabled", &text))
-}
-
-fn quantity(text: &str, max_digits: usize, units: &[(&str, u64)]) -> Option<u64> {
-    let (digits, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
-    let (_, factor) = units.iter().find(|(name, _)| *name == unit && digits.len() <= max_digits)?;
-    Some(digits.parse::<u64>().ok()?.saturating_mul(*factor))
+fn number(text: &str) -> Option<u64> {
+    text.parse().ok().filter(|_| text.len() <= 15 && text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 fn size(text: &str) -> Option<u64> {
-    quantity(&text.to_ascii_lowercase(), 15, &[("", 1), ("k", 1 << 10), ("m", 1 << 20), ("g", 1 << 30)])
+    values::size(text, Multiples::Binary)
 }
 
 fn statuses(text: &str) -> Option<Vec<u64>> {
-    let status = |text: &str| quantity(text.trim(), 3, &[("", 1)]).filter(|status| (400..600).contains(status));
-    text.split(',').map(status).collect::<Option<Vec<_>>>().filter(|statuses| statuses.len() <= 200)
+    let statuses = words(text).into_iter().map(|text| number(&text).filter(|status| (400..600).contains(status)));
+    statuses.collect::<Option<Vec<_>>>().filter(|statuses| (1..=200).contains(&statuses.len()))
 }
 
 fn conditions(text: &str) -> Option<Vec<String>> {
-    let names = distinct(words(text));
+    let names = distinct(words(&text.to_ascii_lowercase()));
     if names == ["none"] { Some(names) } else { checked(names, usize::MAX, |name| is_in(RETRY_CONDITIONS, name)) }
 }
 
 fn hosts(text: &str) -> Option<Vec<String>> {
-    checked(distinct(items(text).map(str::to_ascii_lowercase).collect()), 100, is_host)
+    checked(distinct(words(&text.to_ascii_lowercase())), 100, is_host)
 }
 
 pub(super) fn origins(text: &str) -> Option<Vec<String>> {
     let is_origin =
         |it: &str| regex!(r"^(?:\*|null|[a-z][a-z0-9+.-]*://(?:\*\.)?[a-z0-9._-]+(?::[0-9]{1,5})?/?)$").is_match(it);
     let origins = checked(words(&text.to_ascii_lowercase()), usize::MAX, is_origin)?;
-    Some(origins.iter().map(|origin| origin.trim_end_matches('/').to_owned()).collect())
+    // Browsers omit the default port.
+    let plain = |origin: &str| {
+        let port = if origin.starts_with("https:") { ":443" } else { ":80" };
+        origin.strip_suffix(port).filter(|_| origin.starts_with("http")).unwrap_or(origin).to_owned()
+    };
+    Some(origins.iter().map(|origin| plain(origin.trim_end_matches('/'))).collect())
 }
 
+/// Parses rates such as `100/m`, `1000/1d burst 50` and nginx's `10r/s burst=20`.
 fn rates(text: &str) -> Option<Vec<Rate>> {
-    let rate = |text: &str| {
-        let found =
-            regex!("^([1-9][0-9]{0,5})/([1-9][0-9]{0,3}[smh])(?: burst ([1-9][0-9]{0,5}))?$").captures(text.trim())?;
+    let pattern =
+        regex!(r"([1-9][0-9]{0,5}) ?[rR]? ?/ ?([0-9A-Za-z.]+)(?: +(?i:burst)[ =]([1-9][0-9]{0,5}))?(?:[\s,]+|$)");
+    let (mut rest, mut rates) = (text, Vec::new());
+    while !rest.is_empty() {
+        let found = pattern.captures(rest).filter(|found| found.get(0).is_some_and(|it| it.start() == 0))?;
+        let period = values::milliseconds(&found[2]).or(values::milliseconds(&format!("1{}", &found[2])));
+        let period = period.filter(|period| (1000..=MAX_PERIOD_MS).contains(period) && period % 1000 == 0)?;
         let burst: u64 = found.get(3).or(found.get(1))?.as_str().parse().ok()?;
-        Some(Rate(found[1].parse().ok()?, quantity(&found[2], 4, &TIME_UNITS)?, burst - 1))
-    };
-    (text.split(',').count() <= 4).then(|| text.split(',').map(rate).collect())?
+        rates.push(Rate(found[1].parse().ok()?, period, burst - 1));
+        rest = &rest[found[0].len()..];
+    }
+    (1..=4).contains(&rates.len()).then_some(rates)
 }
 
 fn reference(text: &str, own_namespace: &str, is_name: fn(&str) -> bool) -> Option<String> {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use translation::{FIX_ANNOTATION, Finding, Reason};
 
 use super::{
-    Input, Origin, Progress, check_forms, fields, forms, haproxy_ingress, haproxytech, ingress_nginx,
+    Input, Origin, Progress, check_forms, fields, forms, haproxy_ingress, haproxytech, ingress_nginx, spellings,
     table::{Annotation, Class, Finish, Key, Table},
 };
 use crate::options::{Fields, Options, positive};
@@ -123,6 +123,10 @@ impl<'a> TableReader<'a> {
                 self.report(Finding::warning(Reason::InvalidValue, message, hint).error_if(service.is_none()));
             }
             return Ok(());
+        } else if let Some(item) = check_forms::ambiguous_item(text).filter(|_| is_reported && key.form == "texts") {
+            let message = format!("{label} has `{}`, which is read as one value", excerpt(item));
+            let hint = "separate several values with commas, or put one value with spaces in double quotes";
+            self.report(Finding::warning(Reason::InvalidValue, message, hint));
         }
         self.progress.accepted.push(annotation.key.to_owned());
         Ok(())
@@ -130,11 +134,16 @@ impl<'a> TableReader<'a> {
 
     /// Sets the key's option. If the text is invalid, returns what was expected.
     fn set_option(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<Option<String>, String> {
-        let (text, option) = (annotation.text.trim(), key.option.as_deref().unwrap_or(annotation.name));
+        let (option, is_native) = (key.option.as_deref().unwrap_or(annotation.name), self.table.is_native());
+        let text = if is_native { &spellings::plain(option, &annotation.text) } else { annotation.text.trim() };
         let value = match (&key.values, &key.pattern) {
             (Some(values), _) => values.get(&text.to_lowercase()).cloned().unwrap_or_default(),
             _ if text.is_empty() || text.chars().count() > MAX_CHARACTERS => Value::Null,
             (_, Some(pattern)) => self.matches(pattern, text).then_some(text).into(),
+            _ if is_native && key.form == "boolean" => values::switch(text).into(),
+            _ if is_native && option == "cors-methods" => forms::names(text)
+                .map(|names| names.iter().map(|name| spellings::method(name)).collect::<Value>())
+                .into(),
             _ if key.form == "plugins" => self.plugins(annotation),
             _ => forms::parse(&key.form, &annotation.text, self.input)?,
         };

@@ -41,6 +41,8 @@ pub(crate) struct Input {
 #[derive(Default)]
 struct Unhandled {
     access: Vec<String>,
+    /// Access annotations under a similar prefix. They close nothing, because a user's snippet may enforce them.
+    misplaced: Vec<String>,
     foreign: Vec<String>,
     unknown: Vec<String>,
 }
@@ -54,6 +56,8 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<bool
             found.add_foreign(translation, key, name, text.trim(), &input.annotations)?;
         } else if let Some(name) = key.strip_prefix("haptic.rs/").filter(|_| !basic::is_basic(key)) {
             found.add_native(translation, key, name, text.trim())?;
+        } else if let Some(name) = name_under_similar_prefix(key) {
+            found.add_misplaced(translation, key, name, text.trim())?;
         }
     }
     let list = |mut keys: Vec<String>| {
@@ -70,6 +74,10 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<bool
         let message = format!("the routes are {state}, because no loaded library enforces {keys}");
         let hint = format!("{remedy}, or set extraContext.unenforced_access_control to {setting}");
         translation.warn(&Finding::warning(Reason::InvalidValue, message, &hint).error_if(closes));
+    }
+    if let Some(keys) = list(found.misplaced) {
+        let hint = "correct the prefix; if your own snippet reads the key, list it in the hook `handled-annotations`";
+        translation.warn(&Finding::invalid(format!("the routes are not protected by {keys}"), hint));
     }
     if let Some(keys) = list(found.foreign) {
         let message = format!("annotations of another ingress controller have no effect: {keys}");
@@ -90,6 +98,12 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<bool
         ));
     }
     Ok(closes)
+}
+
+/// Returns the name in a key such as `haptic.io/allow-list`, `haptic/allow-list` or `haptic.rs.allow-list`.
+fn name_under_similar_prefix(key: &str) -> Option<&str> {
+    let prefix = regex!(r"^(?i:hap[tick]{2,4}\.rs[/.:_-]|haptic[.-]?[a-z]{0,3}/|rs\.haptic/)").find(key)?;
+    (prefix.as_str() != "haptic.rs/").then(|| &key[prefix.end()..])
 }
 
 fn native_names(translation: &mut Translation) -> Result<Vec<String>> {
@@ -133,6 +147,17 @@ impl Unhandled {
             self.access.push(format!("{key} (did you mean {}?)", key.replace(name, &meant)));
         } else {
             self.foreign.push(key.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Adds a key only if its name is one of haptic's. Others may belong to the user's own templates.
+    fn add_misplaced(&mut self, translation: &mut Translation, key: &str, name: &str, text: &str) -> Result<()> {
+        let label = format!("{key} (did you mean haptic.rs/{name}?)");
+        if !text.is_empty() && (name == POLICY_ANNOTATION || options::restricts(name, &json!(text))) {
+            self.misplaced.push(label);
+        } else if basic::names().any(|it| it == name) || native_names(translation)?.iter().any(|it| it == name) {
+            self.unknown.push(label);
         }
         Ok(())
     }

@@ -1,5 +1,7 @@
 //! The servers for the endpoints of a Service port.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Finding, Query, Reason, Result, Translation, decode, text_of};
@@ -139,6 +141,13 @@ impl Input {
     ) -> Result<Option<Outage>> {
         let (backend, port_name) = (&self.backend, name_of(port_name));
         resolved.servers = servers(&self.slices, &port_name);
+        if let Some(Server(_, address, ..)) = resolved.servers.iter().find(|it| it.1.parse::<IpAddr>().is_err()) {
+            let message =
+                format!("an endpoint of {} is skipped, because `{address}` is not an IP address", backend.label());
+            let hint = "write its IP address, or use a Service of the type ExternalName";
+            translation.warn(&Finding::warning(Reason::InvalidValue, message, hint));
+            resolved.servers.retain(|server| server.1.parse::<IpAddr>().is_ok());
+        }
         if resolved.keywords.contains_key("observe") {
             add_spares(resolved);
         }

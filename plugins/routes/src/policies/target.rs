@@ -186,6 +186,11 @@ fn remove_conflicts(
         reserved.add(options);
         reserved.add_checks(own_checks);
     }
+    let all = || readings.iter().map(|reading| &reading.options);
+    let has_origins = all().any(|options| options.cors_origins.is_some() || options.cors_origin_pattern.is_some());
+    if has_origins && all().all(|options| options.cors.is_none()) {
+        effect.limited.push("the CORS origins of a RoutePolicy, because none sets spec.cors".to_owned());
+    }
     edits.extend([of_default, reserved].iter().flat_map(|outer| outer.remove_from_filters(&mut request.filters)));
     for name in distinct(edits) {
         effect.limited.push(format!("its edit of the header {name}, which a RoutePolicy decides on"));

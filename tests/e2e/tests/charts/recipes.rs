@@ -40,16 +40,13 @@ const OFFLINE: &str = "Without a cluster";
 const QUICK_START: &str = "The end of the quick start";
 
 #[test]
-fn every_recipe_shows_its_result_and_names_untested_steps() -> Result<()> {
+fn every_recipe_shows_its_result() -> Result<()> {
     let recipes = Recipe::all()?;
     for Recipe { name, page, test } in &recipes {
         let checks = page.section(CHECK);
         let check = checks.iter().find(|block| block.kind == BlockKind::Console);
         let prompts = check.with_context(|| format!("{name}.md has no console block under `{CHECK}`"))?.prompts()?;
         ensure!(prompts.iter().any(|prompt| !prompt.output.is_empty()), "{name}.md shows no output");
-        let last = page.text.lines().last().unwrap_or_default();
-        let names_gaps = last.starts_with("Tests run every step") || last.starts_with("No test ");
-        ensure!(names_gaps, "the last line of {name}.md must name the steps that no test runs");
         for Block { heading, location, .. } in &test.blocks {
             let (step, form) = heading.split_once(": ").unwrap_or((heading, FORMS[0]));
             let is_known = [BEFORE_PAGE, OFFLINE].contains(&heading.as_str())

@@ -163,7 +163,7 @@ async fn run_scenario(stack: &Stack) -> Result<Scrape> {
     let env = &stack.env;
     let lease = env.watch_lease(LEASE_NAME);
     stack.add_route("counted", "counted.localhost").await?;
-    let hostile = [("haptic.rs/timeout-server", "evil\n  http-request deny")];
+    let hostile = [("haptic.rs/backend-protocol", "evil\n  http-request deny")];
     env.apply_text(&ingress("hostile", "hostile.localhost", "/", &hostile, "web")).await?;
     counted(stack, "haptic_rejected_watched_inputs", &[], 1.0).await;
 

@@ -45,7 +45,7 @@ async fn validates_cluster_objects_without_a_controller() -> Result<()> {
     assert!(code == 0 && output.contains("0 units skipped"), "{output}{errors}");
     assert!(output.contains("ingresses: 2 objects (networking.k8s.io/v1)"), "{output}");
 
-    let hostile = [("haptic.rs/timeout-server", "evil\n  http-request deny")];
+    let hostile = [("haptic.rs/backend-protocol", "evil\n  http-request deny")];
     env.apply_text(&ingress("hostile", "hostile.localhost", "/", &hostile, "web")).await?;
     let (code, output, errors) = preflight(&env, directory.path())?;
     assert!(code == 1 && output.contains("1 units skipped"), "{output}{errors}");

@@ -87,7 +87,7 @@ async fn leader_and_follower_report_status_and_answer_explain_queries() -> Resul
     ensure!(routes["unknown"][0].as_str().is_some_and(|reason| reason.contains("follower")), "{routes}");
 
     // The leader's page lists a rejected object with a next step.
-    let annotations = [("haptic.rs/load-balance", "dice")];
+    let annotations = [("haptic.rs/backend-protocol", "dice")];
     stack.env.apply_text(&ingress("bad", "bad.localhost", "/", &annotations, "web")).await?;
     eventually("the rejected object", async || {
         let status = json(leader.address(), "/debug/status").await?;

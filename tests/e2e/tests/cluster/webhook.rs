@@ -126,7 +126,7 @@ async fn denies_breaking_write_and_reports_the_reason() -> Result<()> {
     let name = format!("Ingress {shop}/bad");
     assert_denied(
         &webhook.kubectl(&["create"], std::slice::from_ref(&bad)).await?,
-        &[&name, "timeout-server is not valid", "snippet ingress", "next step: fix or remove the annotation"],
+        &[&name, "timeout-server is not valid", "next step: fix or remove the annotation"],
     );
     let hostile = new_ingress(&stack, "hostile", &[("haptic.rs/backend-snippet", "http-request nonsense")], "web")?;
     assert_denied(

@@ -28,7 +28,7 @@ async fn hostile_ingress(haproxy: HaproxyBuild) -> Result<()> {
         let good = format!("{kind}.shop.localhost");
         let path = format!("/{payload}");
         let host = format!("{payload}.shop.localhost");
-        let annotation = [("haptic.rs/timeout-server", payload)];
+        let annotation = [("haptic.rs/backend-protocol", payload)];
         for (part, manifest) in [
             ("path", ingress(&format!("path-{kind}"), &good, &path, &[], "web")),
             ("host", ingress(&format!("host-{kind}"), &host, "/", &[], "web")),

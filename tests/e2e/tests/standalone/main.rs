@@ -54,3 +54,4 @@ mod streams;
 mod tenants;
 mod traffic;
 mod transparency;
+mod typed_values;

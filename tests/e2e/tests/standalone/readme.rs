@@ -17,8 +17,7 @@ fn block(language: &str) -> Result<&'static str> {
 #[test]
 fn library_routes_a_custom_resource_without_a_reload() -> Result<()> {
     let directory = Directory::new()?;
-    directory.ok(r"haptic init config && sed -i 's/^  extraContext:/    - {name: sites}\n&/' config/config.yaml")?;
-    fs::write(directory.0.path().join("config/sites.yaml"), block("yaml")?)?;
+    fs::write(directory.0.path().join("sites.yaml"), block("yaml")?)?;
     let (commands, output): (Vec<_>, Vec<_>) = block("console")?.lines().partition(|line| line.starts_with("$ "));
     let commands: Vec<_> = commands.iter().map(|line| &line[2..]).collect();
     let steps = format!("```sh\n{}\n```\n```text\n{}\n```\n", commands.join("\n"), output.join("\n"));

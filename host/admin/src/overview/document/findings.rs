@@ -22,6 +22,8 @@ pub struct Objects {
     pub errors: usize,
     /// The number of objects with only warnings.
     pub warnings: usize,
+    /// The number of objects with a closed route.
+    pub closed: usize,
     /// Objects with errors come first.
     pub shown: Vec<ObjectEntry>,
 }
@@ -40,6 +42,8 @@ pub struct ObjectEntry {
 pub struct FindingEntry {
     pub severity: Severity,
     pub code: FindingCode,
+    /// The name that the command line and Events show: the template's own reason, or else the code.
+    pub reason: String,
     pub message: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub object: Option<String>,
@@ -69,6 +73,7 @@ impl Objects {
         let is_error = |findings: &[&Finding]| findings.iter().any(|finding| finding.severity == Severity::Error);
         let errors = grouped.values().filter(|findings| is_error(findings)).count();
         let warnings = grouped.len() - errors;
+        let closed = grouped.values().filter(|findings| findings.iter().any(|it| it.reason() == "RouteClosed")).count();
         let mut shown: Vec<_> = grouped.into_iter().collect();
         shown.sort_by_key(|(_, findings)| !is_error(findings));
         let shown = shown.into_iter().take(MAX_OBJECTS).map(|(name, mut findings)| {
@@ -80,7 +85,7 @@ impl Objects {
                 findings: findings.iter().take(MAX_FINDINGS).map(|finding| FindingEntry::of(finding)).collect(),
             }
         });
-        Self { errors, warnings, shown: shown.collect() }
+        Self { errors, warnings, closed, shown: shown.collect() }
     }
 }
 
@@ -91,6 +96,7 @@ impl FindingEntry {
         Self {
             severity: finding.severity,
             code: finding.code,
+            reason: finding.reason().to_owned(),
             message: truncate(&finding.message, MAX_TEXT_BYTES),
             object: finding.object.as_ref().map(|object| truncate(&object.to_string(), MAX_TEXT_BYTES)),
             at: finding.location.as_ref().map(|location| truncate(&location.to_string(), MAX_TEXT_BYTES)),

@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use regex::{Captures, Regex};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use values::{DURATION_PATTERN, SIZE_PATTERN};
+
+use super::messages::EXPECTED;
 
 /// The table of the `haptic.rs/` annotations.
 pub(super) struct Table<'a> {
@@ -57,7 +60,10 @@ const OCTET: &str = "(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])";
 const IPV6_NETWORK: &str = "[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?";
 const LABEL: &str = "[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?";
 const ORIGIN: &str = r"(?i:\*|null|[a-z][a-z0-9+.-]*://(?:\*\.)?[a-z0-9._-]+(?::[0-9]{1,5})?/?)";
-const RATE: &str = "[1-9][0-9]{0,5}/[1-9][0-9]{0,3}[smh](?: burst [1-9][0-9]{0,5})?";
+const RATE: &str = concat!(
+    "[1-9][0-9]{0,5} ?[rR]? ?/ ?(?:[0-9.]*(?i:ms|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]))+",
+    "(?: +(?i:burst)[ =][1-9][0-9]{0,5})?"
+);
 const CONDITIONS: &str = "none conn-failure empty-response response-timeout junk-response 403 404 429 500 502 503 504";
 const ALGORITHMS: &str = "RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 EdDSA HS256 HS384 HS512";
 
@@ -81,12 +87,23 @@ impl<'a> Table<'a> {
         self.rows.iter().map(|(option, row)| {
             let mut schema = row.schema();
             schema["description"] = self.describe(option, row, &schema).into();
+            if let Some(expected) = self.expected(row) {
+                let value = if schema["items"].is_object() { &mut schema["items"] } else { &mut schema };
+                value[EXPECTED] = expected.into();
+            }
             if row.access {
                 // The API server would drop an empty field, and the routes would be open without a finding.
                 schema["nullable"] = true.into();
             }
             (camel_case(option), schema)
         })
+    }
+
+    /// Describes a value, or the entries of a list.
+    fn expected(&self, row: &Row) -> Option<String> {
+        let words = row.values.as_ref().map(|values| format!("one of {}", haptic_util::join(values.keys(), ", ")));
+        let text = row.expected.as_deref().or(self.forms[&row.form]["expected"].as_str());
+        words.or(text.map(|text| text.trim_end_matches(", separated by commas").to_owned()))
     }
 
     fn describe(&self, option: &str, row: &Row, schema: &Value) -> String {
@@ -99,13 +116,12 @@ impl<'a> Table<'a> {
         if !is_for_ingresses {
             text = text.replace("Ingress", "route");
         }
-        let expected = row.expected.as_deref().or(self.forms[&row.form]["expected"].as_str());
-        match expected.filter(|_| schema["enum"].is_null() && row.form != "lines") {
+        match self.expected(row).filter(|_| schema["enum"].is_null() && row.form != "lines") {
             Some(expected) if schema["type"] == "string" || row.form == "size" => {
                 text += &format!(" The value is {expected}.").replace(" false,", " the string `\"false\"`,");
             }
             Some(expected) if schema["items"]["pattern"].is_string() => {
-                text += &format!(" The entries are {}.", expected.trim_end_matches(", separated by commas"));
+                text += &format!(" The entries are {expected}.");
             }
             _ => {}
         }
@@ -126,7 +142,7 @@ impl Row {
             return choice(values);
         }
         if let Some(pattern) = &self.pattern {
-            return self.text(&with_short_repetitions(pattern), MAX_CHARACTERS);
+            return self.text(&with_other_spellings(pattern), 2048);
         }
         match self.form.as_str() {
             "boolean" => json!({ "type": "boolean" }),
@@ -145,22 +161,24 @@ impl Row {
             "names" => self.list(matching("[A-Za-z0-9*._-]{1,128}"), Some(100)),
             "networks" => {
                 let pattern = format!(r"{OCTET}(?:\.{OCTET}){{3}}(?:/(?:3[0-2]|[12]?[0-9]))?|{IPV6_NETWORK}");
-                self.list(matching(&pattern), None)
+                self.list(
+                    json!({ "type": "string", "pattern": matching(&pattern)["pattern"], "maxLength": 64 }),
+                    Some(4096),
+                )
             }
             "hosts" => self.list(matching(&format!(r"(?:\*\.)?{LABEL}(?:\.{LABEL})*")), Some(100)),
             "origins" => self.list(matching(ORIGIN), None),
             "rates" => self.list(matching(RATE), Some(4)),
             "statuses" => self.list(integer(400, 599), Some(200)),
-            "conditions" => {
-                self.list(json!({ "type": "string", "enum": CONDITIONS.split(' ').collect::<Value>() }), None)
-            }
+            "conditions" => self.list(matching(&any_case(CONDITIONS.split(' '))), Some(32)),
             "headers" => self.list(header(), Some(100)),
             "texts" => self.list(matching(r"[^\x00-\x1f\x7f,]{1,256}"), Some(32)),
-            "claims" => self.list(matching(r"[^\x00-\x1f\x7f]+"), Some(32)),
+            "claims" => self.list(
+                json!({ "type": "string", "pattern": matching(r"[^\x00-\x1f\x7f]+")["pattern"], "maxLength": 8192 }),
+                Some(32),
+            ),
             "scopes" => self.list(matching(r"[^\s,]{1,256}"), Some(32)),
-            "algorithms" => {
-                self.list(json!({ "type": "string", "enum": ALGORITHMS.split(' ').collect::<Value>() }), Some(32))
-            }
+            "algorithms" => self.list(matching(&any_case(ALGORITHMS.split(' '))), Some(32)),
             "claim-headers" => self.list(claim_header(), Some(32)),
             "identity-header" => self.text("[A-Za-z0-9._-]{1,128}", MAX_CHARACTERS),
             "plugins" => self.list(plugin(), Some(4)),
@@ -196,7 +214,7 @@ impl Row {
     fn duration(&self) -> Value {
         const PATTERN: &str = "[0-9]{1,10}(?:ms|s|m|h|d)";
         let (min, max) = (self.min, self.max.unwrap_or(MAX_NUMBER));
-        let mut schema = self.text(PATTERN, 32);
+        let mut schema = self.text(DURATION_PATTERN, 64);
         schema["x-kubernetes-validations"] = json!([{
             "rule": format!("!self.matches('^{PATTERN}$') || [{MILLISECONDS}].all(ms, ms >= {min} && ms <= {max})"),
             "message": format!("must be from {} to {}", duration_text(min), duration_text(max)),
@@ -206,7 +224,7 @@ impl Row {
 
     fn size(&self) -> Value {
         const PATTERN: &str = "[0-9]{1,15}[kmgKMG]?";
-        let pattern = self.text(PATTERN, MAX_CHARACTERS)["pattern"].take();
+        let pattern = self.text(SIZE_PATTERN, MAX_CHARACTERS)["pattern"].take();
         let mut schema = json!({ "x-kubernetes-int-or-string": true, "pattern": pattern, "minimum": self.min });
         if let Some(max) = self.max {
             schema["maximum"] = max.into();
@@ -230,11 +248,24 @@ fn choice(values: &Map<String, Value>) -> Value {
     if let Ok(numbers) = names.iter().map(|name| name.parse()).collect::<Result<Vec<u32>, _>>() {
         return json!({ "type": "integer", "format": "int32", "enum": numbers });
     }
-    // The parser ignores case, and users write `GET` and `Lax` as HTTP does.
-    let spelling = |name: &&str| values[*name].as_str().filter(|it| it != name && it.eq_ignore_ascii_case(name));
-    let spellings: Vec<_> = names.iter().filter_map(spelling).collect();
-    names.extend(spellings);
-    json!({ "type": "string", "enum": names })
+    json!({ "type": "string", "pattern": matching(&any_case(names))["pattern"], "maxLength": 64 })
+}
+
+fn any_case<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
+    format!("(?i:{})", haptic_util::join(words.into_iter().map(regex::escape), "|"))
+}
+
+/// Adds the spellings that the parser rewrites before it applies a row's pattern.
+fn with_other_spellings(pattern: &str) -> String {
+    match pattern {
+        _ if pattern.contains("max-age") => {
+            r#"(?i:false|off|no|[ ;a-z]*max-age ?= ?"?[0-9]{1,10}"?[ ;a-z]*)"#.to_owned()
+        }
+        _ if pattern.contains("leastconn") => format!("(?i:{pattern}|round[_-]robin|least[_-]conn|ip[_-]hash)"),
+        _ if pattern.contains("|ms|") => format!("{pattern}|{DURATION_PATTERN}"),
+        _ if pattern.contains("grpcs") || pattern.contains("claim:") => format!("(?i:{})", pattern.replace(':', ": ?")),
+        _ => with_short_repetitions(pattern),
+    }
 }
 
 fn integer(min: u64, max: u64) -> Value {
@@ -269,6 +300,7 @@ fn plugin() -> Value {
                 "description": "The name of an HAProxyPlugin that the configuration loads.",
                 "pattern": "^[a-z0-9][a-z0-9.-]*$",
                 "maxLength": 253,
+                EXPECTED: "a name in lower case, such as `rate-check`",
             },
             "settings": {
                 "type": "object",
@@ -299,6 +331,9 @@ fn pair(fields: [(&str, &str, &str, u64); 2]) -> Value {
         *field = matching(pattern);
         field["description"] = description.into();
         field["maxLength"] = max_length.into();
+        field[EXPECTED] =
+            format!("one line{}", if pattern == LINE { "" } else { " without spaces or other unusual characters" })
+                .into();
     }
     schema
 }

@@ -181,10 +181,7 @@ fn seconds(text: &str) -> Result<u32, String> {
 }
 
 fn bytes(text: &str) -> Option<u64> {
-    let text = text.to_ascii_lowercase();
-    let units = [("k", 1 << 10), ("m", 1 << 20), ("", 1)];
-    let (digits, unit) = units.into_iter().find_map(|(suffix, unit)| Some((text.strip_suffix(suffix)?, unit)))?;
-    digits.parse::<u64>().ok()?.checked_mul(unit)
+    values::size(text, values::Multiples::Binary)
 }
 
 /// Rejects text that could not be printed as it is.

@@ -162,7 +162,7 @@ fn read_basic(
     let read = basic::of(annotations);
     read.warnings.iter().for_each(|finding| translation.warn(finding));
     let given = |name: &str| annotations.get(&format!("haptic.rs/{name}")).filter(|it| !it.is_null() && *it != "");
-    if let Some(error) = read.policy_error.or(read.error) {
+    if let Some(error) = read.policy_error {
         return Err(Finding::invalid(error, FIX_ANNOTATION));
     } else if read.policy.contains_key("passthrough") && !allowed.passthrough {
         let hint = "load the library ssl and set extraContext.tls_passthrough";
@@ -182,11 +182,7 @@ fn read_basic(
     Ok(Backend {
         balance: Some(read.balance),
         policy: read.policy.into_iter().map(|(field, text)| (field.to_owned(), text.into())).collect(),
-        keywords: given("check")
-            .filter(|it| *it == "true")
-            .map(|_| ("check".to_owned(), true.into()))
-            .into_iter()
-            .collect(),
+        keywords: read.has_check.then(|| ("check".to_owned(), true.into())).into_iter().collect(),
         rules: (!rules.is_empty()).then(|| Box::new(rules)),
         ..Backend::default()
     })

@@ -9,7 +9,6 @@ use serde_json::Value;
 use crate::helm::{documents, root};
 
 pub(super) struct Page {
-    pub text: String,
     pub blocks: Vec<Block>,
 }
 
@@ -67,13 +66,13 @@ impl Page {
             };
             blocks.push(Block { heading: heading.to_owned(), location, kind, text });
         }
-        Ok(Self { text, blocks })
+        Ok(Self { blocks })
     }
 
     /// Like [`Self::read`], but a missing file is an empty page.
     pub(super) fn read_if_present(path: &str) -> Result<Self> {
         let is_present = root().join(path).exists();
-        if is_present { Self::read(path) } else { Ok(Self { text: String::new(), blocks: Vec::new() }) }
+        if is_present { Self::read(path) } else { Ok(Self { blocks: Vec::new() }) }
     }
 
     pub(super) fn section(&self, heading: &str) -> Vec<&Block> {

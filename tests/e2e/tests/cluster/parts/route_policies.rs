@@ -24,9 +24,9 @@ async fn api_server_validates_the_fields() -> Result<()> {
         "targetRefs": target("networking.k8s.io", "Ingress"), "denyList": null, "authMethod": "GET", "redirectCode": 308,
         "allowList": ["0.0.0.0/0", "192.0.2.255", "::/0", "2001:DB8::1", "1:2:3:4:5:6:7::/128"],
         "appRoot": format!("/{}", "a".repeat(1023)), "authUrl": "$scheme://login.example/$request_uri\n", "redirect": "",
-        "maxBodySize": 0, "bandwidthLimit": "1G", "checkInterval": "100ms", "slowStart": "1h", "corsMaxAge": "24d",
+        "maxBodySize": 0, "bandwidthLimit": "1G", "hsts": "max-age=1; includesubdomains", "checkInterval": "100ms", "slowStart": "1h", "corsMaxAge": "24d",
         "corsOrigins": ["*", "HTTPS://*.example:8443/"], "hostAliases": ["*.Shop.example"], "retryOn": ["503"],
-        "rateLimit": ["10/1s", "100/1m burst 20"], "errorStatuses": [404], "fallbackService": "shared/errors:http",
+        "rateLimit": ["10/s", "1000/1d burst 20"], "satisfy": "Any", "responseTimeout": "1m30s", "errorStatuses": [404], "fallbackService": "shared/errors:http",
         "requestHeaders": [{ "name": "X-Empty", "value": "" }], "replacePath": [{ "pattern": "^/a(.*)", "replacement": "$1" }],
     });
     apply(&valid).await?;
@@ -35,12 +35,11 @@ async fn api_server_validates_the_fields() -> Result<()> {
     assert_eq!(serde_json::from_str::<Value>(&stored)?["spec"], valid);
     env.cluster().kubectl(&["delete", "hpol/all", "-n", env.shop()]).await?;
 
-    // The API server evaluates the rules of the second object only if the schema holds.
     let invalid = [
         json!({
             "targetRefs": target("", "Service"), "allowList": [], "denyList": ["192.0.2.256"], "authUrl": "", "satisfy": "some",
-            "appRoot": format!("/{}", "a".repeat(1024)), "redirectCode": 200, "limitStatus": 399, "maxBodySize": "8mb",
-            "bandwidthLimit": -1, "rateLimit": ["10/s"], "responseTimeout": "30", "basicAuthRealm": "a".repeat(1025),
+            "appRoot": format!("/{}", "a".repeat(1024)), "redirectCode": 200, "limitStatus": 399, "maxBodySize": "8 floppies",
+            "bandwidthLimit": -1, "rateLimit": ["often"], "responseTimeout": "30", "basicAuthRealm": "a".repeat(1025),
             "requestHeaders": [{ "name": "a b", "value": "c" }], "basicAuthSecret": "a/b/c", "errorStatuses": [200],
         }),
         json!({
@@ -48,11 +47,11 @@ async fn api_server_validates_the_fields() -> Result<()> {
             "corsMaxAge": "25d", "bandwidthLimit": "1025m",
         }),
     ];
-    for spec in invalid {
-        let error = format!("{:#}", apply(&spec).await.err().with_context(|| format!("{spec} was accepted"))?);
-        for field in spec.as_object().into_iter().flat_map(serde_json::Map::keys) {
-            assert!(error.contains(&format!("* spec.{field}")), "{field}: {error}");
-        }
+    // The API server evaluates rules only if the rest of the schema holds, so each field is sent on its own.
+    for (field, value) in invalid.iter().filter_map(Value::as_object).flatten() {
+        let result = apply(&json!({ field: value })).await;
+        let error = format!("{:#}", result.err().with_context(|| format!("{field} was accepted"))?);
+        assert!(error.contains(&format!("spec.{field}")) && !error.contains("should match"), "{field}: {error}");
     }
     env.close().await
 }

@@ -100,8 +100,11 @@ fn typed(row: &Value, text: &str) -> Value {
     match form {
         "boolean" => text.parse::<bool>().map_or(json!(text), Value::from),
         "integer" | "size" => integer(text),
-        "names" | "networks" | "hosts" | "origins" | "conditions" | "rates" | "texts" | "scopes" | "algorithms"
-        | "claims" => items().collect(),
+        "names" | "networks" | "hosts" | "origins" | "conditions" | "rates" | "texts" | "scopes" | "algorithms" => {
+            items().collect()
+        }
+        "claims" if text.contains(" in (") => json!([text]),
+        "claims" => items().collect(),
         "claim-headers" => pairs(':', "name", "claim"),
         "plugins" if !text.starts_with('[') => items().map(|name| json!({ "name": name })).collect(),
         "plugins" => serde_norway::from_str(text).unwrap_or(json!(text)),

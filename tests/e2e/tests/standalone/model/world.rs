@@ -371,7 +371,7 @@ fn write_bad_object(shop: &Shop, random: &mut Rng) -> Result<()> {
     let host = format!("{name}.test");
     let manifest = match random.u8(..7) {
         0 => ingress(&name, SHOP, "/", &[], "tenant0"),
-        1 => ingress(&name, &host, "/", &[("haptic.rs/load-balance", "first\n  shutdown")], "tenant0"),
+        1 => ingress(&name, &host, "/", &[("haptic.rs/backend-protocol", "first\n  shutdown")], "tenant0"),
         2 => ingress(&name, &host, &format!("/{}{SHOP}/", "p".repeat(random.usize(16_330..16_400))), &[], "tenant0"),
         3 => ingress(&name, "Not A Host", "/", &[], "tenant0"),
         4 => ingress(&name, &host, "/", &[], "no-such-service"),

@@ -12,7 +12,7 @@ In a field's path, `NAME` is a key that you choose and `[]` is a list entry. A r
 is set. Each `status.conditions` is a list of standard Kubernetes conditions, whose types and reasons are in
 [Conditions](conditions.md).
 
-A *duration* is a string such as `100ms`, `1m30s` or `0`, with the units `ns`, `us`, `µs`, `ms`, `s`, `m` and `h`. A *quantity* is a
+A *duration* is a string such as `100ms`, `1m30s` or `0`, with the units `ns`, `us`, `µs`, `ms`, `s`, `m`, `h` and `d`. A *quantity* is a
 number of bytes, or a Kubernetes quantity such as `64Mi` or `1G`.
 ";
 
@@ -29,7 +29,7 @@ const LIMITS: [(&str, &str, &str); 8] = [
 ];
 
 /// The types that the introduction explains, with a part of the pattern that identifies each.
-const NAMED_TYPES: [(&str, &str); 2] = [("duration", "(ns|us|µs|ms|s|m|h)"), ("quantity", "|Ki|Mi|Gi|")];
+const NAMED_TYPES: [(&str, &str); 2] = [("duration", "[smhdw]"), ("quantity", "[kmgtpe]")];
 
 #[test]
 fn page_matches_the_schemas() -> Result<()> {
@@ -156,8 +156,7 @@ fn constraints(schema: &Value) -> Vec<String> {
             None => {}
         }
     }
-    // The fields of RoutePolicy, whose patterns start like this, describe their values in words.
-    if let Some(pattern) = schema["pattern"].as_str().filter(|pattern| !pattern.starts_with(r"^\s*")) {
+    if let Some(pattern) = schema["pattern"].as_str() {
         found.push(format!("matches `{pattern}`"));
     }
     found
@@ -166,6 +165,8 @@ fn constraints(schema: &Value) -> Vec<String> {
 /// Returns the messages of a field's validation rules.
 fn rules(schema: &Value) -> Vec<String> {
     let rules = schema["x-kubernetes-validations"].as_array().into_iter().flatten();
+    // The descriptions of RoutePolicy's fields already have the messages of their patterns.
+    let rules = rules.filter(|rule| !text(&rule["rule"]).contains("self.matches(r"));
     rules.map(|rule| format!("Rule: {}", text(&rule["message"]))).collect()
 }
 

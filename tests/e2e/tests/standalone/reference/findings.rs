@@ -11,8 +11,8 @@ use super::{assert_listed, code, expect_page, table};
 use crate::product::{read, root, sources::shipped_sources};
 
 /// The CamelCase texts in the sources of findings that are not codes.
-const OTHER_WORDS: [&str; 6] =
-    ["ConfigMap", "DaemonSet", "ExtensionRef", "GatewayClass", "IngressClass", "ListenerSet"];
+const OTHER_WORDS: [&str; 7] =
+    ["ConfigMap", "DaemonSet", "ExtensionRef", "GatewayClass", "IngressClass", "ListenerSet", "RoutePolicy"];
 
 /// A part of the page, with one table.
 #[derive(Deserialize)]

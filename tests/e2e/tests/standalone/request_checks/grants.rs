@@ -25,12 +25,17 @@ async fn plugins_get_only_their_grants_and_an_error_closes_only_its_routes() -> 
     let bare = RequestPlugin::new("bare")?;
     let mut corrupt = RequestPlugin::new("corrupt")?;
     corrupt.spec["sha256"] = "0".repeat(64).into();
-    let needy = RequestPlugin::new("needy")?.request(&json!({ "grants": { "secrets": ["absent"] } }));
+    let needy = RequestPlugin::new("needy")?.request(&json!({ "grants": { "secrets": ["absent", "binary"] } }));
     let slow = RequestPlugin::new("slow")?.request(&json!({ "timeout": "6s" }));
     for plugin in [&granted, &bare, &corrupt, &needy, &slow] {
         plugin.install(&shop)?;
     }
     write_secrets(&shop, "hunter1")?;
+    let metadata = json!({ "name": "binary", "namespace": "shop" });
+    shop.apply(
+        "binary",
+        &[json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": { "key": "YWL/" } })],
+    )?;
     let all = json!({ "clock": true, "secret": "own/token", "fetch": format!("{backend}/allowed/a") });
     let others = json!({ "secret": "haptic/common/token", "fetch": format!("{backend}/allowed-not") });
     let routes = [
@@ -40,7 +45,8 @@ async fn plugins_get_only_their_grants_and_an_error_closes_only_its_routes() -> 
         ("typo", bare.select(&json!({ "clokc": true }))),
         ("unknown", json!([{ "name": "nowhere" }])),
         ("corrupt", corrupt.select(&json!({}))),
-        ("needy", needy.select(&json!({}))),
+        ("needy", needy.select(&json!({ "secret": "absent/token" }))),
+        ("binary", needy.select(&json!({ "secret": "binary/key" }))),
         ("slow", slow.select(&json!({}))),
     ];
     shop.apply("checked", &routes.map(|(name, plugins)| route(name, &plugins)))?;
@@ -56,13 +62,11 @@ async fn plugins_get_only_their_grants_and_an_error_closes_only_its_routes() -> 
     assert!(observed("bare", "x-clock").await.parse::<u64>()? < 1_700_000_000);
     assert_eq!(observed("bare", "x-secret").await, "none");
     assert!(observed("bare", "x-fetch").await.starts_with("error: "));
-    for (name, cause) in [
-        ("typo", "clokc"),
-        ("unknown", "spec.plugins"),
-        ("corrupt", "DigestMismatch"),
-        ("needy", "shop/absent"),
-        ("slow", "ConfigRefused"),
-    ] {
+    assert_eq!(observed("needy", "x-secret").await, "none");
+    assert!(observed("binary", "x-secret").await.starts_with("ab"));
+    for (name, cause) in
+        [("typo", "clokc"), ("unknown", "spec.plugins"), ("corrupt", "DigestMismatch"), ("slow", "ConfigRefused")]
+    {
         assert_eq!(curl(&shop, name).send().await?.status, 403, "{name}");
         haptic.wait_for_message(0, &[&format!("shop/{name}"), cause]).await;
     }

@@ -35,11 +35,12 @@ async fn keep_last(haproxy: HaproxyBuild) -> Result<()> {
     shop.edit(CONFIG, "  extraContext:\n", "  templating: {unitFailure: KeepLast}\n  extraContext:\n")?;
     write(&shop, "kept", &[with_timeout("kept", "5s")])?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
-    for (timeout, reason) in [("nonsense", "is not valid"), (OVERFLOW, "overflow")] {
-        write(&shop, "kept", &[with_timeout("kept", timeout)])?;
+    let invalid = annotated(with_timeout("kept", "5s"), "haptic.rs/backend-protocol", "nonsense");
+    for (object, reason) in [(invalid, "valid"), (with_timeout("kept", OVERFLOW), "overflow")] {
+        write(&shop, "kept", &[object])?;
         wait_for_finding(&haptic, reason).await;
-        sync(&shop, &timeout[..4]).await?;
-        assert_eq!(outcome(&shop, "kept.test", "/").await, "web", "{timeout}");
+        sync(&shop, reason).await?;
+        assert_eq!(outcome(&shop, "kept.test", "/").await, "web", "{reason}");
     }
     shop.edit(SLICES, &shop.address(11), &shop.address(23))?;
     shop.edit(SLICES, &shop.address(12), &shop.address(22))?;

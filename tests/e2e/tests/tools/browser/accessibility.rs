@@ -60,7 +60,7 @@ return wrong;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn has_sufficient_contrast_and_accessible_names() -> Result<()> {
     let fixture = Fixture::open(Scripts::On).await?;
-    let annotations = [("haptic.rs/load-balance", "dice")];
+    let annotations = [("haptic.rs/backend-protocol", "dice")];
     fixture.shop.write("common/bad.yaml", &ingress("bad", "bad.localhost", "/", &annotations, "web"))?;
     fixture.shop.write("common/warned.yaml", &ingress("warned", "warned.localhost", "/", &[], "missing"))?;
     fixture.shop.edit(

@@ -20,12 +20,12 @@ async fn shows_a_rejected_object_with_its_location_until_it_is_fixed() -> Result
     browser.click("#live").await?;
     browser.execute("window.opened = 1").await?;
 
-    let annotations = [("haptic.rs/load-balance", "dice")];
+    let annotations = [("haptic.rs/backend-protocol", "dice")];
     fixture.shop.write("common/bad.yaml", &ingress("bad", "bad.localhost", "/", &annotations, "web"))?;
     let text = eventually("the rejected object", async || browser.text(BAD).await.ok()).await;
     for expected in [
         "Ingress shop/bad",
-        "annotation haptic.rs/load-balance is not valid",
+        "annotation haptic.rs/backend-protocol is not valid",
         "InvalidValue",
         "ingress.yaml:",
         "fix or remove the annotation",

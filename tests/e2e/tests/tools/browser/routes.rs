@@ -35,7 +35,7 @@ const ROWS: [(&str, &[&str]); 16] = [
     ("failing", &["HTTPRoute shop/lost", "responds with 500", "missing"]),
     ("shadowed", &["HTTPRoute shop/twice", "_api_"]),
     ("locked.localhost", &["closed", "responds with 403", "nobody"]),
-    ("skipped dice.localhost", &["Ingress shop/dice", "haptic.rs/load-balance is not valid"]),
+    ("skipped dice.localhost", &["Ingress shop/dice", "haptic.rs/backend-protocol is not valid"]),
     ("skipped shop/late", &["shop.localhost", "RouteConflict"]),
     ("onerror", &["skipped", MARKUP]),
 ];
@@ -84,7 +84,7 @@ async fn shop() -> Result<Shop> {
         ingress("empty", "empty.localhost", "/", &[], "none"),
         ingress("split", "split.localhost", "/", &[], "web"),
         ingress("locked", "locked.localhost", "/", &[("haptic.rs/allow-list", "nobody")], "web"),
-        ingress("dice", "dice.localhost", "/", &[("haptic.rs/load-balance", "dice")], "web"),
+        ingress("dice", "dice.localhost", "/", &[("haptic.rs/backend-protocol", "dice")], "web"),
         ingress("late", "shop.localhost", "/", &[], "api"),
         ingress("hostile", MARKUP, "/", &[], "web"),
         ingress(&"w".repeat(253), &long_host, &format!("/{}", "w".repeat(900)), &[], &"w".repeat(63)),

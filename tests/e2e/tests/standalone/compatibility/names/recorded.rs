@@ -45,10 +45,20 @@ fn expected(file: &str) -> Result<BTreeSet<String>> {
 fn field_names(prefix: &str, schema: &Value) -> Vec<String> {
     let mut names = Vec::new();
     for field in schema::fields(schema) {
-        names.extend(strings(&field.schema["enum"]).map(|value| format!("{prefix} {}={value}", field.path)));
+        let values = strings(&field.schema["enum"]).map(str::to_owned).chain(words_in_any_case(field.schema));
+        names.extend(values.map(|value| format!("{prefix} {}={value}", field.path)));
         names.push(format!("{prefix} {}", field.path));
     }
     names
+}
+
+/// Returns the words of a field whose only rule accepts them in any letter case.
+fn words_in_any_case(schema: &Value) -> Vec<String> {
+    let rules = schema["x-kubernetes-validations"].as_array().filter(|rules| rules.len() == 1);
+    let words = rules.and_then(|rules| text(&rules[0]["rule"]).strip_prefix(r"self.matches(r'''^\s*(?:(?i:"));
+    let words = words.and_then(|words| words.strip_suffix(r"))\s*$''')"));
+    let words = words.into_iter().flat_map(|words| words.split('|')).map(|word| word.replace('\\', ""));
+    words.flat_map(|word| [word.to_uppercase(), word[..1].to_uppercase() + &word[1..], word]).collect()
 }
 
 fn text(value: &Value) -> &str {

@@ -1,0 +1,24 @@
+//! Finds the annotations that are written as labels.
+
+use serde_json::Value;
+use translation::{Finding, Query, Reason, Result, Translation};
+
+use super::{basic, fields::PREFIX, restricting::suggests_restriction};
+use crate::options::OptionMap;
+
+/// Reports the labels that are keys of haptic, or that would restrict access. Other labels may be selectors.
+pub(crate) fn report(translation: &mut Translation, labels: OptionMap) -> Result<()> {
+    let known: Vec<String> =
+        translation.get(Query::setting_keys("annotation_vocabularies").field(&["haptic", "keys"]))?;
+    let report = |(key, value): (String, Value)| {
+        let is_known =
+            basic::is_basic(&key) || key.strip_prefix(PREFIX).is_some_and(|name| known.iter().any(|it| it == name));
+        let restricts = suggests_restriction(&key, &value);
+        let effect = if restricts { ", so it does not protect the routes" } else { "" };
+        let message = format!("{key} is a label{effect}; only annotations have an effect");
+        let finding = Finding::warning(Reason::IgnoredAnnotation, message, "move it to metadata.annotations");
+        (is_known || restricts).then(|| finding.error_if(restricts && (is_known || !key.starts_with(PREFIX))))
+    };
+    labels.into_iter().filter_map(report).for_each(|finding| translation.warn(&finding));
+    Ok(())
+}
