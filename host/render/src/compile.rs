@@ -154,6 +154,7 @@ pub fn is_newer_builtin(name: &str) -> bool {
     static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
         let mut env = environment();
         declare::register(&mut env, &Arc::default(), &serde_json::Value::Null);
+        call_sites::register(&mut env);
         let documented = functions::FUNCTIONS.iter().map(|(name, _)| *name);
         env.globals().map(|(name, _)| name).chain(documented).map(str::to_owned).collect()
     });

@@ -122,7 +122,7 @@ async fn availability(shop: &Shop, haptic: &Haptic) -> Result<()> {
     shop.apply("availability", &[route_to("changing"), secret, policy])?;
     for (from, to, reason) in [
         (r#""addresses""#, r#""conditions":{"ready":false},"addresses""#, "NoReadyEndpoints"),
-        (r#""addresses":[""#, r#""addresses":["not an address "#, "RenderFailed"),
+        (r#""port":9003"#, r#""port":99999"#, "RenderFailed"),
     ] {
         shop.apply("changing-service", &[healthy.replace(from, to)])?;
         expect_unavailable(haptic, "changing", reason).await;
