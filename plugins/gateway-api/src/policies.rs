@@ -105,6 +105,8 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> 
         }
     }
     let Some(policy) = own.filter(|_| !gateways.is_empty()) else { return Ok(()) };
+    // The policy has no condition `Programmed`. A new CA needs a reload, until which HAProxy does not verify the backend.
+    let phase = if problem.is_none() && policy.problem.is_none() { Phase::Deployed } else { Phase::Rendered };
     let mut conditions = Conditions::default();
     match (problem.or(policy.problem), policy.limitation) {
         (None, Some(limitation)) => {
@@ -123,7 +125,7 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> 
         let gateway = json!({ "group": GROUP, "kind": "Gateway", "namespace": namespace, "name": name });
         let ancestor =
             json!({ "controllerName": input.settings.controller, "conditions": conditions, "ancestorRef": gateway });
-        translation.status(Phase::Rendered, json!({ "ancestors": [ancestor] }));
+        translation.status(phase, json!({ "ancestors": [ancestor] }));
     }
     Ok(())
 }
