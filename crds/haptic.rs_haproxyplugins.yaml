@@ -102,7 +102,7 @@ spec:
                     nullable: true
                     properties:
                       key:
-                        description: The key in `binaryData` that holds the component.
+                        description: The key in `binaryData`. That of a data file can also be in `data`.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -120,7 +120,7 @@ spec:
                     nullable: true
                     properties:
                       path:
-                        description: The path of the component, either absolute or relative to the manifest's directory.
+                        description: The path of the file, either absolute or relative to the manifest's directory.
                         maxLength: 4096
                         minLength: 1
                         type: string
@@ -132,7 +132,7 @@ spec:
                     nullable: true
                     properties:
                       url:
-                        description: The `https://` or `http://` URL of the component.
+                        description: The `https://` or `http://` URL of the file.
                         maxLength: 2048
                         pattern: ^https?://
                         type: string
@@ -172,11 +172,94 @@ spec:
                 properties:
                   bodyBytes:
                     default: 0
-                    description: 'How many bytes of a request''s body the plugin reads. Default: 0.'
+                    description: 'How many bytes of a request''s body the plugin reads, at most 4194304. Default: 0.'
                     format: int64
-                    maximum: 32768.0
+                    maximum: 4194304.0
                     minimum: 0.0
                     type: integer
+                  data:
+                    description: Read-only files of up to 100 MiB each, such as a database of countries.
+                    items:
+                      description: A file that a plugin can read while it handles requests.
+                      properties:
+                        configMap:
+                          description: A key of a ConfigMap.
+                          nullable: true
+                          properties:
+                            key:
+                              description: The key in `binaryData`. That of a data file can also be in `data`.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            name:
+                              description: The name of the ConfigMap, in the same namespace.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - key
+                          - name
+                          type: object
+                        file:
+                          description: A file in the controller's file system.
+                          nullable: true
+                          properties:
+                            path:
+                              description: The path of the file, either absolute or relative to the manifest's directory.
+                              maxLength: 4096
+                              minLength: 1
+                              type: string
+                          required:
+                          - path
+                          type: object
+                        http:
+                          description: A file on an HTTP server.
+                          nullable: true
+                          properties:
+                            url:
+                              description: The `https://` or `http://` URL of the file.
+                              maxLength: 2048
+                              pattern: ^https?://
+                              type: string
+                          required:
+                          - url
+                          type: object
+                        name:
+                          description: The name under which the plugin reads the file.
+                          maxLength: 63
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
+                          type: string
+                        oci:
+                          description: An artifact in an OCI registry, one of whose layers is the file.
+                          nullable: true
+                          properties:
+                            image:
+                              description: 'The image reference: registry, repository, and tag or digest.'
+                              maxLength: 1024
+                              minLength: 1
+                              type: string
+                            pullSecret:
+                              description: The name of a `kubernetes.io/dockerconfigjson` Secret with registry credentials, in the same namespace.
+                              maxLength: 253
+                              minLength: 1
+                              nullable: true
+                              type: string
+                          required:
+                          - image
+                          type: object
+                        sha256:
+                          description: The SHA-256 digest of the file, as 64 lower-case hex digits.
+                          pattern: ^[0-9a-f]{64}$
+                          type: string
+                      required:
+                      - name
+                      - sha256
+                      type: object
+                      x-kubernetes-validations:
+                      - message: exactly one of oci, http, configMap and file must be set
+                        rule: '[has(self.oci), has(self.http), has(self.configMap), has(self.file)].filter(set, set).size() == 1'
+                    maxItems: 8
+                    type: array
                   grants:
                     default:
                       clock: false
@@ -189,9 +272,27 @@ spec:
                         default: false
                         description: 'Give the plugin the real time. Default: false.'
                         type: boolean
+                      counters:
+                        description: 'The number of series that the plugin''s counters may have in each namespace. Default: none.'
+                        format: int32
+                        maximum: 1000.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                      logFields:
+                        description: The fields that the plugin may set in the access log, where each is named `plugin_NAME`.
+                        items:
+                          maxLength: 32
+                          pattern: ^[a-z][a-z0-9_]*$
+                          type: string
+                        maxItems: 8
+                        type: array
                       random:
                         default: false
                         description: 'Give the plugin unpredictable random numbers. Default: false.'
+                        type: boolean
+                      responses:
+                        description: 'Let the plugin see the status and headers of responses, and edit or replace them. Default: false.'
                         type: boolean
                       secrets:
                         default: []
@@ -204,6 +305,12 @@ spec:
                           type: string
                         maxItems: 16
                         type: array
+                      state:
+                        description: 'Give each policy values and counters that its instances share. Default: false.'
+                        type: boolean
+                      target:
+                        description: 'Let the plugin replace the path and the query that the backend gets. Default: false.'
+                        type: boolean
                       urls:
                         default: []
                         description: The prefixes of the URLs that the plugin may request, such as `https://auth.example/v1/`.

@@ -424,7 +424,15 @@ spec:
           {% for name in rules | regex_findall("(?m)^\\s*http-\\S+\\s+cache-(?:use|store)\\s+(\\S+)") | unique if "spoe" in filters and "cache" not in filters %}
         filter cache {{ name }}
           {% endfor %}
+          {% if rules | regex_match("-m beg forward upload") %}
+            {# The checks of an upload have not run yet, so no other rule may select a backend for it. #}
+        {{ rules | replace(rules | regex_search("(?ms)^([ \\t]*use_backend\\s.*)"), "") }}
+        # The agent first reads a body that a plugin needs and that exceeds a buffer.
+        use_backend haptic-uploads if { var(txn.decision) -m str upload }
+        {{ rules | replace(rules | regex_search("(?ms)\\A(.*?)^[ \\t]*use_backend\\s"), "") }}
+          {% else %}
         {{ rules }}
+          {% endif %}
           {% if "spoe" in filters and "comp" not in filters and (hook("defaults") ~ rules) | regex_match("(?m)^\\s*compression\\s+algo") %}
         filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
           {% endif %}
@@ -476,6 +484,12 @@ spec:
         .else
         option accept-invalid-http-request
         .endif
+    _replaced-responses:
+      template: |
+        {% for status, page in error_pages | dictsort if page | dig("replace_backend_responses") %}
+        http-response return status {{ status }} default-errorfiles if { status {{ status }} }
+          {%- if condition == "unreviewed" %} !{ var(txn.response_checks) -m found }{% elif condition %} !{ var(txn.decision) -m beg reply= }{% endif +%}
+        {% endfor %}
     _span-record:
       template: |
         {# The record from which the agent builds a request's span: `\x1e- span KEY=VALUE,…`, with percent-encoded values. A frontend
@@ -549,6 +563,9 @@ spec:
             {% if name in saved %}
         http-request set-var(txn.log_{{ name }}) {{ saved[name] }}
             {% endif %}
+          {% endfor %}
+          {% for feature in request_plugin_features() if feature is startingwith("log:") %}
+            {% set line.fields = line.fields + [["plugin_" ~ feature[4:], "var(txn.checks.fields),param(" ~ feature[4:] ~ "),url_dec", "text"]] %}
           {% endfor %}
           {% for header in access_log.request_headers | unique %}
             {% set name = header | lower | replace("-", "_") %}
@@ -699,9 +716,8 @@ spec:
         {% if server_header %}
         http-after-response set-header Server {{ server_header | log_format }}
         {% endif %}
-        {% for status, page in error_pages | dictsort if page | dig("replace_backend_responses") %}
-        http-response return status {{ status }} default-errorfiles if { status {{ status }} }
-        {% endfor %}
+        {# A plugin's response phase comes first, so `_policy-waits` repeats these rules. #}
+        {% with condition = "unreviewed" if "responses" in request_plugin_features() else none %}{% include "_replaced-responses" %}{% endwith %}
         {% if compression.enabled %}
         {% include "_compression" %}
         {% endif %}

@@ -161,9 +161,11 @@ spec:
             + ([settings.id_token_header] if (settings | dig("id_token_header") or "authorization") | lower != "authorization" else []) %}
         {% set result = secrets | selectattr("error") | first or declare_request_check(dict(
             select_keys(check, ["tenant", "owner", "kind", "plugin", "settings", "on_failure"]),
-            secrets=[] | chain(*(secrets | map(attribute="entries"))) | list, allowed_urls=request_checks.allowed_urls)) %}
+            secrets=[] | chain(*(secrets | map(attribute="entries"))) | list, allowed_urls=request_checks.allowed_urls,
+            features=["responses", "target"])) %}
         {% if result.id is defined %}{{ emit("_request-checks", key=["all"]) }}{% endif %}
         {{ returns({"Err": result.error} if result.error else {"Ok": {"id": result.id, "reads_body": result.reads_body is true,
+            "body_bytes": result.body_bytes, "accepts_partial_body": result.accepts_partial_body, "sees_responses": result.sees_responses,
             "name": "plugin:" ~ check.plugin if check.kind == "plugin" else "jwt-or-oidc" if settings | dig("bearer") else check.kind,
             "headers": headers, "is_optional": check.on_failure == "allow"}}) }}
     _spoe-path:

@@ -84,12 +84,26 @@ spec:
         {% if outer and (has_checks or firewall_agents is defined and firewall_agents) %}{{ count_connection() }}{% endif +%}
         {% if has_checks %}{{ run_checks("the route") }}{% endif %}
         {% include "_firewall-rules" ignore missing %}
+        {% if has_checks and "responses" in request_plugin_features() %}
+        {% set is_changed %}if { var(txn.response_checks) -m found } !{ var(txn.checks.result) -m str unchanged }{% endset %}
+        # Plugins see the engine's reply, or else the response. Without a result, the response fails.
+        http-request send-spoe-group haptic-checks reply if { var(txn.waits) -m str review }
+        http-request lua.decide if { var(txn.waits) -m str review }
+        http-response send-spoe-group haptic-checks response if { var(txn.response_checks) -m found }
+        http-response lua.review_response {{ is_changed }}
+        http-response deny deny_status 500 {{ is_changed }}
+        {% with condition = "reviewed" %}{% include "_replaced-responses" ignore missing %}{% endwith %}
+        {% endif %}
     _request-host-messages:
       template: |
         {# The host enforces each check's deadline. `timeout processing` covers a host that does not respond. #}
+        {% set features = request_plugin_features() %}
+        {% set reviews = ["reply", "response"] if "responses" in features else [] %}
+        {% set record %}log=var(txn.checks.log) time_us=var(txn.checks.time_us){% if reviews %} contexts=var(txn.checks.contexts){% endif %}
+        {% if features | select("startingwith", "log:") | list %} fields=var(txn.checks.fields){% endif %}{% endset %}
         [haptic-checks]
         spoe-agent haptic-checks
-          groups check
+          groups {{ (["check"] + reviews) | words }}
           option var-prefix checks
           timeout processing 15s
         {# From 3.2 on, a connection stalls if several large results arrive together. 3.0 needs pipelining to get past slow checks. #}
@@ -104,9 +118,26 @@ spec:
         spoe-message check
           args checks=var(txn.check_ids) method=method scheme=var(txn.scheme) target=pathq headers=var(txn.check_headers)
           args client=var(txn.check_client) route=var(txn.route) body=req.body,bytes(0,txn.check_body_bytes) complete=internal.htx.has_eom
-          args more=var(txn.check_more) claims=var(txn.checks.claims) log=var(txn.checks.log) time_us=var(txn.checks.time_us)
+          args more=var(txn.check_more) claims=var(txn.checks.claims) {{ record }}
+        {% if "body" in features %}
+          args upload=var(txn.check_upload)
+        {% endif %}
         spoe-group check
           messages check
+        {# The response phase, for a reply of the engine and for a response of the backend. #}
+        {% for name in reviews %}
+        spoe-message {{ name }}
+          {% if name == "reply" %}
+          args status=var(txn.check_status) headers=var(txn.check_headers)
+          {% else %}
+          args status=status headers=res.hdrs_bin
+          {% endif %}
+          args checks=var(txn.response_checks) {{ record }}
+          args method=var(txn.check_method) scheme=var(txn.scheme) authority=var(txn.check_authority) target=var(txn.check_target)
+          args client=var(txn.check_client) route=var(txn.route)
+        spoe-group {{ name }}
+          messages {{ name }}
+        {% endfor %}
     backends/35-request-host:
       template: |
         {# Without `pool-low-conn`, HAProxy reconnects for most calls when several frontends share the backend. #}
@@ -296,6 +327,58 @@ spec:
 
         backend haptic-client-certificates from haptic
           stick-table type binary len 32 size 100k expire 1h store gpt0
+    frontends/97-haptic-uploads:
+      template: |
+        {# The hop for a body that a plugin reads and that exceeds a buffer. docs/development/frontend.md describes it. #}
+        {% if emitted_anywhere("_request-checks") and "body" in request_plugin_features() %}
+        {% from "_routing-hops" import describe_request, report_server, read_report %}
+        {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
+        {% set socket = socket | string | replace("mirror", "uploads") %}
+        {% macro field(number) %}req.fhdr(x-haptic-internal),field({{ number }},|){% endmacro %}
+        backend haptic-uploads from haptic
+          # The agent reads the body for the checks, and sends the request to the frontend haptic-uploaded-requests.
+          option http-server-close
+          http-reuse never
+          retries 0
+          {# The side behind the hop has the route's timeouts. #}
+          timeout server 24d
+          {# This rule answers `Expect: 100-continue`. #}
+          http-request wait-for-body time 10s at-least 1
+          {{ describe_request() }}
+          http-request set-header x-haptic-upload %[var(txn.upload)]|{{ socket | replace("abns@", "") }}
+          http-request set-header x-haptic-facts %[var(txn.upload_facts)]
+          {{ read_report() }}
+          {% for name in ["time_us", "log", "fields"] %}
+          http-response set-var(txn.checks.{{ name }},ifnotempty) res.fhdr(x-haptic-checks),field({{ loop.index }},|)
+          {% endfor %}
+          http-response del-header x-haptic-checks
+          server agent "${HAPTIC_UPLOAD_SOCKET-unix@/nonexistent}"
+
+        frontend haptic-uploaded-requests from haptic
+          {{ bind("haptic-uploaded-requests", address=socket) }}
+          http-request deny unless { {{ field(1) }},strcmp(proc.mirror_token) eq 0 }
+          {% include "frontend/00-haptic-reply-status" %}
+          {{ report_server() }}
+          http-request set-var(txn.backend) {{ field(2) }}
+          {% for action in ["src", "src-port", "dst", "dst-port"] %}
+          http-request set-{{ action }} {{ field(loop.index + 4) }}
+          {% endfor %}
+          http-request lua.resume_upload
+          http-request deny deny_status 500 unless { var(txn.filtered) -m found }
+          {% for name in ["internal", "upload", "facts"] %}
+          http-request del-header x-haptic-{{ name }}
+          {% endfor %}
+          {% with _lacks_listeners = false, _has_uploads = false %}{% include "filters/65-haptic-engine" %}{% endwith %}
+          {% include "filters/66-haptic-error-pages" %}
+          {% include "filters/85-timed" %}
+          http-after-response set-header Strict-Transport-Security %[var(txn.hsts)] if { var(txn.hsts) -i -m beg max-age }
+          http-after-response set-header x-haptic-checks %[var(txn.checks.time_us)]|%[var(txn.checks.log)]|%[var(txn.checks.fields)]
+          {% include "routed/99-metered" %}
+          {% include "routed/99-more-hops" %}
+          {% include "routed/99-nearby" ignore missing %}
+          use_backend %[var(txn.backend)]
+          default_backend haptic-default
+        {% endif %}
     global/91-route-policies:
       template: |
         {% do map_file("credentials.map", sensitive=true) %}

@@ -73,6 +73,8 @@ spec:
         end
         core.register_action("find_route", { "http-req", "tcp-req" }, action(engine.find_route))
         core.register_action("decide", { "http-req" }, action(engine.decide))
+        core.register_action("resume_upload", { "http-req" }, engine.resume_upload)
+        core.register_action("review_response", { "http-res" }, engine.review_response)
         core.register_action("replace_error", { "http-res" }, action(engine.replace_error))
         core.register_action("edit_response", { "http-after-res" }, engine.edit_response)
 
@@ -379,6 +381,9 @@ spec:
         {% macro parameter(name) %}var(txn.decision),param({{ name }}," "){% endmacro %}
         # Decision: the converter decides if it can. Otherwise the action does, and names in txn.waits what it needs from the rules.
         http-request set-var-fmt(req.facts) {{ request_facts() }} if { var(txn.filtered) -m found }
+        {% if _has_uploads is true %}
+        http-request set-var(txn.may_upload) int(1) if { var(txn.filtered) -m found } !{ internal.htx.has_eom }
+        {% endif %}
         http-request set-var(txn.decision,ifnotempty) var(req.facts),lua.try_decision
         http-request lua.decide if !{ var(txn.decision) -m found } { var(txn.filtered) -m found }
         {% include "_policy-waits" ignore missing %}
@@ -394,7 +399,7 @@ spec:
         http-request use-service lua.reply if { var(txn.reply) -m found }
         {% endif %}
         http-request return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.reply),b64dec] if { var(txn.decision) -m beg reply= }
-        http-request deny deny_status 500 if !{ var(txn.decision) -m beg forward } { var(txn.filtered) -m found }
+        http-request deny deny_status 500 if !{ var(txn.decision) -m beg forward{% if _has_uploads is true %} upload{% endif %} } { var(txn.filtered) -m found }
         # Edits of an admitted request, and of the response.
         http-request set-pathq '%[{{ parameter("target") }}]' if { var(txn.decision) -m beg 'forward target=' }
         http-request set-var(txn.backend) '{{ parameter("backend") }}'
@@ -581,7 +586,17 @@ spec:
         {% for kind in _skips or [] %}
         {{ kind }} allow unless { var(txn.filtered) -m found }
         {% endfor %}
-        {{ hook("filters", variables={"_lacks_listeners": _lacks_listeners}) }}
+        {# A request rule after the decision would see an upload before its checks. The frontend behind the hop repeats only `85-timed`. #}
+        {% macro request_rules(text) %}{{ returns(text | regex_findall("(?m)^\\s*http-request\\s") | length) }}{% endmacro %}
+        {% set features = request_plugin_features() if emitted_anywhere("_request-checks") else [] %}
+        {% set timed %}{% if "body" in features %}{% include "filters/85-timed" %}{% endif %}{% endset %}
+        {% set has_uploads = "body" in features and "http-request" in (_skips or [])
+            and result_of(request_rules, hook("filters", after="65-haptic-engine")) == result_of(request_rules, timed) %}
+        {% if "large-body" in features and not has_uploads %}
+        {{ warn("plugins cannot read a body that exceeds a buffer, because a frontend has its own http-request rules after the hook `filters/65-`",
+            hint="move these rules to an earlier snippet, such as `filters/50-own`; until then such requests get 413") }}
+        {% endif %}
+        {{ hook("filters", variables={"_lacks_listeners": _lacks_listeners, "_has_uploads": has_uploads}) }}
     routed/99-more-hops:
       template: |
         {# Only a filter can end a response that keeps sending, and a backend that has one cannot be added at run time.

@@ -20,7 +20,7 @@ const AUTHORING: [&str; 6] = [
     "sdk/src",
     "sdk/templates",
     "wit/haptic-plugin-1.0.0",
-    "wit/haptic-plugin-1.1.0",
+    "wit/haptic-plugin-1.2.0",
 ];
 
 /// The pages of the manual outside of `docs/`, besides the README of each plugin.

@@ -121,7 +121,7 @@ macro_rules! __export_one {
     };
     (request: $plugin:ty) => {
         const _: () = {
-            use $crate::bindings::request::exports::haptic::plugin::request_handler as contract;
+            use $crate::bindings::request::exports::haptic::plugin::{request_handler as contract, response_handler};
             struct Exported;
             ::std::thread_local! {
                 static PLUGIN: ::std::cell::OnceCell<::std::cell::RefCell<$plugin>> =
@@ -138,6 +138,16 @@ macro_rules! __export_one {
                     request: contract::Request,
                 ) -> ::std::result::Result<contract::Decision, contract::PluginError> {
                     PLUGIN.with(|plugin| $crate::glue::request::handle(plugin, request))
+                }
+            }
+            impl response_handler::Guest for Exported {
+                fn is_enabled() -> bool {
+                    PLUGIN.with($crate::glue::request::has_response_phase)
+                }
+                fn handle_response(
+                    response: response_handler::ResponseHead,
+                ) -> ::std::result::Result<contract::Decision, contract::PluginError> {
+                    PLUGIN.with(|plugin| $crate::glue::request::handle_response(plugin, response))
                 }
             }
     $crate::bindings::request::export_request!(Exported with_types_in $crate::bindings::request);

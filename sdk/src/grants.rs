@@ -9,7 +9,7 @@ use crate::{Headers, PluginError, Response};
 /// Returns one value of a Secret in `spec.request.grants.secrets`. `name` is `NAME/KEY`, with `NAME` as it is
 /// written there.
 ///
-/// Returns `None` if the Secret is not granted or lacks the key, and always outside [`crate::RequestHandler::handle`].
+/// Returns `None` if the Secret is not granted or lacks the key, and always in [`crate::RequestHandler::new`].
 pub fn secret(name: &str) -> Option<Vec<u8>> {
     #[cfg(target_family = "wasm")]
     return secrets::get(name);
@@ -54,7 +54,7 @@ impl HttpRequest {
     /// Sends the request and waits for the whole response, whatever its status. Redirects are not followed. The time
     /// counts against the deadline of the request that is being handled.
     ///
-    /// Always fails outside [`crate::RequestHandler::handle`].
+    /// Always fails in [`crate::RequestHandler::new`].
     pub fn send(&self) -> Result<Response, PluginError> {
         #[cfg(target_family = "wasm")]
         let result = http::send(&self.method, &self.url, &self.headers, &self.body)

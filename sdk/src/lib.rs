@@ -62,12 +62,15 @@
 //! - A panic fails the call, and haptic reports its message, file and line.
 //!
 //! A [`RequestHandler`] differs: its instances handle many requests, and the operator can grant it a clock, random
-//! numbers, [Secrets](secret) and [HTTP calls](HttpRequest).
+//! numbers, [Secrets](secret), [HTTP calls](HttpRequest), shared [`state`], [`data`] files, [counters](count) and
+//! [responses](RequestHandler::handle_response).
 //!
 //! The contract is defined by the WIT files in `wit/`. This crate only wraps it.
 
 mod contracts;
+pub mod data;
 mod decision;
+mod effects;
 mod file;
 mod filters;
 mod grants;
@@ -75,6 +78,7 @@ mod log;
 mod panic;
 mod report;
 mod request;
+pub mod state;
 pub mod testing;
 
 #[doc(hidden)]
@@ -86,9 +90,10 @@ pub use contracts::{
     AuxiliaryFile, AuxiliaryFileValidator, NoConfig, PluginError, RenderedOutput, RenderedOutputValidator,
 };
 pub use decision::{Decision, Edits, HeaderEdit, Response};
+pub use effects::{count, set_context, set_log_field, set_path, set_query};
 pub use file::{File, Line, Lines};
 pub use filters::{Arguments, Filter, FilterError, TemplateFilters};
 pub use grants::{HttpRequest, secret};
 pub use log::{Level, log};
 pub use report::{Finding, Position, Report, Verdict};
-pub use request::{Headers, Request, RequestHandler};
+pub use request::{Headers, Request, RequestHandler, ResponseHead};

@@ -64,6 +64,32 @@ pub trait RequestHandler: Sized {
     /// Decides on one request. To reject it, return a [`crate::Response`]. After an error, the policy's `failurePolicy`
     /// decides.
     fn handle(&mut self, request: &Request) -> Result<Decision, PluginError>;
+
+    /// Returns whether haptic calls [`Self::handle_response`], which needs the grant `responses`.
+    fn has_response_phase(&self) -> bool {
+        false
+    }
+
+    /// Decides on a response of the backend or of haptic: edits its headers with [`crate::Edits::response`], or replaces
+    /// it. It may run in another instance than [`Self::handle`], so pass data with [`crate::set_context`].
+    fn handle_response(&mut self, response: &ResponseHead) -> Result<Decision, PluginError> {
+        let _ = response;
+        Ok(Decision::UNCHANGED)
+    }
+}
+
+/// A response without its body, before the route's own header edits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ResponseHead {
+    /// The status.
+    pub status: u16,
+    /// All header fields of the response.
+    pub headers: Headers,
+    /// The bytes of [`crate::set_context`]. They are empty if haptic has responded before the plugin's turn.
+    pub context: Vec<u8>,
+    /// The request, without its headers, body and claims.
+    pub request: Request,
 }
 
 /// A request as the client sent it, with the header edits of the route's earlier checks.
@@ -83,7 +109,7 @@ pub struct Request {
     pub client: IpAddr,
     /// The route's name, as in the access log.
     pub route: String,
-    /// The start of the body. It is empty unless the operator sets `spec.request.bodyBytes`.
+    /// The body, up to its limit. It is empty unless the operator sets `spec.request.bodyBytes`.
     pub body: Vec<u8>,
     /// Whether `body` is the whole body.
     pub is_body_complete: bool,

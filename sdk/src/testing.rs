@@ -61,7 +61,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 pub use self::{
-    handler::{Handler, request},
+    handler::{Handler, request, response},
     request_cases::check_request_cases,
 };
 use crate::{

@@ -33,8 +33,10 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- $retained = append $retained (printf "%s-retained-objects" $fullname) -}}
 {{- $_ := set $releaseGrants (printf "|secrets|%s" (join "," $retained)) (list "create" "get" "patch") -}}
 {{- range include "haptic.plugins" . | fromYaml -}}
-{{- with dig "module" "oci" "pullSecret" "" . -}}{{- $_ := set $releaseGrants (printf "|secrets|%s" .) $watch -}}{{- end -}}
-{{- with dig "module" "configMap" "name" "" . -}}{{- $_ := set $releaseGrants (printf "|configmaps|%s" .) $watch -}}{{- end -}}
+{{- range prepend (dig "request" "data" list .) .module -}}
+{{- with dig "oci" "pullSecret" "" . -}}{{- $_ := set $releaseGrants (printf "|secrets|%s" .) $watch -}}{{- end -}}
+{{- with dig "configMap" "name" "" . -}}{{- $_ := set $releaseGrants (printf "|configmaps|%s" .) $watch -}}{{- end -}}
+{{- end -}}
 {{- end -}}
 {{- if eq .Values.certificates.mode "controller" -}}
 {{- $secrets := include "haptic.secrets" . | fromYaml -}}

@@ -60,7 +60,7 @@ pub const FEATURE_CHUNKS: &str = "chunks";
 /// The feature flag of an agent that supports [`Op::MapRetain`].
 pub const FEATURE_MAP_RETAIN: &str = "map_retain";
 /// Maximum size of a Wasm module, in bytes.
-pub const MAX_MODULE_BYTES: usize = 64 << 20;
+pub const MAX_MODULE_BYTES: usize = 100 << 20;
 /// Maximum size of the machine code of a module, in bytes.
 pub const MAX_IMAGE_BYTES: usize = 128 << 20;
 /// Maximum number of files in one set.

@@ -11,6 +11,7 @@ mod process;
 mod supervisor;
 mod table;
 mod totals;
+mod uploads;
 
 use std::{
     fs,
@@ -26,7 +27,11 @@ use haptic_util::AtomicFile;
 use tokio::{sync::watch, task::JoinSet, time::timeout};
 use tracing::warn;
 
-use crate::{AgentConfig, AgentError, request_host::supervisor::Supervisor, tree::file_error};
+use crate::{
+    AgentConfig, AgentError,
+    request_host::{supervisor::Supervisor, uploads::UploadServer},
+    tree::file_error,
+};
 
 pub(crate) use check_file::{CheckFile, check_id};
 pub use fixed::FixedHost;
@@ -45,6 +50,7 @@ pub(crate) struct RequestHost {
     pub(crate) modules: Arc<ModuleStore>,
     pub(crate) keys: Arc<KeyStore>,
     table: watch::Sender<Table>,
+    uploads: Arc<UploadServer>,
     /// The directory with the files of the retired checks, which a restarted agent needs for the old workers.
     retired: PathBuf,
     _tasks: JoinSet<()>,
@@ -64,13 +70,14 @@ impl RequestHost {
         let table = watch::Sender::new(read_retired(&retired)?);
         let mut tasks = JoinSet::new();
         tasks.spawn(keys.clone().write_changes());
+        let uploads = UploadServer::new(&socket);
         match &config.request_host {
             Some(command) => {
-                drop(tasks.spawn(Supervisor::new(config, command, &socket, &modules, &keys, &table).run()));
+                drop(tasks.spawn(Supervisor::new(config, command, &socket, &modules, &keys, &table, &uploads).run()));
             }
             None => table.send_modify(Table::disable),
         }
-        Ok(Self { socket, modules, keys, table, retired, _tasks: tasks })
+        Ok(Self { socket, modules, keys, table, uploads, retired, _tasks: tasks })
     }
 
     pub(crate) fn table(&self) -> watch::Ref<'_, Table> {
@@ -112,6 +119,7 @@ impl RequestHost {
     pub(crate) fn expire(&self, old_workers: &[ProcessIdentity]) {
         let mut expired = Vec::new();
         self.table.send_if_modified(|table| {
+            table.oldest_upload = self.uploads.oldest();
             expired = table.expire(old_workers);
             !expired.is_empty()
         });

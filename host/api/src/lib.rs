@@ -43,8 +43,8 @@ pub use library::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, HAProxyTem
 pub use ownership::{OwnEntries, OwnedResource, OwnedScope, StatusOwnership};
 pub use plugin::{
     BuiltinModule, ConfigMapModule, FailurePolicy, FileModule, HAProxyPlugin, HAProxyPluginSpec, HAProxyPluginStatus,
-    HttpModule, OciModule, PartialBody, PluginConditionType, PluginGrants, PluginLimits, PluginModule, PluginReason,
-    PluginRequest,
+    HttpModule, OciModule, PartialBody, PluginConditionType, PluginDataFile, PluginGrants, PluginLimits, PluginModule,
+    PluginReason, PluginRequest,
 };
 pub use published::{
     AuxiliaryFiles, HAProxyCRTListFile, HAProxyCRTListFileSpec, HAProxyCRTListFileStatus, HAProxyCfg, HAProxyCfgSpec,

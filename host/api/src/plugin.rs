@@ -62,14 +62,43 @@ pub struct HAProxyPluginSpec {
 pub struct PluginRequest {
     /// The time limit for one request, including its time in the queue. At most 5s. Default: 100ms.
     pub timeout: Duration,
-    /// How many bytes of a request's body the plugin reads. Default: 0.
-    #[schemars(range(max = 32768))]
+    /// How many bytes of a request's body the plugin reads, at most 4194304. Default: 0.
+    #[schemars(range(max = 4_194_304))]
     pub body_bytes: u32,
     /// How to handle a body that is longer than `bodyBytes`. `Reject` responds with 413, and `Inspect` passes its start
     /// to the plugin. Default: Reject.
     pub partial_body: PartialBody,
     /// What the plugin may use besides the request. Default: nothing.
     pub grants: PluginGrants,
+    /// Read-only files of up to 100 MiB each, such as a database of countries.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub data: Vec<PluginDataFile>,
+}
+
+/// A file that a plugin can read while it handles requests.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = rules::schema(&[&rules::ONE_DATA_SOURCE])))]
+pub struct PluginDataFile {
+    /// The name under which the plugin reads the file.
+    #[schemars(length(max = 63), regex(pattern = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"))]
+    pub name: String,
+    /// The SHA-256 digest of the file, as 64 lower-case hex digits.
+    #[schemars(regex(pattern = r"^[0-9a-f]{64}$"))]
+    pub sha256: String,
+    /// An artifact in an OCI registry, one of whose layers is the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oci: Option<OciModule>,
+    /// A file on an HTTP server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<HttpModule>,
+    /// A key of a ConfigMap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub config_map: Option<ConfigMapModule>,
+    /// A file in the controller's file system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<FileModule>,
 }
 
 /// How to handle a body that is longer than the plugin reads.
@@ -85,6 +114,7 @@ pub enum PartialBody {
 /// What a plugin may use besides the request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent grants")]
 pub struct PluginGrants {
     /// Give the plugin the real time. Default: false.
     pub clock: bool,
@@ -97,6 +127,23 @@ pub struct PluginGrants {
     /// The prefixes of the URLs that the plugin may request, such as `https://auth.example/v1/`.
     #[schemars(length(max = 64), inner(length(max = 2048), regex(pattern = r"^https?://[^/?#@ ]+(/[^?# ]*)?$")))]
     pub urls: Vec<String>,
+    /// Let the plugin see the status and headers of responses, and edit or replace them. Default: false.
+    #[serde(skip_serializing_if = "is_false")]
+    pub responses: bool,
+    /// Give each policy values and counters that its instances share. Default: false.
+    #[serde(skip_serializing_if = "is_false")]
+    pub state: bool,
+    /// Let the plugin replace the path and the query that the backend gets. Default: false.
+    #[serde(skip_serializing_if = "is_false")]
+    pub target: bool,
+    /// The number of series that the plugin's counters may have in each namespace. Default: none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = 1000))]
+    pub counters: Option<u16>,
+    /// The fields that the plugin may set in the access log, where each is named `plugin_NAME`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8), inner(length(max = 32), regex(pattern = r"^[a-z][a-z0-9_]*$")))]
+    pub log_fields: Vec<String>,
 }
 
 /// The source of the component. Exactly one field must be set.
@@ -138,19 +185,19 @@ pub struct OciModule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpModule {
-    /// The `https://` or `http://` URL of the component.
+    /// The `https://` or `http://` URL of the file.
     #[schemars(length(max = 2048), regex(pattern = r"^https?://"))]
     pub url: String,
 }
 
-/// A key in a ConfigMap's `binaryData`.
+/// A key of a ConfigMap.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConfigMapModule {
     /// The name of the ConfigMap, in the same namespace.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// The key in `binaryData` that holds the component.
+    /// The key in `binaryData`. That of a data file can also be in `data`.
     #[schemars(length(min = 1, max = 253))]
     pub key: String,
 }
@@ -159,7 +206,7 @@ pub struct ConfigMapModule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FileModule {
-    /// The path of the component, either absolute or relative to the manifest's directory.
+    /// The path of the file, either absolute or relative to the manifest's directory.
     #[schemars(length(min = 1, max = 4096))]
     pub path: String,
 }
@@ -375,6 +422,7 @@ impl Default for PluginRequest {
             body_bytes: 0,
             partial_body: PartialBody::default(),
             grants: PluginGrants::default(),
+            data: Vec::new(),
         }
     }
 }

@@ -38,7 +38,13 @@ pub(crate) const ONE_MODULE: Rule = Rule {
     },
 };
 
-const ALL: [&Rule; 4] = [&API_VERSION, &DIGEST, &COSIGN, &ONE_MODULE];
+pub(crate) const ONE_DATA_SOURCE: Rule = Rule {
+    cel: "[has(self.oci), has(self.http), has(self.configMap), has(self.file)].filter(set, set).size() == 1",
+    message: "exactly one of oci, http, configMap and file must be set",
+    holds: |file| ["oci", "http", "configMap", "file"].into_iter().filter(|kind| has(file, kind)).count() == 1,
+};
+
+const ALL: [&Rule; 5] = [&API_VERSION, &DIGEST, &COSIGN, &ONE_MODULE, &ONE_DATA_SOURCE];
 
 /// Formats the rules as the value of `x-kubernetes-validations`.
 pub(crate) fn schema(rules: &[&Rule]) -> Value {

@@ -38,6 +38,7 @@ pub use ports::listening_addresses;
 pub use scan::{Memory, start_ticks};
 pub use settings::{
     DRAINING_VARIABLE, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, REQUEST_SOCKET_VARIABLE, Settings,
+    UPLOAD_SOCKET_NAME,
 };
 
 /// Maximum length of a Unix socket path that HAProxy can bind, allowing for the `.PID.tmp` suffix that it appends.

@@ -29,13 +29,20 @@ pub trait RequestChecks: Send + Sync {
     /// Returns the Secrets that the operator grants a plugin, each as `NAME` or `NAMESPACE/NAME`.
     fn granted_secrets(&self, plugin: &str) -> Vec<String>;
 
+    /// Returns what the installed plugins need from the rules, for the template function `request_plugin_features`.
+    fn plugin_features(&self) -> Vec<String>;
+
+    /// Returns the modules and the data files of the plugins.
     fn modules(&self) -> RequestModules;
 }
 
 /// A valid request check, with the file from which the agent loads it.
 pub struct DeclaredCheck {
     pub id: String,
-    pub reads_body: bool,
+    /// The number of bytes of a body that it reads.
+    pub body_bytes: u32,
+    pub accepts_partial_body: bool,
+    pub sees_responses: bool,
     pub file: File,
 }
 

@@ -31,7 +31,7 @@ pub struct Rendered {
 /// The modules of all loaded request plugins, by the digest with which the files of request checks name them.
 pub type RequestModules = Arc<BTreeMap<Digest, ModuleCode>>;
 
-/// A request plugin's module, and the machine code that saves a pod its compilation.
+/// A request plugin's module, and the machine code that saves a pod its compilation. A data file is one without code.
 #[derive(Clone, Debug)]
 pub struct ModuleCode {
     pub wasm: Bytes,

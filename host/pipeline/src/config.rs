@@ -315,12 +315,19 @@ impl ConfigObjects {
 /// Returns the objects that a plugin references. It reads the raw manifest, so it also works if decoding fails.
 pub fn references(plugin: &RawObject) -> Vec<RawKey> {
     let value = plugin.value();
-    let named = [("ConfigMap", "/spec/module/configMap/name"), ("Secret", "/spec/module/oci/pullSecret")];
-    let key = |(kind, pointer): (&str, &str)| {
-        let name = value.pointer(pointer)?.as_str()?;
-        Some(RawKey { group: "".into(), kind: kind.into(), namespace: plugin.namespace.clone(), name: name.into() })
+    let data = value.pointer("/spec/request/data").and_then(|files| files.as_array()).into_iter().flatten();
+    let sources = value.pointer("/spec/module").into_iter().chain(data);
+    let key = |kind: &str, name: Option<&serde_json::Value>| {
+        Some(RawKey {
+            group: "".into(),
+            kind: kind.into(),
+            namespace: plugin.namespace.clone(),
+            name: name?.as_str()?.into(),
+        })
     };
-    named.into_iter().filter_map(key).collect()
+    let keys = sources
+        .flat_map(|it| [key("ConfigMap", it.pointer("/configMap/name")), key("Secret", it.pointer("/oci/pullSecret"))]);
+    keys.flatten().collect()
 }
 
 fn invalid_config(raw: &RawObject, message: String) -> Finding {

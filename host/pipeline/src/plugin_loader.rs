@@ -57,6 +57,8 @@ pub struct LoadedPlugins {
 struct LoadedModule {
     plugin: Arc<LoadedPlugin>,
     bytes: Bytes,
+    /// The data files, in the order of `spec.request.data`.
+    data: Vec<Bytes>,
 }
 
 #[derive(Debug, Error)]
@@ -116,9 +118,9 @@ impl PluginLoader {
             if let Err(fault) = &state.progress {
                 checks.add_failure(state.name.clone(), fault.reason);
             }
-            if let Some(LoadedModule { plugin, bytes }) = module {
+            if let Some(LoadedModule { plugin, bytes, data }) = module {
                 if handles_requests(&plugin) {
-                    checks.add(RequestPlugin::new(plugin.clone(), bytes, spec));
+                    checks.add(RequestPlugin::new(plugin.clone(), bytes, data, spec));
                 }
                 let is_validator =
                     |contract: &Contract| matches!(contract, Contract::AuxiliaryFile | Contract::RenderedOutput);
@@ -157,9 +159,17 @@ impl PluginLoader {
     }
 
     fn wanted(candidate: &Candidate) -> Vec<ModuleRequest> {
-        let named = candidate.plugins.iter();
         // Invalid sources are skipped here and reported by the load.
-        named.filter_map(|named| Module::remote(named, &candidate.attached).ok().flatten()).collect()
+        let mut wanted = Vec::new();
+        for named in &candidate.plugins {
+            wanted.extend(Module::remote(named, &candidate.attached).ok().flatten());
+            for file in data_files(named) {
+                if let Ok(Module::Remote(request)) = Module::of_data(named, file, &candidate.attached) {
+                    wanted.push(request);
+                }
+            }
+        }
+        wanted
     }
 
     fn load_one(
@@ -169,10 +179,33 @@ impl PluginLoader {
         pure: bool,
     ) -> (PluginState, Option<LoadedModule>) {
         let mut state = PluginState::of(named);
-        let bytes = match Module::resolve(named, attached, &self.builtin) {
-            Err(fault) => Err(fault),
-            Ok(Module::Local(bytes)) => Ok(bytes),
-            Ok(Module::Remote(wanted)) => self.modules.open(&wanted).ok_or_else(|| {
+        let mut load = || {
+            let bytes = self.open(Module::resolve(named, attached, &self.builtin)?, &mut state)?;
+            let plugin = self.load_module(named, &bytes, pure)?;
+            let open = |file: &api::PluginDataFile| {
+                let content = Module::of_data(named, file, attached).and_then(|source| self.open(source, &mut state));
+                content.map_err(|fault| PluginError {
+                    message: format!("the data file `{}`: {}", file.name, fault.message),
+                    ..fault
+                })
+            };
+            Ok(LoadedModule { plugin, bytes, data: data_files(named).map(open).collect::<Result<_, PluginError>>()? })
+        };
+        let loaded: Result<_, PluginError> = load();
+        match loaded {
+            Ok(module) => (state, Some(module)),
+            Err(fault) => {
+                state.progress = Err(fault);
+                (state, None)
+            }
+        }
+    }
+
+    /// Returns the content, or records in `state` that it is missing.
+    fn open(&self, source: Module, state: &mut PluginState) -> Result<Bytes, PluginError> {
+        match source {
+            Module::Local(bytes) => Ok(bytes),
+            Module::Remote(wanted) => self.modules.open(&wanted).ok_or_else(|| {
                 let fault = match self.modules.state(&wanted) {
                     ModuleState::Failed(error) => error.into(),
                     ModuleState::Pending | ModuleState::Ready => PluginError::fetching(&wanted),
@@ -180,14 +213,6 @@ impl PluginLoader {
                 state.missing = Some(wanted);
                 fault
             }),
-        };
-        let loaded = bytes.and_then(|bytes| Ok(LoadedModule { plugin: self.load_module(named, &bytes, pure)?, bytes }));
-        match loaded {
-            Ok(module) => (state, Some(module)),
-            Err(fault) => {
-                state.progress = Err(fault);
-                (state, None)
-            }
         }
     }
 
@@ -280,6 +305,10 @@ fn unused_warning(named: &NamedPlugin) -> Finding {
     let hint =
         format!("add `{{plugin: {name}}}` to spec.validators of the configuration, with `files` if it checks files");
     locate(named, Finding::warning(FindingCode::ConfigInvalid, message)).hint(hint)
+}
+
+fn data_files(named: &NamedPlugin) -> impl Iterator<Item = &api::PluginDataFile> {
+    named.plugin.spec.request.iter().flat_map(|request| &request.data)
 }
 
 fn handles_requests(plugin: &LoadedPlugin) -> bool {

@@ -2,7 +2,12 @@
 
 mod plugin;
 
-use std::{borrow::Cow, collections::BTreeMap, ops::Bound, sync::Arc};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+    sync::Arc,
+};
 
 use haptic_api::PluginReason;
 use haptic_model::{
@@ -41,6 +46,9 @@ struct Description {
     secrets: Option<Secrets>,
     allowed_urls: Option<Vec<String>>,
     on_failure: Option<FailureMode>,
+    /// The results of `request_plugin_features` that the rules provide.
+    #[serde(default)]
+    features: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -76,6 +84,8 @@ impl CheckCatalog {
     pub(crate) fn add(&mut self, plugin: RequestPlugin) {
         let code = ModuleCode { wasm: plugin.module.clone(), compiled: Some(plugin.loaded.clone()) };
         Arc::make_mut(&mut self.modules).insert(plugin.loaded.digest(), code);
+        let data = plugin.data.iter().map(|(digest, content)| (*digest, ModuleCode::uncompiled(content.clone())));
+        Arc::make_mut(&mut self.modules).extend(data);
         self.plugins.insert(plugin.loaded.name().clone(), Ok(plugin));
     }
 
@@ -97,7 +107,8 @@ impl CheckCatalog {
     }
 
     fn spec(&self, description: Description) -> Result<CheckSpec, String> {
-        let Description { tenant, owner, kind, plugin, settings, secrets, allowed_urls, on_failure } = description;
+        let Description { tenant, owner, kind, plugin, settings, secrets, allowed_urls, on_failure, features } =
+            description;
         let urls = allowed_urls.unwrap_or_default();
         let (kind, timeout_ms) = match (kind, plugin) {
             (Kind::Jwt, None) => (CheckKind::Jwt { urls }, JWT_TIMEOUT_MS),
@@ -105,6 +116,13 @@ impl CheckCatalog {
             (Kind::RateLimit, None) => (CheckKind::RateLimit, RATE_LIMIT_TIMEOUT_MS),
             (Kind::Plugin, Some(name)) => {
                 let plugin = self.plugin(&name)?;
+                // Without the other features, a large body is rejected and a log field is only missing.
+                let is_lacking = |it: &String| matches!(it.as_str(), "responses" | "target") && !features.contains(it);
+                if let Some(grant) = plugin.features().find(is_lacking) {
+                    return Err(format!(
+                        "the plugin `{name}` has the grant `{grant}`, which needs the current edition of the libraries"
+                    ));
+                }
                 (CheckKind::Plugin(plugin.spec.clone()), plugin.timeout_ms)
             }
             _ => return Err("a check names a plugin exactly if its kind is `plugin`".to_owned()),
@@ -118,8 +136,8 @@ impl CheckCatalog {
         Ok(CheckSpec { tenant, owner, kind, settings, secrets, timeout_ms, on_failure })
     }
 
-    /// Runs the code with which the request host loads the check.
-    fn validate(&self, spec: &CheckSpec) -> Result<(), String> {
+    /// Runs the code with which the request host loads the check. Returns whether it has a response phase.
+    fn validate(&self, spec: &CheckSpec) -> Result<bool, String> {
         let settings = spec.settings.to_string();
         let secret_bytes: usize = spec.secrets.iter().map(|(name, value)| name.len() + value.len()).sum();
         if settings.len() + secret_bytes > MAX_INPUT_BYTES {
@@ -131,21 +149,29 @@ impl CheckCatalog {
             CheckKind::RateLimit => RateLimit::new(spec, Store::default()).map(drop),
             CheckKind::Plugin(plugin) => return self.plugin(&plugin.name)?.validate(&settings, &spec.secrets),
         };
-        result.map_err(|error| error.to_string())
+        result.map(|()| false).map_err(|error| error.to_string())
     }
 }
 
 impl RequestChecks for CheckCatalog {
     fn declare(&self, description: Value) -> Result<DeclaredCheck, String> {
         let spec = self.spec(serde_json::from_value(description).map_err(|error| error.to_string())?)?;
-        self.validate(&spec)?;
+        let sees_responses = self.validate(&spec)?;
         let content = serde_json::to_vec(&spec).expect("a check is valid JSON");
         // The file of an ID never changes, so one map entry switches a route and its checks together.
         let id = Digest::of(&content).to_string()[..ID_DIGITS].to_owned();
         let path = FilePath::new(&format!("{CHECKS_DIRECTORY}{id}.json")).expect("the ID is hexadecimal");
         let file = File { sensitive: true, ..File::new(path, FileKind::General, content) };
-        let reads_body = matches!(&spec.kind, CheckKind::Plugin(plugin) if plugin.body_bytes > 0);
-        Ok(DeclaredCheck { id, reads_body, file })
+        let (body_bytes, accepts_partial_body) = match &spec.kind {
+            CheckKind::Plugin(plugin) => (plugin.body_bytes, plugin.accepts_partial_body),
+            _ => (0, false),
+        };
+        Ok(DeclaredCheck { id, body_bytes, accepts_partial_body, sees_responses, file })
+    }
+
+    fn plugin_features(&self) -> Vec<String> {
+        let features: BTreeSet<_> = self.plugins.values().flatten().flat_map(RequestPlugin::features).collect();
+        features.into_iter().collect()
     }
 
     fn granted_secrets(&self, plugin: &str) -> Vec<String> {

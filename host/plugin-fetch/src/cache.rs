@@ -16,7 +16,7 @@ use haptic_model::Digest;
 use haptic_util::AtomicFile;
 use thiserror::Error;
 
-use crate::{ImageReference, MAX_MODULE_BYTES, cosign::SignedManifest, file::read_at_most};
+use crate::{ImageReference, MAX_DATA_BYTES, cosign::SignedManifest, file::read_at_most};
 
 /// Maximum total size of cached modules that are not currently in use.
 const MAX_UNUSED_BYTES: u64 = 512 << 20;
@@ -53,7 +53,7 @@ impl Cache {
     /// Reads a module and verifies its digest. On a mismatch, removes the file and returns `None`.
     pub fn module(&self, digest: Digest) -> Option<Bytes> {
         let path = self.module_path(digest);
-        let bytes = read_at_most(&path, MAX_MODULE_BYTES).ok()?;
+        let bytes = read_at_most(&path, MAX_DATA_BYTES).ok()?;
         if Digest::of(&bytes) == digest {
             return Some(Bytes::from(bytes));
         }

@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 use reqwest::Url;
 
 use crate::{
-    Cache, CacheError, Credentials, DockerConfig, FetchError, ImageReference, PublicKey, Reason,
+    Cache, CacheError, Credentials, DockerConfig, FetchError, ImageReference, MAX_DATA_BYTES, PublicKey, Reason,
     cosign::{Base64, SignedManifest, digest_mismatch, gather},
     file::{ReadError, read_at_most},
     registry::{Access, Manifest, Repository, success},
@@ -42,6 +42,14 @@ pub struct ModuleRequest {
     pub pin: Option<Digest>,
     /// A PEM public key. Only OCI images have signatures.
     pub cosign_key: Option<String>,
+    pub kind: ContentKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ContentKind {
+    Module,
+    /// A plugin's data file. It may be larger than a module, and can be any layer of an image.
+    Data,
 }
 
 /// The result of [`Fetcher::pull_image`].
@@ -58,6 +66,7 @@ pub struct Pulled {
 pub struct Fetcher {
     transport: Transport,
     cache: Option<Cache>,
+    kind: ContentKind,
 }
 
 // === impl Source ===
@@ -138,7 +147,15 @@ impl ModuleRequest {
 impl Fetcher {
     /// Creates a fetcher. Without a cache, every fetch goes to the source.
     pub fn new(transport: Transport, cache: Option<Cache>) -> Self {
-        Self { transport, cache }
+        Self { transport, cache, kind: ContentKind::Module }
+    }
+
+    fn for_kind(&self, kind: ContentKind) -> Self {
+        let mut fetcher = Self { kind, ..self.clone() };
+        if kind == ContentKind::Data {
+            fetcher.transport.limits.module_bytes = MAX_DATA_BYTES;
+        }
+        fetcher
     }
 
     /// Fetches and verifies a module, and stores it in the cache if there is one.
@@ -149,7 +166,8 @@ impl Fetcher {
             return Ok(cached);
         }
         let redacted = wanted.source.redacted();
-        let fetched = self.transport.with_timeout(&redacted, self.get(&wanted.source, pin, key.as_ref())).await?;
+        let own = self.for_kind(wanted.kind);
+        let fetched = own.transport.with_timeout(&redacted, own.get(&wanted.source, pin, key.as_ref())).await?;
         let Some(cache) = self.cache_of(&wanted.source).cloned() else { return Ok(fetched.module) };
         let (fetcher, request, module) = (self.clone(), wanted.clone(), fetched.module.clone());
         blocking(move || {
@@ -187,7 +205,7 @@ impl Fetcher {
         let (pin, key) = (wanted.pin?, wanted.public_key().ok()?);
         if let (Source::File { path }, None) = (&wanted.source, &key) {
             // Local files are read in place instead of being cached.
-            let module = from_file(path, self.transport.limits.module_bytes).ok()?;
+            let module = from_file(path, self.for_kind(wanted.kind).transport.limits.module_bytes).ok()?;
             return (Digest::of(&module) == pin).then_some(module);
         }
         let cache = self.cache.as_ref()?;
@@ -288,7 +306,10 @@ impl Fetcher {
             FetchError::new(Reason::NotFound, message, "push the image, or correct module.oci.image")
         })?;
         let manifest = Manifest::parse(&raw.bytes, image)?;
-        let layer = manifest.wasm_layer(image)?;
+        let layer = match (self.kind, pin) {
+            (ContentKind::Data, Some(pin)) => manifest.layer(image, pin)?,
+            _ => manifest.wasm_layer(image)?,
+        };
         let pin = pin.unwrap_or(layer.digest);
         if layer.digest != pin {
             return Err(digest_mismatch(image, layer.digest, pin));
@@ -296,7 +317,11 @@ impl Fetcher {
         let limit = self.transport.limits.module_bytes;
         if layer.size > limit {
             let message = format!("the module of {image} is {} bytes, which exceeds the limit of {limit}", layer.size);
-            return Err(FetchError::new(Reason::TooLarge, message, "optimize the plugin for size"));
+            return Err(FetchError::new(
+                Reason::TooLarge,
+                message,
+                "optimize the plugin for size, or use a smaller data file",
+            ));
         }
         // Verify the signature before downloading the module.
         let signed = match key {
@@ -387,7 +412,7 @@ fn from_file(path: &Path, limit: u64) -> Result<Bytes, FetchError> {
         }
         ReadError::TooLarge => {
             let message = format!("the module {redacted} exceeds the limit of {limit} bytes");
-            FetchError::new(Reason::TooLarge, message, "optimize the plugin for size")
+            FetchError::new(Reason::TooLarge, message, "optimize the plugin for size, or use a smaller data file")
         }
         ReadError::Failed(error) => {
             let absent = error.kind() == std::io::ErrorKind::NotFound;

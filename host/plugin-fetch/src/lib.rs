@@ -32,7 +32,7 @@ pub use cache::{Cache, CacheError};
 pub use cosign::{InvalidKey, PublicKey};
 pub use credentials::{Credentials, DockerConfig, InvalidDockerConfig};
 pub use error::{FetchError, Reason, Stage};
-pub use fetch::{Fetcher, ModuleRequest, Pulled, Source};
+pub use fetch::{ContentKind, Fetcher, ModuleRequest, Pulled, Source};
 pub use modules::{FetchBackoff, ModuleState, Modules};
 pub use reference::{ImageReference, InvalidReference};
 pub use registry::push::{ComponentNames, Pushed, push};
@@ -40,3 +40,6 @@ pub use transport::{Limits, Transport, TransportError};
 
 /// Maximum module size, equal to the plugin host's limit.
 pub const MAX_MODULE_BYTES: u64 = 64 << 20;
+
+/// The size limit of a plugin's data file.
+const MAX_DATA_BYTES: u64 = 100 << 20;

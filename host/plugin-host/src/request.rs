@@ -9,9 +9,11 @@
 
 pub(crate) mod abi;
 mod decision;
+mod effects;
 pub(crate) mod grants;
 mod instance;
 mod module;
+mod storage;
 
 pub use haptic_model::ports::PluginFailureKind;
 
@@ -20,5 +22,6 @@ pub use self::{
     grants::HttpCaller,
     instance::{InstanceOptions, RequestInstance, StartError},
     module::{RequestEngine, RequestModule},
+    storage::{DataFiles, ManualState, PolicyState},
 };
 pub use crate::limits::MemoryBudget;

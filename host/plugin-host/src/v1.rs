@@ -9,7 +9,7 @@ use crate::{call::Call, failure::AbortReason};
 #[allow(unreachable_pub, clippy::pedantic, reason = "generated code")]
 mod bindings {
     wasmtime::component::bindgen!({
-        path: "../../wit/haptic-plugin-1.1.0",
+        path: "../../wit/haptic-plugin-1.2.0",
         world: "haptic:plugin/plugin",
         imports: { default: trappable },
         with: { "haptic:plugin/files.file": crate::v1::HostFile },
@@ -23,7 +23,7 @@ pub(crate) use bindings::{
 };
 
 /// The latest version of this generation in `wit/`. Wasmtime links its names to those of earlier minor versions.
-pub(crate) const GENERATION: &str = "1.1.0";
+pub(crate) const GENERATION: &str = "1.2.0";
 
 /// The package prefix shared by all generations.
 pub(crate) const PACKAGE: &str = "haptic:plugin/";
@@ -36,8 +36,8 @@ pub(crate) const REQUEST_HANDLER: &str = "request-handler";
 /// The interfaces of [`PACKAGE`] that a guest may import.
 pub(crate) const IMPORTS: [&str; 3] = ["types", "files", "logging"];
 
-/// The interfaces that a guest may import since 1.1.0. Only a request handler gets anything from them.
-pub(crate) const GRANTED_IMPORTS: [&str; 2] = ["secrets", "http"];
+/// The interfaces that a guest may import since 1.1.0 or later. Only a request handler gets anything from them.
+pub(crate) const GRANTED_IMPORTS: [&str; 6] = ["secrets", "http", "state", "data", "exchange", "telemetry"];
 
 /// The resource behind a guest's file handle. The content stays in the host until the guest reads it.
 #[allow(unreachable_pub, reason = "the generated bindings re-export it")]

@@ -255,7 +255,8 @@ fn requests(base: &Base<'_>, sample: &RequestSample) -> Result<Vec<Cost>, StartE
     for (request, number) in requests.iter().zip(1..) {
         let mut handler = start()?;
         let mut result = handler.handle(request, BENCH_TIMEOUT).result;
-        let mut cost = repeated(&format!("request {number} ({name})"), || {
+        let phase = if request.response.is_some() { "response" } else { "request" };
+        let mut cost = repeated(&format!("{phase} {number} ({name})"), || {
             let handled = handler.handle(request, BENCH_TIMEOUT);
             // Keep the first failure, because the instance is unusable afterwards.
             if result.is_ok() {

@@ -245,8 +245,14 @@ pub const CHECKS: &[Check] = &[
         requests::claims,
     ),
     Check::new(
+        "request-responses",
+        "Any status, malformed response headers and a missing context are handled.",
+        Applies::ConfiguredHandler,
+        requests::responses,
+    ),
+    Check::new(
         "request-grants",
-        "A missing Secret and a failing HTTP call are handled.",
+        "A missing Secret or data file, a full state and a failing HTTP call are handled.",
         Applies::ConfiguredHandler,
         requests::grants,
     ),

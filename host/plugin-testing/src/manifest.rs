@@ -7,7 +7,7 @@ use std::{
 };
 
 use haptic_api::{PartialBody, PluginGrants, PluginLimits, PluginRequest};
-use haptic_plugin_host::{Limits, Purity};
+use haptic_plugin_host::{Limits, Purity, request::DataFiles};
 use haptic_request::Grants;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -17,7 +17,7 @@ use thiserror::Error;
 pub const MANIFEST: &str = "plugin.yaml";
 
 /// The maximum of `request.bodyBytes`, as in an HAProxyPlugin.
-pub const MAX_BODY_BYTES: u32 = 32 << 10;
+pub const MAX_BODY_BYTES: u32 = 4 << 20;
 
 /// The contents of a project's `plugin.yaml`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -76,11 +76,15 @@ pub struct ManifestRequest {
     pub body_bytes: u32,
     pub partial_body: PartialBody,
     pub grants: ManifestGrants,
+    /// The files of the project's directory `data`. In production, the operator supplies them.
+    #[serde(skip)]
+    pub data: DataFiles,
 }
 
 /// What a request handler may use besides the request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[serde(deny_unknown_fields, rename_all = "camelCase", default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent grants")]
 pub struct ManifestGrants {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub clock: bool,
@@ -90,6 +94,16 @@ pub struct ManifestGrants {
     pub secrets: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub urls: Vec<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub responses: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub state: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub target: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub counters: Option<u16>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub log_fields: Vec<String>,
 }
 
 /// An unreadable or invalid `plugin.yaml`.
@@ -123,7 +137,7 @@ impl Manifest {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(source) => return Err(ManifestError::Read { path, source }),
         };
-        let manifest: Self = match serde_norway::from_str(&text) {
+        let mut manifest: Self = match serde_norway::from_str(&text) {
             Ok(manifest) => manifest,
             Err(source) => return Err(ManifestError::Decode { path, source }),
         };
@@ -138,6 +152,9 @@ impl Manifest {
         if manifest.request.as_ref().is_some_and(|request| request.body_bytes > MAX_BODY_BYTES) {
             return Err(ManifestError::BodyBytes { path });
         }
+        if let Some(request) = &mut manifest.request {
+            request.data = read_data(&dir.join("data"))?;
+        }
         Ok(Some(manifest))
     }
 
@@ -149,6 +166,16 @@ impl Manifest {
     pub fn purity(&self) -> Purity {
         if self.pure { Purity::Pure } else { Purity::Wasi }
     }
+}
+
+fn read_data(dir: &Path) -> Result<DataFiles, ManifestError> {
+    let paths =
+        fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).filter(|path| path.is_file());
+    let read = |path: PathBuf| match fs::read(&path) {
+        Ok(content) => Ok((path.file_name().unwrap_or_default().to_string_lossy().into_owned(), content.into())),
+        Err(source) => Err(ManifestError::Read { path, source }),
+    };
+    paths.map(read).collect::<Result<_, _>>().map(DataFiles::new)
 }
 
 /// Validates a plugin name.
@@ -176,9 +203,13 @@ impl ManifestLimits {
 // === impl ManifestRequest ===
 
 impl ManifestRequest {
-    /// Returns the settings of a component without a project: no grants, and a body of any allowed size.
+    /// Returns the settings of a component without a project: a body of 32 KiB, and no grant but that for responses.
     pub fn without_project() -> Self {
-        Self { body_bytes: MAX_BODY_BYTES, ..Self::default() }
+        Self {
+            body_bytes: 32 << 10,
+            grants: ManifestGrants { responses: true, ..ManifestGrants::default() },
+            ..Self::default()
+        }
     }
 
     pub fn timeout(&self) -> Duration {
@@ -186,12 +217,14 @@ impl ManifestRequest {
     }
 
     pub fn to_spec(&self) -> PluginRequest {
-        let ManifestGrants { clock, random, secrets, urls } = self.grants.clone();
+        let ManifestGrants { clock, random, secrets, urls, responses, state, target, counters, log_fields } =
+            self.grants.clone();
         PluginRequest {
             timeout: self.timeout.unwrap_or_else(|| PluginRequest::default().timeout),
             body_bytes: self.body_bytes,
             partial_body: self.partial_body,
-            grants: PluginGrants { clock, random, secrets, urls },
+            grants: PluginGrants { clock, random, secrets, urls, responses, state, target, counters, log_fields },
+            data: Vec::new(),
         }
     }
 }
@@ -200,7 +233,8 @@ impl ManifestRequest {
 
 impl ManifestGrants {
     pub fn to_grants(&self) -> Grants {
-        Grants { clock: self.clock, random: self.random, urls: self.urls.clone() }
+        let Self { clock, random, urls, responses, state, target, counters, log_fields, secrets: _ } = self.clone();
+        Grants { clock, random, urls, responses, state, target, counters: counters.unwrap_or(0), log_fields }
     }
 
     /// Returns whether `name` is `NAME/KEY` of a granted Secret.

@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_request::Request;
+use haptic_request::{Request, ResponseHead};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -44,9 +44,26 @@ pub struct RequestText {
     /// The time from this request on, in RFC 3339. Only in cases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
+    /// If set, the plugin gets this response to the request, in its response phase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub response: Option<HeadText>,
     /// Only in cases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<DecisionText>,
+    /// The expected effects, as the lines of [`haptic_request::Effects`]. Only in cases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub effects: Vec<String>,
+}
+
+/// The input of the response phase.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HeadText {
+    pub status: u16,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub headers: Vec<HeaderLine>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub context: String,
 }
 
 /// A header field, written as `name: value`.
@@ -84,7 +101,17 @@ impl RequestText {
             body: self.body.clone().into_bytes(),
             is_body_complete: self.body_complete.unwrap_or(true),
             claims: self.claims.clone().map(Arc::new),
+            response: self.response.as_ref().map(HeadText::to_head),
         })
+    }
+}
+
+// === impl HeadText ===
+
+impl HeadText {
+    pub fn to_head(&self) -> ResponseHead {
+        let headers = self.headers.iter().map(HeaderLine::to_field).collect();
+        ResponseHead { status: self.status, headers, context: self.context.clone().into() }
     }
 }
 

@@ -124,7 +124,12 @@ pub(crate) fn request_samples(probe: &Probe<'_>, base: &Base<'_>) -> Result<Vec<
     }
     if samples.is_empty() {
         let grants = probe.project.request.grants.to_grants();
-        let environment = Environment { config: base.config.clone(), grants, ..Environment::default() };
+        let environment = Environment {
+            config: base.config.clone(),
+            grants,
+            data: probe.project.request.data.clone(),
+            ..Environment::default()
+        };
         Handler::start(&base.plugin, &environment)?;
         let request = RequestText { url: "https://shop.example/".to_owned(), ..RequestText::default() };
         let requests = vec![request.to_request().expect("the URL is valid")];

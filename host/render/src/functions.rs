@@ -60,8 +60,8 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ("crt_list_file", "crt_list_file(name): declares a crt-list and returns its path"),
     (
         "declare_request_check",
-        "declare_request_check(check): validates and declares a check of the request host; returns `id` and \
-         `reads_body`, or `error`",
+        "declare_request_check(check): validates and declares a check of the request host; returns `id`, \
+         `reads_body`, `body_bytes`, `accepts_partial_body` and `sees_responses`, or `error`",
     ),
     ("emit", "emit(collection, key=[], value=true): adds a value to a collection that later units can read"),
     (
@@ -103,6 +103,11 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "{% call profile(from=, mode=, balance=) %}…{% endcall %}: declares a profile that is loaded even if unused",
     ),
     ("render_each", "render_each(snippet, items): renders the snippet once per item, as isolated units"),
+    (
+        "request_plugin_features",
+        "request_plugin_features(): returns what the installed request plugins need from the rules: `body`, `large-body`, \
+         `responses`, `target` and `log:NAME`",
+    ),
     ("request_plugin_secrets", "request_plugin_secrets(plugin): returns the Secrets that a request plugin is granted"),
     ("resource", "resource(manifest): declares a Kubernetes object that the controller applies and prunes"),
     (

@@ -1,6 +1,7 @@
-//! The Valkey or Redis store that all pods share, for rate limits and sessions.
+//! The Valkey or Redis store that all pods share, for rate limits, sessions and the state of plugins.
 
 mod connect;
+mod state;
 
 use std::{
     convert::Infallible,

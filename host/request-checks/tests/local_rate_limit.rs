@@ -51,6 +51,7 @@ fn request(client: &str, keys: &[&str]) -> Request {
         body: Vec::new(),
         is_body_complete: true,
         claims: None,
+        response: None,
     }
 }
 

@@ -1,32 +1,20 @@
-//! Runs a request's checks in their order.
+//! Runs the checks of a request, or the response phases of its plugins, in their order.
 
 use std::{
-    collections::HashMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
     time::{Duration, Instant},
 };
 
-use haptic_request::{Decision, FailureMode, Request, Response};
-use parking_lot::RwLock;
-use prometheus_client::metrics::counter::Counter;
+use haptic_request::{Decision, FailureMode, HeaderEdit, Request, Response, ResponseHead};
 use serde_json::{Map, Value};
 
 use crate::{
-    check::LoadedCheck,
+    check::{Decided, LoadedCheck},
+    checks::Checks,
     edits::NetEdits,
     failure::Failure,
     report::{Outcome, UNKNOWN_CHECK},
 };
-
-/// The checks that the agent has set, by ID.
-pub(crate) struct Checks {
-    by_id: RwLock<HashMap<String, Arc<LoadedCheck>>>,
-    is_ready: AtomicBool,
-    missing: Counter,
-}
 
 /// One message from HAProxy.
 pub(crate) struct Call {
@@ -34,16 +22,41 @@ pub(crate) struct Call {
     pub(crate) check_ids: String,
     pub(crate) request: Request,
     pub(crate) bytes: usize,
-    /// Whether an inner object may have checks, which need the claims that these verify.
+    /// Whether an inner object may have checks, which need the body and the claims that these verify.
     pub(crate) has_more: bool,
-    /// The outcomes and the time of the checks of outer objects.
-    pub(crate) earlier_log: String,
-    pub(crate) earlier_time: Duration,
+    /// The ticket of the body, if the agent has passed it.
+    pub(crate) upload: Option<String>,
+}
+
+/// What the calls for one request add up. HAProxy keeps it between them.
+#[derive(Default)]
+pub(crate) struct Record {
+    /// `NAME=OUTCOME` for each check, separated by commas.
+    pub(crate) log: String,
+    pub(crate) time: Duration,
+    /// The plugins' fields of the access log.
+    pub(crate) fields: Vec<(String, String)>,
+    /// The bytes that plugins keep for their response phase, by the ID of the check.
+    pub(crate) contexts: Vec<(String, Vec<u8>)>,
 }
 
 pub(crate) enum Verdict {
-    Continue { request: NetEdits, response: NetEdits, claims: Option<Arc<Map<String, Value>>> },
+    Continue(Admission),
     Respond(Response),
+    /// The result of the response phase. The edits are by the ID of the check, and concern the replacement if there is one.
+    Review {
+        replacement: Option<Response>,
+        edits: Vec<(String, NetEdits)>,
+    },
+}
+
+#[derive(Default)]
+pub(crate) struct Admission {
+    pub(crate) request: NetEdits,
+    pub(crate) response: NetEdits,
+    pub(crate) claims: Option<Arc<Map<String, Value>>>,
+    pub(crate) path: Option<String>,
+    pub(crate) query: Option<String>,
 }
 
 /// Returns a response without a body, for which HAProxy sends the configuration's error page.
@@ -51,74 +64,131 @@ pub(crate) fn error_page(status: u16) -> Response {
     Response { status, headers: Vec::new(), body: Vec::new() }
 }
 
+fn response_of(failure: Failure) -> Response {
+    match failure {
+        Failure::WithPage { page, .. } => page,
+        Failure::BodyTooLarge => error_page(413),
+        _ => error_page(503),
+    }
+}
+
 // === impl Checks ===
 
 impl Checks {
-    pub(crate) fn new(missing: Counter) -> Self {
-        Self { by_id: RwLock::default(), is_ready: AtomicBool::new(false), missing }
-    }
-
-    pub(crate) fn get(&self, id: &str) -> Option<Arc<LoadedCheck>> {
-        self.by_id.read().get(id).cloned()
-    }
-
-    /// Returns the previous check, so that its instances are freed outside the lock.
-    pub(crate) fn replace(&self, id: String, check: Option<LoadedCheck>) -> Option<Arc<LoadedCheck>> {
-        match check {
-            Some(check) => self.by_id.write().insert(id, Arc::new(check)),
-            None => self.by_id.write().remove(&id),
+    pub(crate) async fn run(&self, mut call: Call, record: &mut Record) -> Verdict {
+        if let Some(ticket) = &call.upload {
+            let body = if call.has_more { self.uploads.copy(ticket) } else { self.uploads.take(ticket) };
+            // This host has replaced the one that got the body.
+            let Some(body) = body else { return Verdict::Respond(self.report_missing(record)) };
+            (call.request.body, call.request.is_body_complete) = body;
+        }
+        match call.request.response.take() {
+            Some(response) => self.review(call, response, record).await,
+            None => self.admit(call, record).await,
         }
     }
 
-    pub(crate) fn is_ready(&self) -> bool {
-        self.is_ready.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn set_ready(&self) {
-        self.is_ready.store(true, Ordering::Release);
-    }
-
-    /// Runs checks until one responds, and appends `NAME=OUTCOME` to `log` for each.
-    pub(crate) async fn run(&self, call: Call, log: &mut String) -> Verdict {
+    /// Runs checks until one responds.
+    async fn admit(&self, call: Call, record: &mut Record) -> Verdict {
         let mut request = Arc::new(call.request);
-        let mut net_request = NetEdits { lists_absent: call.has_more, ..NetEdits::default() };
+        let mut admission = Admission::default();
+        admission.request.lists_absent = call.has_more;
         let mut all_response_edits = Vec::new();
         let mut ids = call.check_ids.split(',');
-        let mut note = |name: &str, outcome: Outcome| {
-            log.extend([if log.is_empty() { "" } else { "," }, name, "=", outcome.as_str()]);
-        };
         let mut response = loop {
             let Some(id) = ids.next() else {
                 let response = NetEdits::of_response(Vec::new(), all_response_edits);
                 let claims = request.claims.clone().filter(|_| call.has_more);
-                return Verdict::Continue { request: net_request, response, claims };
+                return Verdict::Continue(Admission { response, claims, ..admission });
             };
-            let Some(check) = self.get(id) else {
-                self.missing.inc();
-                note(UNKNOWN_CHECK, Outcome::Missing);
-                break error_page(503);
+            let Some(check) = self.get(id) else { break self.report_missing(record) };
+            let Decided { decision, effects } = match record.run(&check, &request, call.bytes).await {
+                Ok(decided) => decided,
+                Err(failure) => break response_of(failure),
             };
-            let started = Instant::now();
-            let result = check.decide(&request, call.bytes, started).await;
-            note(&check.report.name, check.report.record(&check.spec.owner, &result, started.elapsed()));
-            match result {
-                Ok(Decision::Continue { request_edits, response_edits, claims }) => {
+            if !effects.context.is_empty() {
+                record.contexts.push((id.to_owned(), effects.context));
+            }
+            match decision {
+                Decision::Continue { request_edits, response_edits, claims } => {
                     for edit in request_edits {
-                        net_request.edit_request(&mut Arc::make_mut(&mut request).headers, edit);
+                        admission.request.edit_request(&mut Arc::make_mut(&mut request).headers, edit);
                     }
                     if claims.is_some() {
                         Arc::make_mut(&mut request).claims = claims;
                     }
                     all_response_edits.extend(response_edits);
+                    admission.path = effects.path.or(admission.path);
+                    admission.query = effects.query.or(admission.query);
                 }
-                Ok(Decision::Respond(response)) => break response,
-                Err(_) if check.spec.on_failure == FailureMode::Allow => {}
-                Err(Failure::WithPage { page, .. }) => break page,
-                Err(Failure::BodyTooLarge) => break error_page(413),
-                Err(_) => break error_page(503),
+                Decision::Respond(response) => break response,
             }
         };
         response.headers = NetEdits::of_response(response.headers, all_response_edits).added;
         Verdict::Respond(response)
+    }
+
+    /// Runs every plugin's response phase. Each sees the response as the previous one has left it.
+    async fn review(&self, call: Call, mut head: ResponseHead, record: &mut Record) -> Verdict {
+        let (mut replacement, mut edits) = (None, Vec::new());
+        for id in call.check_ids.split(',') {
+            let decision = match self.get_for_response(id) {
+                Some(check) => {
+                    let context = record.contexts.iter().find(|(own, _)| own == id).map(|(_, context)| context.clone());
+                    let response = Some(ResponseHead { context: context.unwrap_or_default(), ..head.clone() });
+                    let request = Arc::new(Request { response, ..call.request.clone() });
+                    let result = record.run(&check, &request, call.bytes).await;
+                    result.map_or_else(|failure| Decision::Respond(response_of(failure)), |decided| decided.decision)
+                }
+                None => Decision::Respond(self.report_missing(record)),
+            };
+            match decision {
+                Decision::Continue { response_edits, .. } if response_edits.is_empty() => {}
+                Decision::Continue { response_edits, .. } => {
+                    head.headers = apply(head.headers, response_edits.clone());
+                    edits.push((id.to_owned(), NetEdits::of_response(Vec::new(), response_edits)));
+                }
+                Decision::Respond(mut response) => {
+                    response.headers = apply(response.headers, Vec::new());
+                    (head.status, head.headers) = (response.status, response.headers.clone());
+                    (replacement, edits) = (Some(response), Vec::new());
+                }
+            }
+        }
+        Verdict::Review { replacement, edits }
+    }
+
+    fn report_missing(&self, record: &mut Record) -> Response {
+        self.missing.inc();
+        record.note(UNKNOWN_CHECK, "", Outcome::Missing);
+        error_page(503)
+    }
+}
+
+fn apply(headers: haptic_request::Headers, edits: Vec<HeaderEdit>) -> haptic_request::Headers {
+    NetEdits::of_response(headers, edits).added
+}
+
+// === impl Record ===
+
+impl Record {
+    /// Runs one check, and applies its failure mode.
+    async fn run(&mut self, check: &LoadedCheck, request: &Arc<Request>, bytes: usize) -> Result<Decided, Failure> {
+        let started = Instant::now();
+        let mut result = check.decide(request, bytes, started).await;
+        let outcome = check.report.record(&check.spec, &result, started.elapsed());
+        self.note(&check.report.name, if request.response.is_some() { ":response" } else { "" }, outcome);
+        for (name, value) in result.iter_mut().flat_map(|decided| decided.effects.log_fields.drain(..)) {
+            self.fields.retain(|(other, _)| *other != name);
+            self.fields.push((name, value));
+        }
+        match result {
+            Err(_) if check.spec.on_failure == FailureMode::Allow => Ok(Decision::UNCHANGED.into()),
+            other => other,
+        }
+    }
+
+    fn note(&mut self, name: &str, phase: &str, outcome: Outcome) {
+        self.log.extend([if self.log.is_empty() { "" } else { "," }, name, phase, "=", outcome.as_str()]);
     }
 }

@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::FutureExt as _;
 use haptic_plugin_host::request::validate_decision;
-use haptic_request::{Check, CheckKind, CheckSpec, Decision, Request};
+use haptic_request::{Check, CheckKind, CheckSpec, Decision, Effects, Request};
 use tokio::{sync::Semaphore, time::timeout_at};
 
 use crate::{
@@ -29,6 +29,11 @@ pub(crate) struct LoadedCheck {
     queue: Semaphore,
 }
 
+pub(crate) struct Decided {
+    pub(crate) decision: Decision,
+    pub(crate) effects: Effects,
+}
+
 pub(crate) enum Runner {
     Native(Arc<dyn Check>),
     Plugin(Arc<PluginCheck>),
@@ -46,15 +51,21 @@ impl LoadedCheck {
         Self { spec, report, runner, tenant, queue: Semaphore::new(CHECK_QUEUE_BYTES) }
     }
 
-    pub(crate) async fn decide(&self, request: &Arc<Request>, bytes: usize, now: Instant) -> Result<Decision, Failure> {
+    pub(crate) fn has_response_phase(&self) -> bool {
+        matches!(&self.spec.kind, CheckKind::Plugin(plugin) if plugin.grants.responses)
+    }
+
+    pub(crate) async fn decide(&self, request: &Arc<Request>, bytes: usize, now: Instant) -> Result<Decided, Failure> {
         let runner = self.runner.as_ref().map_err(Failure::clone)?;
         let tenant_queue = match runner {
             Runner::Native(_) => &self.tenant.native.queue,
             Runner::Plugin(_) => &self.tenant.plugins.queue,
         };
-        let bytes = u32::try_from(bytes.max(MIN_REQUEST_BYTES)).unwrap_or(u32::MAX);
-        let _in_check = self.queue.try_acquire_many(bytes).map_err(|_| Failure::Overloaded)?;
-        let _in_tenant = tenant_queue.try_acquire_many(bytes).map_err(|_| Failure::Overloaded)?;
+        let permits = |bytes: usize| u32::try_from(bytes.max(MIN_REQUEST_BYTES)).unwrap_or(u32::MAX);
+        let _in_check = self.queue.try_acquire_many(permits(bytes)).map_err(|_| Failure::Overloaded)?;
+        // An uploaded body is not part of the frame. Two of the largest would fill the queue of a check.
+        let _in_tenant =
+            tenant_queue.try_acquire_many(permits(bytes.max(request.body.len()))).map_err(|_| Failure::Overloaded)?;
         let deadline = now + Duration::from_millis(self.spec.timeout_ms);
         match runner {
             Runner::Plugin(plugin) => plugin.decide(request, deadline).await,
@@ -63,7 +74,7 @@ impl LoadedCheck {
                 let result = timeout_at(deadline.into(), checking).await.map_err(|_| Failure::Timeout)?;
                 let decision = result.map_err(|_| Failure::Panic)??;
                 validate_decision(&decision).map_err(|error| Failure::Error(error.to_string()))?;
-                Ok(decision)
+                Ok(decision.into())
             }
         }
     }
@@ -76,5 +87,13 @@ impl LoadedCheck {
         let (check, request) = (Arc::clone(check), Arc::clone(request));
         let checking = Box::pin(async move { check.check(&request).await });
         metered::run(&self.tenant.native, checking).await?.map_err(Failure::from)
+    }
+}
+
+// === impl Decided ===
+
+impl From<Decision> for Decided {
+    fn from(decision: Decision) -> Self {
+        Self { decision, effects: Effects::default() }
     }
 }

@@ -8,6 +8,7 @@ use std::{
     thread::{self, JoinHandle},
 };
 
+use bytes::Bytes;
 use haptic_plugin_host::request::{RequestEngine, RequestModule};
 use haptic_request::{
     Check, CheckError, CheckKind, CheckSpec,
@@ -24,10 +25,10 @@ use haptic_util::ErrorChain;
 use prometheus_client::{encoding::text::encode_registry, registry::Registry};
 
 use crate::{
-    chain::Checks,
     check::{LoadedCheck, Runner},
+    checks::Checks,
     failure::Failure,
-    plugin::{PluginCheck, PluginRuntime},
+    plugin::{PluginCheck, PluginParts, PluginRuntime},
     report::Reports,
     tenant::Tenant,
 };
@@ -40,6 +41,7 @@ pub(crate) struct Control {
     providers: Providers,
     store: Store,
     modules: HashMap<String, RequestModule>,
+    data: HashMap<String, Bytes>,
     tenants: HashMap<String, Arc<Tenant>>,
     reports: Reports,
     registry: Registry,
@@ -87,6 +89,7 @@ impl Control {
             providers: Providers::default(),
             store: open_store(&mut registry),
             modules: HashMap::new(),
+            data: HashMap::new(),
             tenants: HashMap::new(),
             reports,
             registry,
@@ -125,13 +128,20 @@ impl Control {
                 return Ok(Reply::Compiling);
             }
             Command::PollModule => self.finish_compilation(),
+            Command::AddData { sha256, bytes } => {
+                let mut content = vec![0; usize::try_from(bytes).map_err(io::Error::other)?];
+                input.read_exact(&mut content)?;
+                self.data.insert(sha256, content.into());
+                Ok(())
+            }
             Command::RemoveModule { sha256 } => {
+                self.data.remove(&sha256);
                 self.modules.remove(&sha256);
                 Ok(())
             }
             Command::SetCheck { id, spec } => self.set_check(id, spec.into()),
             Command::RemoveCheck { id } => {
-                self.checks.replace(id, None);
+                self.checks.remove(&id);
                 Ok(())
             }
             Command::OfferKeys(keys) => {
@@ -159,13 +169,13 @@ impl Control {
         if self.checks.get(&id).is_some_and(|check| check.spec == spec && check.runner.is_ok()) {
             return Ok(());
         }
-        let threads = self.plugins.instances_per_check;
+        let PluginRuntime { instances_per_check: threads, state_memory, .. } = &self.plugins;
         let tenant = self.tenants.entry(spec.tenant.clone());
-        let tenant = Arc::clone(tenant.or_insert_with(|| Arc::new(Tenant::new(threads))));
+        let tenant = Arc::clone(tenant.or_insert_with(|| Arc::new(Tenant::new(&spec.tenant, *threads, state_memory))));
         let runner = self.runner(&spec, &tenant);
         let result = runner.as_ref().map(drop).map_err(Failure::to_string);
         let report = self.reports.of(&spec);
-        self.checks.replace(id, Some(LoadedCheck::new(spec, report, runner, tenant)));
+        self.checks.set(id, LoadedCheck::new(spec, report, runner, tenant));
         result
     }
 
@@ -177,14 +187,22 @@ impl Control {
             CheckKind::Plugin(plugin) => {
                 let missing = || Failure::Error(format!("the module of the plugin {} is not loaded", plugin.name));
                 let module = self.modules.get(&plugin.module).ok_or_else(missing)?.clone();
-                let check = PluginCheck::start(&self.plugins, module, Arc::clone(tenant), spec, plugin)?;
+                let file = |(name, sha256): (&String, &String)| {
+                    let missing = || Failure::Error(format!("the data file {name} is not loaded"));
+                    Ok((name.clone(), self.data.get(sha256).ok_or_else(missing)?.clone()))
+                };
+                let data = Arc::new(plugin.data.iter().map(file).collect::<Result<_, Failure>>()?);
+                let parts = PluginParts { module, data, store: self.store.clone() };
+                let check = PluginCheck::start(&self.plugins, parts, Arc::clone(tenant), spec, plugin)?;
                 Ok(Runner::Plugin(Arc::new(check)))
             }
         }
     }
 
     fn metrics(&mut self) -> io::Result<String> {
+        self.checks.expire_removed();
         self.tenants.retain(|_, tenant| Arc::strong_count(tenant) > 1);
+        self.tenants.values().for_each(|tenant| tenant.sweep_state());
         self.reports.prune();
         let mut text = String::new();
         encode_registry(&mut text, &self.registry).map_err(io::Error::other)?;

@@ -10,6 +10,7 @@
 
 mod chain;
 mod check;
+mod checks;
 mod control;
 mod edits;
 mod event_loop;
@@ -23,6 +24,7 @@ mod sandbox;
 mod server;
 mod spop;
 mod tenant;
+mod uploads;
 
 use std::{
     io,
@@ -35,6 +37,7 @@ use std::{
 };
 
 use haptic_plugin_host::request::RequestEngine;
+use haptic_request::FairBudget;
 use prometheus_client::{metrics::gauge::ConstGauge, registry::Registry};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::runtime::Runtime;
@@ -97,13 +100,14 @@ impl RequestHost {
         let mut registry = Registry::default();
         let is_sandboxed = ConstGauge::new(i64::from(self.sandbox_gaps.is_empty()));
         registry.register("haptic_request_host_sandboxed", "Whether the whole sandbox applies", is_sandboxed);
-        // The other half is for compiled code, the compiler and requests.
+        // The other half is for compiled code, the compiler, requests, data files and state.
         let instances = Arc::new(Memory::new(self.memory.bytes / 2, &mut registry));
         let event_loop = EventLoop::start(self.runtime)?;
         let _context = event_loop.handle().enter();
         let plugins = PluginRuntime {
             event_loop: Arc::clone(&event_loop),
             memory: Arc::clone(&instances),
+            state_memory: FairBudget::new(usize::try_from(self.memory.bytes / 8).unwrap_or(usize::MAX)),
             instances_per_check: (self.cores / 2).clamp(1, MAX_INSTANCES_PER_CHECK),
         };
         let control = Control::new(RequestEngine::new().map_err(io::Error::other)?, plugins, registry);

@@ -1,6 +1,6 @@
 //! Runs a plugin for one check: on the event loop while it is quick, and otherwise on another thread.
 
-mod http;
+mod caller;
 mod memory;
 mod pool;
 
@@ -10,15 +10,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_plugin_host::request::{InstanceOptions, RequestModule};
-use haptic_request::{CheckSpec, Decision, PluginSpec, Request};
-use haptic_request_checks::http::HttpClient;
+use haptic_plugin_host::request::{DataFiles, InstanceOptions, RequestModule};
+use haptic_request::{CheckSpec, FairBudget, PluginSpec, Request};
+use haptic_request_checks::{http::HttpClient, store::Store};
 use parking_lot::Mutex;
 use tokio::{task::spawn_blocking, time::timeout_at};
 
 pub(crate) use self::memory::Memory;
-use self::pool::{Lease, Pool, Template};
+use self::{
+    caller::Services,
+    pool::{Lease, Pool, Template},
+};
 use crate::{
+    check::Decided,
     event_loop::{EventLoop, MAX_STALL, Standby},
     failure::Failure,
     tenant::Tenant,
@@ -26,15 +30,23 @@ use crate::{
 
 /// The longest call after which the next one runs on the event loop.
 const QUICK_CALL: Duration = Duration::from_micros(250);
-/// The instances of a check that may send HTTP requests. Most of them wait.
-const HTTP_INSTANCES: usize = 16;
+/// The instances of a check that may send HTTP requests or call the store. Most of them wait.
+const WAITING_INSTANCES: usize = 16;
 
 /// What all plugins share.
 pub(crate) struct PluginRuntime {
     pub(crate) event_loop: Arc<EventLoop>,
     pub(crate) memory: Arc<Memory>,
+    pub(crate) state_memory: Arc<FairBudget>,
     /// The instances of a check that only computes.
     pub(crate) instances_per_check: usize,
+}
+
+/// What the checks of one plugin share.
+pub(crate) struct PluginParts {
+    pub(crate) module: RequestModule,
+    pub(crate) data: DataFiles,
+    pub(crate) store: Store,
 }
 
 pub(crate) struct PluginCheck {
@@ -48,7 +60,7 @@ pub(crate) struct PluginCheck {
 }
 
 enum InlineAttempt {
-    Finished(Result<Decision, Failure>),
+    Finished(Result<Decided, Failure>),
     Declined(Option<Lease>),
 }
 
@@ -58,12 +70,15 @@ impl PluginCheck {
     /// Creates the check with its first instance. Blocks.
     pub(crate) fn start(
         runtime: &PluginRuntime,
-        module: RequestModule,
+        PluginParts { module, data, store }: PluginParts,
         tenant: Arc<Tenant>,
         spec: &CheckSpec,
         plugin: &PluginSpec,
     ) -> Result<Self, Failure> {
-        let may_block = !plugin.grants.urls.is_empty();
+        let may_block = !plugin.grants.urls.is_empty() || plugin.grants.state && store.is_configured();
+        let client = HttpClient::new(&plugin.grants.urls).map_err(Failure::of)?;
+        // The brackets delimit the names, whatever these contain.
+        let key_prefix = serde_json::json!([spec.owner, plugin.name]).to_string().into();
         let template = Template {
             module,
             options: InstanceOptions {
@@ -72,10 +87,11 @@ impl PluginCheck {
                 secrets: Arc::new(spec.secrets.clone()),
                 grants: plugin.grants.clone(),
                 memory_bytes: plugin.memory_bytes,
+                data,
                 ..InstanceOptions::new(format!("{}/{}", spec.tenant, plugin.name))
             },
-            client: HttpClient::new(&plugin.grants.urls).map_err(Failure::of)?,
-            max_instances: if may_block { HTTP_INSTANCES } else { runtime.instances_per_check },
+            services: Services { client, store, key_prefix },
+            max_instances: if may_block { WAITING_INSTANCES } else { runtime.instances_per_check },
         };
         Ok(Self {
             pool: Pool::start(template, tenant, runtime)?,
@@ -92,7 +108,7 @@ impl PluginCheck {
         self: &Arc<Self>,
         request: &Arc<Request>,
         deadline: Instant,
-    ) -> Result<Decision, Failure> {
+    ) -> Result<Decided, Failure> {
         let request = self.cut_body(request)?;
         if let InlineAttempt::Finished(result) = self.try_inline(&request, None).await {
             return result;
@@ -117,16 +133,11 @@ impl PluginCheck {
     /// Returns the request with as much of the body as the plugin reads.
     fn cut_body(&self, request: &Arc<Request>) -> Result<Arc<Request>, Failure> {
         let is_complete = self.body_bytes > 0 && request.is_body_complete && request.body.len() <= self.body_bytes;
-        if self.body_bytes > 0 && !is_complete && !self.accepts_partial_body {
+        if self.body_bytes > 0 && !is_complete && !self.accepts_partial_body && request.response.is_none() {
             return Err(Failure::BodyTooLarge);
         }
-        let mut request = Arc::clone(request);
-        if request.body.len() > self.body_bytes || request.is_body_complete != is_complete {
-            let copy = Arc::make_mut(&mut request);
-            copy.body.truncate(self.body_bytes);
-            copy.is_body_complete = is_complete;
-        }
-        Ok(request)
+        let is_uncut = request.body.len() <= self.body_bytes && request.is_body_complete == is_complete;
+        Ok(if is_uncut { Arc::clone(request) } else { Arc::new(request.with_body_limit(self.body_bytes)) })
     }
 
     fn is_quick(&self) -> bool {
@@ -153,7 +164,7 @@ impl PluginCheck {
 
     /// Calls the plugin, which gets the whole timeout even after a wait. Stopping it earlier would destroy a healthy
     /// instance, which can take seconds to replace.
-    fn call(&self, mut lease: Lease, request: &Request) -> (Result<Decision, Failure>, Duration) {
+    fn call(&self, mut lease: Lease, request: &Request) -> (Result<Decided, Failure>, Duration) {
         let started = Instant::now();
         let result = catch_unwind(AssertUnwindSafe(|| lease.handle(request, started + self.timeout)));
         let time = started.elapsed();

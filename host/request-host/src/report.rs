@@ -6,17 +6,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_request::{CheckKind, CheckSpec, Decision};
+use haptic_request::{CheckKind, CheckSpec, Count, Decision};
 use parking_lot::Mutex;
 use prometheus_client::{
     metrics::{counter::Counter, family::Family, histogram::Histogram},
     registry::Registry,
 };
 
-use crate::failure::Failure;
+use crate::{check::Decided, failure::Failure};
 
 /// The name of a check whose ID the host does not know.
 pub(crate) const UNKNOWN_CHECK: &str = "unknown";
+
+/// No plugin can use this name.
+const OTHER_EVENTS: &str = "(other)";
 
 const DURATION_BUCKETS: [f64; 9] = [0.0001, 0.0005, 0.001, 0.005, 0.025, 0.1, 0.25, 1.0, 5.0];
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -38,6 +41,7 @@ pub(crate) enum Outcome {
 pub(crate) struct Reports {
     outcomes: Family<Labels, Counter>,
     durations: Family<Labels, Histogram, fn() -> Histogram>,
+    events: Family<Labels, Counter>,
     by_labels: HashMap<Labels, Arc<CheckReport>>,
 }
 
@@ -47,6 +51,9 @@ pub(crate) struct CheckReport {
     namespace: String,
     outcomes: [Counter; Outcome::OF_KNOWN_CHECKS.len()],
     durations: Histogram,
+    events: Family<Labels, Counter>,
+    /// The plugin's own counters, by name and label.
+    event_series: Mutex<HashMap<(String, String), Counter>>,
     log_limit: LogLimit,
 }
 
@@ -55,6 +62,10 @@ pub(crate) struct LogLimit(Mutex<(Option<Instant>, u64)>);
 
 fn labels(namespace: &str, check: &str) -> Labels {
     vec![("namespace", namespace.to_owned()), ("check", check.to_owned())]
+}
+
+fn with_event(labels: &Labels, (name, label): &(String, String)) -> Labels {
+    labels.iter().cloned().chain([("event", name.clone()), ("label", label.clone())]).collect()
 }
 
 fn with_outcome(labels: &Labels, outcome: Outcome) -> Labels {
@@ -86,6 +97,7 @@ impl Reports {
         let reports = Self {
             outcomes: Family::default(),
             durations: Family::new_with_constructor(|| Histogram::new(DURATION_BUCKETS)),
+            events: Family::default(),
             by_labels: HashMap::new(),
         };
         registry.register("haptic_request_checks", "Checks of requests by outcome", reports.outcomes.clone());
@@ -94,6 +106,7 @@ impl Reports {
             "Duration of a check, including its time in the queue",
             reports.durations.clone(),
         );
+        registry.register("haptic_request_plugin_events", "The counters of request plugins", reports.events.clone());
         reports
     }
 
@@ -118,6 +131,8 @@ impl Reports {
                 outcomes: Outcome::OF_KNOWN_CHECKS
                     .map(|outcome| self.outcomes.get_or_create_owned(&with_outcome(labels, outcome))),
                 durations: self.durations.get_or_create_owned(labels),
+                events: self.events.clone(),
+                event_series: Mutex::default(),
                 log_limit: LogLimit::new(),
             })
         });
@@ -126,8 +141,11 @@ impl Reports {
 
     /// Removes the series that no check uses.
     pub(crate) fn prune(&mut self) {
-        for (labels, _) in self.by_labels.extract_if(|_, report| Arc::strong_count(report) == 1) {
+        for (labels, report) in self.by_labels.extract_if(|_, report| Arc::strong_count(report) == 1) {
             self.durations.remove(&labels);
+            for event in report.event_series.lock().keys() {
+                self.events.remove(&with_event(&labels, event));
+            }
             for outcome in Outcome::OF_KNOWN_CHECKS {
                 self.outcomes.remove(&with_outcome(&labels, outcome));
             }
@@ -138,8 +156,11 @@ impl Reports {
 // === impl CheckReport ===
 
 impl CheckReport {
-    pub(crate) fn record(&self, owner: &str, result: &Result<Decision, Failure>, time: Duration) -> Outcome {
-        let outcome = match result {
+    pub(crate) fn record(&self, spec: &CheckSpec, result: &Result<Decided, Failure>, time: Duration) -> Outcome {
+        if let (Ok(decided), CheckKind::Plugin(plugin)) = (result, &spec.kind) {
+            decided.effects.counts.iter().for_each(|count| self.count(count, plugin.grants.counters.into()));
+        }
+        let outcome = match result.as_ref().map(|decided| &decided.decision) {
             Ok(Decision::Continue { .. }) => Outcome::Continue,
             Ok(Decision::Respond(_)) => Outcome::Respond,
             Err(Failure::Timeout) => Outcome::Timeout,
@@ -154,10 +175,21 @@ impl CheckReport {
             && let Some(suppressed) = self.log_limit.admit()
         {
             let error = haptic_util::truncate(&failure.to_string(), MAX_ERROR_BYTES);
-            let (namespace, check) = (&self.namespace, &self.name);
+            let (namespace, owner, check) = (&self.namespace, &spec.owner, &self.name);
             tracing::warn!(namespace, owner, check, error, suppressed, "a check of a request failed");
         }
         outcome
+    }
+
+    /// Adds to a counter. All that exceed the number of series add to one more.
+    fn count(&self, Count { name, label, amount }: &Count, max_series: usize) {
+        let (mut series, mut event) = (self.event_series.lock(), (name.clone(), label.clone()));
+        if series.len() >= max_series && !series.contains_key(&event) {
+            event = (OTHER_EVENTS.to_owned(), String::new());
+        }
+        let create =
+            |event: &_| self.events.get_or_create_owned(&with_event(&labels(&self.namespace, &self.name), event));
+        series.entry(event).or_insert_with_key(create).inc_by((*amount).into());
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::{io, os::fd::AsFd as _, sync::Arc, time::Instant};
 
+use haptic_request::control::UPLOAD_MARKER;
 use rustix::io::Errno;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -10,7 +11,8 @@ use tokio::{
 };
 
 use crate::{
-    chain::{Call, Checks},
+    chain::{Call, Record},
+    checks::Checks,
     message,
     report::LogLimit,
     spop::{self, Frame, FrameId},
@@ -50,14 +52,15 @@ pub(crate) async fn serve(listener: UnixListener, checks: Arc<Checks>) {
     .await;
 }
 
-async fn answer(checks: &Checks, id: FrameId, mut call: Call, max_frame_bytes: usize) -> Vec<u8> {
-    let (started, mut log, earlier) = (Instant::now(), std::mem::take(&mut call.earlier_log), call.earlier_time);
-    let verdict = checks.run(call, &mut log).await;
-    let ack = message::acknowledge(id, &verdict, &log, earlier.saturating_add(started.elapsed()));
+async fn answer(checks: &Checks, id: FrameId, call: Call, mut record: Record, max_frame_bytes: usize) -> Vec<u8> {
+    let started = Instant::now();
+    let verdict = checks.run(call, &mut record).await;
+    record.time = record.time.saturating_add(started.elapsed());
+    let ack = message::acknowledge(id, &verdict, &record);
     if ack.frame_bytes() > max_frame_bytes {
         if let Some(suppressed) = OVERSIZED_RESULTS.admit() {
             tracing::warn!(
-                checks = log,
+                checks = record.log,
                 max_frame_bytes,
                 suppressed,
                 "the headers and the body of a request's checks do not fit into HAProxy's buffer; raise tune.bufsize"
@@ -71,14 +74,21 @@ async fn answer(checks: &Checks, id: FrameId, mut call: Call, max_frame_bytes: u
 // === impl Connection ===
 
 impl Connection {
-    async fn serve(stream: UnixStream, checks: Arc<Checks>) -> io::Result<()> {
+    async fn serve(mut stream: UnixStream, checks: Arc<Checks>) -> io::Result<()> {
+        let mut start = [0; UPLOAD_MARKER.len()];
+        stream.read_exact(&mut start).await?;
+        if start == UPLOAD_MARKER {
+            return checks.uploads.receive(stream).await;
+        }
         let stream = pipe::Receiver::from_owned_fd_unchecked(stream.into_std()?.into())?;
         let (acks, pending) = mpsc::channel(PENDING_ACKS);
-        Self { stream, checks, max_frame_bytes: 0, acks }.run(pending).await
+        Self { stream, checks, max_frame_bytes: 0, acks }.run(start.to_vec(), pending).await
     }
 
-    async fn run(mut self, mut pending: mpsc::Receiver<Vec<u8>>) -> io::Result<()> {
-        let (mut input, mut acks) = (Vec::new(), Vec::new());
+    async fn run(mut self, mut input: Vec<u8>, mut pending: mpsc::Receiver<Vec<u8>>) -> io::Result<()> {
+        let mut acks = Vec::new();
+        // The length of an invalid frame is rejected without a wait for more.
+        self.dispatch(&input).await?;
         loop {
             input.reserve(READ_BYTES);
             tokio::select! {
@@ -128,7 +138,7 @@ impl Connection {
                     let (checks, acks, limit) = (Arc::clone(&self.checks), self.acks.clone(), self.max_frame_bytes);
                     tokio::spawn(async move {
                         let ack = match call {
-                            Ok(call) => answer(&checks, id, call, limit).await,
+                            Ok((call, record)) => answer(&checks, id, call, record, limit).await,
                             Err(_) => message::reject(id),
                         };
                         let _ = acks.send(ack).await;

@@ -5,6 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use haptic_request::{
+    FairBudget,
+    state::{LocalState, StateOperation, StateResult},
+};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -14,6 +18,7 @@ pub(crate) const CHECK_QUEUE_BYTES: usize = 8 << 20;
 pub(crate) const MIN_REQUEST_BYTES: usize = 4 << 10;
 const BUDGET_QUEUE_BYTES: usize = 2 * CHECK_QUEUE_BYTES;
 const MAX_HTTP_REQUESTS: usize = 64;
+const IDLE_SWEEP_ENTRIES: usize = 1024;
 
 /// A budget has the event loop's time divided by this number. Further work runs on other threads.
 const INLINE_DIVISOR: u32 = 4;
@@ -21,11 +26,15 @@ const INLINE_DIVISOR: u32 = 4;
 const INLINE_BURST: Duration = Duration::from_millis(2);
 
 pub(crate) struct Tenant {
+    pub(crate) name: String,
     pub(crate) native: Budget,
     pub(crate) plugins: Budget,
     /// One permit for each thread on which a plugin waits for an HTTP response.
     pub(crate) http_requests: Semaphore,
     pub(crate) memory_bytes: AtomicU64,
+    /// The state of its plugins in this pod.
+    state: Mutex<LocalState>,
+    created_at: Instant,
 }
 
 pub(crate) struct Budget {
@@ -40,14 +49,26 @@ pub(crate) struct Budget {
 // === impl Tenant ===
 
 impl Tenant {
-    pub(crate) fn new(threads_per_check: usize) -> Self {
+    pub(crate) fn new(name: &str, threads_per_check: usize, state_memory: &Arc<FairBudget>) -> Self {
         Self {
+            name: name.to_owned(),
             native: Budget::new(threads_per_check),
             // A looping plugin leaves one thread for the tenant's other plugins.
             plugins: Budget::new(threads_per_check + 1),
             http_requests: Semaphore::new(MAX_HTTP_REQUESTS),
             memory_bytes: AtomicU64::new(0),
+            state: Mutex::new(LocalState::new(state_memory.reserve(name))),
+            created_at: Instant::now(),
         }
+    }
+
+    pub(crate) fn execute(&self, key: &str, operation: StateOperation) -> StateResult {
+        self.state.lock().execute(key, operation, self.created_at.elapsed())
+    }
+
+    /// Frees expired state, also if no request uses it.
+    pub(crate) fn sweep_state(&self) {
+        self.state.lock().sweep(self.created_at.elapsed(), IDLE_SWEEP_ENTRIES);
     }
 }
 

@@ -29,12 +29,22 @@ pub struct Request {
     pub client: IpAddr,
     /// The route's name, as in the access log.
     pub route: String,
-    /// The start of the body, if a check of the route reads it.
+    /// The body or its start, if a check of the route reads it.
     pub body: Vec<u8>,
     /// Whether `body` is the whole body.
     pub is_body_complete: bool,
     /// The claims that the latest `jwt` or `oidc` check has verified.
     pub claims: Option<Arc<Map<String, Value>>>,
+    /// Set in the response phase of a plugin, in which the request has no headers, body or claims.
+    pub response: Option<ResponseHead>,
+}
+
+#[derive(Clone, Debug)]
+pub struct ResponseHead {
+    pub status: u16,
+    pub headers: Headers,
+    /// What the plugin has kept during the request phase.
+    pub context: Vec<u8>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -82,6 +92,24 @@ impl Request {
     /// Returns the values of a header. `name` is in lower case.
     pub fn header_values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
         self.headers.iter().filter(move |(it, _)| it == name).map(|(_, value)| value.as_slice())
+    }
+
+    /// Returns a copy with at most `limit` bytes of the body. A limit of 0 marks even an empty body as incomplete.
+    #[must_use]
+    pub fn with_body_limit(&self, limit: usize) -> Self {
+        Self {
+            method: self.method.clone(),
+            scheme: self.scheme.clone(),
+            authority: self.authority.clone(),
+            target: self.target.clone(),
+            headers: self.headers.clone(),
+            client: self.client,
+            route: self.route.clone(),
+            body: self.body[..self.body.len().min(limit)].to_vec(),
+            is_body_complete: limit > 0 && self.is_body_complete && self.body.len() <= limit,
+            claims: self.claims.clone(),
+            response: self.response.clone(),
+        }
     }
 
     pub fn path(&self) -> &str {

@@ -6,6 +6,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::{CheckSpec, FetchedKeys, KeyReport};
 
+/// The start of a connection on which the agent passes a request's body to the host. No SPOP frame starts with it.
+pub const UPLOAD_MARKER: [u8; 4] = [0xff; 4];
+
+/// The line after [`UPLOAD_MARKER`]. The body follows, and the host acknowledges it with one byte. The host keeps the body
+/// until either side closes the connection.
+#[derive(Serialize, Deserialize)]
+pub struct Upload {
+    /// The name by which HAProxy's message refers to the body.
+    pub ticket: String,
+    pub bytes: usize,
+    pub is_complete: bool,
+}
+
 #[derive(Serialize, Deserialize)]
 pub enum Command {
     /// Compiles a module. The line is followed by `bytes` bytes.
@@ -21,6 +34,12 @@ pub enum Command {
     },
     /// Returns `Compiling`, or the result of the compilation in the background.
     PollModule,
+    /// Adds a data file. The line is followed by `bytes` bytes.
+    AddData {
+        sha256: String,
+        bytes: u64,
+    },
+    /// Removes a module or a data file.
     RemoveModule {
         sha256: String,
     },

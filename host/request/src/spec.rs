@@ -53,16 +53,32 @@ pub struct PluginSpec {
     pub body_bytes: u32,
     /// Whether the plugin also gets requests whose body is longer. Otherwise they get 413.
     pub accepts_partial_body: bool,
+    /// The SHA-256 of each data file, by its name.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub data: BTreeMap<String, String>,
 }
 
 /// What the operator allows a plugin besides computing. Its Secrets are in [`CheckSpec::secrets`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "independent grants")]
 pub struct Grants {
     pub clock: bool,
     pub random: bool,
     /// URL prefixes.
     pub urls: Vec<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub responses: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub state: bool,
+    /// Whether the plugin may replace the path and the query.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub target: bool,
+    /// The number of series that its counters may have in each namespace.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub counters: u16,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub log_fields: Vec<String>,
 }
 
 /// What happens to a request for which the check has no decision.
@@ -71,4 +87,9 @@ pub struct Grants {
 pub enum FailureMode {
     Deny,
     Allow,
+}
+
+/// A field that is omitted keeps the ID of a check, and keeps its file valid for older agents.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }

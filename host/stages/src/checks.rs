@@ -2,7 +2,7 @@
 
 pub(crate) mod key_relay;
 
-use std::ops::Bound;
+use std::{collections::BTreeMap, ops::Bound};
 
 use bytes::Bytes;
 use haptic_agent_api::{ApplyManifest, ConflictReason, FailedCheck};
@@ -17,24 +17,32 @@ pub const AGENT_TOO_OLD: &str = "its agent is too old to run request plugins, jw
 
 /// Maximum number of times that an agent may request modules for one apply.
 const MAX_UPLOAD_ROUNDS: usize = 3;
+/// A larger data file would leave no room for the modules in the retained configuration.
+const MAX_RETAINED_DATA_BYTES: usize = 1 << 20;
 
 pub fn has_checks(files: &FileSet) -> bool {
     check_files(files).next().is_some()
 }
 
-/// Returns the modules that the checks among `files` use. It parses every check if there is any module.
+/// Returns the modules and small data files that the checks among `files` use. It parses every check if there is any module.
 pub fn used_modules(files: &FileSet, modules: &RequestModules) -> RequestModules {
     if modules.is_empty() {
         return modules.clone();
     }
-    let module = |file: &File| {
-        let CheckKind::Plugin(plugin) = serde_json::from_slice::<CheckSpec>(&file.content).ok()?.kind else {
-            return None;
-        };
-        let digest: Digest = plugin.module.parse().ok()?;
-        Some((digest, modules.get(&digest)?.clone()))
-    };
-    RequestModules::new(check_files(files).filter_map(module).collect())
+    let plugins =
+        check_files(files).filter_map(|file| match serde_json::from_slice::<CheckSpec>(&file.content).ok()?.kind {
+            CheckKind::Plugin(plugin) => Some(plugin),
+            _ => None,
+        });
+    let find =
+        |digest: &str| modules.get_key_value(&digest.parse::<Digest>().ok()?).map(|(key, it)| (*key, it.clone()));
+    let mut used = BTreeMap::new();
+    for plugin in plugins {
+        used.extend(find(&plugin.module));
+        let data = plugin.data.values().filter_map(|digest| find(digest));
+        used.extend(data.filter(|(_, file)| file.wasm.len() <= MAX_RETAINED_DATA_BYTES));
+    }
+    RequestModules::new(used)
 }
 
 /// Applies a set that has checks. Gives a new pod the other pods' keys, uploads the modules that the agent lacks, and

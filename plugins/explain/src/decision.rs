@@ -201,7 +201,8 @@ impl Frontend {
                 let location = added.iter().rfind(|(name, _)| name == b"location").map(|(_, value)| lossy(value));
                 Action::Reply { status: reply.status, location }
             }
-            request_engine::Action::Close => Action::Close,
+            // A traced request has no body to upload.
+            request_engine::Action::Close | request_engine::Action::Upload { .. } => Action::Close,
         }
     }
 }

@@ -6,7 +6,7 @@ use std::{fmt::Arguments, rc::Rc};
 
 use request_engine::{
     CheckCall, CheckResult, Environment, FirewallVerdict, GroupRanges, HeaderEdits, Headers, Interrupt, MapName,
-    Search, Subrequest, Subresponse, TlsSession,
+    Search, Subrequest, Subresponse, TargetEdit, TlsSession,
     passwords::{PasswordAttempt, PasswordVerdict},
     rates::RateLimit,
 };
@@ -154,7 +154,8 @@ impl Environment for OfflineEnvironment<'_, '_> {
 
     fn run_checks(&mut self, _: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
         self.assume("the checks admit the request; the trace does not run them");
-        Ok(Some(Rc::new(CheckResult::Continue { request: HeaderEdits::default(), response: HeaderEdits::default() })))
+        let (request, response) = (HeaderEdits::default(), HeaderEdits::default());
+        Ok(Some(Rc::new(CheckResult::Continue { request, response, target: TargetEdit::default() })))
     }
 
     fn inspect(&mut self, _: &[&str], _: &[u8], _: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {

@@ -29,7 +29,8 @@ pub(crate) fn of_access(target: &Target) -> Vec<String> {
     if !own.is_empty() {
         all.0.extend(of_policy(&std::mem::take(&mut inner)).into_iter().chain(own));
     }
-    all.add_if(target.checks.iter().any(|check| check.reads_body), "sends the start of the body to the checks");
+    all.add_if(target.checks.iter().any(|check| check.reads_body), "sends the body to the checks");
+    all.add_if(target.checks.iter().any(|check| check.sees_responses), "shows the response to a plugin");
     all.add_if(target.checks.iter().any(|check| check.is_optional), "continues if the checks fail");
     all.0.extend(of_policy(&inner));
     all.add(firewalls, |firewall| format!("sends the request to the firewall application {}", firewall.id));

@@ -20,6 +20,10 @@ pub enum Action {
     Reply(Reply),
     /// Closes the connection without a response.
     Close,
+    /// Reads this much of the body for the checks, and then runs the engine again. Nothing is decided yet.
+    Upload {
+        bytes: u64,
+    },
 }
 
 /// The changes to an admitted request.

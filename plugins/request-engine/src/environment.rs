@@ -3,7 +3,7 @@
 use std::{fmt::Arguments, net::IpAddr, rc::Rc};
 
 use crate::{
-    Field, GroupRanges, HeaderEdits, Headers, Search,
+    Field, GroupRanges, HeaderEdits, Headers, Reply, Search,
     passwords::{PasswordAttempt, PasswordVerdict},
     rates::RateLimit,
 };
@@ -45,6 +45,16 @@ pub trait Environment {
 
     /// Runs checks in the request host. Returns `None` if it has no result.
     fn run_checks(&mut self, call: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt>;
+
+    /// Returns whether the decision may be to upload a body that exceeds a buffer. After an upload, it may not.
+    fn may_upload(&mut self) -> Result<bool, Interrupt> {
+        Ok(false)
+    }
+
+    /// Runs the response phases of plugins on a reply. Returns `None` if the request host has no result.
+    fn review(&mut self, _checks: &ResponseChecks, _reply: &Reply) -> Result<Option<Rc<Review>>, Interrupt> {
+        Ok(Some(Rc::default()))
+    }
 
     /// Sends the request, with this path, query and headers, to firewall applications.
     fn inspect(&mut self, names: &[&str], target: &[u8], headers: &Headers<'_>) -> Result<FirewallVerdict, Interrupt>;
@@ -165,8 +175,37 @@ pub struct CheckCall<'a> {
 
 #[derive(Debug)]
 pub enum CheckResult {
-    Continue { request: HeaderEdits, response: HeaderEdits },
+    Continue { request: HeaderEdits, response: HeaderEdits, target: TargetEdit },
     Respond { status: u16, headers: Vec<Field>, body: Vec<u8> },
+}
+
+/// The path and the query that checks have set for the backend.
+#[derive(Debug, Default, PartialEq)]
+pub struct TargetEdit {
+    pub path: Option<Vec<u8>>,
+    /// An empty one removes the query.
+    pub query: Option<Vec<u8>>,
+}
+
+/// The plugins that see a response, and what they learn about its request.
+pub struct ResponseChecks {
+    /// Separated by commas.
+    pub ids: String,
+    /// Whether the response continues if they have no result.
+    pub are_optional: bool,
+    pub client: Option<IpAddr>,
+    pub method: Vec<u8>,
+    pub authority: Vec<u8>,
+    pub target: Vec<u8>,
+}
+
+/// The result of the [`ResponseChecks`].
+#[derive(Debug, Default)]
+pub struct Review {
+    /// The status, headers and body of another response.
+    pub replacement: Option<(u16, Vec<Field>, Vec<u8>)>,
+    /// The edits by the ID of their check.
+    pub edits: Vec<(String, HeaderEdits)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

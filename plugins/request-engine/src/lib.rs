@@ -31,7 +31,7 @@ pub use crate::{
     decision::{Action, Decision, Forward, Mirror, Reply, ReplyBody},
     environment::{
         CheckCall, CheckResult, EngineError, Environment, FirewallVerdict, Interrupt, MapName, Pending, Remote,
-        Subrequest, Subresponse, TlsSession,
+        ResponseChecks, Review, Subrequest, Subresponse, TargetEdit, TlsSession,
     },
     headers::{Field, HeaderEdits, Headers},
     pattern::{GroupRanges, Search},

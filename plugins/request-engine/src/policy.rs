@@ -15,6 +15,7 @@ mod mirror;
 mod nginx;
 mod original_path;
 mod outer;
+mod plugins;
 mod rules;
 mod variables;
 
@@ -26,7 +27,7 @@ pub(crate) use self::{backends::Stickiness, variables::check_expansion};
 use self::{edits::ResponseEdits, identity::Identity, limits::LimitState, outer::KeptHeaders, rules::RuleState};
 use crate::{
     Action, Decision, Engine, EngineError, Environment, Field, Forward, Headers, Interrupt, Pending, Reply, ReplyBody,
-    Request, ResponsePlan, Search,
+    Request, ResponsePlan, Search, TargetEdit,
     paths::{self, split_target},
     pattern::{Groups, find_groups},
     routing::tenant_of,
@@ -42,6 +43,8 @@ struct Evaluation<'a> {
     /// The current level, and the number of those that the request has entered.
     level: &'a Level,
     entered: usize,
+    /// The number of levels that see the response, because all before the last of them have admitted the request.
+    reached: usize,
     /// The filters that apply to a reply. Those of the route do not while an outer level decides.
     filters: &'a Filters,
     headers: Headers<'a>,
@@ -52,6 +55,7 @@ struct Evaluation<'a> {
     limits: LimitState,
     kept: KeptHeaders,
     response: ResponseEdits,
+    target_edit: TargetEdit,
     forward: Forward,
 }
 
@@ -59,6 +63,7 @@ struct Evaluation<'a> {
 enum Stop {
     Reply(Box<Reply>),
     Close,
+    Upload { bytes: u64 },
     Interrupt(Interrupt),
 }
 
@@ -81,17 +86,27 @@ impl Engine {
             Err(error) => return Ok(failure(error)),
         };
         let mut evaluation = Evaluation::new(self, environment, request, &target);
-        let (action, error) = match evaluation.run() {
-            Ok(()) => (Action::Forward(Box::new(evaluation.take_forward())), None),
-            Err(Stop::Reply(own)) => (reply(*own), None),
-            Err(Stop::Close) => (Action::Close, None),
+        let outcome = match evaluation.run() {
             Err(Stop::Interrupt(Interrupt::Pending)) => return Err(Pending),
-            Err(Stop::Interrupt(Interrupt::Failed(error))) => (reply(Reply::error_page(500)), Some(error)),
+            outcome => outcome,
         };
         // The rules send the route's own header, unless only the engine knows that the client has used HTTPS.
         let of_route = evaluation.filters.hsts.as_ref().filter(|_| evaluation.is_https && !request.is_https);
         let (hsts, is_silent) = (evaluation.response.hsts.take().or(of_route.cloned()), target.model.policy.silent);
-        Ok(Decision { action, response: evaluation.response_plan(), hsts, is_silent, error })
+        let mut response = evaluation.response_plan();
+        let action = match outcome {
+            Ok(()) => Ok(Action::Forward(Box::new(evaluation.take_forward()))),
+            Err(Stop::Reply(own)) => evaluation.review(*own, &mut response).map(reply),
+            Err(Stop::Close) => Ok(Action::Close),
+            Err(Stop::Upload { bytes }) => Ok(Action::Upload { bytes }),
+            Err(Stop::Interrupt(interrupt)) => Err(interrupt),
+        };
+        let (action, error) = match action {
+            Ok(action) => (action, None),
+            Err(Interrupt::Pending) => return Err(Pending),
+            Err(Interrupt::Failed(error)) => (reply(Reply::error_page(500)), Some(error)),
+        };
+        Ok(Decision { action, response, hsts, is_silent, error })
     }
 }
 
@@ -111,6 +126,7 @@ impl<'a> Evaluation<'a> {
             target,
             level: &target.levels[0],
             entered: 0,
+            reached: 0,
             filters: &target.model.filters,
             headers: request.headers.clone(),
             client: request.client.as_ref().map(IpAddr::to_canonical),
@@ -120,6 +136,7 @@ impl<'a> Evaluation<'a> {
             limits: LimitState::default(),
             kept: KeptHeaders::default(),
             response: ResponseEdits::default(),
+            target_edit: TargetEdit::default(),
             forward: Forward::default(),
         }
     }
@@ -129,12 +146,14 @@ impl<'a> Evaluation<'a> {
         if self.request.method.iter().any(u8::is_ascii_lowercase) {
             return Err(Reply::error_page(400).into());
         }
+        self.await_large_body()?;
         self.read_credentials()?;
         self.reject_trailers()?;
         self.start_nginx_defaults();
         self.decide_on_original_path()?;
         self.pass_outer_levels()?;
 
+        self.reached = self.target.outer_count + 1;
         self.apply_cors()?;
         self.limit_body()?;
         let inner = self.target.outer_count..self.target.levels.len();
@@ -155,6 +174,7 @@ impl<'a> Evaluation<'a> {
         self.run_firewalls(&self.target.route().firewalls.iter().map(String::as_str).collect::<Vec<_>>())?;
         self.finish_nginx_defaults()?;
         self.apply_filters()?;
+        self.apply_target_edit()?;
         self.restore_outer_headers();
         self.send_mirrors(mirror.as_ref())
     }
@@ -165,7 +185,7 @@ impl<'a> Evaluation<'a> {
             return Ok(());
         }
         let level = &self.target.levels[index];
-        (self.level, self.entered) = (level, index + 1);
+        (self.level, self.entered, self.reached) = (level, index + 1, index + 1);
         self.rules.enter(level);
         self.environment.note(format_args!("policy {} of {} applies", index + 1, self.target.levels.len()));
         let address = self.client_for(&level.policy, self.client)?;
@@ -257,7 +277,7 @@ impl<'a> Evaluation<'a> {
     }
 }
 
-fn reason_of(status: u16) -> &'static str {
+pub(crate) fn reason_of(status: u16) -> &'static str {
     match status {
         400 => "bad request\n",
         401 => "authentication required\n",

@@ -6,10 +6,11 @@ use bstr::ByteSlice as _;
 use route_model::{Replacement, Replacements};
 
 use crate::{
-    Environment, HeaderEdits, Headers, Interrupt, Reply, ReplyBody, Search, Subrequest, Subresponse,
+    Environment, HeaderEdits, Headers, Interrupt, Reply, ReplyBody, ResponseChecks, Review, Search, Subrequest,
+    Subresponse,
     headers::{escape_value, is_hop_header},
     pattern::find_groups,
-    policy::Stickiness,
+    policy::{Stickiness, reason_of},
     target::ParsedTarget,
     template::{Part, parts},
 };
@@ -22,6 +23,7 @@ pub struct ResponsePlan {
     pub(crate) edits: Vec<Edit>,
     pub(crate) backend: Option<Box<BackendEdits>>,
     pub(crate) error_service: Option<Box<ErrorService>>,
+    pub(crate) checks: Option<Box<ResponseChecks>>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -33,6 +35,8 @@ pub(crate) enum Edit {
     AddOnSuccess(Vec<u8>, Vec<u8>),
     /// The place of a reply's own headers, or of the [`BackendEdits`].
     Origin,
+    /// The place of the edits from the response phase of the check with this ID.
+    OfCheck(String),
     /// These enclose the edits of an outer policy, which must not make the session cookie of an inner login cacheable.
     BeginOuter,
     EndOuter,
@@ -88,6 +92,27 @@ impl ResponsePlan {
         Ok(headers.into_edits())
     }
 
+    /// Returns the plugins that must see the response before the plan applies.
+    pub fn checks(&self) -> Option<&ResponseChecks> {
+        self.checks.as_deref()
+    }
+
+    /// Adds the edits of the [`Self::checks`], and returns their replacement of the response.
+    pub fn apply_review(&mut self, review: Option<&Review>) -> Option<Reply> {
+        let reply = |status, headers, body: &[u8]| {
+            let body = if body.is_empty() { reason_of(status).as_bytes() } else { body };
+            Reply { status, headers, body: ReplyBody::Text(body.to_vec()) }
+        };
+        let checks = self.checks.take()?;
+        let Some(review) = review else { return (!checks.are_optional).then(|| reply(503, Vec::new(), &[])) };
+        for (id, edits) in &review.edits {
+            if let Some(place) = self.edits.iter().position(|edit| matches!(edit, Edit::OfCheck(own) if own == id)) {
+                self.edits.splice(place..=place, Edit::all_of(edits));
+            }
+        }
+        review.replacement.as_ref().map(|(status, headers, body)| reply(*status, headers.clone(), body))
+    }
+
     pub fn replaces_errors(&self) -> bool {
         self.error_service.is_some()
     }
@@ -127,7 +152,7 @@ fn apply(edits: &[Edit], status: u16, reply: Option<&Reply>, headers: &mut Heade
             }
             Edit::BeginOuter => is_secret = headers.last("cache-control") == Some(b"no-store"),
             Edit::EndOuter if is_secret && headers.has("set-cookie") => headers.set("cache-control", b"no-store"),
-            Edit::Hide(_) | Edit::AddOnSuccess(..) | Edit::EndOuter => {}
+            Edit::Hide(_) | Edit::AddOnSuccess(..) | Edit::EndOuter | Edit::OfCheck(_) => {}
         }
     }
 }

@@ -141,6 +141,10 @@ impl<'a> Router<'a> {
         Self { method, query, ..Self::new(engine, environment, request.host, &request.headers) }
     }
 
+    pub(crate) fn with_query(self, query: &'a [u8]) -> Self {
+        Self { query, parameters: None, ..self }
+    }
+
     fn lookup(&mut self, map: MapName, key: &[&[u8]]) -> Result<Option<Rc<str>>, Interrupt> {
         self.environment.lookup(map, &key.concat())
     }
@@ -156,7 +160,7 @@ impl<'a> Router<'a> {
     }
 
     /// Returns whether the target's namespace has closed the path, on its listener or under the first `hosts` names.
-    fn is_closed(
+    pub(crate) fn is_closed(
         &mut self,
         listener: Option<&str>,
         target: TargetText<'_>,

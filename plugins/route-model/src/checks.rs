@@ -9,12 +9,21 @@ use crate::{Target, policy::is_default, text};
 /// A check that the macro `declare_check` has declared, or the application of a firewall.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Check {
     pub id: String,
     /// `jwt`, `oidc`, `jwt-or-oidc`, `rate-limit`, `plugin:NAME` or `firewall`.
     pub name: String,
     #[serde(default, skip_serializing_if = "is_default")]
     pub reads_body: bool,
+    /// The number of bytes that it reads. The previous edition does not state it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub body_bytes: u64,
+    /// Whether it also decides on a longer body.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub accepts_partial_body: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub sees_responses: bool,
     /// Whether a request continues if the check has no decision.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_optional: bool,
@@ -36,12 +45,19 @@ pub(crate) fn parameters(checks: &[Check]) -> Vec<(&'static str, String)> {
     };
     let names = checks.iter().flat_map(|check| &check.headers);
     let headers: BTreeSet<_> = names.map(|name| text::encode(&name.to_ascii_lowercase(), "")).collect();
+    let numbers = |field: fn(&Check) -> u64| {
+        let items: Vec<_> = checks.iter().map(|check| field(check).to_string()).collect();
+        checks.iter().any(|check| field(check) > 0).then(|| items.join(","))
+    };
     let all = [
         ("checks", Some(list(|check| &check.id))),
         ("checks_body", checks.iter().any(|check| check.reads_body).then(|| "1".to_owned())),
         ("checks_optional", checks.iter().all(|check| check.is_optional).then(|| "1".to_owned())),
         ("check_headers", (!headers.is_empty()).then(|| Vec::from_iter(headers).join(","))),
         ("check_names", Some(list(|check| &check.name))),
+        ("check_bytes", numbers(|check| check.body_bytes)),
+        ("check_partial", numbers(|check| check.accepts_partial_body.into())),
+        ("check_responses", numbers(|check| check.sees_responses.into())),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name, value?))).chain(firewall).collect()
 }
@@ -82,7 +98,7 @@ impl Target {
         all
     }
 
-    /// Reads a parameter. The text does not record which check has a flag, so all of them get it.
+    /// Reads a parameter. A flag that starts with `checks_` does not record which check has it, so all of them get it.
     pub(crate) fn set_check_parameter(&mut self, name: &str, value: &str) -> Option<()> {
         let items = value.split(',').map(text::decode).collect::<Option<Vec<_>>>()?;
         match name {
@@ -92,6 +108,15 @@ impl Target {
             "checks_after" => self.checks_after = Some(value.parse().ok()?),
             "check_headers" => self.checks.first_mut()?.headers = items,
             "check_names" => self.checks.iter_mut().zip(items).for_each(|(check, name)| check.name = name),
+            "check_bytes" | "check_partial" | "check_responses" => {
+                for (check, item) in self.checks.iter_mut().zip(items) {
+                    match name {
+                        "check_bytes" => check.body_bytes = item.parse().ok()?,
+                        "check_partial" => check.accepts_partial_body = item == "1",
+                        _ => check.sees_responses = item == "1",
+                    }
+                }
+            }
             Check::FIREWALL => {
                 self.checks.extend(items.into_iter().map(|id| Check { id, name: name.to_owned(), ..Check::default() }));
             }

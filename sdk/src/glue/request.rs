@@ -4,8 +4,8 @@ use std::cell::{OnceCell, RefCell};
 
 use super::{config_error, error, unconfigured};
 use crate::{
-    Decision, Edits, HeaderEdit, PluginError, Request, RequestHandler, Response,
-    bindings::request::exports::haptic::plugin::request_handler as contract,
+    Decision, Edits, HeaderEdit, PluginError, Request, RequestHandler, Response, ResponseHead,
+    bindings::request::exports::haptic::plugin::{request_handler as contract, response_handler},
 };
 
 /// Creates this instance's handler from its JSON config and settings.
@@ -24,6 +24,33 @@ pub fn handle<T: RequestHandler>(
 ) -> Result<contract::Decision, contract::PluginError> {
     let plugin = plugin.get().ok_or_else(unconfigured)?;
     parse(request).and_then(|request| plugin.borrow_mut().handle(&request)).map(decision).map_err(error)
+}
+
+pub fn has_response_phase<T: RequestHandler>(plugin: &OnceCell<RefCell<T>>) -> bool {
+    plugin.get().is_some_and(|plugin| plugin.borrow().has_response_phase())
+}
+
+pub fn handle_response<T: RequestHandler>(
+    plugin: &OnceCell<RefCell<T>>,
+    response: response_handler::ResponseHead,
+) -> Result<contract::Decision, contract::PluginError> {
+    let plugin = plugin.get().ok_or_else(unconfigured)?;
+    let response_handler::ResponseHead { status, headers, context, method, scheme, authority, target, client, route } =
+        response;
+    let request = contract::Request {
+        method,
+        scheme,
+        authority,
+        target,
+        client,
+        route,
+        headers: Vec::new(),
+        body: Vec::new(),
+        body_complete: false,
+        claims: None,
+    };
+    let response = ResponseHead { status, headers, context, request: parse(request).map_err(error)? };
+    plugin.borrow_mut().handle_response(&response).map(decision).map_err(error)
 }
 
 fn parse(request: contract::Request) -> Result<Request, PluginError> {

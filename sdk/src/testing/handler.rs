@@ -4,9 +4,10 @@ use std::{cell::RefCell, collections::BTreeMap, net::Ipv4Addr, rc::Rc};
 
 use serde_json::Value;
 
-use crate::{Decision, HttpRequest, PluginError, Request, RequestHandler, Response, glue};
+use crate::{Decision, HttpRequest, PluginError, Request, RequestHandler, Response, ResponseHead, glue};
 
-/// One instance of a request handler. Only haptic validates decisions, so also run `haptic plugin test`.
+/// One instance of a request handler. Its state never expires. Only haptic enforces grants and limits, so also run
+/// `haptic plugin test`.
 pub struct Handler<H> {
     plugin: H,
     grants: Rc<RefCell<Grants>>,
@@ -15,9 +16,13 @@ pub struct Handler<H> {
 type Server = Box<dyn FnMut(&HttpRequest) -> Result<Response, String>>;
 
 #[derive(Default)]
-struct Grants {
+pub(crate) struct Grants {
     secrets: BTreeMap<String, Vec<u8>>,
     server: Option<Server>,
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) state: BTreeMap<String, Vec<u8>>,
+    pub(crate) data: BTreeMap<String, Vec<u8>>,
+    pub(crate) effects: Vec<String>,
 }
 
 thread_local! {
@@ -45,6 +50,18 @@ pub fn request(method: &str, url: &str) -> Request {
         is_body_complete: true,
         claims: None,
     }
+}
+
+/// Creates the input of the response phase, without headers or a context.
+pub fn response(request: &Request, status: u16) -> ResponseHead {
+    let request =
+        Request { headers: Vec::new(), body: Vec::new(), is_body_complete: false, claims: None, ..request.clone() };
+    ResponseHead { status, headers: Vec::new(), context: Vec::new(), request }
+}
+
+#[cfg(not(target_family = "wasm"))]
+pub(crate) fn with_grants<T>(call: impl FnOnce(&mut Grants) -> T) -> T {
+    CURRENT.with_borrow(|grants| call(&mut grants.borrow_mut()))
 }
 
 #[cfg(not(target_family = "wasm"))]
@@ -83,11 +100,39 @@ impl<H: RequestHandler> Handler<H> {
         self
     }
 
+    /// Gives the plugin a data file.
+    #[must_use]
+    pub fn with_data(self, name: impl Into<String>, content: impl Into<Vec<u8>>) -> Self {
+        self.grants.borrow_mut().data.insert(name.into(), content.into());
+        self
+    }
+
     /// Handles one request.
     pub fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
+        self.call(|plugin| plugin.handle(request))
+    }
+
+    /// Handles one response. Fails if the plugin has no response phase.
+    pub fn handle_response(&mut self, response: &ResponseHead) -> Result<Decision, PluginError> {
+        if !self.plugin.has_response_phase() {
+            return Err(PluginError::new("the plugin has no response phase; implement `has_response_phase`"));
+        }
+        self.call(|plugin| plugin.handle_response(response))
+    }
+
+    /// Returns the effects of the last call as the lines of a case, such as `path: /new`.
+    pub fn effects(&self) -> Vec<String> {
+        self.grants.borrow().effects.clone()
+    }
+
+    fn call(&mut self, call: impl FnOnce(&mut H) -> Result<Decision, PluginError>) -> Result<Decision, PluginError> {
+        self.grants.borrow_mut().effects.clear();
         CURRENT.set(Rc::clone(&self.grants));
-        let result = self.plugin.handle(request);
+        let result = call(&mut self.plugin);
         CURRENT.take();
+        if result.is_err() {
+            self.grants.borrow_mut().effects.clear();
+        }
         result
     }
 }

@@ -1,13 +1,18 @@
 //! Runs the cases of a request handler natively.
 
-use std::{collections::BTreeMap, fs, net::IpAddr, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    net::IpAddr,
+    path::Path,
+};
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::{
-    Decision, Edits, HeaderEdit, HttpRequest, Request, RequestHandler, Response,
-    testing::{Handler, request},
+    Decision, Edits, HeaderEdit, HttpRequest, Request, RequestHandler, Response, ResponseHead,
+    testing::{Handler, request, response},
 };
 
 /// A `case.json`. `haptic plugin test` rejects unknown fields and applies `grants`.
@@ -53,7 +58,19 @@ struct RequestText {
     body: String,
     body_complete: Option<bool>,
     claims: Option<Map<String, Value>>,
+    response: Option<HeadText>,
     expect: Option<DecisionText>,
+    #[serde(default)]
+    effects: BTreeSet<String>,
+}
+
+#[derive(Deserialize)]
+struct HeadText {
+    status: u16,
+    #[serde(default)]
+    headers: Vec<String>,
+    #[serde(default)]
+    context: String,
 }
 
 #[derive(Debug, PartialEq, Deserialize)]
@@ -114,11 +131,26 @@ fn check_case<H: RequestHandler>(path: &Path) -> Result<(), String> {
     let Ok(handler) = started else { return Ok(()) };
     let handler = secrets.into_iter().fold(handler, |handler, (name, value)| handler.with_secret(name, value));
     let mut handler = handler.with_http(move |sent| canned_response(&http, sent));
+    for file in fs::read_dir(path.with_file_name("../../data")).into_iter().flatten().flatten() {
+        let content = fs::read(file.path()).map_err(|error| format!("{}: {error}", file.path().display()))?;
+        handler = handler.with_data(file.file_name().to_string_lossy(), content);
+    }
     for (text, number) in requests.iter().zip(1..) {
-        let result = handler.handle(&text.to_request());
+        let result = match &text.response {
+            Some(HeadText { status, headers, context }) => handler.handle_response(&ResponseHead {
+                headers: headers.iter().map(|line| field(line)).collect(),
+                context: context.clone().into(),
+                ..response(&text.to_request(), *status)
+            }),
+            None => handler.handle(&text.to_request()),
+        };
         let actual = result.map_or_else(|error| DecisionText::Failed(error.to_string()), DecisionText::from);
         if text.expect.as_ref() != Some(&actual) {
             return Err(format!("request {number}\n  expected {:?}\n  but got  {actual:?}", text.expect));
+        }
+        let effects = BTreeSet::from_iter(handler.effects());
+        if effects != text.effects {
+            return Err(format!("request {number}\n  expected the effects {:?}\n  but got {effects:?}", text.effects));
         }
     }
     Ok(())

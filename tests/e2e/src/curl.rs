@@ -41,6 +41,7 @@ impl Curl {
         let output = Command::new("curl").args(&self.arguments).output().await.context("run curl")?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let text = String::from_utf8_lossy(&output.stdout);
+        let text = text.strip_prefix("HTTP/1.1 100 Continue\r\n\r\n").unwrap_or(&text);
         let (head, body) = text.split_once("\r\n\r\n").context("the response has no head")?;
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).context("no status line")?;
         Ok(HttpResponse { status, headers: headers(head), body: body.to_owned() })

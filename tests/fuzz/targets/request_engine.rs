@@ -72,7 +72,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         Action::Reply(reply) => {
             assert!(!decision.response.edits_of_reply(reply).added.iter().any(|it| breaks_line(&it.1)))
         }
-        Action::Close => {}
+        Action::Close | Action::Upload { .. } => {}
     }
 });
 
@@ -130,7 +130,9 @@ impl Environment for Maps<'_> {
 
     fn run_checks(&mut self, _: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
         let edits = HeaderEdits { removed: vec![b"a".to_vec()], added: self.headers.clone() };
-        Ok(Some(Rc::new(CheckResult::Continue { request: edits.clone(), response: edits })))
+        let path = (self.value.starts_with('/') && !self.value.contains('\n')).then(|| self.value.into());
+        let target = request_engine::TargetEdit { path, query: None };
+        Ok(Some(Rc::new(CheckResult::Continue { request: edits.clone(), response: edits, target })))
     }
 
     fn inspect(&mut self, _: &[&str], _: &[u8], _: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {

@@ -58,6 +58,8 @@ for _, name in ipairs({ "routing_path", "find_holder", "try_route", "try_decisio
 end
 core.register_action("find_route", { "http-req", "tcp-req" }, action(engine.find_route))
 core.register_action("decide", { "http-req" }, action(engine.decide))
+core.register_action("resume_upload", { "http-req" }, engine.resume_upload)
+core.register_action("review_response", { "http-res" }, engine.review_response)
 core.register_action("replace_error", { "http-res" }, action(engine.replace_error))
 core.register_action("edit_response", { "http-after-res" }, engine.edit_response)
 

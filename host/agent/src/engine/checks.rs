@@ -81,7 +81,7 @@ impl AgentTask {
         let files: Vec<_> = written.map(|file| CheckFile::parse(&file.path, file.digest, file.bytes())).collect();
         let host = &self.request_host;
         let lacking: Vec<_> = host.table().lacking_modules().map(|(path, module)| (path.clone(), module)).collect();
-        let needed = files.iter().filter_map(|file| file.module).chain(lacking.iter().map(|(_, module)| *module));
+        let needed = files.iter().flat_map(CheckFile::modules).chain(lacking.iter().map(|(_, module)| *module));
         let (stored, absent): (BTreeSet<_>, BTreeSet<_>) = needed.partition(|module| host.modules.contains(*module));
         // A module that the controller does not have either fails only its checks.
         let missing_modules: Vec<_> = absent.into_iter().filter(|module| manifest.modules.contains(module)).collect();

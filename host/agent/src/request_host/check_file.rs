@@ -12,7 +12,9 @@ pub(crate) struct CheckFile {
     pub(crate) digest: Digest,
     /// `None` if the file is not valid for this version.
     pub(super) spec: Option<Arc<CheckSpec>>,
-    pub(crate) module: Option<Digest>,
+    pub(super) module: Option<Digest>,
+    /// The plugin's data files, which the agent gets and stores like modules.
+    pub(super) data: Vec<Digest>,
     /// The identities of the keys that the check fetches.
     pub(super) key_sources: Vec<Digest>,
     pub(super) owner: Owner,
@@ -37,15 +39,22 @@ impl CheckFile {
     pub(crate) fn parse(path: &FilePath, digest: Digest, content: &[u8]) -> Self {
         // The parser's message is dropped, because it may quote a Secret.
         let spec = serde_json::from_slice::<CheckSpec>(content).ok().map(Arc::new);
-        let module = spec.as_ref().and_then(|spec| match &spec.kind {
-            CheckKind::Plugin(plugin) => plugin.module.parse().ok(),
+        let plugin = spec.as_ref().and_then(|spec| match &spec.kind {
+            CheckKind::Plugin(plugin) => Some(plugin),
             CheckKind::Jwt { .. } | CheckKind::Oidc { .. } | CheckKind::RateLimit => None,
         });
+        let module = plugin.and_then(|plugin| plugin.module.parse().ok());
+        let data = plugin.iter().flat_map(|plugin| plugin.data.values()).filter_map(|it| it.parse().ok()).collect();
         let identities =
             spec.iter().flat_map(|spec| spec.key_sources().into_iter().map(|it| it.identity(&spec.tenant)));
         let key_sources = identities.map(|identity| Digest::of(identity.as_bytes())).collect();
         let owner = serde_json::from_slice(content).unwrap_or_default();
-        Self { path: path.clone(), digest, spec, module, key_sources, owner }
+        Self { path: path.clone(), digest, spec, module, data, key_sources, owner }
+    }
+
+    /// Returns the digests of the module and the data files.
+    pub(crate) fn modules(&self) -> impl Iterator<Item = Digest> {
+        self.module.iter().chain(&self.data).copied()
     }
 
     /// Returns whether both files describe the same check of a plugin, whichever modules they name.

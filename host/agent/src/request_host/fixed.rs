@@ -36,6 +36,11 @@ impl FixedHost {
             {
                 compiled = process.add_module(*digest, module).await?;
             }
+            for (digest, file) in check.data.iter().filter_map(|digest| modules.get_key_value(digest)) {
+                if added.insert(*digest) {
+                    compiled = compiled.and(process.add_data(*digest, &file.wasm).await?);
+                }
+            }
             if let Err(error) = compiled.and(process.set_check(id, spec).await?) {
                 rejections.push(format!("the request host rejected a check of {}: {error}", spec.owner));
             }

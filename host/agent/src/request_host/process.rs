@@ -121,6 +121,11 @@ impl HostProcess {
         self.run(&command, &[&code.wasm[..], &image].concat(), COMPILE_TIMEOUT).await
     }
 
+    pub(super) async fn add_data(&mut self, digest: Digest, content: &[u8]) -> Result<Verdict, HostFailure> {
+        let command = Command::AddData { sha256: digest.to_string(), bytes: content.len() as u64 };
+        self.run(&command, content, COMMAND_TIMEOUT).await
+    }
+
     /// Starts to load a module in the background. With an empty image, the host compiles it.
     pub(super) async fn start_module(
         &mut self,

@@ -22,6 +22,7 @@ use crate::{
     request_host::{
         CheckFile, HostCommand, KeyStore, ModuleStore, Table, check_id,
         process::{COMPILE_TIMEOUT, HostFailure, HostProcess, Verdict},
+        uploads::UploadServer,
     },
 };
 
@@ -31,6 +32,8 @@ const STABLE_AFTER: Duration = Duration::from_secs(10);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// It applies while the first fetch of a provider's keys is running.
 const KEY_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Longer than the interval at which the host measures its memory.
+const MEMORY_CHECK_DELAY: Duration = Duration::from_millis(250);
 const COMPILE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Number of hosts that may fail while they load one module or check. It is then held back, so that the others run.
 const MAX_CRASHES: u32 = 2;
@@ -44,6 +47,7 @@ pub(super) struct Supervisor {
     socket: PathBuf,
     modules: Arc<ModuleStore>,
     keys: Arc<KeyStore>,
+    uploads: Arc<UploadServer>,
     table: watch::Sender<Table>,
     changes: watch::Receiver<Table>,
     log: Option<LineQueue>,
@@ -76,12 +80,14 @@ impl Supervisor {
         modules: &Arc<ModuleStore>,
         keys: &Arc<KeyStore>,
         table: &watch::Sender<Table>,
+        uploads: &Arc<UploadServer>,
     ) -> Self {
         Self {
             command: command.clone(),
             socket: socket.to_owned(),
             modules: modules.clone(),
             keys: keys.clone(),
+            uploads: uploads.clone(),
             table: table.clone(),
             changes: table.subscribe(),
             log: config.console.as_ref().map(|console| console.stderr.clone()),
@@ -116,6 +122,7 @@ impl Supervisor {
     async fn run_host(&mut self) -> Result<(), HostFailure> {
         let mut host = HostProcess::start(&self.command, &self.socket, self.log.clone()).map_err(HostFailure::Start)?;
         self.table.send_modify(|table| table.pid = host.pid());
+        self.uploads.listen().map_err(HostFailure::Start)?;
         let outcome = self.supervise(&mut host).await;
         if let Some(compilation) = self.compilation.take().filter(|_| outcome.is_err()) {
             self.record_crash(compilation.module);
@@ -193,7 +200,7 @@ impl Supervisor {
     async fn probe(&self, host: &mut HostProcess) -> Result<(), HostFailure> {
         self.metrics.set_request_host(Some(host.metrics(self.hang_timeout).await?));
         if self.socket.try_exists().unwrap_or(true) {
-            return Ok(());
+            return self.uploads.listen().map_err(HostFailure::Start);
         }
         Err(HostFailure::Control(io::Error::other("its socket was deleted")))
     }
@@ -229,9 +236,13 @@ impl Supervisor {
             self.table.send_modify(|table| table.complete(path, None, Ok(())));
             return Ok(());
         };
+        let mut has_data = Ok(());
+        for digest in &file.data {
+            has_data = has_data.and(self.add_data(host, *digest).await?);
+        }
         let compiled = match file.module {
-            Some(module) => self.add_module(host, module).await?,
-            None => Some(Ok(())),
+            Some(module) if has_data.is_ok() => self.add_module(host, module).await?,
+            _ => Some(has_data),
         };
         let Some(compiled) = compiled else {
             // A check runs its previous module meanwhile. The host rejects one without, and so applies its failure mode.
@@ -250,6 +261,29 @@ impl Supervisor {
         }
         self.table.send_modify(|table| table.complete(path, Some(file.digest), verdict));
         Ok(())
+    }
+
+    async fn add_data(&mut self, host: &mut HostProcess, digest: Digest) -> Result<Verdict, HostFailure> {
+        let known = self.table.borrow().module_verdict(digest);
+        if let Some(verdict) = known {
+            return Ok(verdict);
+        }
+        if self.is_held_back(digest) {
+            return Ok(Err(CRASHED.to_owned()));
+        }
+        let store = self.modules.clone();
+        let Ok(Some(content)) = spawn_blocking(move || store.read(digest)).await else {
+            return Ok(Err(format!("the pod does not have the data file {}", digest.short())));
+        };
+        // The host notices that it exceeds its memory only after it has replied.
+        self.record_crash(digest);
+        let verdict = host.add_data(digest, &content).await?;
+        drop(content);
+        sleep(MEMORY_CHECK_DELAY).await;
+        self.probe(host).await?;
+        self.crashes.remove(&digest);
+        self.table.send_modify(|table| table.complete_module(digest, verdict.clone()));
+        Ok(verdict)
     }
 
     /// Returns `None` while the host compiles this module, or another one before it.

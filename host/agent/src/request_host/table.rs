@@ -42,6 +42,8 @@ pub(crate) struct Table {
     retired: BTreeMap<FilePath, Option<Retirement>>,
     /// The modules that the current host has compiled, or its reason for rejecting them.
     host_modules: BTreeMap<Digest, Result<(), Rejection>>,
+    /// The start of the oldest upload whose checks have not run yet.
+    pub(super) oldest_upload: Option<Instant>,
     pub(super) pid: Option<u32>,
     /// The reason why no host is listening.
     pub(super) outage: Option<String>,
@@ -87,7 +89,8 @@ impl Table {
     /// Returns the rejected checks whose module never reached the host.
     pub(crate) fn lacking_modules(&self) -> impl Iterator<Item = (&FilePath, Digest)> {
         let settled = self.rejected.keys().filter(|path| !self.pending.contains(*path));
-        let modules = settled.filter_map(|path| Some((path, self.files.get(path)?.module?)));
+        let files = settled.filter_map(|path| self.files.get(path));
+        let modules = files.flat_map(|file| file.modules().map(|module| (&file.path, module)));
         modules.filter(|(_, module)| !self.host_modules.contains_key(module))
     }
 
@@ -147,7 +150,7 @@ impl Table {
             return false;
         }
         self.remove(&file.path);
-        if let Some(module) = file.module {
+        for module in file.modules() {
             *self.module_users.entry(module).or_default() += 1;
         }
         for source in &file.key_sources {
@@ -176,7 +179,7 @@ impl Table {
         let (now, mut expired, mut kept) = (Instant::now(), Vec::new(), Vec::new());
         for (path, retirement) in &mut self.retired {
             let retirement = retirement.get_or_insert_with(|| Retirement { since: now, workers: old_workers.to_vec() });
-            if now < retirement.since + GRACE {
+            if self.oldest_upload.unwrap_or(now) < retirement.since + GRACE {
                 continue;
             }
             if retirement.workers.iter().any(|worker| old_workers.contains(worker)) {
@@ -263,10 +266,10 @@ impl Table {
                 self.key_users.remove(source);
             }
         }
-        if let Some(module) = file.module
-            && let Some(users) = self.module_users.remove(&module).filter(|users| *users > 1)
-        {
-            self.module_users.insert(module, users - 1);
+        for module in file.modules() {
+            if let Some(users) = self.module_users.remove(&module).filter(|users| *users > 1) {
+                self.module_users.insert(module, users - 1);
+            }
         }
     }
 }

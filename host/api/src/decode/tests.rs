@@ -72,7 +72,7 @@ fn does_not_print_values_that_may_be_secret() {
         assert_eq!(
             decode_errors::<HAProxyPlugin>(&text),
             [
-                "8:7: spec.module.http.url is not valid (next step: correct it. The `https://` or `http://` URL of the component.)"
+                "8:7: spec.module.http.url is not valid (next step: correct it. The `https://` or `http://` URL of the file.)"
             ],
             "{url}"
         );

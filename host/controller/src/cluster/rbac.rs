@@ -19,7 +19,6 @@ use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::{config::ConfigObjects, declared::OwnedKind};
 use haptic_store::{FieldSelector, RawObject, WatchedResource};
 pub use objects::RbacObject;
-use serde::Deserialize;
 
 use crate::cluster::retained;
 
@@ -149,17 +148,6 @@ struct Features {
     events_everywhere: bool,
 }
 
-/// The part of an `HAProxyPlugin` that needs permissions. An error in the rest matters only if the plugin is used.
-#[derive(Deserialize)]
-struct PluginSource {
-    spec: PluginSourceSpec,
-}
-
-#[derive(Deserialize)]
-struct PluginSourceSpec {
-    module: api::PluginModule,
-}
-
 /// Grants access to haptic's own kinds: read and status access to the input kinds, and write access to the published
 /// kinds.
 fn grant_own_kinds(grants: &mut Grants, own_namespace: &Scope, config: &str) {
@@ -188,16 +176,13 @@ fn grant_plugin_references<'a>(
     plugins: impl IntoIterator<Item = &'a std::sync::Arc<RawObject>>,
 ) -> Result<(), Vec<Finding>> {
     for plugin in plugins {
-        let module = match serde_json::from_value::<PluginSource>(plugin.value()) {
-            Ok(source) => source.spec.module,
-            // The strict decoder reports the error with its file and line.
-            Err(_) => plugin.decode::<api::HAProxyPlugin>()?.spec.module,
-        };
-        if let Some(name) = module.oci.and_then(|oci| oci.pull_secret) {
-            grants.named(own_namespace, "", "secrets", Verbs::WATCH, &name);
+        if serde_json::from_value::<api::PluginModule>(plugin.value()["spec"]["module"].take()).is_err() {
+            // The strict decoder reports the error with its file and line. One in the rest matters only if the plugin is used.
+            plugin.decode::<api::HAProxyPlugin>()?;
         }
-        if let Some(config_map) = module.config_map {
-            grants.named(own_namespace, "", "configmaps", Verbs::WATCH, &config_map.name);
+        for object in haptic_pipeline::config::references(plugin) {
+            let resource = if &*object.kind == "Secret" { "secrets" } else { "configmaps" };
+            grants.named(own_namespace, "", resource, Verbs::WATCH, &object.name);
         }
     }
     Ok(())

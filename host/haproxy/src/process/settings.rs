@@ -13,6 +13,10 @@ pub const DRAINING_VARIABLE: &str = "proc.haptic_draining";
 pub const PASSWORD_SOCKET_VARIABLE: &str = "HAPTIC_PASSWORD_SOCKET";
 /// The environment variable with the address of the request host.
 pub const REQUEST_SOCKET_VARIABLE: &str = "HAPTIC_REQUEST_SOCKET";
+/// The environment variable with the address at which the agent receives large bodies for the request host.
+const UPLOAD_SOCKET_VARIABLE: &str = "HAPTIC_UPLOAD_SOCKET";
+/// The name of that socket, which is beside the request host's and has the same length.
+pub const UPLOAD_SOCKET_NAME: &str = "upload.sock";
 /// The environment variable with the TCP ports of HAProxy and of the agent's process, separated by `|`.
 pub const OWN_PORTS_VARIABLE: &str = "HAPTIC_OWN_PORTS";
 
@@ -87,6 +91,7 @@ impl Settings {
         let mut ports = ports::listening(config, |name| std::env::var(name).ok());
         ports.extend(&self.agent_ports);
         let ports: Vec<_> = ports.iter().map(u16::to_string).collect();
+        let upload_socket = self.request_socket.with_file_name(UPLOAD_SOCKET_NAME);
         let mut lines = vec![
             format!("stats socket {} mode 600 level admin", socket.display()),
             "stats maxconn 50".to_owned(),
@@ -98,6 +103,7 @@ impl Settings {
             assign("HAPTIC_NO_RESOLV_CONF", (!self.has_resolv_conf).then(|| "1".to_owned())),
             assign(PASSWORD_SOCKET_VARIABLE, password_socket.map(|path| format!("unix@{}", path.display()))),
             assign(REQUEST_SOCKET_VARIABLE, Some(format!("unix@{}", self.request_socket.display()))),
+            assign(UPLOAD_SOCKET_VARIABLE, Some(format!("unix@{}", upload_socket.display()))),
             assign(engine::PATH_VARIABLE, self.request_engine.as_ref().map(|path| path.display().to_string())),
             assign(engine::BUILD_VARIABLE, self.request_engine_build.clone()),
             "unsetenv HAPTIC_RATE_LIMIT_STORE HAPTIC_RATE_LIMIT_STORE_PASSWORD HAPTIC_REQUEST_PROXY".to_owned(),

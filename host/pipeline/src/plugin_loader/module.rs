@@ -1,12 +1,12 @@
-//! Resolves the source of a plugin's module: a ConfigMap, the binary, or a location to fetch from.
+//! Resolves the source of a plugin's module or data file: a ConfigMap, the binary, or a location to fetch from.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bytes::Bytes;
-use haptic_api::{ConfigMapModule, OciModule, PluginReason};
+use haptic_api::{ConfigMapModule, OciModule, PluginDataFile, PluginReason};
 use haptic_model::Digest;
-use haptic_plugin_fetch::{DockerConfig, ModuleRequest, Source};
+use haptic_plugin_fetch::{ContentKind, DockerConfig, ModuleRequest, Source};
 use haptic_store::RawObject;
 use serde_json::Value;
 
@@ -76,7 +76,33 @@ impl Module {
             _ => return Ok(None),
         };
         let (name, cosign_key) = (named.raw.name.to_string(), spec.cosign_key.clone());
-        Ok(Some(ModuleRequest { name, source, pin: pin(named), cosign_key }))
+        Ok(Some(ModuleRequest { name, source, pin: pin(named), cosign_key, kind: ContentKind::Module }))
+    }
+
+    /// Resolves one of a plugin's data files.
+    pub(super) fn of_data(
+        named: &NamedPlugin,
+        file: &PluginDataFile,
+        attached: &[Arc<RawObject>],
+    ) -> Result<Self, PluginError> {
+        let source = match (&file.oci, &file.http, &file.file, &file.config_map) {
+            (Some(oci), ..) => {
+                Source::Oci { image: oci.image.clone(), pull_secret: pull_secret(oci, find(named, attached))? }
+            }
+            (_, Some(http), ..) => Source::Http { url: http.url.clone() },
+            (_, _, Some(local), _) => Source::File { path: Path::new(named.directory.as_ref()).join(&local.path) },
+            (.., config_map) => {
+                let content = data_of_config_map(&config_map.clone().unwrap_or_default(), find(named, attached))?;
+                let digest = Digest::of(&content).to_string();
+                if digest != file.sha256 {
+                    let message = format!("its digest is {digest}, not {}", file.sha256);
+                    return Err(PluginError::new(PluginReason::DigestMismatch, message, "correct its sha256"));
+                }
+                return Ok(Self::Local(content));
+            }
+        };
+        let (name, pin) = (named.raw.name.to_string(), file.sha256.parse().ok());
+        Ok(Self::Remote(ModuleRequest { name, source, pin, cosign_key: None, kind: ContentKind::Data }))
     }
 }
 
@@ -90,6 +116,15 @@ fn find<'a>(named: &NamedPlugin, attached: &'a [Arc<RawObject>]) -> impl Fn(&str
     move |kind, name| {
         attached.iter().find(|object| *object.kind == *kind && object.namespace == namespace && *object.name == *name)
     }
+}
+
+fn data_of_config_map<'a>(
+    wanted: &ConfigMapModule,
+    find: impl Fn(&str, &str) -> Option<&'a Arc<RawObject>>,
+) -> Result<Bytes, PluginError> {
+    let text = find("ConfigMap", &wanted.name)
+        .and_then(|found| found.value()["data"][&wanted.key].as_str().map(str::to_owned));
+    text.map_or_else(|| from_config_map(wanted, &find), |text| Ok(text.into()))
 }
 
 fn from_config_map<'a>(
@@ -107,7 +142,7 @@ fn from_config_map<'a>(
     let value = found.value();
     let Some(text) = value.get("binaryData").and_then(|data| data.get(key)).and_then(Value::as_str) else {
         let plain = value.get("data").is_some_and(|data| data.get(key).is_some());
-        let next_step = if plain { "move the module from data to binaryData" } else { "fix module.configMap.key" };
+        let next_step = if plain { "move the module from data to binaryData" } else { "fix configMap.key" };
         return not_found(format!("the ConfigMap `{name}` has no `{key}` in its binaryData"), next_step);
     };
     let packed: String = text.split_ascii_whitespace().collect();

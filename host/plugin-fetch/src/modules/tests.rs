@@ -12,7 +12,13 @@ fn modules() -> Arc<Modules> {
 }
 
 fn wanted(source: Source) -> ModuleRequest {
-    ModuleRequest { name: "guard".to_owned(), source, pin: Some(Digest::of(b"module")), cosign_key: None }
+    ModuleRequest {
+        name: "guard".to_owned(),
+        source,
+        pin: Some(Digest::of(b"module")),
+        cosign_key: None,
+        kind: crate::ContentKind::Module,
+    }
 }
 
 #[tokio::test(start_paused = true)]

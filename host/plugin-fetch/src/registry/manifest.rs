@@ -63,6 +63,19 @@ impl Manifest {
         serde_json::from_slice(bytes).map_err(|_| not_wasm(image, "its manifest does not describe a single image"))
     }
 
+    /// Returns the layer that has a digest, whatever its type.
+    pub(crate) fn layer(&self, image: &ImageReference, digest: Digest) -> Result<WasmLayer, FetchError> {
+        let layer = self.layers.iter().find(|layer| layer.digest() == Some(digest)).ok_or_else(|| {
+            let message = format!("{image} has no layer with the digest {digest}");
+            FetchError::new(
+                Reason::DigestMismatch,
+                message,
+                "push the file as an uncompressed layer, or correct sha256",
+            )
+        })?;
+        Ok(WasmLayer { digest, size: layer.size })
+    }
+
     /// Returns the image's Wasm layer. Fails unless there is exactly one.
     pub(crate) fn wasm_layer(&self, image: &ImageReference) -> Result<WasmLayer, FetchError> {
         let wasm = |layer: &&Descriptor| [WASM_LAYER_TYPE, OLD_WASM_LAYER_TYPE].contains(&layer.media_type.as_str());

@@ -108,7 +108,13 @@ pub(crate) fn http(url: &str) -> ModuleRequest {
 }
 
 pub(crate) fn wanted(source: Source) -> ModuleRequest {
-    ModuleRequest { name: "guard".to_owned(), source, pin: Some(Digest::of(MODULE)), cosign_key: None }
+    ModuleRequest {
+        name: "guard".to_owned(),
+        source,
+        pin: Some(Digest::of(MODULE)),
+        cosign_key: None,
+        kind: haptic_plugin_fetch::ContentKind::Module,
+    }
 }
 
 /// Asserts that a fetch fails with `reason` and a hint, and returns the error.

@@ -72,6 +72,12 @@ async fn a_module_over_the_limit_is_not_downloaded() {
     assert!(error.to_string().contains(&large.len().to_string()), "{error}");
     let larger_limit = Transport::new(haptic_plugin_fetch::Limits { module_bytes: 4 << 20, ..limits() }).unwrap();
     assert_eq!(Fetcher::new(larger_limit, None).fetch(&large_one).await.unwrap(), large);
+
+    // A data file has its own limit, and is found by its digest.
+    let data = haptic_plugin_fetch::ModuleRequest { kind: haptic_plugin_fetch::ContentKind::Data, ..large_one };
+    assert_eq!(fetcher().fetch(&data).await.unwrap(), large);
+    let other = haptic_plugin_fetch::ModuleRequest { pin: Some(Digest::of(b"other")), ..data };
+    assert!(expect_failure(&fetcher(), &other, Reason::DigestMismatch).await.message.contains("no layer"));
 }
 
 #[tokio::test]

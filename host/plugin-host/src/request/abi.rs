@@ -1,4 +1,4 @@
-//! The types of `request.wit`, written by hand so that a call borrows the request instead of copying it.
+//! The types of `request.wit` and `response.wit`, written by hand so that a call borrows the request instead of copying it.
 
 use haptic_request::Headers;
 use wasmtime::{
@@ -8,17 +8,47 @@ use wasmtime::{
 
 use crate::{call::Call, v1::types::PluginError};
 
-const INTERFACE: &str = "haptic:plugin/request-handler@1.1.0";
+const INTERFACE: &str = "haptic:plugin/request-handler@1.2.0";
+const RESPONSE_INTERFACE: &str = "haptic:plugin/response-handler@1.2.0";
 
 // The lifetime only names the types. Each call shortens it, because `TypedFunc` is covariant.
 pub(super) type Configure<'a> = TypedFunc<(&'a str, &'a str), (Result<(), String>,)>;
 pub(super) type Handle<'a> = TypedFunc<(Request<'a>,), (Result<Decision, PluginError>,)>;
+pub(super) type HandleResponse<'a> = TypedFunc<(ResponseHead<'a>,), (Result<Decision, PluginError>,)>;
+
+/// The functions of one instance.
+pub(super) struct Exports {
+    pub(super) configure: Configure<'static>,
+    pub(super) handle: Handle<'static>,
+    pub(super) response: Option<ResponseExports>,
+}
+
+pub(super) struct ResponseExports {
+    pub(super) is_enabled: TypedFunc<(), (bool,)>,
+    pub(super) handle: HandleResponse<'static>,
+}
 
 /// The export indices of the contract's functions.
 #[derive(Clone, Copy)]
 pub(crate) struct HandlerIndices {
     configure: ComponentExportIndex,
     handle: ComponentExportIndex,
+    /// `is-enabled` and `handle-response`.
+    response: Option<[ComponentExportIndex; 2]>,
+}
+
+#[derive(ComponentType, Lower)]
+#[component(record)]
+pub(super) struct ResponseHead<'a> {
+    pub(super) status: u16,
+    pub(super) headers: &'a [(String, Vec<u8>)],
+    pub(super) context: &'a [u8],
+    pub(super) method: &'a str,
+    pub(super) scheme: &'a str,
+    pub(super) authority: &'a str,
+    pub(super) target: &'a str,
+    pub(super) client: &'a str,
+    pub(super) route: &'a str,
 }
 
 #[derive(ComponentType, Lower)]
@@ -94,15 +124,27 @@ impl HandlerIndices {
             index.ok_or_else(|| wasmtime::Error::msg(format!("the request handler has no export `{name}`")))
         };
         let interface = find(None, INTERFACE)?;
-        Ok(Self { configure: find(Some(&interface), "configure")?, handle: find(Some(&interface), "handle")? })
+        let response = match find(None, RESPONSE_INTERFACE) {
+            Ok(within) => Some([find(Some(&within), "is-enabled")?, find(Some(&within), "handle-response")?]),
+            Err(_) => None,
+        };
+        Ok(Self {
+            configure: find(Some(&interface), "configure")?,
+            handle: find(Some(&interface), "handle")?,
+            response,
+        })
     }
 
-    pub(super) fn load(
-        self,
-        store: &mut Store<Call>,
-        instance: &Instance,
-    ) -> wasmtime::Result<(Configure<'static>, Handle<'static>)> {
-        Ok((instance.get_typed_func(&mut *store, self.configure)?, instance.get_typed_func(store, self.handle)?))
+    pub(super) fn load(self, store: &mut Store<Call>, instance: &Instance) -> wasmtime::Result<Exports> {
+        let response = match self.response {
+            Some([is_enabled, handle]) => Some(ResponseExports {
+                is_enabled: instance.get_typed_func(&mut *store, is_enabled)?,
+                handle: instance.get_typed_func(&mut *store, handle)?,
+            }),
+            None => None,
+        };
+        let configure = instance.get_typed_func(&mut *store, self.configure)?;
+        Ok(Exports { configure, handle: instance.get_typed_func(store, self.handle)?, response })
     }
 
     /// Checks the types of the functions.

@@ -1,14 +1,17 @@
-//! The host functions of `secrets` and `http`.
+//! What a configured request handler may use, and the host functions of `secrets` and `http`.
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use haptic_request::{CheckError, Headers, Response};
-use wasmtime::{StoreContextMut, component::Linker};
+use haptic_request::{CheckError, Effects, Grants, Headers, Response};
+use wasmtime::{
+    StoreContextMut,
+    component::{ComponentNamedList, Lift, Linker, LinkerInstance, Lower},
+};
 
 use crate::{
     call::Call,
-    request::{abi, decision::validate_field},
+    request::{DataFiles, PolicyState, abi, decision::validate_field, effects, storage},
 };
 
 /// The HTTP client of one policy.
@@ -25,15 +28,26 @@ pub trait HttpCaller: Send + Sync {
     ) -> Result<Response, CheckError>;
 }
 
-/// The Secrets and the HTTP client of a configured request handler. All other instances have none.
+/// The grants of a configured request handler. All other instances have none.
 pub(crate) struct Granted {
+    pub(super) grants: Grants,
     pub(super) secrets: Arc<BTreeMap<String, String>>,
-    /// `None` if no URL is granted.
-    pub(super) http: Option<Arc<dyn HttpCaller>>,
+    pub(super) http: Arc<dyn HttpCaller>,
+    pub(super) state: Arc<dyn PolicyState>,
+    pub(super) data: DataFiles,
+    pub(super) phase: Phase,
+    /// The effects of the current call so far.
+    pub(super) effects: Effects,
     /// The deadline of the current request.
     pub(super) deadline: Instant,
     /// Whether an HTTP call of the current request failed at the deadline.
     pub(super) has_timed_out: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    Request,
+    Response,
 }
 
 /// The client of a plugin without granted URLs.
@@ -41,7 +55,7 @@ pub(super) struct NoHttp;
 
 const NO_URLS: &str = "no URL is granted; list it in `spec.request.grants.urls` of the HAProxyPlugin";
 
-/// Adds the `secrets` and `http` interfaces to the linker.
+/// Adds the interfaces of request handlers to the linker.
 pub(crate) fn link(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
     let get = |store: StoreContextMut<'_, Call>, (name,): (String,)| {
         let secrets = store.data().granted.as_ref().map(|granted| &granted.secrets);
@@ -56,21 +70,44 @@ pub(crate) fn link(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
             None => Err("HTTP calls are only possible while a request is handled".to_owned()),
         },))
     };
-    linker.instance("haptic:plugin/secrets@1.1.0")?.func_wrap("get", get)?;
-    linker.instance("haptic:plugin/http@1.1.0")?.func_wrap("send", send)
+    linker.instance("haptic:plugin/secrets@1.2.0")?.func_wrap("get", get)?;
+    linker.instance("haptic:plugin/http@1.2.0")?.func_wrap("send", send)?;
+    effects::link(linker)?;
+    storage::link(linker)
+}
+
+/// Defines a function that fails until the instance is configured.
+pub(super) fn define<Arguments: ComponentNamedList + Lift + 'static, Output: Lower + 'static>(
+    interface: &mut LinkerInstance<'_, Call>,
+    name: &str,
+    function: fn(&mut Granted, Arguments) -> Result<Output, String>,
+) -> wasmtime::Result<()> {
+    interface.func_wrap(name, move |mut store: StoreContextMut<'_, Call>, arguments: Arguments| {
+        let granted = store.data_mut().granted.as_mut();
+        let granted = granted.ok_or_else(|| "this is only possible while a request is handled".to_owned());
+        Ok((granted.and_then(|granted| function(granted, arguments)),))
+    })
+}
+
+pub(super) fn require(is_granted: bool, grant: &str) -> Result<(), String> {
+    let message =
+        || format!("the plugin lacks the grant `{grant}`; set it in `spec.request.grants` of the HAProxyPlugin");
+    is_granted.then_some(()).ok_or_else(message)
 }
 
 // === impl Granted ===
 
 impl Granted {
     fn send(&mut self, method: &str, url: &str, headers: &Headers, body: Vec<u8>) -> Result<abi::Response, String> {
-        let http = self.http.as_ref().ok_or(NO_URLS)?;
+        if self.grants.urls.is_empty() {
+            return Err(NO_URLS.to_owned());
+        }
         // With its own `host`, a plugin could reach other sites behind a granted address.
         for (name, value) in headers {
             validate_field(name, value).map_err(|error| error.to_string())?;
         }
         let result = if Instant::now() < self.deadline {
-            http.call(method, url, headers, body, self.deadline).map_err(|error| error.to_string())
+            self.http.call(method, url, headers, body, self.deadline).map_err(|error| error.to_string())
         } else {
             Err("the request's deadline has passed".to_owned())
         };

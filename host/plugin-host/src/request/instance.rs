@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc, time::Instant};
 
 use haptic_model::ports::PluginFailureKind;
-use haptic_request::{Decision, Grants, Request};
+use haptic_request::{Decision, Effects, Grants, Request, ResponseHead};
 use thiserror::Error;
 use wasmtime::Store;
 
@@ -13,13 +13,14 @@ use crate::{
     limits::{Limits, MemoryBudget},
     report::printable,
     request::{
-        abi,
+        DataFiles, ManualState, PolicyState, abi,
         decision::validate_decision,
-        grants::{Granted, HttpCaller, NoHttp},
+        grants::{Granted, HttpCaller, NoHttp, Phase},
         module::RequestModule,
     },
     stack::with_guest_stack,
     ticker::Ticker,
+    v1::types::PluginError,
     wasi::{ManualClock, Sources},
 };
 
@@ -30,6 +31,8 @@ const MAX_MESSAGE_BYTES: usize = 1024;
 pub struct RequestInstance {
     store: Store<Call>,
     handle: abi::Handle<'static>,
+    /// `None` if the plugin has no response phase with its settings.
+    handle_response: Option<abi::HandleResponse<'static>>,
     ticker: Ticker,
     is_usable: bool,
     /// A buffer for the client's address as text.
@@ -54,6 +57,9 @@ pub struct InstanceOptions {
     pub memory_budget: Option<Arc<dyn MemoryBudget>>,
     /// Called only if `grants` has URLs.
     pub http: Arc<dyn HttpCaller>,
+    /// Called only with the grant `state`.
+    pub state: Arc<dyn PolicyState>,
+    pub data: DataFiles,
 }
 
 /// An error creating an instance.
@@ -62,6 +68,8 @@ pub enum StartError {
     /// The plugin's own message about its config or settings.
     #[error("the plugin rejected its config or settings: {0}")]
     Settings(String),
+    #[error("the plugin has a response phase, but lacks the grant; set `responses: true` in `request.grants`")]
+    ResponsesNotGranted,
     #[error("during startup, the plugin {0}")]
     Failed(PluginFailureKind),
 }
@@ -71,8 +79,19 @@ pub enum StartError {
 impl RequestModule {
     /// Creates an instance and calls its `configure`.
     pub fn instantiate(&self, options: InstanceOptions, deadline: Instant) -> Result<RequestInstance, StartError> {
-        let InstanceOptions { name, config, settings, secrets, grants, clock, memory_bytes, memory_budget, http } =
-            options;
+        let InstanceOptions {
+            name,
+            config,
+            settings,
+            secrets,
+            grants,
+            clock,
+            memory_bytes,
+            memory_budget,
+            http,
+            state,
+            data,
+        } = options;
         let timeout = deadline.saturating_duration_since(Instant::now());
         let limits = Limits { timeout, memory_bytes, ..Limits::default() };
         let _in_flight = self.ticker.enter();
@@ -83,19 +102,29 @@ impl RequestModule {
         store.data_mut().sources = Sources { clock, real_random: grants.random };
         let started = with_guest_stack(|| {
             let instance = self.pre.instantiate(&mut store)?;
-            let (configure, handle) = self.indices.load(&mut store, &instance)?;
+            let abi::Exports { configure, handle, response } = self.indices.load(&mut store, &instance)?;
             let configure: abi::Configure<'_> = configure;
-            let (configured,) = configure.call(&mut store, (or_empty(&config), or_empty(&settings)))?;
-            Ok(configured.map(|()| handle))
+            if let (Err(message),) = configure.call(&mut store, (or_empty(&config), or_empty(&settings)))? {
+                return Ok(Err(message));
+            }
+            Ok(Ok(match response {
+                Some(response) if response.is_enabled.call(&mut store, ())?.0 => (handle, Some(response.handle)),
+                _ => (handle, None),
+            }))
         });
-        let handle = started
+        let (handle, handle_response) = started
             .map_err(|error| StartError::Failed(classify(&store, &error)))?
             .map_err(|message| StartError::Settings(printable(&message, MAX_MESSAGE_BYTES)))?;
+        if handle_response.is_some() && !grants.responses {
+            return Err(StartError::ResponsesNotGranted);
+        }
         // Granted only now, so that `configure` behaves as it did when the controller validated the settings.
-        let http = (!grants.urls.is_empty()).then_some(http);
-        store.data_mut().granted = Some(Granted { secrets, http, deadline, has_timed_out: false });
+        let (phase, effects) = (Phase::Request, Effects::default());
+        store.data_mut().granted =
+            Some(Granted { grants, secrets, http, state, data, phase, effects, deadline, has_timed_out: false });
         store.data_mut().end_request();
-        Ok(RequestInstance { store, handle, ticker: self.ticker.clone(), is_usable: true, client: String::new() })
+        let (ticker, client) = (self.ticker.clone(), String::new());
+        Ok(RequestInstance { store, handle, handle_response, ticker, is_usable: true, client })
     }
 }
 
@@ -106,7 +135,7 @@ fn or_empty(json: &str) -> &str {
 // === impl RequestInstance ===
 
 impl RequestInstance {
-    /// Returns the plugin's validated decision. After an error, check [`Self::is_usable`].
+    /// Returns the plugin's validated decision on a request, or on its response if it has one. After an error, check [`Self::is_usable`].
     ///
     /// A guest that is still running after `deadline` is stopped, once it has had its share of CPU time. See
     /// [`crate::GUARANTEED_CPU_DIVISOR`].
@@ -121,13 +150,23 @@ impl RequestInstance {
         let call = self.store.data_mut();
         call.renew(now, deadline - now);
         if let Some(granted) = &mut call.granted {
-            (granted.deadline, granted.has_timed_out) = (deadline, false);
+            (granted.deadline, granted.has_timed_out, granted.effects) = (deadline, false, Effects::default());
+            granted.phase = if request.response.is_some() { Phase::Response } else { Phase::Request };
         }
         // Otherwise, the ticks since the last call would make this one check its deadline, which is a system call.
         self.store.set_epoch_deadline(1);
         let outcome = self.call_guest(request);
         self.store.data_mut().end_request();
         outcome
+    }
+
+    /// Returns the effects of the last call. They count only if it has returned a decision.
+    pub fn take_effects(&mut self) -> Effects {
+        self.store.data_mut().granted.as_mut().map(|granted| std::mem::take(&mut granted.effects)).unwrap_or_default()
+    }
+
+    pub fn has_response_phase(&self) -> bool {
+        self.handle_response.is_some()
     }
 
     /// Returns whether the instance can handle more requests. It cannot after it was stopped in the middle of a call.
@@ -143,22 +182,14 @@ impl RequestInstance {
     fn call_guest(&mut self, request: &Request) -> Result<Decision, PluginFailureKind> {
         self.client.clear();
         write!(self.client, "{}", request.client).expect("writing to a String cannot fail");
-        let claims = request.claims.as_deref().map(|it| serde_json::to_string(it).expect("claims are JSON values"));
-        let request = abi::Request {
-            method: &request.method,
-            scheme: &request.scheme,
-            authority: &request.authority,
-            target: &request.target,
-            headers: &request.headers,
-            client: &self.client,
-            route: &request.route,
-            body: &request.body,
-            body_complete: request.is_body_complete,
-            claims: claims.as_deref(),
-        };
-        let handle: abi::Handle<'_> = self.handle;
         let _in_flight = self.ticker.enter();
-        let (result,) = with_guest_stack(|| handle.call(&mut self.store, (request,))).map_err(|error| {
+        let (store, client) = (&mut self.store, self.client.as_str());
+        let result = match (&request.response, self.handle_response) {
+            (None, _) => call_with_request(self.handle, store, request, client),
+            (Some(response), Some(handle)) => call_with_response(handle, store, request, response, client),
+            (Some(_), None) => return Ok(Decision::UNCHANGED),
+        };
+        let (result,) = result.map_err(|error| {
             self.is_usable = false;
             classify(&self.store, &error)
         })?;
@@ -170,8 +201,62 @@ impl RequestInstance {
             .map_err(|error| PluginFailureKind::Reported { message: printable(&error.message, MAX_MESSAGE_BYTES) })?
             .into();
         validate_decision(&decision).map_err(|error| PluginFailureKind::Contract { message: error.to_string() })?;
+        if request.response.is_some()
+            && matches!(&decision, Decision::Continue { request_edits, .. } if !request_edits.is_empty())
+        {
+            return Err(PluginFailureKind::Contract {
+                message: "the response phase cannot edit the request".to_owned(),
+            });
+        }
         Ok(decision)
     }
+}
+
+type GuestResult = wasmtime::Result<(Result<abi::Decision, PluginError>,)>;
+
+fn call_with_request(
+    handle: abi::Handle<'static>,
+    store: &mut Store<Call>,
+    request: &Request,
+    client: &str,
+) -> GuestResult {
+    let claims = request.claims.as_deref().map(|it| serde_json::to_string(it).expect("claims are JSON values"));
+    let request = abi::Request {
+        method: &request.method,
+        scheme: &request.scheme,
+        authority: &request.authority,
+        target: &request.target,
+        headers: &request.headers,
+        client,
+        route: &request.route,
+        body: &request.body,
+        body_complete: request.is_body_complete,
+        claims: claims.as_deref(),
+    };
+    let handle: abi::Handle<'_> = handle;
+    with_guest_stack(|| handle.call(store, (request,)))
+}
+
+fn call_with_response(
+    handle: abi::HandleResponse<'static>,
+    store: &mut Store<Call>,
+    request: &Request,
+    response: &ResponseHead,
+    client: &str,
+) -> GuestResult {
+    let response = abi::ResponseHead {
+        status: response.status,
+        headers: &response.headers,
+        context: &response.context,
+        method: &request.method,
+        scheme: &request.scheme,
+        authority: &request.authority,
+        target: &request.target,
+        client,
+        route: &request.route,
+    };
+    let handle: abi::HandleResponse<'_> = handle;
+    with_guest_stack(|| handle.call(store, (response,)))
 }
 
 // === impl InstanceOptions ===
@@ -189,6 +274,8 @@ impl InstanceOptions {
             memory_bytes: Limits::default().memory_bytes,
             memory_budget: None,
             http: Arc::new(NoHttp),
+            state: Arc::new(ManualState::new(ManualClock::default(), usize::MAX)),
+            data: DataFiles::default(),
         }
     }
 }

@@ -108,8 +108,9 @@ impl LoadedPlugin {
         Some(RequestModule { digest: self.digest, pre, indices, ticker, totals })
     }
 
-    /// Configures a request handler without any grant, under the plugin's limits. The arguments are JSON text. Blocks.
-    pub fn validate_settings(&self, config: &str, settings: &str) -> Result<(), StartError> {
+    /// Configures a request handler without any grant, under the plugin's limits, and returns whether it has a response
+    /// phase. The arguments are JSON text. Blocks.
+    pub fn validate_settings(&self, config: &str, settings: &str) -> Result<bool, StartError> {
         let Some(module) = self.request_module() else {
             let message = "it does not export `request-handler`".to_owned();
             return Err(StartError::Failed(super::PluginFailureKind::Contract { message }));
@@ -121,6 +122,9 @@ impl LoadedPlugin {
             ..InstanceOptions::new(self.name.clone())
         };
         let now = Instant::now();
-        module.instantiate(options, now.checked_add(self.limits.timeout).unwrap_or(now)).map(drop)
+        match module.instantiate(options, now.checked_add(self.limits.timeout).unwrap_or(now)) {
+            Err(StartError::ResponsesNotGranted) => Ok(true),
+            other => other.map(|_| false),
+        }
     }
 }

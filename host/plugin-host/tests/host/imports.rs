@@ -79,7 +79,7 @@ fn truncates_runtime_errors() {
     // A mistyped import of a supported interface, which the runtime quotes.
     let message =
         load_error(&importing("haptic:plugin/logging@1.0.0", &format!("(export \"{long}\" (func))"))).to_string();
-    assert!(message.contains("generation 1.1.0"), "{message}");
+    assert!(message.contains("generation 1.2.0"), "{message}");
     assert_sanitized(&message);
     // A component that is invalid because of a name in it.
     let message = load_error(&format!("(component (import \"url=<{long}\\1b\" (func)))")).to_string();
@@ -121,7 +121,7 @@ fn rejects_unsupported_generation() {
     for version in ["2.0.0", "0.9.0"] {
         let component = format!("(component {})", exporting(version, "(param \"config\" string)"));
         match load_error(&component) {
-            LoadErrorReason::Generation { found, served } => assert_eq!((found.as_str(), served), (version, "1.1.0")),
+            LoadErrorReason::Generation { found, served } => assert_eq!((found.as_str(), served), (version, "1.2.0")),
             other => panic!("{version}: {other:?}"),
         }
     }
@@ -135,5 +135,5 @@ fn rejects_supported_generation_with_wrong_type() {
     // `validate` is missing.
     let component = format!("(component {})", exporting("1.0.0", "(param \"config\" string)"));
     let message = load_error(&component).to_string();
-    assert!(message.contains("generation 1.1.0") && message.contains("validate"), "{message}");
+    assert!(message.contains("generation 1.2.0") && message.contains("validate"), "{message}");
 }

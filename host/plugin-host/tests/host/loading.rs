@@ -97,10 +97,10 @@ fn inspect_describes_the_module() {
     let inspected = inspect(&bytes).unwrap();
     assert_eq!(inspected.size, bytes.len() as u64);
     assert_eq!(inspected.sha256, Digest::of(&bytes));
-    assert_eq!(inspected.generation.as_deref(), Some("1.1.0"));
+    assert_eq!(inspected.generation.as_deref(), Some("1.2.0"));
     assert_eq!(inspected.contracts, [Contract::AuxiliaryFile]);
     assert!(!inspected.pure && inspected.refused_imports.is_empty());
-    assert!(inspected.imports.contains(&"haptic:plugin/files@1.1.0".to_owned()), "{:?}", inspected.imports);
+    assert!(inspected.imports.contains(&"haptic:plugin/files@1.2.0".to_owned()), "{:?}", inspected.imports);
     assert!(
         inspected.functions.contains(&"haptic:plugin/auxiliary-file-validator#validate".to_owned()),
         "{:?}",

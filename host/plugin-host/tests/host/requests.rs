@@ -64,7 +64,12 @@ fn options(settings: Value) -> InstanceOptions {
 fn granted(settings: Value) -> InstanceOptions {
     InstanceOptions {
         secrets: Arc::new([("api/token".to_owned(), "abc".to_owned())].into()),
-        grants: Grants { clock: true, random: true, urls: vec!["https://api.example/".to_owned()] },
+        grants: Grants {
+            clock: true,
+            random: true,
+            urls: vec!["https://api.example/".to_owned()],
+            ..Grants::default()
+        },
         http: Arc::new(Server),
         ..options(settings)
     }
@@ -94,6 +99,7 @@ fn get(target: &str) -> Request {
         body: Vec::new(),
         is_body_complete: true,
         claims: None,
+        response: None,
     }
 }
 
@@ -231,7 +237,7 @@ fn runs_a_thousand_instances() {
 #[test]
 fn clock_and_random_numbers_are_real_only_if_granted() {
     let twice = |clock, random| {
-        let grants = Grants { clock, random, urls: Vec::new() };
+        let grants = Grants { clock, random, ..Grants::default() };
         let options = InstanceOptions { grants, ..options(json!({ "clock": true, "random": true })) };
         [options.clone(), options].map(|options| observe(&mut start(options)))
     };
@@ -301,11 +307,12 @@ fn load_rejects_a_handler_with_the_wrong_types() {
 fn loaded_plugin_has_the_contract_and_validates_settings() {
     let bytes = guest("request");
     let plugin = shared_host().load(&unique("request"), &bytes, None, &built::settings(json!({ "a": 1 }))).unwrap();
-    assert_eq!((plugin.contracts(), plugin.generation()), (vec![Contract::Request], "1.1.0"));
+    assert_eq!((plugin.contracts(), plugin.generation()), (vec![Contract::Request], "1.2.0"));
     let inspection = shared_host().inspect(&bytes).unwrap();
     assert_eq!((inspection.contracts, inspection.refused_imports), (vec![Contract::Request], Vec::new()));
 
-    assert_eq!(plugin.validate_settings(plugin.config(), r#"{"echo":true}"#), Ok(()));
+    assert_eq!(plugin.validate_settings(plugin.config(), r#"{"echo":true}"#), Ok(false));
+    assert_eq!(plugin.validate_settings(plugin.config(), r#"{"on_response":{}}"#), Ok(true));
     assert!(matches!(plugin.validate_settings(plugin.config(), r#"{"echo":1}"#), Err(StartError::Settings(_))));
     assert!(matches!(plugin.validate_settings("{}", r#"{"on_configure":"trap"}"#), Err(StartError::Failed(_))));
 

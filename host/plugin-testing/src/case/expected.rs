@@ -1,5 +1,7 @@
 //! The expected result of a case, and its diff against the actual result.
 
+use std::collections::BTreeSet;
+
 use haptic_model::ports::{Diagnostic, FilterError, PluginFailureKind};
 use haptic_plugin_host::RawReport;
 use haptic_protocol_v1::{Response, ResponseVerdict};
@@ -146,6 +148,16 @@ impl Expectation for Expected {
 impl Expectation for DecisionText {
     fn lines(&self) -> Vec<String> {
         DecisionText::lines(self)
+    }
+}
+
+/// The effects of a request handler's call, in any order.
+#[derive(PartialEq)]
+pub(super) struct EffectLines(pub(super) BTreeSet<String>);
+
+impl Expectation for EffectLines {
+    fn lines(&self) -> Vec<String> {
+        self.0.iter().cloned().collect()
     }
 }
 

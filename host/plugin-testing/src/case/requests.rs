@@ -74,7 +74,8 @@ impl RequestDocument {
             return Err(format!("{url} is not granted; add a prefix of it to `grants.urls` {place}"));
         }
         let times = self.times()?;
-        if !times.is_empty() && !grants.clock {
+        // The time also makes state expire.
+        if !times.is_empty() && !grants.clock && !grants.state {
             return Err(format!("the case sets a time, but the plugin has no clock; set `grants.clock` {place}"));
         }
         let mut requests = self.plugin_requests()?;
@@ -94,6 +95,8 @@ impl RequestDocument {
             grants: grants.to_grants(),
             secrets: self.secrets.clone(),
             http: self.http.clone(),
+            data: project.data.clone(),
+            is_state_full: false,
             times,
         };
         Ok((environment, requests))

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::{
     case::{
         Call, Case, CaseError, CaseKind, Document, RequestDocument, Transcript,
-        expected::{Expectation, Expected},
+        expected::{EffectLines, Expectation, Expected},
         requests::Rejection,
         write_text,
     },
@@ -160,13 +160,22 @@ fn requests(
     }
     for ((text, request), number) in document.requests.iter_mut().zip(&requests).zip(1..) {
         let place = format!("request {number}: ");
-        let Handled { result, elapsed, unlisted_call } = handler.handle(request, probe.project.request.timeout());
+        if request.response.is_some() && !handler.has_response_phase() {
+            return Err(format!("{place}the plugin has no response phase; enable it, or remove `response`"));
+        }
+        let Handled { result, effects, elapsed, unlisted_call } =
+            handler.handle(request, probe.project.request.timeout());
         cost.add(elapsed, handler.memory_bytes(), request.body.len() as u64);
         if let Some(call) = unlisted_call {
             return Err(format!("{place}the plugin sent `{call}`; add its response to `http` in the case"));
         }
         let decision = result.map_err(|kind| format!("{place}the plugin {kind}"))?;
-        comparison.record(place, &mut text.expect, Ok(decision));
+        comparison.record(place.clone(), &mut text.expect, Ok(decision));
+        let [expected, actual] = [&text.effects, &effects].map(|lines| EffectLines(lines.iter().cloned().collect()));
+        if expected != actual {
+            comparison.record(place, &mut Some(expected), Ok(actual));
+        }
+        text.effects = effects;
     }
     Ok(())
 }

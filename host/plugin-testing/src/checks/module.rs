@@ -60,10 +60,10 @@ pub(super) fn generation(ctx: &Context<'_>) -> CheckOutcome {
     match &inspection.generation {
         Some(generation) if generation.starts_with("1.") => CheckOutcome::pass(generation.clone()),
         Some(generation) => CheckOutcome::fail(format!(
-            "the plugin targets the unsupported generation {generation}; build it against wit/haptic-plugin-1.1.0"
+            "the plugin targets the unsupported generation {generation}; build it against wit/haptic-plugin-1.2.0"
         )),
         None => CheckOutcome::fail(
-            "the component exports no haptic:plugin contract; export a world from wit/haptic-plugin-1.1.0",
+            "the component exports no haptic:plugin contract; export a world from wit/haptic-plugin-1.2.0",
         ),
     }
 }

@@ -32,7 +32,8 @@ pub(super) fn configure(ctx: &Context<'_>) -> CheckOutcome {
         Err(error) => return CheckOutcome::fail(format!("{error}; add a case with a valid `config` and `settings`")),
     };
     for RequestSample { name, environment, .. } in samples {
-        if let Err(error) = start(ctx, &Environment { grants: Grants::default(), ..environment.clone() }) {
+        let grants = Grants { responses: environment.grants.responses, ..Grants::default() };
+        if let Err(error) = start(ctx, &Environment { grants, ..environment.clone() }) {
             return CheckOutcome::fail(format!(
                 "case `{name}` without grants: {error}; use the clock and random numbers only in `handle`"
             ));
@@ -107,6 +108,13 @@ pub(super) fn claims(ctx: &Context<'_>) -> CheckOutcome {
     handle_variants(ctx, variants::claims)
 }
 
+pub(super) fn responses(ctx: &Context<'_>) -> CheckOutcome {
+    if !start(ctx, &samples(ctx)[0].environment).is_ok_and(|handler| handler.has_response_phase()) {
+        return CheckOutcome::skip("the plugin has no response phase");
+    }
+    handle_variants(ctx, variants::responses)
+}
+
 pub(super) fn grants(ctx: &Context<'_>) -> CheckOutcome {
     let (mut problems, mut opened, mut count) = (Vec::new(), Vec::new(), 0);
     for sample in samples(ctx) {
@@ -127,14 +135,17 @@ pub(super) fn grants(ctx: &Context<'_>) -> CheckOutcome {
         }
     }
     if count == 0 {
-        return CheckOutcome::skip("no case has `secrets` or `http`");
+        return CheckOutcome::skip("no case has `secrets`, `http`, data files or state");
     }
     let hint = "return a plugin error instead, so that the policy's `failurePolicy` decides";
     summarize(&problems, &opened, hint, format!("{count} failures handled"))
 }
 
 pub(super) fn state(ctx: &Context<'_>) -> CheckOutcome {
-    let is_repeatable = |sample: &&RequestSample| !sample.environment.grants.clock && !sample.environment.grants.random;
+    let is_repeatable = |sample: &&RequestSample| {
+        let Grants { clock, random, state, .. } = sample.environment.grants;
+        !clock && !random && !state
+    };
     let (mut problems, mut differences, mut count) = (Vec::new(), Vec::new(), 0);
     for RequestSample { name, environment, requests } in samples(ctx).iter().filter(is_repeatable) {
         count += requests.len();
@@ -157,7 +168,7 @@ pub(super) fn state(ctx: &Context<'_>) -> CheckOutcome {
         }
     }
     if count == 0 {
-        return CheckOutcome::skip("every case has a clock or random numbers");
+        return CheckOutcome::skip("every case has a clock, random numbers or shared state");
     }
     let hint = "a policy has several short-lived instances, so use state only as a cache";
     summarize(&problems, &differences, hint, format!("{count} requests, in a used and in a new instance"))

@@ -10,7 +10,7 @@ use std::{
 use haptic_model::ports::PluginFailureKind;
 use haptic_plugin_host::{
     GUARANTEED_CPU_DIVISOR, LoadedPlugin, ManualClock,
-    request::{InstanceOptions, RequestInstance, StartError},
+    request::{DataFiles, InstanceOptions, ManualState, RequestInstance, StartError},
     thread_cpu_time,
 };
 use haptic_request::{Grants, Request};
@@ -26,6 +26,8 @@ pub(crate) struct Environment {
     pub(crate) grants: Grants,
     pub(crate) secrets: BTreeMap<String, String>,
     pub(crate) http: Vec<CannedCall>,
+    pub(crate) data: DataFiles,
+    pub(crate) is_state_full: bool,
     /// The time since the Unix epoch at each request. Without any, the clock is the real one.
     pub(crate) times: Vec<Duration>,
 }
@@ -43,6 +45,8 @@ pub(crate) struct Handler {
 pub(crate) struct Handled {
     /// The error is a failure that a case cannot expect, such as a trap.
     pub(crate) result: Result<DecisionText, PluginFailureKind>,
+    /// The lines of the effects, if there is a decision.
+    pub(crate) effects: Vec<String>,
     /// Excludes the wait for a CPU.
     pub(crate) elapsed: Duration,
     /// An HTTP call that has no canned result, as `METHOD URL`.
@@ -66,6 +70,9 @@ impl Handler {
         let clock = ManualClock::default();
         clock.set(environment.times.first().copied().unwrap_or_default());
         options.clock = (!environment.times.is_empty()).then(|| clock.clone());
+        options.state =
+            Arc::new(ManualState::new(clock.clone(), if environment.is_state_full { 0 } else { usize::MAX }));
+        options.data = Arc::clone(&environment.data);
         let timeout = plugin.limits().timeout;
         let (started, cpu_time) = with_cpu_time(timeout, |deadline| module.instantiate(options, deadline));
         if cpu_time > timeout {
@@ -79,13 +86,18 @@ impl Handler {
         self.times.next().inspect(|time| self.clock.set(*time));
         let ((result, wall_time), cpu_time) =
             with_cpu_time(timeout, |deadline| crate::probe::time(|| self.instance.handle(request, deadline)));
+        let effects = if result.is_ok() { self.instance.take_effects().lines() } else { Vec::new() };
         let result = match result {
             _ if cpu_time > timeout => Err(timed_out(timeout)),
             Ok(decision) => Ok(DecisionText::from(&decision)),
             Err(PluginFailureKind::Reported { message }) => Ok(DecisionText::Failed(message)),
             Err(kind) => Err(kind),
         };
-        Handled { result, elapsed: wall_time.min(cpu_time), unlisted_call: self.http.unlisted.lock().take() }
+        Handled { result, effects, elapsed: wall_time.min(cpu_time), unlisted_call: self.http.unlisted.lock().take() }
+    }
+
+    pub(crate) fn has_response_phase(&self) -> bool {
+        self.instance.has_response_phase()
     }
 
     pub(crate) fn memory_bytes(&self) -> u64 {

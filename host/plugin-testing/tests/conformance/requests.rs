@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use crate::built::{guest, only, quick, result_of};
 
 /// The bug, the check that detects it, and the expected status and message.
-pub(crate) const BUGS: [(&str, &str, Status, &str); 12] = [
+pub(crate) const BUGS: [(&str, &str, Status, &str); 13] = [
     ("clock-at-start", "request-configure", Status::Failed, "without grants"),
     ("ignore-unknown-field", "request-unknown-field", Status::Warned, "in its settings"),
     ("trap-on-settings", "request-wrong-types", Status::Failed, "the weight is negative"),
@@ -18,6 +18,7 @@ pub(crate) const BUGS: [(&str, &str, Status, &str); 12] = [
     ("fail-on-header", "request-headers", Status::Warned, "without `x-user`: the plugin failed: no user"),
     ("trap-on-body", "request-bodies", Status::Failed, "all byte values: the plugin trapped"),
     ("trap-on-claims", "request-claims", Status::Failed, "with empty claims: the plugin trapped"),
+    ("trap-on-context", "request-responses", Status::Failed, "an empty response 101: the plugin trapped"),
     ("trap-on-secret", "request-grants", Status::Failed, "without the Secret `api/token`: the plugin trapped"),
     ("fail-open", "request-grants", Status::Warned, "unreachable: a request continues"),
     ("count-calls", "request-state", Status::Warned, "earlier requests change the decision on request 1"),
@@ -30,7 +31,7 @@ limits: {timeout: 2s}
 request:
   timeout: 200ms
   bodyBytes: 1024
-  grants: {secrets: [api], urls: [https://auth.example/v1/]}
+  grants: {responses: true, secrets: [api], urls: [https://auth.example/v1/]}
 ";
 const URL: &str = "https://auth.example/v1/check";
 
@@ -84,7 +85,8 @@ fn correct_handler_passes_every_listed_check() {
 #[test]
 fn each_bug_of_a_handler_is_detected_by_its_check() {
     for (mistake, check, status, expected) in BUGS {
-        let grants = json!({ "clock": mistake == "clock-at-start", "secrets": ["api"], "urls": [URL] });
+        let grants =
+            json!({ "clock": mistake == "clock-at-start", "responses": true, "secrets": ["api"], "urls": [URL] });
         let project = HandlerProject::new(json!({ "settings": { "mistake": mistake, "weight": 1 }, "grants": grants }));
         let (actual, message) = result_of(&project.run(&only(check)), check);
         assert!(actual == status && message.contains(expected), "`{mistake}`: {check} {actual:?}: {message}");
@@ -94,7 +96,7 @@ fn each_bug_of_a_handler_is_detected_by_its_check() {
 #[test]
 fn a_case_sets_the_time_of_a_plugin_with_a_clock() {
     let case = |time: &str| {
-        let grants = json!({ "clock": true, "secrets": ["api"], "urls": [URL] });
+        let grants = json!({ "clock": true, "responses": true, "secrets": ["api"], "urls": [URL] });
         HandlerProject::new(json!({ "settings": { "mistake": "clock-at-start" }, "grants": grants, "time": time }))
     };
     let result = |project: HandlerProject| result_of(&project.run(&only("denied")), "denied").1;
@@ -128,7 +130,7 @@ fn case_fails_with_the_next_step() {
         (request("body", json!("x".repeat(1025))), "raise `request.bodyBytes`"),
         (json!({ "http": [] }), "add its response to `http`"),
         (json!({ "secrets": { "other/token": "" } }), "add NAME to `grants.secrets` under `request`"),
-        (json!({ "grants": { "secrets": ["api"] } }), "to `grants.urls` of the case"),
+        (json!({ "grants": { "responses": true, "secrets": ["api"] } }), "to `grants.urls` of the case"),
         (json!({ "expect": { "config_refused": "no" } }), "the plugin accepted its config and settings"),
         (json!({ "settings": { "wieght": true } }), "unknown field `wieght`"),
         (json!({ "settings": { "mistake": "loop" } }), "ran longer than its limit of 200 ms"),

@@ -43,6 +43,7 @@ fn request(target: &str, headers: &[(&str, &str)]) -> Request {
         body: Vec::new(),
         is_body_complete: true,
         claims: None,
+        response: None,
     }
 }
 

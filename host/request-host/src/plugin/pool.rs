@@ -9,8 +9,7 @@ use std::{
 };
 
 use haptic_plugin_host::request::{InstanceOptions, PluginFailureKind, RequestInstance, RequestModule};
-use haptic_request::{Decision, Request};
-use haptic_request_checks::http::HttpClient;
+use haptic_request::Request;
 use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,
@@ -19,10 +18,11 @@ use tokio::{
 };
 
 use crate::{
+    check::Decided,
     failure::Failure,
     plugin::{
         PluginRuntime,
-        http::Caller,
+        caller::{Caller, Services},
         memory::{Account, Overhead},
     },
     tenant::Tenant,
@@ -34,7 +34,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 pub(super) struct Template {
     pub(super) module: RequestModule,
     pub(super) options: InstanceOptions,
-    pub(super) client: HttpClient,
+    pub(super) services: Services,
     pub(super) max_instances: usize,
 }
 
@@ -177,10 +177,14 @@ impl Pool {
 
     fn instantiate(&self) -> Result<Box<Instance>, Failure> {
         let overhead = self.account.reserve_overhead().ok_or(Failure::NoMemory)?;
-        let Template { module, options, client, .. } = &self.template;
-        let caller = Arc::new(Caller::new(client.clone(), Arc::clone(&self.tenant), self.runtime.clone()));
-        let options =
-            InstanceOptions { memory_budget: Some(self.account.clone()), http: caller.clone(), ..options.clone() };
+        let Template { module, options, services, .. } = &self.template;
+        let caller = Arc::new(Caller::new(services.clone(), Arc::clone(&self.tenant), self.runtime.clone()));
+        let options = InstanceOptions {
+            memory_budget: Some(self.account.clone()),
+            http: caller.clone(),
+            state: caller.clone(),
+            ..options.clone()
+        };
         let guest = module.instantiate(options, Instant::now() + START_TIMEOUT).map_err(Failure::of)?;
         Ok(Box::new(Instance { guest, caller, _overhead: overhead }))
     }
@@ -196,9 +200,10 @@ impl Lease {
         }
     }
 
-    pub(super) fn handle(&mut self, request: &Request, deadline: Instant) -> Result<Decision, Failure> {
+    pub(super) fn handle(&mut self, request: &Request, deadline: Instant) -> Result<Decided, Failure> {
         let mut instance = self.instance.take().expect("a lease is for one call");
         let result = instance.guest.handle(request, deadline);
+        let result = result.map(|decision| Decided { decision, effects: instance.guest.take_effects() });
         *instance.caller.thread.lock() = None;
         self.instance = Some(instance).filter(|instance| instance.guest.is_usable());
         result.map_err(|failure| match failure {

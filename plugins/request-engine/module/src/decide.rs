@@ -12,6 +12,7 @@ use crate::{
     session::{Session, Wait},
     subrequest,
     txn::Message,
+    upload,
 };
 
 /// A body that takes longer is streamed, or not mirrored.
@@ -42,7 +43,11 @@ pub(crate) fn convert(lua: &Lua, worker: &Worker, text: LuaString) -> BString {
     host.random = facts::read_random(&text);
     let Ok(decision) = worker.engine.decide(&mut host, &request) else { return BString::default() };
     let output = Output::of(&decision, &worker.settings, request.target);
-    let needs_body = matches!(&decision.action, Action::Forward(it) if it.buffers_body || !it.mirrors.is_empty());
+    let needs_body = match &decision.action {
+        Action::Forward(forward) => forward.buffers_body || !forward.mirrors.is_empty(),
+        Action::Upload { .. } => true,
+        Action::Reply(_) | Action::Close => false,
+    };
     if !output.is_text_only() || needs_body || decision.is_silent {
         return BString::default();
     }
@@ -82,12 +87,15 @@ fn apply(worker: &Worker, txn: &Txn, decision: Decision, target: &[u8]) -> Resul
     decision.error.inspect(|error| worker.warn(error));
     txn.edit(Message::Request, &output.request_edits)?;
     output.variables.iter().try_for_each(|(name, value)| txn.set_text(name, value))?;
+    if let Action::Upload { bytes } = decision.action {
+        upload::prepare(txn, bytes)?;
+    }
     // This comes last, because the rules deny a request without it.
     txn.set_text("txn.decision", &output.text)?;
     let (reply, buffers_body, mirrors) = match decision.action {
         Action::Forward(forward) => (None, forward.buffers_body, forward.mirrors),
         Action::Reply(reply) => (Some(reply), false, Vec::new()),
-        Action::Close => (None, false, Vec::new()),
+        Action::Close | Action::Upload { .. } => (None, false, Vec::new()),
     };
     Ok(Admitted { response: decision.response, reply, buffers_body, mirrors, waits_since: None })
 }

@@ -13,21 +13,22 @@ use mlua::{BString, Lua, LuaString, Value};
 use parking_lot::Mutex;
 use pcre2::bytes::{CaptureLocations, Regex, RegexBuilder};
 use request_engine::{
-    CheckCall, CheckResult, EngineError, Environment, FirewallVerdict, GroupRanges, HeaderEdits, Headers, Interrupt,
-    MapName, Search, Subrequest, Subresponse, TlsSession,
+    CheckCall, CheckResult, EngineError, Environment, FirewallVerdict, GroupRanges, Headers, Interrupt, MapName, Reply,
+    ResponseChecks, Review, Search, Subrequest, Subresponse, TlsSession,
     passwords::{PasswordAttempt, PasswordVerdict},
     rates::{RateLimit, RateLimiter},
 };
-use route_model::{read_block, text};
+use route_model::text;
 use sha2::{Digest as _, Sha256};
 
 use crate::{
     Txn, Worker,
     budget::TICK,
+    checks,
     facts::PrefixKeys,
     output::field_block,
     session::{Answer, Awaited, Blocker, Session, Wait},
-    subrequest,
+    subrequest, upload,
 };
 
 /// A request with a longer subject waits for its namespace's turn before the first match.
@@ -66,7 +67,11 @@ pub(crate) fn read_answer(worker: &Worker, txn: &Txn, session: &mut Session, res
     let answer = match session.awaited.take() {
         None => return Ok(()),
         Some(Awaited::Connections) => Answer::Connections(txn.get("txn.connection_count")?.unwrap_or(u64::MAX)),
-        Some(Awaited::Checks) => Answer::Checks(read_checks(txn)?.map(Rc::new)),
+        Some(Awaited::Checks) => Answer::Checks(checks::read_result(txn)?.map(Rc::new)),
+        Some(Awaited::Review) => {
+            txn.unset("txn.response_checks")?;
+            Answer::Review(checks::read_review(txn)?.map(Rc::new))
+        }
         // The rules remove each application that admits the request from the list, or replace it with a status.
         Some(Awaited::Firewall) => Answer::Firewall(match &txn.take("txn.firewalls")?[..] {
             b"," => FirewallVerdict::Admitted,
@@ -81,40 +86,6 @@ pub(crate) fn read_answer(worker: &Worker, txn: &Txn, session: &mut Session, res
     // The time of this wait does not count towards that for a turn.
     session.meter.deadline = None;
     Ok(())
-}
-
-fn read_checks(txn: &Txn) -> mlua::Result<Option<CheckResult>> {
-    let block = |name: &str| {
-        let block = txn.take(&format!("txn.checks.{name}"))?;
-        let texts =
-            read_block(&block).ok_or_else(|| mlua::Error::runtime("the request host has sent invalid headers"))?;
-        mlua::Result::Ok(texts.into_iter().map(<[u8]>::to_vec).collect::<Vec<_>>())
-    };
-    let fields = |name| {
-        let pairs = block(name)?
-            .as_chunks()
-            .0
-            .iter()
-            .map(|[name, value]| (name.to_ascii_lowercase(), value.clone()))
-            .collect::<Vec<_>>();
-        mlua::Result::Ok(pairs.into_iter().filter(|(name, _)| !name.is_empty()).collect())
-    };
-    let edits = |remove, add| {
-        let removed = block(remove)?.into_iter().filter(|name| !name.is_empty()).collect();
-        mlua::Result::Ok(HeaderEdits { removed, added: fields(add)? })
-    };
-    Ok(match &txn.take("txn.checks.result")?[..] {
-        b"continue" => Some(CheckResult::Continue {
-            request: edits("request_remove", "request_add")?,
-            response: edits("response_remove", "response_add")?,
-        }),
-        b"respond" => Some(CheckResult::Respond {
-            status: txn.get("txn.checks.status")?.unwrap_or(500),
-            headers: fields("response_add")?,
-            body: txn.take("txn.checks.body")?,
-        }),
-        _ => None,
-    })
 }
 
 impl<'a> Host<'a> {
@@ -158,14 +129,13 @@ impl<'a> Host<'a> {
         Interrupt::Pending
     }
 
-    /// Ends the action, so that the rules for `step` run.
+    /// Ends the action, so that the rules for a step run. `prepare` returns its name.
     fn wait_for_rules<T>(
         &mut self,
-        step: &str,
         awaited: Awaited,
-        prepare: impl FnOnce(&Txn) -> mlua::Result<()>,
+        prepare: impl FnOnce(&Txn) -> mlua::Result<&'static str>,
     ) -> Result<T, Interrupt> {
-        self.call(|txn| prepare(txn).and_then(|()| txn.set("txn.waits", step)))?;
+        self.call(|txn| txn.set("txn.waits", prepare(txn)?))?;
         Err(self.pause(Wait::None, Some(awaited)))
     }
 
@@ -289,8 +259,9 @@ impl Environment for Host<'_> {
     }
 
     fn count_connection(&mut self, key: &str) -> Result<u64, Interrupt> {
-        let prepare = |txn: &Txn| txn.set_text("txn.connection_key", &Sha256::digest(key)[..20]);
-        let answer = self.answer(|host| host.wait_for_rules("connections", Awaited::Connections, prepare))?;
+        let prepare =
+            |txn: &Txn| txn.set_text("txn.connection_key", &Sha256::digest(key)[..20]).map(|()| "connections");
+        let answer = self.answer(|host| host.wait_for_rules(Awaited::Connections, prepare))?;
         if let Answer::Connections(count) = answer { Ok(count) } else { Err(OUT_OF_ORDER) }
     }
 
@@ -318,16 +289,23 @@ impl Environment for Host<'_> {
     }
 
     fn run_checks(&mut self, call: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
-        let prepare = |txn: &Txn| {
-            txn.set("txn.check_ids", call.ids.join(","))?;
-            txn.set("txn.check_client", call.client.map(|client| client.to_string()).unwrap_or_default())?;
-            txn.set_text("txn.check_headers", &field_block(call.headers.iter()))?;
-            if call.is_outer { txn.set("txn.check_more", "1") } else { txn.unset("txn.check_more") }?;
-            if call.reads_body { txn.set("txn.check_body_bytes", i32::MAX) } else { txn.unset("txn.check_body_bytes") }
-        };
-        let step = if call.reads_body { "checks-with-body" } else { "checks" };
-        let answer = self.answer(|host| host.wait_for_rules(step, Awaited::Checks, prepare))?;
+        let answer = self.answer(|host| host.wait_for_rules(Awaited::Checks, |txn| checks::prepare_call(txn, call)))?;
         if let Answer::Checks(result) = answer { Ok(result) } else { Err(OUT_OF_ORDER) }
+    }
+
+    fn may_upload(&mut self) -> Result<bool, Interrupt> {
+        self.call(|txn| Ok(!txn.text("txn.may_upload")?.is_empty()))
+    }
+
+    fn review(&mut self, checks: &ResponseChecks, reply: &Reply) -> Result<Option<Rc<Review>>, Interrupt> {
+        let prepare = |txn: &Txn| {
+            checks::review_variables(checks).iter().try_for_each(|(name, value)| txn.set_text(name, value))?;
+            let headers = reply.headers.iter().map(|(name, value)| (&name[..], &value[..]));
+            txn.set_text("txn.check_headers", &field_block(headers))?;
+            txn.set("txn.check_status", reply.status).map(|()| "review")
+        };
+        let answer = self.answer(|host| host.wait_for_rules(Awaited::Review, prepare))?;
+        if let Answer::Review(result) = answer { Ok(result) } else { Err(OUT_OF_ORDER) }
     }
 
     fn inspect(&mut self, names: &[&str], target: &[u8], headers: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {
@@ -335,14 +313,17 @@ impl Environment for Host<'_> {
             let lines = headers.iter().flat_map(|(name, value)| [name, b": ", value, b"\r\n"]);
             txn.set_text("txn.firewall_headers", &bstr::concat(lines.chain([&b"\r\n"[..]])))?;
             txn.set_text("txn.firewall_target", target)?;
-            txn.set("txn.firewalls", format!(",{},", names.join(",")))
+            txn.set("txn.firewalls", format!(",{},", names.join(","))).map(|()| "firewall")
         };
-        let answer = self.answer(|host| host.wait_for_rules("firewall", Awaited::Firewall, prepare))?;
+        let answer = self.answer(|host| host.wait_for_rules(Awaited::Firewall, prepare))?;
         if let Answer::Firewall(verdict) = answer { Ok(verdict) } else { Err(OUT_OF_ORDER) }
     }
 }
 
-fn read_tls_session(txn: &Txn) -> mlua::Result<TlsSession> {
+pub(crate) fn read_tls_session(txn: &Txn) -> mlua::Result<TlsSession> {
+    if let Some(session) = upload::decode_tls_session(&txn.text(upload::TLS_SESSION)?) {
+        return Ok(session);
+    }
     let binary = |name| mlua::Result::Ok(txn.sample::<BString>(name, ())?.unwrap_or_default().into());
     let ca = |name| txn.get::<String>(name).map(Option::unwrap_or_default);
     let is_verified = txn.get::<i64>("sess.client_verified")?.is_some();

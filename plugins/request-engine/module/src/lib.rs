@@ -5,6 +5,7 @@
 //! [`session::Wait`] to `request-engine.lua`.
 
 mod budget;
+mod checks;
 mod decide;
 mod facts;
 mod host;
@@ -15,6 +16,7 @@ mod route;
 mod session;
 mod subrequest;
 mod txn;
+mod upload;
 
 use std::{
     cell::{Cell, RefCell},
@@ -87,6 +89,8 @@ fn start(lua: &Lua, settings: String) -> mlua::Result<Table> {
         ("find_route", bind(lua, &worker, route::step)?),
         ("try_decision", bind(lua, &worker, |lua, worker, input| Ok(decide::convert(lua, worker, input)))?),
         ("decide", bind(lua, &worker, decide::step)?),
+        ("resume_upload", bind(lua, &worker, upload::resume)?),
+        ("review_response", bind(lua, &worker, respond::review_response)?),
         ("replace_error", bind(lua, &worker, respond::replace_error)?),
         ("edit_response", bind(lua, &worker, respond::edit_response)?),
     ])

@@ -1,13 +1,13 @@
 //! Divides a decision between the variable `txn.decision`, which the rules apply, and what only an action can do.
 //!
-//! The variable starts with `forward`, `reply=STATUS` or `page=STATUS`. Parameters follow, each after a space.
+//! The variable starts with `forward`, `reply=STATUS`, `page=STATUS` or `upload`. Parameters follow, each after a space.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bstr::ByteSlice as _;
 use request_engine::{Action, Decision, Forward, HeaderEdits, Reply, ReplyBody};
 use route_model::write_block;
 
-use crate::Settings;
+use crate::{Settings, checks};
 
 /// Every buffer holds a text of this size.
 pub(crate) const SHORT_TEXT_BYTES: usize = 4096;
@@ -33,12 +33,18 @@ impl Output {
         let mut output = Self::default();
         let response_edits = match &decision.action {
             Action::Close => return output,
+            Action::Upload { .. } => return Self { text: b"upload".to_vec(), ..output },
             Action::Reply(reply) => {
                 output.add_reply(reply, "txn.reply");
                 Some(decision.response.edits_of_reply(reply))
             }
             Action::Forward(forward) => {
                 output.add_forward(forward, target);
+                if let Some(checks) = decision.response.checks() {
+                    output.variables.extend(checks::review_variables(checks));
+                    // The rules for responses see HAProxy's own errors only if these come from a hop.
+                    output.variables.push(("txn.metered", b"1".to_vec()));
+                }
                 if !output.add_blocks("request", &forward.headers, settings) {
                     output.request_edits = forward.headers.clone();
                 }

@@ -1,10 +1,10 @@
 //! The stages that need the response.
 
 use mlua::{Lua, Result, Value};
-use request_engine::{Headers, Interrupt, ResponsePlan};
+use request_engine::{Headers, Interrupt, Reply, ResponsePlan};
 
 use crate::{
-    Txn, Worker,
+    Txn, Worker, checks,
     host::Host,
     output::Output,
     session::{Awaited, Session, Wait},
@@ -20,6 +20,27 @@ fn status_of(txn: &Txn) -> Result<u16> {
     Ok(txn.sample("status", ())?.unwrap_or(0))
 }
 
+/// Applies the result of the plugins' response phases. The rules fail the response unless this removes their list.
+pub(crate) fn review_response(_: &Lua, _: &Worker, txn: Txn) -> Result<()> {
+    let mut session = Session::of(&txn)?;
+    let admitted = session.admitted.as_mut().ok_or_else(undecided)?;
+    admitted.reply = admitted.response.apply_review(checks::read_review(&txn)?.as_ref());
+    match &admitted.reply {
+        Some(reply) => replace_response(&txn, reply).and_then(|()| txn.set("txn.replaces_errors", 1))?,
+        // The decision's own edits are outdated.
+        None => txn.set("txn.decision", "forward")?,
+    }
+    txn.set("txn.edits_response", 1)?;
+    txn.unset("txn.response_checks")
+}
+
+fn replace_response(txn: &Txn, reply: &Reply) -> Result<()> {
+    let mut output = Output::default();
+    output.add_reply(reply, "txn.error_page");
+    output.variables.iter().try_for_each(|(name, value)| txn.set_text(name, value))?;
+    txn.set_text("txn.decision", &output.text)
+}
+
 /// Fetches the page for an error of the backend, and turns the decision into a reply with it.
 pub(crate) fn replace_error(lua: &Lua, worker: &Worker, (txn, _, result): (Txn, bool, Value)) -> Result<Wait> {
     let mut session = Session::of(&txn)?;
@@ -27,12 +48,10 @@ pub(crate) fn replace_error(lua: &Lua, worker: &Worker, (txn, _, result): (Txn, 
     let admitted = session.admitted.as_mut().ok_or_else(undecided)?;
     if let Some(Awaited::Response(name)) = awaited {
         admitted.reply = subrequest::read_response(worker, name, &result)?.and_then(ResponsePlan::error_page);
-        if let Some(reply) = &admitted.reply {
-            let mut output = Output::default();
-            output.add_reply(reply, "txn.error_page");
-            output.variables.iter().try_for_each(|(name, value)| txn.set_text(name, value))?;
-            txn.set_text("txn.decision", &output.text)?;
-        }
+        return admitted.reply.iter().try_for_each(|reply| replace_response(&txn, reply)).map(|()| Wait::None);
+    }
+    // A plugin has replaced the response.
+    if admitted.reply.is_some() {
         return Ok(Wait::None);
     }
     let Some(request) = admitted.response.error_page_request(status_of(&txn)?) else { return Ok(Wait::None) };

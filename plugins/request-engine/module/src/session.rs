@@ -8,7 +8,7 @@ use std::{
 use foldhash::HashMap;
 use mlua::{IntoLua, IntoLuaMulti, Lua, LuaString, MultiValue, ObjectLike as _, Table, UserData, UserDataRefMut};
 use request_engine::{
-    CheckResult, FirewallVerdict, GroupRanges, MapName, Subresponse, TlsSession, passwords::PasswordVerdict,
+    CheckResult, FirewallVerdict, GroupRanges, MapName, Review, Subresponse, TlsSession, passwords::PasswordVerdict,
 };
 
 use crate::{Txn, Worker, budget::Meter, decide::Admitted, passwords::AttemptKey};
@@ -40,12 +40,14 @@ pub(crate) enum Answer {
     Password(PasswordVerdict),
     Response(Option<Rc<Subresponse>>),
     Checks(Option<Rc<CheckResult>>),
+    Review(Option<Rc<Review>>),
     Firewall(FirewallVerdict),
 }
 
 pub(crate) enum Awaited {
     Connections,
     Checks,
+    Review,
     Firewall,
     Password(AttemptKey),
     /// The name whose address HAProxy resolves for the subrequest, if any.

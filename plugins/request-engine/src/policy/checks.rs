@@ -25,7 +25,8 @@ impl Evaluation<'_> {
                 self.response.check_caching = (!caching.is_empty()).then(|| bstr::join(", ", caching));
                 Err(self.reply_with(*status, headers.clone(), Some(body.clone()).filter(|body| !body.is_empty())))
             }
-            Some(CheckResult::Continue { request, response }) => {
+            Some(CheckResult::Continue { request, response, target }) => {
+                self.record_target_edit(target);
                 self.headers.apply(request);
                 // A header that the checks only add to may also have the client's values, so they do not decide on it.
                 request.removed.iter().filter(|_| is_outer).for_each(|name| self.identity.reserve(name));
@@ -40,8 +41,8 @@ impl Evaluation<'_> {
             return Ok(());
         }
         self.environment.note(format_args!("the firewall inspects the request with {}", names.join(", ")));
-        let target = self.forward.target.as_deref().unwrap_or(self.request.target);
-        match self.environment.inspect(names, target, &self.headers)? {
+        let target = self.edited_target();
+        match self.environment.inspect(names, &target, &self.headers)? {
             FirewallVerdict::Admitted => Ok(()),
             FirewallVerdict::Denied(status) => Err(Reply::error_page(status).into()),
         }

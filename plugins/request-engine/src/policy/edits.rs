@@ -4,7 +4,7 @@ use std::{mem::take, rc::Rc};
 
 use route_model::{Block, Filters};
 
-use super::{Evaluation, Step, Stickiness};
+use super::{Evaluation, Step, Stickiness, plugins::places_of};
 use crate::{
     ResponsePlan, Subrequest,
     headers::escape_value,
@@ -144,7 +144,9 @@ impl Evaluation<'_> {
             response_add.iter().flat_map(|headers| &headers.0).map(|[name, value]| Edit::add(name, value.as_str())),
         );
         edits.extend(checks);
-        for level in outer.into_iter().rev() {
+        edits.extend(self.target.levels[self.target.outer_count..].iter().flat_map(places_of));
+        for (mut level, of_object) in outer.into_iter().zip(&self.target.levels).rev() {
+            level.extend(places_of(of_object));
             let edits_caching = level.iter().any(|edit| edit.concerns("cache-control"));
             edits.extend(edits_caching.then_some(Edit::BeginOuter));
             edits.extend(level);
@@ -153,6 +155,6 @@ impl Evaluation<'_> {
         edits.extend(
             check_caching.into_iter().flat_map(|it| [Edit::remove("cache-control"), Edit::add("cache-control", it)]),
         );
-        ResponsePlan { edits, backend, error_service }
+        ResponsePlan { edits, backend, error_service, checks: self.response_checks() }
     }
 }

@@ -53,7 +53,7 @@ impl Evaluation<'_> {
         if self.entered > index {
             return Ok(());
         }
-        self.filters = &self.target.levels[index].filters;
+        (self.filters, self.reached) = (&self.target.levels[index].filters, index + 1);
         self.response.hsts = self.filters.hsts.clone().filter(|_| self.is_https);
         self.start_object(index)?;
         self.prepare_outer_response(index)?;

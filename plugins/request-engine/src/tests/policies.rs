@@ -24,6 +24,7 @@ fn outcome(world: &mut World, target: &Target, request: &str) -> String {
             format!("{status} {}", location.unwrap_or(body).trim_ascii().as_bstr())
         }
         Action::Close => "closed".to_owned(),
+        Action::Upload { bytes } => format!("upload {bytes}"),
     }
 }
 

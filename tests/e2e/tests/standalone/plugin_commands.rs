@@ -77,7 +77,7 @@ fn tests_a_directory_without_a_manifest_if_a_module_is_given() -> Result<()> {
     let tested = plugin(&project, &["test", ".", "--quick", "--module", &module()?, "--output", "json"])?;
     ensure!(tested.code == 0, "{}{}", tested.out, tested.err);
     let report: Value = serde_json::from_str(&tested.out)?;
-    ensure!(report["summary"]["failed"] == 0 && report["module"]["generation"] == "1.1.0", "{report}");
+    ensure!(report["summary"]["failed"] == 0 && report["module"]["generation"] == "1.2.0", "{report}");
     Ok(())
 }
 

@@ -10,6 +10,7 @@ mod firewall;
 mod grants;
 mod jwt;
 mod oidc;
+mod plugins;
 mod policies;
 mod providers;
 mod rate_limits;

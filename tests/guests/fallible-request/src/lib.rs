@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, time::SystemTime};
 
 use haptic_plugin_sdk::{
-    Decision, Edits, HeaderEdit, HttpRequest, NoConfig, PluginError, Request, RequestHandler, Response, secret,
+    Decision, Edits, HeaderEdit, HttpRequest, NoConfig, PluginError, Request, RequestHandler, Response, ResponseHead,
+    secret,
 };
 use serde::Deserialize;
 
@@ -33,6 +34,7 @@ enum Mistake {
     TrapOnBody,
     TrapOnClaims,
     TrapOnSecret,
+    TrapOnContext,
     FailOpen,
     CountCalls,
     Leak,
@@ -80,5 +82,14 @@ impl RequestHandler for Guest {
             Err(_) if self.mistake == Some(Mistake::FailOpen) => Ok(Decision::UNCHANGED),
             Err(error) => Err(error),
         }
+    }
+
+    fn has_response_phase(&self) -> bool {
+        true
+    }
+
+    fn handle_response(&mut self, response: &ResponseHead) -> Result<Decision, PluginError> {
+        assert!(self.mistake != Some(Mistake::TrapOnContext) || !response.context.is_empty());
+        Ok(Decision::UNCHANGED)
     }
 }

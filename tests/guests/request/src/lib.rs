@@ -1,5 +1,7 @@
 //! A request handler whose settings select what it does. With none, it lets every request continue unchanged.
 
+mod features;
+
 use std::{
     hash::{BuildHasher as _, RandomState},
     hint::black_box,
@@ -7,7 +9,8 @@ use std::{
 };
 
 use haptic_plugin_sdk::{
-    Decision, Edits, HeaderEdit, HttpRequest, Level, PluginError, Request, RequestHandler, Response, log, secret,
+    Decision, Edits, HeaderEdit, HttpRequest, Level, PluginError, Request, RequestHandler, Response, ResponseHead, log,
+    secret,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -55,6 +58,10 @@ struct Settings {
     respond: Option<Respond>,
     /// Responds with the request as JSON.
     echo: bool,
+    /// The uses of the grants of 1.2.0. Their results are in `x-steps`.
+    steps: Vec<features::Step>,
+    /// The steps of the response phase. It reports what it has seen in `x-seen`.
+    on_response: Option<Box<Settings>>,
 }
 
 #[derive(Clone, Copy, Deserialize)]
@@ -101,7 +108,38 @@ impl RequestHandler for Guest {
 
     fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
         self.calls += 1;
-        let settings = &self.settings;
+        self.decide(&self.settings, request, Vec::new())
+    }
+
+    fn has_response_phase(&self) -> bool {
+        self.settings.on_response.is_some()
+    }
+
+    fn handle_response(&mut self, response: &ResponseHead) -> Result<Decision, PluginError> {
+        let ResponseHead { status, headers, context, request, .. } = response;
+        let Request { method, scheme, authority, target, client, .. } = request;
+        let names: Vec<_> = headers.iter().map(|(name, _)| name.as_str()).collect();
+        let seen = format!(
+            "{status} {method} {scheme}://{authority}{target} {client} [{}] {}",
+            line(context),
+            names.join(",")
+        );
+        let settings =
+            self.settings.on_response.as_ref().ok_or_else(|| PluginError::new("there is no response phase"))?;
+        Ok(match self.decide(settings, request, vec![("x-seen".to_owned(), seen)])? {
+            Decision::Continue(edits) => Edits { request: Vec::new(), ..edits }.into(),
+            replacement @ Decision::Respond(_) => replacement,
+        })
+    }
+}
+
+impl Guest {
+    fn decide(
+        &self,
+        settings: &Settings,
+        request: &Request,
+        mut observed: Vec<(String, String)>,
+    ) -> Result<Decision, PluginError> {
         if !request.target.starts_with(&settings.when) {
             return Ok(Decision::UNCHANGED);
         }
@@ -114,7 +152,11 @@ impl RequestHandler for Guest {
             let until = Instant::now() + Duration::from_millis(settings.spin_ms);
             while Instant::now() < until {}
         }
-        let observed = self.observe();
+        observed.extend(self.observe());
+        if !settings.steps.is_empty() {
+            let results: Vec<_> = settings.steps.iter().map(|step| step.run(request)).collect();
+            observed.push(("x-steps".to_owned(), line(results.join("|").as_bytes())));
+        }
         let respond = |status, headers: &[(String, String)], body: String| {
             let response = Response::new(status).with_body(body);
             let headers = observed.iter().chain(headers).cloned();
@@ -132,9 +174,7 @@ impl RequestHandler for Guest {
         };
         Ok(Edits { request: edits(&settings.request), response: edits(&settings.response) }.into())
     }
-}
 
-impl Guest {
     fn observe(&self) -> Vec<(String, String)> {
         let mut observed = use_grants(&self.settings);
         observed.extend_from_slice(&self.at_start);

@@ -70,7 +70,7 @@ impl Template<'_> {
     /// Returns the directory of the WIT version that the template or its SDK is written against.
     fn generation(self) -> &'static str {
         match (self.language, self.contract) {
-            (NewLanguage::Rust, _) | (_, NewContract::Request) => "haptic-plugin-1.1.0",
+            (NewLanguage::Rust, _) | (_, NewContract::Request) => "haptic-plugin-1.2.0",
             _ => "haptic-plugin-1.0.0",
         }
     }

@@ -5,16 +5,19 @@ use std::{collections::BTreeMap, fs, net::IpAddr, sync::Arc, time::Instant};
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use haptic_api::PartialBody;
-use haptic_model::{Finding, FindingCode, ports::PluginFailure};
+use haptic_model::{
+    Finding, FindingCode,
+    ports::{PluginFailure, PluginFailureKind},
+};
 use haptic_plugin_host::{
     LoadedPlugin,
-    request::{HttpCaller, InstanceOptions, StartError},
+    request::{HttpCaller, InstanceOptions, RequestInstance, StartError},
 };
 use haptic_plugin_testing::{
     manifest::ManifestRequest,
-    request::{DecisionText, HeaderLine, RequestText},
+    request::{DecisionText, HeadText, HeaderLine, RequestText},
 };
-use haptic_request::{CheckError, Headers, Request, Response};
+use haptic_request::{CheckError, Headers, Request, Response, ResponseHead};
 use haptic_request_checks::http::HttpClient;
 use serde_json::{Map, Value};
 use tokio::runtime::Handle;
@@ -51,7 +54,16 @@ pub(super) struct RequestOptions {
     /// A value of a Secret that the request handler may read; can be repeated
     #[arg(long, value_name = "NAME/KEY=TEXT|@FILE")]
     secret: Vec<String>,
-    /// Grant `clock`, `random` or a URL prefix, in addition to the project's grants; can be repeated
+    /// Then pass a response with this status to the plugin's response phase, unless the plugin has responded itself
+    #[arg(long, value_name = "STATUS")]
+    response_status: Option<u16>,
+    /// A header of that response; can be repeated
+    #[arg(long, value_name = "NAME: VALUE", requires = "response_status")]
+    response_header: Vec<HeaderLine>,
+    /// A data file, in addition to those in the project's directory `data`; can be repeated
+    #[arg(long, value_name = "NAME=FILE")]
+    data_file: Vec<String>,
+    /// Grant `clock`, `random`, `responses`, `state`, `target` or a URL prefix, in addition to the project's grants; can be repeated
     #[arg(long, value_name = "GRANT")]
     grant: Vec<String>,
 }
@@ -80,20 +92,46 @@ impl RequestOptions {
         let failed = |kind| failure_finding(&PluginFailure { plugin: Arc::clone(name), kind });
         let options = self.instance_options(plugin, manifest)?;
         let finding = match module.instantiate(options, Instant::now() + plugin.limits().timeout) {
-            Ok(mut instance) => match instance.handle(&request, Instant::now() + manifest.timeout()) {
-                Ok(decision) => {
-                    let decision = DecisionText::from(&decision);
-                    let summary = decision.lines().join("\n") + "\n";
-                    return Ok(CallOutcome { decision: Some(decision), summary, ..CallOutcome::default() });
+            Ok(mut instance) => {
+                let lacks_phase = self.response_status.is_some() && !instance.has_response_phase();
+                ensure!(!lacks_phase, "plugin `{name}` has no response phase; remove --response-status");
+                match self.exchange(&mut instance, request, manifest) {
+                    Ok(outcome) => return Ok(outcome),
+                    Err(kind) => failed(kind),
                 }
-                Err(kind) => failed(kind),
-            },
+            }
+            Err(error @ StartError::ResponsesNotGranted) => {
+                Finding::error(FindingCode::PluginFailed, error.to_string()).hint("or pass --grant responses")
+            }
             Err(StartError::Failed(kind)) => failed(kind),
             Err(rejected @ StartError::Settings(_)) => {
                 Finding::error(FindingCode::PluginFailed, rejected.to_string()).hint("correct --config or --settings")
             }
         };
         Ok(CallOutcome { findings: vec![finding], ..CallOutcome::default() })
+    }
+
+    /// Runs the request phase, and then the response phase if there is a response.
+    fn exchange(
+        &self,
+        instance: &mut RequestInstance,
+        request: Request,
+        manifest: &ManifestRequest,
+    ) -> Result<CallOutcome, PluginFailureKind> {
+        let mut call = |request: &Request| {
+            let decision = instance.handle(request, Instant::now() + manifest.timeout())?;
+            Ok::<_, PluginFailureKind>((DecisionText::from(&decision), instance.take_effects()))
+        };
+        let (mut decision, effects) = call(&request)?;
+        let mut lines = [decision.lines(), effects.lines()].concat();
+        if let Some(status) = self.response_status.filter(|_| matches!(decision, DecisionText::Continue(_))) {
+            let head = HeadText { status, headers: self.response_header.clone(), context: String::new() }.to_head();
+            let response = Some(ResponseHead { context: effects.context, ..head });
+            let (second, effects) = call(&Request { response, ..request })?;
+            lines.extend([vec![format!("after the response {status}:")], second.lines(), effects.lines()].concat());
+            decision = second;
+        }
+        Ok(CallOutcome { decision: Some(decision), summary: lines.join("\n") + "\n", ..CallOutcome::default() })
     }
 
     fn request(&self, url: &str, manifest: &ManifestRequest) -> anyhow::Result<Request> {
@@ -129,12 +167,21 @@ impl RequestOptions {
             match grant.as_str() {
                 "clock" => options.grants.clock = true,
                 "random" => options.grants.random = true,
+                "responses" => options.grants.responses = true,
+                "state" => options.grants.state = true,
+                "target" => options.grants.target = true,
                 url => options.grants.urls.push(url.to_owned()),
             }
         }
+        options.data = manifest.data.clone();
+        for argument in &self.data_file {
+            let (name, file) = argument.split_once('=').context("--data-file must be NAME=FILE")?;
+            let content = fs::read(file).with_context(|| format!("reading {file}"))?;
+            Arc::make_mut(&mut options.data).insert(name.to_owned(), content.into());
+        }
         let client = HttpClient::new(&options.grants.urls)
             .ok()
-            .context("a grant must be `clock`, `random` or a URL prefix such as https://auth.example/v1/")?;
+            .context("a grant must be `clock`, `random`, `responses`, `state`, `target` or a URL prefix such as https://auth.example/v1/")?;
         options.http = Arc::new(BlockingClient { client, runtime: Handle::current() });
         Ok(options)
     }

@@ -25,7 +25,13 @@ fn missing(round: i64, wanted: &ModuleRequest) -> PluginState {
 async fn module_refresh_does_not_overwrite_newer_states() {
     let gate = passing_gate();
     let source = Source::File { path: "/nonexistent/m.wasm".into() };
-    let wanted = ModuleRequest { name: "guard".to_owned(), source, pin: None, cosign_key: None };
+    let wanted = ModuleRequest {
+        name: "guard".to_owned(),
+        source,
+        pin: None,
+        cosign_key: None,
+        kind: haptic_plugin_fetch::ContentKind::Module,
+    };
     gate.loader.modules().attempt(vec![wanted.clone()]).await;
     let rounds = 2_000;
     let refreshing = gate.clone();

@@ -2,7 +2,7 @@
 
 use std::{net::Ipv6Addr, sync::Arc};
 
-use haptic_request::Request;
+use haptic_request::{Request, ResponseHead};
 use serde_json::{Map, json};
 
 use crate::{
@@ -112,12 +112,44 @@ pub(super) fn claims(request: &Request) -> Vec<(String, Request)> {
     variants.list
 }
 
+pub(super) fn responses(request: &Request) -> Vec<(String, Request)> {
+    let mut variants = Variants::of(request);
+    let usual =
+        request.response.clone().unwrap_or(ResponseHead { status: 200, headers: Vec::new(), context: Vec::new() });
+    let mut add = |description: String, response| variants.add(description, |it| it.response = Some(response));
+    // haptic responds with some of these before the request phase, so the context is empty.
+    for status in [101, 200, 204, 304, 401, 403, 429, 503, 999] {
+        add(
+            format!("with an empty response {status}"),
+            ResponseHead { status, headers: Vec::new(), context: Vec::new() },
+        );
+    }
+    for (description, value) in [("empty", &b""[..]), ("not UTF-8", b"\xff\xfe"), ("very long", &[b'9'; LONG_BYTES])] {
+        let names = usual.headers.iter().map(|(name, _)| name.clone()).chain(["content-type".to_owned()]);
+        let headers = names.flat_map(|name| [(name.clone(), value.to_vec()), (name, value.to_vec())]).collect();
+        add(
+            format!("with response headers that are repeated and {description}"),
+            ResponseHead { headers, ..usual.clone() },
+        );
+    }
+    variants.list
+}
+
 pub(super) fn environments(environment: &Environment) -> Vec<(String, Environment)> {
     let mut variants = Variants::of(environment);
     for name in environment.secrets.keys() {
         variants.add(format!("without the Secret `{name}`"), |it| drop(it.secrets.remove(name)));
         variants.add(format!("with the Secret `{name}` empty"), |it| {
             it.secrets.insert(name.clone(), String::new());
+        });
+    }
+    if environment.grants.state {
+        variants.add("with a full state", |it| it.is_state_full = true);
+    }
+    for (name, content) in environment.data.iter() {
+        variants.add(format!("without the data file `{name}`"), |it| drop(Arc::make_mut(&mut it.data).remove(name)));
+        variants.add(format!("with the data file `{name}` cut in half"), |it| {
+            Arc::make_mut(&mut it.data).insert(name.clone(), content.slice(..content.len() / 2));
         });
     }
     for (index, call) in environment.http.iter().enumerate() {

@@ -120,7 +120,7 @@ fn route(name: &str, plugins: &Value) -> String {
     ingress(name, &format!("{name}.localhost"), "/", &[("haptic.rs/plugins", &plugins.to_string())], "web")
 }
 
-fn host_pid(haptic: &Haptic) -> Option<i32> {
+pub(super) fn host_pid(haptic: &Haptic) -> Option<i32> {
     let parent = format!("\nPPid:\t{}\n", haptic.pid());
     let mut pids = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     pids.find(|pid: &i32| {

@@ -257,7 +257,7 @@ fn mark(value: &str) -> Value {
 }
 
 /// Returns a RoutePolicy for targets of the form `KIND/NAME`.
-fn policy(name: &str, targets: &[&str], fields: &Value) -> String {
+pub(super) fn policy(name: &str, targets: &[&str], fields: &Value) -> String {
     let target = |(kind, name)| {
         let group = if kind == "Ingress" { "networking.k8s.io" } else { "gateway.networking.k8s.io" };
         json!({ "group": group, "kind": kind, "name": name })
@@ -268,7 +268,7 @@ fn policy(name: &str, targets: &[&str], fields: &Value) -> String {
     json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": metadata, "spec": spec }).to_string()
 }
 
-fn route(name: &str, path: &str) -> String {
+pub(super) fn route(name: &str, path: &str) -> String {
     let rule = json!({ "matches": [{ "path": { "value": path } }], "backendRefs": [{ "name": "web", "port": 80 }] });
     let route = json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",

@@ -14,14 +14,14 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
-const PASSWORD: &str = "hunter2";
+pub(super) const PASSWORD: &str = "hunter2";
 const LIMIT: usize = 200;
 const CONNECTIONS: usize = 2;
 const FALLBACKS: &str = "haptic_rate_limit_fallbacks_total";
 
 /// A server with a plain and a TLS port, which keeps nothing across a restart.
-struct Store {
-    address: String,
+pub(super) struct Store {
+    pub(super) address: String,
     directory: TempDir,
 }
 
@@ -63,7 +63,8 @@ async fn three_pods_share_a_limit_and_keep_their_own_while_the_store_is_down() -
     let counted = async || pods[0].metrics().await.ok().filter(|metrics| metrics.sum(FALLBACKS, &[]) >= 200.0);
     let exported = eventually("the fallbacks to be counted", counted).await.families;
     // The alerts and dashboards are checked against this table.
-    for (name, row) in documented_for_request_host()? {
+    // Only a plugin has counters of its own.
+    for (name, row) in documented_for_request_host()?.into_iter().filter(|(name, _)| !name.contains("plugin_events")) {
         let metric = exported.get(&name).with_context(|| format!("{name} is not exported"))?;
         assert_eq!((&metric.kind, metric.labels()), (&row.kind, row.labels), "{name}");
     }
@@ -109,7 +110,7 @@ async fn wait_for_store(pods: &[Pod], is_up: bool) {
 // === impl Store ===
 
 impl Store {
-    fn new(address: String) -> Result<Self> {
+    pub(super) fn new(address: String) -> Result<Self> {
         let (directory, ca) = (tempfile::tempdir()?, Authority::new("store")?);
         let pair = ca.issue(&Subject::agent().named(address.clone().leak()))?;
         for (name, text) in [("ca.crt", ca.pem()), ("tls.crt", &pair.certificate), ("tls.key", &pair.key)] {
@@ -118,7 +119,7 @@ impl Store {
         Ok(Self { address, directory })
     }
 
-    fn start(&self) -> Result<Child> {
+    pub(super) fn start(&self) -> Result<Child> {
         let spawn = |program| {
             Command::new(program)
                 .args(["--bind", &self.address, "--port", "6379", "--requirepass", PASSWORD, "--save", ""])

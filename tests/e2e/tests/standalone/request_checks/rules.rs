@@ -47,7 +47,7 @@ async fn applies_decisions(haproxy: HaproxyBuild) -> Result<()> {
         let seen: Value = serde_json::from_str(&request.send().await?.body)?;
         assert_eq!((&seen["body_bytes"], &seen["body_complete"]), (&json!(32_768), &json!(true)));
     }
-    for request in [post(32_769), post(100_000), post(32_768).header(&large)] {
+    for request in [post(32_769), post(100_000), post(32_769).header(&large)] {
         assert_eq!(request.send().await?.status, 413);
     }
     assert_eq!(shop.served(), served);

@@ -1,0 +1,110 @@
+//! Blocks a client for a while after a number of responses with 401 or 403.
+
+use std::{net::IpAddr, time::Duration};
+
+use haptic_plugin_sdk::{
+    Decision, NoConfig, PluginError, Request, RequestHandler, Response, ResponseHead, count, set_log_field, state,
+};
+use serde::Deserialize;
+
+/// It replaces the client's counter, so a ban needs no room in a full state.
+const BANNED: &[u8] = b"banned";
+const MAX_DURATION: Duration = Duration::from_hours(24);
+
+pub struct Ban {
+    failures: i64,
+    window: Duration,
+    duration: Duration,
+    statuses: Vec<u16>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Settings {
+    failures: u32,
+    window: String,
+    duration: String,
+    statuses: Vec<u16>,
+}
+
+haptic_plugin_sdk::export! { request: Ban }
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self { failures: 10, window: "1m".to_owned(), duration: "10m".to_owned(), statuses: vec![401, 403] }
+    }
+}
+
+impl RequestHandler for Ban {
+    type Config = NoConfig;
+    type Settings = Settings;
+
+    fn new(_: NoConfig, Settings { failures, window, duration, statuses }: Settings) -> Result<Self, String> {
+        let parse = |name: &str, text: &str| {
+            let duration = values::duration(text).filter(|it| (Duration::from_secs(1)..=MAX_DURATION).contains(it));
+            duration.ok_or_else(|| format!("`{name}` must be a duration from 1s to 24h, such as `10m`"))
+        };
+        if failures == 0 {
+            return Err("`failures` must be at least 1".to_owned());
+        }
+        if statuses.is_empty() || statuses.iter().any(|status| !(400..=599).contains(status)) {
+            return Err("`statuses` must list statuses from 400 to 599, such as [401, 403]".to_owned());
+        }
+        Ok(Self {
+            failures: failures.into(),
+            window: parse("window", &window)?,
+            duration: parse("duration", &duration)?,
+            statuses,
+        })
+    }
+
+    fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
+        Ok(if is_banned(&key_of(request.client))? { block() } else { Decision::UNCHANGED })
+    }
+
+    fn has_response_phase(&self) -> bool {
+        true
+    }
+
+    fn handle_response(&mut self, response: &ResponseHead) -> Result<Decision, PluginError> {
+        if !self.statuses.contains(&response.status) {
+            return Ok(Decision::UNCHANGED);
+        }
+        let key = key_of(response.request.client);
+        match state::increment(&key, 1, self.window) {
+            Ok(failures) if failures >= self.failures => {
+                state::set(&key, BANNED, self.duration)?;
+                report("banned");
+            }
+            Ok(_) => {}
+            // A password is checked before any plugin. A banned client must not learn from a 401 that it was wrong.
+            Err(_) if is_banned(&key)? => return Ok(block()),
+            // A flood from many addresses must not fail the responses to everyone else.
+            Err(_) => report("uncounted"),
+        }
+        Ok(Decision::UNCHANGED)
+    }
+}
+
+/// One subscriber usually has a whole /64 network.
+fn key_of(client: IpAddr) -> String {
+    match client {
+        IpAddr::V4(address) => address.to_string(),
+        IpAddr::V6(address) => format!("{:016x}", address.to_bits() >> 64),
+    }
+}
+
+fn is_banned(key: &str) -> Result<bool, PluginError> {
+    Ok(state::get(key)?.as_deref() == Some(BANNED))
+}
+
+fn block() -> Decision {
+    // The grants for the log and for counters are optional.
+    let _ = set_log_field("ban", "blocked");
+    let response = Response::new(403).with_header("cache-control", "no-store");
+    response.with_body("too many failed attempts; try again later\n").into()
+}
+
+fn report(event: &str) {
+    let _ = (count(event, "", 1), set_log_field("ban", event));
+}

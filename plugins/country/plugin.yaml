@@ -1,0 +1,5 @@
+name: country
+language: rust
+request:
+  timeout: 500ms
+  grants: {counters: 500, logFields: [country]}

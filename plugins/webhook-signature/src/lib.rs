@@ -1,0 +1,157 @@
+//! Verifies the HMAC signatures of webhooks in the forms of GitHub and Stripe, and rejects replays.
+
+use std::time::{Duration, SystemTime};
+
+use haptic_plugin_sdk::{
+    Decision, NoConfig, PluginError, Request, RequestHandler, Response, ResponseHead, count, secret, set_context, state,
+};
+use hmac::{Hmac, KeyInit as _, Mac as _};
+use serde::Deserialize;
+use sha2::Sha256;
+
+/// A delivery is remembered for twice the window, and state lives for at most a day.
+const MAX_WINDOW: Duration = Duration::from_hours(6);
+
+pub struct WebhookSignature {
+    format: Format,
+    secret: String,
+    window: Duration,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Settings {
+    format: String,
+    /// `NAME/KEY` of a granted Secret.
+    secret: String,
+    window: Option<String>,
+}
+
+#[derive(Clone, Copy)]
+enum Format {
+    /// `X-Hub-Signature-256: sha256=HEX` over the body.
+    GitHub,
+    /// `Stripe-Signature: t=SECONDS,v1=HEX,…` over `SECONDS.BODY`.
+    Stripe,
+}
+
+/// The content of a signature header.
+struct Signatures<'a> {
+    timestamp: Option<&'a str>,
+    /// Stripe sends several while a secret is being rotated.
+    candidates: Vec<&'a str>,
+}
+
+haptic_plugin_sdk::export! { request: WebhookSignature }
+
+impl RequestHandler for WebhookSignature {
+    type Config = NoConfig;
+    type Settings = Settings;
+
+    fn new(_: NoConfig, Settings { format, secret, window }: Settings) -> Result<Self, String> {
+        let format = match format.to_ascii_lowercase().as_str() {
+            "github" => Format::GitHub,
+            "stripe" => Format::Stripe,
+            _ => return Err("`format` must be `github` or `stripe`".to_owned()),
+        };
+        if !secret.contains('/') {
+            return Err("`secret` must be NAME/KEY of a granted Secret, such as `webhooks/github`".to_owned());
+        }
+        let window = values::duration(window.as_deref().unwrap_or("5m"));
+        let window = window.filter(|it| (Duration::from_secs(1)..=MAX_WINDOW).contains(it));
+        Ok(Self { format, secret, window: window.ok_or("`window` must be a duration from 1s to 6h, such as `5m`")? })
+    }
+
+    fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
+        if !request.is_body_complete {
+            return Ok(reject(413, "too_large", "the body is too large to verify"));
+        }
+        let Some(Signatures { timestamp, candidates }) = self.format.read(request) else {
+            return Ok(reject(401, "missing", "the signature is missing or malformed"));
+        };
+        let mut mac = self.mac()?;
+        timestamp.inspect(|timestamp| mac.update(format!("{timestamp}.").as_bytes()));
+        mac.update(&request.body);
+        let is_valid =
+            |hex: &&str| hex::decode(hex).is_ok_and(|signature| mac.clone().verify_slice(&signature).is_ok());
+        if !candidates.iter().any(is_valid) {
+            return Ok(reject(401, "invalid", "the signature is invalid"));
+        }
+        if let Some(timestamp) = timestamp
+            && !self.is_recent(timestamp)?
+        {
+            return Ok(reject(401, "expired", "the signature's time is outside the window"));
+        }
+        // The key is the computed signature, because a client could spell its own in another way.
+        let delivery = hex::encode(mac.finalize().into_bytes());
+        if state::increment(&delivery, 1, self.memory(timestamp))? > 1 {
+            return Ok(reject(409, "replayed", "this delivery has been received before"));
+        }
+        set_context(delivery)?;
+        report("valid");
+        Ok(Decision::UNCHANGED)
+    }
+
+    fn has_response_phase(&self) -> bool {
+        true
+    }
+
+    /// Forgets a delivery that the backend has not accepted, so that its sender can repeat it.
+    fn handle_response(&mut self, response: &ResponseHead) -> Result<Decision, PluginError> {
+        if !response.context.is_empty() && !(200..300).contains(&response.status) {
+            state::remove(&String::from_utf8_lossy(&response.context))?;
+        }
+        Ok(Decision::UNCHANGED)
+    }
+}
+
+impl WebhookSignature {
+    /// Returns how long a delivery is remembered. One from a clock that is ahead stays valid for twice the window.
+    fn memory(&self, timestamp: Option<&str>) -> Duration {
+        if timestamp.is_some() { self.window * 2 + Duration::from_secs(1) } else { self.window }
+    }
+
+    fn mac(&self) -> Result<Hmac<Sha256>, PluginError> {
+        let content = secret(&self.secret).unwrap_or_default();
+        let key = str::from_utf8(&content).map_or(&content[..], |text| values::file_content(text).as_bytes());
+        let mac = Hmac::new_from_slice(key).ok().filter(|_| !key.is_empty());
+        mac.ok_or_else(|| {
+            PluginError::new(format!("the Secret value `{}` is missing, empty or not granted", self.secret))
+        })
+    }
+
+    fn is_recent(&self, timestamp: &str) -> Result<bool, PluginError> {
+        let now = SystemTime::UNIX_EPOCH.elapsed().ok().filter(|now| !now.is_zero());
+        let now = now.ok_or_else(|| PluginError::new("the plugin lacks the grant `clock`"))?;
+        Ok(timestamp.parse().is_ok_and(|time: u64| time.abs_diff(now.as_secs()) <= self.window.as_secs()))
+    }
+}
+
+impl Format {
+    fn read(self, request: &Request) -> Option<Signatures<'_>> {
+        Some(match self {
+            Self::GitHub => {
+                let signature = request.header("x-hub-signature-256")?.strip_prefix("sha256=")?;
+                Signatures { timestamp: None, candidates: vec![signature] }
+            }
+            Self::Stripe => {
+                let items = request.header("stripe-signature")?.split(',').map(str::trim);
+                let timestamp = items.clone().find_map(|item| item.strip_prefix("t="))?;
+                Signatures {
+                    timestamp: Some(timestamp),
+                    candidates: items.filter_map(|it| it.strip_prefix("v1=")).collect(),
+                }
+            }
+        })
+    }
+}
+
+fn reject(status: u16, result: &str, reason: &str) -> Decision {
+    report(result);
+    Response::new(status).with_body(format!("{reason}\n")).into()
+}
+
+fn report(result: &str) {
+    // The grant for counters is optional.
+    let _ = count("signatures", result, 1);
+}
