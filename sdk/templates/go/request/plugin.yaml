@@ -12,6 +12,8 @@ limits:
   outputBytes: 64Ki
 # The component imports WASI's clocks and random numbers, which are real only if the operator grants them.
 pure: false
-# The fields of `spec.request` in an HAProxyPlugin. `grants` can add a clock, random numbers, Secrets and URLs.
+# The fields of `spec.request` in an HAProxyPlugin.
 request:
   timeout: 100ms
+  bodyBytes: 0
+  grants: {}

@@ -2,6 +2,7 @@
 //! every template in every language, and the commands' errors.
 
 mod go;
+mod grants;
 mod panics;
 mod pull;
 

@@ -13,6 +13,23 @@ type RequestHandler interface {
 	Handle(request Request) (Decision, error)
 }
 
+// ResponseHandler is a [RequestHandler] with a response phase, which needs the grant `responses`.
+type ResponseHandler interface {
+	// HandleResponse edits the headers of a response with [Continue.Response], or replaces it. It may run in another
+	// instance than Handle, so pass data with [SetContext].
+	HandleResponse(response ResponseHead) (Decision, error)
+}
+
+// ResponseHead is a response of the backend or of haptic, without its body.
+type ResponseHead struct {
+	Status  uint16
+	Headers Headers
+	// Context is empty if haptic has responded before the plugin's turn.
+	Context []byte
+	// Request has no headers, body or claims.
+	Request Request
+}
+
 // Request is a request as the client sent it, with the header edits of the route's earlier checks.
 type Request struct {
 	Method string
@@ -27,7 +44,7 @@ type Request struct {
 	Client string
 	// Route is the route's name, as in the access log.
 	Route string
-	// Body is the start of the body. It is empty unless the operator lets the plugin read bodies.
+	// Body is the body, up to its limit. It is empty unless the operator lets the plugin read bodies.
 	Body []byte
 	// BodyComplete reports whether Body is the whole body.
 	BodyComplete bool
@@ -125,9 +142,16 @@ func configureHandler(config, settings Config) error {
 	return requestHandler.configure(config)
 }
 
-func decide(request Request) (edits Continue, response *Response, err error) {
+// decide runs the response phase if there is a head, and otherwise the request phase.
+func decide(request Request, head *ResponseHead) (edits Continue, response *Response, err error) {
 	defer catchPanic(&err)
-	decision, err := requestHandler.plugin.Handle(request)
+	var decision Decision
+	if head == nil {
+		decision, err = requestHandler.plugin.Handle(request)
+	} else {
+		head.Request = request
+		decision, err = requestHandler.plugin.(ResponseHandler).HandleResponse(*head)
+	}
 	if err == nil && decision == nil {
 		err = errors.New("the handler returned nil; return haptic.Continue{} to let a request continue")
 	}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -40,7 +41,15 @@ type testRequest struct {
 	Headers                          []string
 	BodyComplete                     *bool
 	Claims                           json.RawMessage
+	Response                         *testHead
 	Expect                           any
+	Effects                          []string
+}
+
+type testHead struct {
+	Status  uint16
+	Headers []string
+	Context string
 }
 
 // current is the case whose request is being handled.
@@ -83,6 +92,7 @@ func CheckRequestCases(t *testing.T, directory string) {
 			if err != nil {
 				t.Fatalf("reading %s: %v", path, err)
 			}
+			state, dataDirectory = map[string][]byte{}, filepath.Join(directory, "..", "data")
 			test.run(t)
 		})
 	}
@@ -99,13 +109,21 @@ func (test requestCase) run(t *testing.T) {
 	current = test
 	defer func() { current = requestCase{} }()
 	for _, request := range test.Requests {
+		effects = nil
 		compare(t, request.run(), request.Expect)
+		if !slices.Equal(slices.Sorted(slices.Values(effects)), slices.Sorted(slices.Values(request.Effects))) {
+			t.Errorf("unexpected effects\n  actual: %v\nexpected: %v", effects, request.Effects)
+		}
 	}
 }
 
 func (test testRequest) run() outcome {
 	scheme, rest, _ := strings.Cut(test.URL, "://")
 	end := strings.IndexAny(rest+"/", "/?")
+	var head *ResponseHead
+	if test.Response != nil {
+		head = &ResponseHead{Status: test.Response.Status, Headers: parseHeaders(test.Response.Headers), Context: []byte(test.Response.Context)}
+	}
 	edits, response, err := decide(Request{
 		Method:       cmp.Or(test.Method, "GET"),
 		Scheme:       scheme,
@@ -117,9 +135,10 @@ func (test testRequest) run() outcome {
 		Body:         []byte(test.Body),
 		BodyComplete: test.BodyComplete == nil || *test.BodyComplete,
 		Claims:       test.Claims,
-	})
+	}, head)
 	switch {
 	case err != nil:
+		effects = nil
 		return outcome{"failed": err.Error()}
 	case response != nil:
 		result := testResponse{Status: response.Status, Body: string(response.Body)}

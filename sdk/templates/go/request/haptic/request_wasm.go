@@ -1,6 +1,6 @@
 package haptic
 
-// This file binds the world `request` of haptic:plugin@1.1.0.
+// This file binds the world `request-response` of haptic:plugin@1.2.0.
 
 import (
 	"errors"
@@ -13,10 +13,13 @@ const decisionContinue, decisionRespond = 0, 1
 // requestWords is the size of a request, which the host passes in memory.
 const requestWords = 20
 
-//go:wasmimport haptic:plugin/secrets@1.1.0 get
+// responseWords is the size of a response-head.
+const responseWords = 17
+
+//go:wasmimport haptic:plugin/secrets@1.2.0 get
 func hostSecret(name, nameLength uint32, result unsafe.Pointer)
 
-//go:wasmimport haptic:plugin/http@1.1.0 send
+//go:wasmimport haptic:plugin/http@1.2.0 send
 func hostSend(method, methodLength, url, urlLength, headers, headerCount, body, bodyLength uint32, result unsafe.Pointer)
 
 // useHostClocks is provided by `haptic plugin build`. It must be off whenever the host may allocate, because the
@@ -28,20 +31,41 @@ func useHostClocks(isOn bool) (wasOn bool)
 // hostResult is global for the same reason as [returned].
 var hostResult [6]uint32
 
-//go:wasmexport haptic:plugin/request-handler@1.1.0#configure
+//go:wasmexport haptic:plugin/request-handler@1.2.0#configure
 func configureRequestHandler(config, configLength, settings, settingsLength uint32) uint32 {
 	useHostClocks(true)
 	defer useHostClocks(false)
 	return lendOutcome(configureHandler(take(config, configLength), take(settings, settingsLength)))
 }
 
-//go:wasmexport haptic:plugin/request-handler@1.1.0#handle
+//go:wasmexport haptic:plugin/request-handler@1.2.0#handle
 func handle(request uint32) uint32 {
 	useHostClocks(true)
 	defer useHostClocks(false)
 	// One instance serves many calls, and the host has read the previous result.
 	lent = nil
-	edits, response, err := decide(takeRequest(request))
+	return lendDecision(decide(takeRequest(request), nil))
+}
+
+//go:wasmexport haptic:plugin/response-handler@1.2.0#is-enabled
+func hasResponsePhase() bool {
+	_, hasPhase := requestHandler.plugin.(ResponseHandler)
+	return hasPhase
+}
+
+//go:wasmexport haptic:plugin/response-handler@1.2.0#handle-response
+func handleResponse(address uint32) uint32 {
+	useHostClocks(true)
+	defer useHostClocks(false)
+	lent = nil
+	words := takeWords(address, responseWords)
+	text := func(index int) string { return takeString(words[index], words[index+1]) }
+	head := ResponseHead{Status: uint16(words[0]), Headers: takeHeaders(words[1], words[2]), Context: take(words[3], words[4])}
+	request := Request{Method: text(5), Scheme: text(7), Authority: text(9), Target: text(11), Client: text(13), Route: text(15)}
+	return lendDecision(decide(request, &head))
+}
+
+func lendDecision(edits Continue, response *Response, err error) uint32 {
 	switch {
 	case err != nil:
 		address, length := lendString(err.Error())
@@ -58,7 +82,7 @@ func handle(request uint32) uint32 {
 	)
 }
 
-// Secret returns one value of a granted Secret. The name is NAME/KEY. It finds nothing outside of Handle.
+// Secret returns one value of a granted Secret. The name is NAME/KEY. No grant works in the constructor.
 func Secret(name string) (value []byte, found bool) {
 	defer release(len(lent))
 	address, length := lendString(name)
@@ -71,7 +95,7 @@ func Secret(name string) (value []byte, found bool) {
 }
 
 // Send sends a request to a granted URL, and waits for the whole response. Any status is a success, and redirects are
-// not followed. It fails outside of Handle.
+// not followed.
 func Send(method, url string, headers Headers, body []byte) (Response, error) {
 	defer release(len(lent))
 	methodAddress, methodLength := lendString(method)

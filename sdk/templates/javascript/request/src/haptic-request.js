@@ -1,4 +1,7 @@
-// Requests, decisions, Secrets and HTTP calls of a request handler.
+// Requests, decisions and grants of a request handler.
+//
+// A handler has a response phase if it has the method `handleResponse`. That gets `{status, headers, context, request}`,
+// where the request has no headers, body or claims, and returns a decision.
 //
 // This module does not depend on WebAssembly, so a plugin can be tested natively. See tests/.
 // Header values and bodies arrive as Uint8Arrays. You can pass them as strings or as Uint8Arrays.
@@ -6,7 +9,7 @@
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** The source of Secrets and HTTP responses. component.js or a test sets its functions `secret` and `send`. */
+/** The source of all grants. component.js or a test sets its functions, which throw a `PluginError`. */
 export const host = {};
 
 /**
@@ -56,14 +59,53 @@ export function remove(name) {
   return { tag: 'remove', val: name.toLowerCase() };
 }
 
-/** Returns the value `NAME/KEY` of a granted Secret as a Uint8Array, or undefined. It works only in `handle`. */
+/** Returns the value `NAME/KEY` of a granted Secret as a Uint8Array, or undefined. No grant works in the constructor. */
 export function secret(name) {
   return host.secret(name);
 }
 
-/** Requests a granted URL, and returns `{status, headers, body}` or throws a `PluginError`. It works only in `handle`. */
+/** Requests a granted URL, and returns `{status, headers, body}` or throws a `PluginError`. */
 export function send(method, url, { headers = [], body = '' } = {}) {
   return host.send(method, url, headers.map(field), bytes(body));
+}
+
+/** The values and counters that the instances of a policy share. Only a new counter gets the lifetime of `increment`. */
+export const state = {
+  get: (key) => host.get(key),
+  set: (key, value, ttlSeconds) => host.set(key, bytes(value), ttlSeconds),
+  increment: (key, amount, ttlSeconds) => Number(host.increment(key, BigInt(amount), ttlSeconds)),
+  remove: (key) => host.remove(key),
+};
+
+/** The read-only data files. One read has at most 1 MiB. */
+export const data = {
+  size: (name) => Number(host.size(name)),
+  read: (name, offset, length) => host.read(name, BigInt(offset), length),
+};
+
+/** Replaces the percent-encoded path that the backend gets. */
+export function setPath(path) {
+  host.setPath(path);
+}
+
+/** Replaces the query that the backend gets. An empty one removes it. */
+export function setQuery(query) {
+  host.setQuery(query);
+}
+
+/** Keeps up to 1,024 bytes for the `context` of the response phase. */
+export function setContext(context) {
+  host.setContext(bytes(context));
+}
+
+/** Adds to a series of the metric `haptic_request_plugin_events_total`. */
+export function count(name, label = '', amount = 1) {
+  host.count(name, label, amount);
+}
+
+/** Sets a field of the access log. */
+export function setLogField(name, value) {
+  host.setLogField(name, String(value));
 }
 
 function field([name, value]) {

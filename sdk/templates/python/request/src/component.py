@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
+from typing import Any
 
 import haptic_plugin
 import haptic_request
@@ -10,9 +12,12 @@ import plugin
 from componentize_py_types import Err
 from wit_world import exports
 from wit_world.exports import request_handler as contract
-from wit_world.imports import http, secrets, types
+from wit_world.exports import response_handler
+from wit_world.imports import data, exchange, http, secrets, state, telemetry, types
 
-_handler: plugin.Handler
+_INTERFACES = {"state": state, "data": data, "exchange": exchange, "telemetry": telemetry}
+
+_handler: Any
 
 
 class _Host:
@@ -26,6 +31,12 @@ class _Host:
         except Err as error:
             raise haptic_plugin.PluginError(error.value)
         return haptic_request.Response(response.status, response.headers, response.body)
+
+    def call(self, interface: str, function: str, *arguments: object) -> Any:
+        try:
+            return getattr(_INTERFACES[interface], function)(*arguments)
+        except Err as error:
+            raise haptic_plugin.PluginError(error.value)
 
 
 haptic_request.host = _Host()
@@ -42,13 +53,28 @@ class RequestHandler(exports.RequestHandler):  # type: ignore[misc]  # The build
             raise Err(f"unhandled exception at {haptic_plugin.place(error)}")
 
     def handle(self, request: contract.Request) -> contract.Decision:
-        try:
-            claims = None if request.claims is None else json.loads(request.claims)
-            return _decision(_handler.handle(haptic_request.Request(**vars(request) | {"claims": claims})))
-        except haptic_plugin.PluginError as error:
-            raise Err(types.PluginError(str(error)))
-        except Exception as error:
-            raise Err(types.PluginError(f"unhandled exception at {haptic_plugin.place(error)}"))
+        claims = None if request.claims is None else json.loads(request.claims)
+        return _decide(lambda: _handler.handle(haptic_request.Request(**vars(request) | {"claims": claims})))
+
+
+class ResponseHandler(exports.ResponseHandler):  # type: ignore[misc]  # The build generates the base class.
+    def is_enabled(self) -> bool:
+        return getattr(_handler, "handle_response", None) is not None
+
+    def handle_response(self, response: response_handler.ResponseHead) -> contract.Decision:
+        fields = vars(response).copy()
+        status, headers, context = (fields.pop(name) for name in ("status", "headers", "context"))
+        request = haptic_request.Request(**fields, headers=(), body=b"", body_complete=False, claims=None)
+        return _decide(lambda: _handler.handle_response(haptic_request.ResponseHead(status, headers, context, request)))
+
+
+def _decide(call: Callable[[], haptic_request.Continue | haptic_request.Response]) -> contract.Decision:
+    try:
+        return _decision(call())
+    except haptic_plugin.PluginError as error:
+        raise Err(types.PluginError(str(error)))
+    except Exception as error:
+        raise Err(types.PluginError(f"unhandled exception at {haptic_plugin.place(error)}"))
 
 
 def _decision(decision: haptic_request.Continue | haptic_request.Response) -> contract.Decision:

@@ -15,10 +15,11 @@ import plugin  # noqa: E402
 
 
 class CaseHost:
-    """The Secrets and HTTP responses of a case."""
+    """The grants of a case. Its state never expires, and only `haptic plugin test` enforces limits."""
 
     def __init__(self, case: dict) -> None:
         self.secrets, self.calls = case.get("secrets", {}), case.get("http", [])
+        self.state, self.effects = {}, set()
 
     def secret(self, name: str) -> bytes | None:
         return self.secrets[name].encode() if name in self.secrets else None
@@ -31,6 +32,32 @@ class CaseHost:
                 response = call["response"]
                 return haptic_request.Response(response["status"], fields(response), response.get("body", "").encode())
         raise AssertionError(f"the case has no response for `{method} {url}`")
+
+    def call(self, interface: str, function: str, *arguments):
+        match interface, function, arguments:
+            case "state", "get", [key]:
+                return self.state.get(key)
+            case "state", "set", [key, value, _]:
+                self.state[key] = value
+            case "state", "increment", [key, amount, _]:
+                if not re.fullmatch(b"-?[0-9]+", self.state.get(key, b"0")):
+                    raise haptic_plugin.PluginError("the value is not a counter, or the counter would overflow")
+                self.state[key] = b"%d" % (int(self.state.get(key, 0)) + amount)
+                return int(self.state[key])
+            case "state", "remove", [key]:
+                self.state.pop(key, None)
+            case "data", "size", [name]:
+                return (PROJECT / "data" / name).stat().st_size
+            case "data", "read", [name, offset, length]:
+                return (PROJECT / "data" / name).read_bytes()[offset : offset + length]
+            case "exchange", _, [value]:
+                text = value.decode(errors="replace") if isinstance(value, bytes) else value
+                self.effects.add(f"{function.removeprefix('set_')}: {text}")
+            case "telemetry", "count", [name, label, amount]:
+                self.effects.add(f"count: {name}({label}) +{amount}")
+            case "telemetry", _, [name, value]:
+                self.effects.add(f"log: {name}={value}")
+        return None
 
 
 def fields(message: dict) -> list[tuple[str, bytes]]:
@@ -70,8 +97,13 @@ def decide(handler: plugin.Handler, text: dict) -> dict:
         return {name: part for name, part in parts.items() if part}
 
     try:
-        decision = handler.handle(request(text))
+        if head := text.get("response"):
+            response = haptic_request.ResponseHead(head["status"], fields(head), head.get("context", "").encode(), request(text))
+            decision = handler.handle_response(response)
+        else:
+            decision = handler.handle(request(text))
     except haptic_plugin.PluginError as error:
+        haptic_request.host.effects.clear()
         return {"failed": str(error)}
     if isinstance(decision, haptic_request.Response):
         headers, body = [line(*field) for field in decision.headers], decision.body.decode(errors="replace")
@@ -101,6 +133,8 @@ class Cases(unittest.TestCase):
         haptic_request.host = CaseHost(case)
         for text in case.get("requests", []):
             self.assertEqual(decide(handler, text), text["expect"])
+            self.assertEqual(haptic_request.host.effects, set(text.get("effects", [])))
+            haptic_request.host.effects.clear()
 
 
 if __name__ == "__main__":

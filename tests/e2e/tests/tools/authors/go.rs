@@ -59,7 +59,7 @@ fn go_request_handler_uses_the_whole_contract() -> Result<()> {
     fs::create_dir_all(author.at("cases/all"))?;
     fs::write(author.at("cases/all/case.json"), include_str!("go/handler.json"))?;
     let manifest = fs::read_to_string(author.at("plugin.yaml"))?.replace("timeout: 1s", "timeout: 60s");
-    fs::write(author.at("plugin.yaml"), manifest.replace("timeout: 100ms", "timeout: 5s\n  bodyBytes: 64"))?;
+    fs::write(author.at("plugin.yaml"), manifest.replace("100ms", "5s").replace("bodyBytes: 0", "bodyBytes: 64"))?;
     author.run_ok(&["build"])?;
     author.run_ok(&["test", "--quick"])?;
     if is_long_run() {
