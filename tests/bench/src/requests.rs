@@ -32,7 +32,7 @@ pub(crate) const USAGE: &str = "usage: haptic-bench requests [KIND...] [PROXY...
 
 If nothing of a group is named, all of it runs. `plain` always runs.
 
-kinds:      plain httproute address-list rewrite redirect cors weights auth-url password api-key jwt plugin
+kinds:      plain httproute address-list rewrite redirect cors weights auth-url password api-key jwt plugin both-phases
             post download upload handshake
 proxies:    haptic           all libraries, without the access log
             haptic-log       the same with the default access log

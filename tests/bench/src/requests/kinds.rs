@@ -39,6 +39,7 @@ pub(super) enum Kind {
     ApiKey,
     Jwt,
     Plugin,
+    BothPhases,
     Post,
     Download,
     Upload,
@@ -62,7 +63,7 @@ fn token() -> String {
 // === impl Kind ===
 
 impl Kind {
-    pub(super) const ALL: [Self; 16] = [
+    pub(super) const ALL: [Self; 17] = [
         Self::Plain,
         Self::HttpRoute,
         Self::AddressList,
@@ -75,6 +76,7 @@ impl Kind {
         Self::ApiKey,
         Self::Jwt,
         Self::Plugin,
+        Self::BothPhases,
         Self::Post,
         Self::Download,
         Self::Upload,
@@ -104,6 +106,7 @@ impl Kind {
             Self::ApiKey => ("api-key", "API key"),
             Self::Jwt => ("jwt", "JWT"),
             Self::Plugin => ("plugin", "Empty plugin"),
+            Self::BothPhases => ("both-phases", "Plugin with both phases"),
             Self::Post => ("post", "POST of 1 KB"),
             Self::Download => ("download", "Download of 10 MB"),
             Self::Upload => ("upload", "Upload of 10 MB"),
@@ -212,9 +215,9 @@ impl Kind {
                 let acts = response.status == 401;
                 (response, acts)
             }
-            Self::Plugin => {
+            Self::Plugin | Self::BothPhases => {
                 let response = self.send(curl(PLUGIN_PROBE)).await?;
-                let acts = response.header("x-calls").is_some();
+                let acts = response.header(if self == Self::Plugin { "x-calls" } else { "x-seen" }).is_some();
                 (response, acts)
             }
         };

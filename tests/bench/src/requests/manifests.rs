@@ -41,7 +41,8 @@ pub(super) fn config(address: Ipv4Addr, access_log: &Value) -> Result<String> {
         },
     });
     let config = object("haptic.rs/v1alpha1", "HAProxyTemplateConfig", "bench", spec);
-    let plugin = object("haptic.rs/v1alpha1", "HAProxyPlugin", "guest", RequestPlugin::new("guest")?.spec);
+    let guest = RequestPlugin::new("guest")?.request(&json!({ "grants": { "responses": true } }));
+    let plugin = object("haptic.rs/v1alpha1", "HAProxyPlugin", "guest", guest.spec);
     Ok(format!("{config}---\n{plugin}"))
 }
 
@@ -104,6 +105,10 @@ fn annotations(kind: Kind) -> Value {
             "haptic.rs/jwt-issuer": JWT_ISSUER, "haptic.rs/jwt-audiences": "shop", "haptic.rs/jwt-algorithms": "HS256",
             "haptic.rs/jwt-jwks-secret": "keys", "haptic.rs/jwt-claim-headers": "X-User: sub",
         }),
+        Kind::BothPhases => {
+            let settings = json!({ "when": PLUGIN_PROBE, "on_response": { "when": PLUGIN_PROBE } });
+            json!({ "haptic.rs/plugins": json!([{ "name": "guest", "settings": settings }]).to_string() })
+        }
         Kind::Plugin => {
             let plugins = json!([{ "name": "guest", "settings": { "when": PLUGIN_PROBE, "count": true } }]);
             json!({ "haptic.rs/plugins": plugins.to_string() })

@@ -88,7 +88,9 @@ impl Proxy {
     pub(super) fn has(self, kind: Kind) -> bool {
         match self {
             Self::Haptic => true,
-            Self::Nginx | Self::Traefik => !matches!(kind, Kind::HttpRoute | Kind::ApiKey | Kind::Jwt | Kind::Plugin),
+            Self::Nginx | Self::Traefik => {
+                !matches!(kind, Kind::HttpRoute | Kind::ApiKey | Kind::Jwt | Kind::Plugin | Kind::BothPhases)
+            }
             Self::HapticWithLog => kind == Kind::Plain || kind.is_decided_at_once(),
             Self::Haproxy | Self::HaproxyWithHeaders => kind == Kind::Plain,
         }
