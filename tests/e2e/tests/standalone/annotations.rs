@@ -47,8 +47,16 @@ const TESTED_ELSEWHERE: [(&str, &str); 5] = [
     ("haptic.rs/firewall", include_str!("request_checks/firewall.rs")),
 ];
 
-on_haproxy!(cases_pass: cases_pass_on_3_0 = "3.0", cases_pass_on_3_4 = "3.4");
-on_haproxy!(cases_pass_as_policies: cases_pass_as_policies_on_3_0 = "3.0", cases_pass_as_policies_on_3_4 = "3.4");
+on_haproxy!(cases_pass:
+    cases_pass_on_3_0 = "3.0",
+    cases_pass_on_3_2 = "3.2",
+    cases_pass_on_3_4 = "3.4",
+);
+on_haproxy!(cases_pass_as_policies:
+    cases_pass_as_policies_on_3_0 = "3.0",
+    cases_pass_as_policies_on_3_2 = "3.2",
+    cases_pass_as_policies_on_3_4 = "3.4",
+);
 
 mod oauth2_proxy {
     use super::oauth2_proxy_signs_in;

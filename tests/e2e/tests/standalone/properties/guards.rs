@@ -43,7 +43,11 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(4);
 const SPELLINGS_PER_ROUND: usize = 60;
 
 on_haproxy!(with_first_edition: first_edition_passes_no_request_on_3_0 = "3.0", first_edition_passes_no_request_on_3_4 = "3.4");
-on_haproxy!(with_current: no_request_without_credentials_passes_on_3_0 = "3.0", no_request_without_credentials_passes_on_3_4 = "3.4");
+on_haproxy!(with_current:
+    no_request_without_credentials_passes_on_3_0 = "3.0",
+    no_request_without_credentials_passes_on_3_2 = "3.2",
+    no_request_without_credentials_passes_on_3_4 = "3.4",
+);
 
 async fn with_current(haproxy: HaproxyBuild) -> Result<()> {
     guards_hold(&haproxy, Libraries::Current, if is_long_run() { 60 } else { 8 }).await

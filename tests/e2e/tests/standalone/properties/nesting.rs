@@ -50,7 +50,11 @@ const FORGED: &str = "forged-user";
 /// Headers that differ between any two requests or routes.
 const VARYING: [&str; 3] = ["date", "x-request-id", "traceparent"];
 
-on_haproxy!(with_current: inner_options_change_nothing_on_3_0 = "3.0", inner_options_change_nothing_on_3_4 = "3.4");
+on_haproxy!(with_current:
+    inner_options_change_nothing_on_3_0 = "3.0",
+    inner_options_change_nothing_on_3_2 = "3.2",
+    inner_options_change_nothing_on_3_4 = "3.4",
+);
 on_haproxy!(with_first_edition: first_edition_opens_nothing_on_3_0 = "3.0", first_edition_opens_nothing_on_3_4 = "3.4");
 
 async fn with_current(haproxy: HaproxyBuild) -> Result<()> {

@@ -49,7 +49,11 @@ const REPETITIONS: [&str; 8] =
 /// No generated subject has one of these ends, so a match fails as late as possible.
 const ENDS: [&str; 4] = [r"\.(bak|old)$", r"\.(sql|env)$", "[0-9][0-9]$", r"\.x\.y"];
 
-on_haproxy!(neighbour_is_served: no_request_stops_the_worker_on_3_0 = "3.0", no_request_stops_the_worker_on_3_4 = "3.4");
+on_haproxy!(neighbour_is_served:
+    no_request_stops_the_worker_on_3_0 = "3.0",
+    no_request_stops_the_worker_on_3_2 = "3.2",
+    no_request_stops_the_worker_on_3_4 = "3.4",
+);
 
 async fn neighbour_is_served(haproxy: HaproxyBuild) -> Result<()> {
     let (seed, rounds) = (seed()?, if is_long_run() { 10 } else { 1 });
