@@ -56,7 +56,8 @@ fn cases() -> Result<(BTreeMap<ServerOptions, Vec<Case>>, usize)> {
             let path = directory.join("case.json");
             let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
             let case: Value = serde_json::from_str(&text).with_context(|| format!("read {}", path.display()))?;
-            if case["calls"].is_array() {
+            // Filters have calls, and request handlers have requests or settings.
+            if ["calls", "requests", "settings"].iter().any(|field| case.get(field).is_some()) {
                 continue;
             }
             let mut files = BTreeMap::new();
