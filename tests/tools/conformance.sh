@@ -64,7 +64,7 @@ JSON
   cat <<JSON
 "haptic": {"entrypoint": ["/haptic"], "user": 65532, "binds": {$every}},
 "gateway-conformance": {"entrypoint": ["/suite"], "binds": {"/suite": "$suite/suite"}},
-"registry.k8s.io/gateway-api/echo-basic": {$backend, "env": {"GOMAXPROCS": "1"}},
+"registry.k8s.io/gateway-api/conformance/echo-basic": {$backend, "env": {"GOMAXPROCS": "1"}},
 "registry.k8s.io/coredns/coredns": {$backend, "env": {"GOMAXPROCS": "1", "UDP_ECHO_SERVER": "1"}}
 }
 JSON

@@ -3,7 +3,9 @@
 # defines `say` and `fail`. `find_go` sets GO.
 
 # The oldest Go that all modules support.
-GO_MINOR=26
+GO_MINOR=27
+# The release that is downloaded if the installed Go is older.
+GO_RELEASE=go1.27.3
 # Every Go command uses the same flags, because different ones would recompile all dependencies.
 export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath -gcflags=all=-dwarf=false'
 
@@ -18,7 +20,7 @@ find_go() {
   if ! command -v go >/dev/null; then install_packages golang-go ca-certificates; fi
   command -v go >/dev/null || fail "Go is not installed: install Go 1.$GO_MINOR or newer and run this again"
   GO=$(command -v go)
-  export GOTOOLCHAIN=go1.$GO_MINOR.0
+  export GOTOOLCHAIN=$GO_RELEASE
   if has_go "$GO"; then return; fi
   # Go before 1.21 ignores GOTOOLCHAIN.
   say "downloading Go 1.$GO_MINOR; the installed version is $("$GO" version | cut -d' ' -f3)"
@@ -28,7 +30,7 @@ find_go() {
 # Downloads the toolchain as the Go module golang.org/toolchain.
 fetch_go() {
   local version modules
-  version=v0.0.1-go1.$GO_MINOR.0.linux-$(dpkg --print-architecture 2>/dev/null || uname -m)
+  version=v0.0.1-$GO_RELEASE.linux-$(dpkg --print-architecture 2>/dev/null || uname -m)
   modules=$(unset GOTOOLCHAIN; "$GO" env GOMODCACHE)
   (unset GOTOOLCHAIN; cd "$(mktemp -d)" && GOFLAGS=-mod=mod "$GO" mod download "golang.org/toolchain@$version") ||
     fail "cannot download Go 1.$GO_MINOR: install it and run this again"

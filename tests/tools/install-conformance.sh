@@ -35,7 +35,7 @@ say "building the suite and its backend; after the test cluster, this takes abou
 work=$(mktemp -d "$ROOT/bin/.conformance-XXXXXX")
 trap 'rm -rf "$work"' EXIT
 "$GO" test -c -vet=off -ldflags='-s -w' -o "$work/suite" "$API/conformance" || fail "cannot build the suite"
-"$GO" build -ldflags='-s -w' -o "$work/echo-basic" "$API/conformance/echo-basic" || fail "cannot build echo-basic"
+"$GO" build -ldflags='-s -w' -o "$work/echo-basic" "$API-conformance-images/echo-basic" || fail "cannot build echo-basic"
 install -D -m 644 -t "$work/crds" "$("$GO" list -m -f '{{.Dir}}' "$API")"/config/crd/experimental/gateway.*.yaml
 printf '%s\n' "$digest" >"$work/digest"
 chmod 755 "$work"

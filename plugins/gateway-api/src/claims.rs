@@ -156,6 +156,10 @@ impl Gateway {
         let syntax = regex!(r"^(?:[0-9]{1,3}(?:\.[0-9]{1,3}){3}|[0-9A-Fa-f.]*:[0-9A-Fa-f:.]+)$");
         for address in &spec.addresses {
             let message = match (address.kind.as_str(), address.value.as_str()) {
+                // Ignoring it could give an internal Gateway a public address.
+                _ if !address.routability.is_empty() => {
+                    "the routability of an address is not supported; remove it, and use spec.infrastructure to annotate the Service".to_owned()
+                }
                 ("" | "IPAddress", "") => continue,
                 ("" | "IPAddress", value) if syntax.is_match(value) => {
                     self.addresses.push(value.to_owned());

@@ -10,23 +10,25 @@ use crate::{
     objects::{GROUP, Input, read},
 };
 
-/// The supported features, which the API requires in sorted order.
-const FEATURES: &str = "BackendTLSPolicy GRPCRoute GRPCRouteNamedRouteRule Gateway GatewayAddressEmpty \
-    GatewayBackendClientCertificate GatewayFrontendClientCertificateValidation \
+/// The supported features, which the API requires in sorted order. Only version 1.6 has `HTTPRouteRetry` and
+/// `HTTPRouteRetryBackendTimeout`.
+const FEATURES: &str = "BackendTLSPolicy GRPCRoute GRPCRouteNamedRouteRule GRPCRouteRequestHeaderModifier Gateway \
+    GatewayAddressEmpty GatewayBackendClientCertificate GatewayFrontendClientCertificateValidation \
     GatewayFrontendClientCertificateValidationInsecureFallback GatewayHTTPListenerIsolation \
-    GatewayHTTPSListenerDetectMisdirectedRequests GatewayInfrastructure GatewayPort8080 GatewayStaticAddresses \
-    HTTPRoute HTTPRoute303RedirectStatusCode HTTPRoute307RedirectStatusCode HTTPRoute308RedirectStatusCode \
-    HTTPRouteBackendProtocolH2C HTTPRouteBackendProtocolWebSocket HTTPRouteBackendRequestHeaderModification \
-    HTTPRouteBackendTimeout HTTPRouteCORS HTTPRouteDestinationPortMatching HTTPRouteHostRewrite \
+    GatewayHTTPSListenerDetectMisdirectedRequests GatewayInfrastructure GatewayPort8080 \
+    GatewayRouteHostnameIntersectionPrecedence GatewayStaticAddresses HTTPRoute HTTPRoute303RedirectStatusCode \
+    HTTPRoute307RedirectStatusCode HTTPRoute308RedirectStatusCode HTTPRouteBackendProtocolH2C \
+    HTTPRouteBackendProtocolWebSocket HTTPRouteBackendRequestHeaderModification HTTPRouteBackendTimeout \
+    HTTPRouteBackendURLRewrite HTTPRouteCORS HTTPRouteDestinationPortMatching HTTPRouteHostRewrite \
     HTTPRouteMethodMatching HTTPRouteNamedRouteRule HTTPRouteParentRefPort HTTPRoutePathRedirect \
     HTTPRoutePathRewrite HTTPRoutePortRedirect HTTPRouteQueryParamMatching HTTPRouteRequestMirror \
     HTTPRouteRequestMultipleMirrors HTTPRouteRequestPercentageMirror HTTPRouteRequestTimeout \
-    HTTPRouteResponseHeaderModification HTTPRouteRetry HTTPRouteRetryBackendTimeout HTTPRouteRetryConnectionError \
-    HTTPRouteSchemeRedirect ListenerSet ReferenceGrant TCPRoute TLSRoute TLSRouteModeMixed TLSRouteModeTerminate";
+    HTTPRouteResponseHeaderModification HTTPRouteRetry HTTPRouteRetryBackendTimeout HTTPRouteRetryCodes \
+    HTTPRouteRetryConnectionError HTTPRouteSchemeRedirect ListenerSet ReferenceGrant TCPRoute TLSRoute \
+    TLSRouteModeMixed TLSRouteModeTerminate";
 
 const SUPPORTED_VERSION: &str = "SupportedVersion";
-/// The release of Gateway API that the conformance suite runs with.
-const TESTED_RELEASE: &str = "v1.6";
+const RELEASES: [&str; 2] = ["v1.6", "v1.7"];
 const RESOURCES: &str = "backendtlspolicies gatewayclasses gateways grpcroutes httproutes listenersets referencegrants \
     tcproutes tlsroutes";
 
@@ -46,7 +48,7 @@ pub(crate) fn accept(translation: &mut Translation, input: Input) -> Result<()> 
 /// Adds `SupportedVersion`. Only the annotations of the CRDs have the version, and the library does not watch them,
 /// because that needs a further permission for the whole cluster.
 fn check_versions(translation: &mut Translation, conditions: &mut Conditions) {
-    let mut versions = BTreeSet::new();
+    let (mut versions, supported) = (BTreeSet::new(), RELEASES.join(" and "));
     for resource in RESOURCES.split(' ') {
         let query = Query::object("customresourcedefinitions", &[&format!("{resource}.{GROUP}")]);
         let metadata = translation.value(query.field(&["metadata"]));
@@ -55,13 +57,13 @@ fn check_versions(translation: &mut Translation, conditions: &mut Conditions) {
     }
     if versions.is_empty() {
         let message = format!(
-            "haptic supports Gateway API {TESTED_RELEASE}; to compare the installed version, add \
+            "haptic supports Gateway API {supported}; to compare the installed version, add \
              customresourcedefinitions to watchedResources"
         );
         return conditions.push(SUPPORTED_VERSION, "Unknown", "VersionNotChecked".into(), &message);
     }
-    let is_tested = versions.iter().all(|version| version.starts_with(&format!("{TESTED_RELEASE}.")));
+    let is_tested = versions.iter().all(|version| RELEASES.iter().any(|it| version.starts_with(&format!("{it}."))));
     let found = Vec::from_iter(versions).join(" and ");
-    let message = format!("the CRDs have {found}, and are served with best effort; haptic supports {TESTED_RELEASE}");
+    let message = format!("the CRDs have {found}, and are served with best effort; haptic supports {supported}");
     conditions.add(SUPPORTED_VERSION, (!is_tested).then_some(Problem(Reason::UnsupportedVersion, message)).as_ref());
 }

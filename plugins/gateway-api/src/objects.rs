@@ -58,6 +58,7 @@ pub(crate) struct Listener {
     pub(crate) hostname: String,
     pub(crate) tls: ListenerTls,
     pub(crate) allowed_routes: Allowed,
+    pub(crate) filters: Map<String, Value>,
 }
 
 #[derive(Default, Deserialize)]
@@ -81,6 +82,7 @@ pub(crate) struct Address {
     #[serde(rename = "type")]
     pub(crate) kind: String,
     pub(crate) value: String,
+    pub(crate) routability: String,
 }
 
 #[derive(Default, Deserialize)]

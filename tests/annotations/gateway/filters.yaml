@@ -143,6 +143,36 @@ cases:
       - {path: [/header, /tracked], expect: {headers: {set-cookie: "!~Max-Age"}}}
       - {path: /injected, expect: {status: {200: [0, 1], 500: [0, 1]}, headers: {set-cookie: "!~Domain"}}}
 
+  - name: session-fields-of-1-7
+    routes:
+      - rules: [{service: pool, sessionPersistence: {absoluteTimeout: 1h, cookie: {name: sid, path: /shop, lifetimeType: Permanent}}}]
+      - {name: header, rules: [{path: /header, service: pool, sessionPersistence: {type: Header, header: {name: X-Session}}}]}
+      - {name: injected, rules: [{path: /injected, service: pool, sessionPersistence: {cookie: {path: "/; Domain=example.test"}}}]}
+    findings: [UnsupportedValue path of a cookie]
+    statuses:
+      httproutes/route-1: {Gateway/edge: Accepted=True}
+      httproutes/header: {Gateway/edge: Accepted=True PartiallyInvalid=True}
+      httproutes/injected: {Gateway/edge: Accepted=False}
+    requests:
+      - {path: /shop, expect: {headers: {set-cookie: ["~^sid=", "~Path=/shop(;|$)", "~Max-Age=3600(;|$)"]}}}
+      - {path: /shop, cookies: true, repeat: 10, expect: {backend: previous}}
+      - {path: /header, expect: {headers: {set-cookie: null}}}
+      - {path: /injected, expect: 500}
+
+  - name: listener-with-filters
+    gateway:
+      listeners:
+        - name: filtered
+          protocol: HTTP
+          port: 8080
+          hostname: admin.<host>
+          filters: {requests: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: login, port: 9000}, http: {}}}]}
+    routes: [{hostnames: [<host>, admin.<host>]}]
+    findings: [UnsupportedValue filters of a listener]
+    requests:
+      - {scheme: http, expect: {backend: app}}
+      - {scheme: http, host: admin.<host>, expect: {status: 404, backend: none}}
+
   - name: client-certificates
     gateway: {tls: {frontend: {default: {validation: {mode: AllowInsecureFallback, caCertificateRefs: *ca}}}}}
     secrets: {ca: {ca.crt: <client_ca>}}

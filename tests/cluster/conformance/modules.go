@@ -5,6 +5,6 @@
 package conformance
 
 import (
+	_ "sigs.k8s.io/gateway-api-conformance-images/echo-basic"
 	_ "sigs.k8s.io/gateway-api/conformance"
-	_ "sigs.k8s.io/gateway-api/conformance/echo-basic"
 )

@@ -12,7 +12,7 @@ use crate::yaml::{self, Step};
 pub(super) const GROUP_PREFIX: &str = "gateway.networking.k8s.io/";
 
 /// The release that `gateway.yaml` describes.
-const RELEASE: &str = "Gateway API version after 1.6";
+const RELEASE: &str = "Gateway API version after 1.7";
 
 /// The schema of each kind. It has only `properties`.
 static KINDS: LazyLock<BTreeMap<String, Value>> = LazyLock::new(|| {

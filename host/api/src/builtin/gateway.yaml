@@ -1,4 +1,4 @@
-# The fields of the `spec` of each kind in Gateway API 1.6, experimental channel. A list has the fields of its items.
+# The fields of the `spec` of each kind in Gateway API 1.6 and 1.7, experimental channel. A list has the fields of its items.
 BackendTLSPolicy:
   options:
   targetRefs: {group, kind, name, sectionName}
@@ -12,7 +12,7 @@ GatewayClass:
   description:
   parametersRef: &parametersRef {group, kind, name, namespace}
 Gateway:
-  addresses: {type, value}
+  addresses: {routability, type, value}
   allowedListeners:
     namespaces: &namespaces
       from:
@@ -29,6 +29,16 @@ Gateway:
     allowedRoutes:
       kinds: {group, kind}
       namespaces: *namespaces
+    filters:
+      requests:
+        extensionRef: *caCertificateRefs
+        externalAuth: &externalAuth
+          backendRef: &backendRef {group, kind, name, namespace, port}
+          forwardBody: {maxSize}
+          grpc: {allowedHeaders}
+          http: {allowedHeaders, allowedResponseHeaders, path}
+          protocol:
+        type:
     hostname:
     name:
     port:
@@ -60,7 +70,7 @@ GRPCRoute:
           remove:
           set: {name, value}
         requestMirror: &requestMirror
-          backendRef: &backendRef {group, kind, name, namespace, port}
+          backendRef: *backendRef
           fraction: {denominator, numerator}
           percent:
         responseHeaderModifier: *requestHeaderModifier
@@ -78,7 +88,9 @@ GRPCRoute:
     name:
     sessionPersistence: &sessionPersistence
       absoluteTimeout:
+      cookie: {lifetimeType, name, path}
       cookieConfig: {lifetimeType}
+      header: {name}
       sessionName:
       type:
   useDefaultGateways:
@@ -90,12 +102,7 @@ HTTPRoute:
       filters: &filters2
         cors: {allowCredentials, allowHeaders, allowMethods, allowOrigins, exposeHeaders, maxAge}
         extensionRef: *caCertificateRefs
-        externalAuth:
-          backendRef: *backendRef
-          forwardBody: {maxSize}
-          grpc: {allowedHeaders}
-          http: {allowedHeaders, allowedResponseHeaders, path}
-          protocol:
+        externalAuth: *externalAuth
         requestHeaderModifier: *requestHeaderModifier
         requestMirror: *requestMirror
         requestRedirect:

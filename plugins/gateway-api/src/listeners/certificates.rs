@@ -84,7 +84,8 @@ impl Listeners<'_> {
                     translation.get(Query::certificate(&secret[0], &secret[1], &secret[2]))?;
                 loaded.extend(found.map(|Certificate { path, names }| KeyPair { secret, path, names }));
             }
-            if loaded.is_empty() || loaded.len() < listener.tls.certificate_refs.len() {
+            // The port of the Ingresses has their default certificate.
+            if (loaded.is_empty() && port.shared.is_none()) || loaded.len() < listener.tls.certificate_refs.len() {
                 let message = "the listener has no usable certificate; see tls.certificateRefs and the Events";
                 report.unresolved.get_or_insert(Problem::new(Reason::InvalidCertificateRef, message));
                 report.valid &= !loaded.is_empty();

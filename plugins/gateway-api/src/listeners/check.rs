@@ -34,6 +34,11 @@ impl Listeners<'_> {
             }
             _ if self.gateway.problem.is_some() => Some(Problem::new(Reason::Invalid, "the Gateway is not accepted")),
             (_, None) => Some(Problem::new(Reason::PortUnavailable, "the port must be a number from 1 to 65535")),
+            // Such a filter authenticates clients, so the listener must not serve without it.
+            _ if listener.filters.values().any(|filters| *filters != json!([])) => {
+                let message = "the filters of a listener are not supported; attach a RoutePolicy to it instead";
+                Some(Problem::new(Reason::UnsupportedValue, message))
+            }
             (Some(family), _) if !host.is_empty() && (!is_name(host) || family == Family::Tcp) => {
                 let message = "the host name must be a lower-case DNS name, and a TCP listener has none";
                 Some(Problem::new(Reason::Invalid, message))

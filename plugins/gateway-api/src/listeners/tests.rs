@@ -61,7 +61,9 @@ fn a_port_is_bound_on_one_address_of_each_family() {
 
 #[test]
 fn a_class_reports_a_supported_version_only_from_the_crds() {
-    for (version, expected) in [(None, "Unknown"), (Some("v1.6.3"), "True"), (Some("v1.60.0"), "False")] {
+    for (version, expected) in
+        [(None, "Unknown"), (Some("v1.6.3"), "True"), (Some("v1.7.0"), "True"), (Some("v1.60.0"), "False")]
+    {
         let metadata = version.map(|it| json!({ "annotations": { "gateway.networking.k8s.io/bundle-version": it } }));
         let mut world =
             json!({ "object customresourcedefinitions gateways.gateway.networking.k8s.io metadata": metadata });

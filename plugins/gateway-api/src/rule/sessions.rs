@@ -1,6 +1,6 @@
 //! The field `sessionPersistence` of a rule.
 
-use route_model::{Target, text};
+use route_model::{Target, regex, text};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use translation::{pair, parse};
@@ -10,37 +10,47 @@ use super::settings::milliseconds;
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Persistence {
+    cookie: Option<Cookie>,
+    /// Gateway API 1.6 has these two in place of `cookie`.
     session_name: Option<String>,
+    cookie_config: Cookie,
     absolute_timeout: Value,
     idle_timeout: Value,
     #[serde(rename = "type")]
     kind: Option<String>,
-    cookie_config: CookieConfig,
+    header: Value,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct CookieConfig {
+struct Cookie {
+    name: Option<String>,
+    path: Option<String>,
     lifetime_type: String,
 }
 
 /// Returns the options for an affinity cookie, and the setting that they lack. `rule` identifies the rule.
 pub(super) fn read(field: &Value, rule: &str) -> Result<(Map<String, Value>, Option<&'static str>), String> {
     let persistence: Persistence = parse(field).map_err(|error| format!("sessionPersistence: {error}"))?;
-    if persistence.kind.is_some_and(|kind| kind != "Cookie") {
+    if persistence.kind.is_some_and(|kind| kind != "Cookie") || !persistence.header.is_null() {
         return Ok((Map::new(), Some("sessionPersistence, which supports only the type Cookie")));
     }
-    let name = persistence.session_name.unwrap_or_else(|| format!("session-{}", text::digest(rule, 8)));
+    let cookie = persistence.cookie.unwrap_or(persistence.cookie_config);
+    let name = cookie.name.or(persistence.session_name).unwrap_or_else(|| format!("session-{}", text::digest(rule, 8)));
     if !text::is_token(&name) || name.len() > 128 {
         return Err(format!("{name} is not the name of a cookie"));
     }
+    if let Some(path) = cookie.path.as_ref().filter(|path| !regex!("^/[!-:<-~]{0,1023}$").is_match(path)) {
+        return Err(format!("{path} is not the path of a cookie; start it with /, and use no space or semicolon"));
+    }
     let lifetime = milliseconds(&persistence.absolute_timeout)?;
-    let is_permanent = persistence.cookie_config.lifetime_type == "Permanent";
+    let is_permanent = cookie.lifetime_type == "Permanent";
     let max_age = lifetime.filter(|_| is_permanent).map_or(0, |lifetime| lifetime.max(1000));
     let options = [("affinity-cookie", name.into()), ("affinity-cookie-max-age", max_age.into())];
+    let options = options.into_iter().chain(cookie.path.map(|path| ("affinity-cookie-path", path.into())));
     let limitation = ((lifetime.is_some() && !is_permanent) || !persistence.idle_timeout.is_null())
         .then_some("the timeout of its sessions; use absoluteTimeout with the lifetimeType Permanent");
-    Ok((options.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(), limitation))
+    Ok((options.map(|(name, value)| (name.to_owned(), value)).collect(), limitation))
 }
 
 /// Makes the affinity cookie win over the weights. Returns `false` if the targets differ in more than their backends.
