@@ -85,6 +85,9 @@ spec:
               affinityCookieSecure:
                 description: Sets the cookie's `Secure` attribute on HTTP too.
                 type: boolean
+              affinityPrivate:
+                description: 'Adds `Cache-Control: private` to the responses that set the cookie.'
+                type: boolean
               allowList:
                 description: Rejects all other clients with 403. The entries are IP addresses or networks such as 10.0.0.0/8.
                 items:
@@ -257,6 +260,9 @@ spec:
                 x-kubernetes-validations:
                 - message: must be one of htpasswd, map
                   rule: self.matches(r'''^\s*(?:(?i:htpasswd|map))\s*$''')
+              basicAuthForward:
+                description: Sends the header with the password to the backend.
+                type: boolean
               basicAuthRealm:
                 description: The realm in the password prompt. The value is one line of at most 1024 characters.
                 maxLength: 1024
@@ -495,6 +501,9 @@ spec:
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
+              corsPreflight:
+                description: '`false` passes `OPTIONS` requests to the backend, and only sets the CORS headers.'
+                type: boolean
               defaultAuth:
                 description: '`false` exempts the route from the `auth-url` in `default_annotations`. `true` closes it if there is none.'
                 nullable: true
@@ -781,6 +790,9 @@ spec:
                 x-kubernetes-validations:
                 - message: must be an http or https URL, which may have variables
                   rule: self.matches(r'''^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|)\s*$''')
+              nginxCompatible:
+                description: Handles URLs, forwarding headers and request bodies as ingress-nginx does. Needs the library `ingress-nginx`.
+                type: boolean
               oidcClaimHeaders:
                 description: Sends claims as request headers. The client's own are always removed.
                 items:
@@ -1215,6 +1227,9 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a path
                   rule: self.matches(r'''^\s*(?:/[A-Za-z0-9._~!()*+,=:@/%-]{0,1000}[A-Za-z0-9._~!()*+,=:@/%-]{0,23}|)\s*$''')
+              requestBuffering:
+                description: With `nginxCompatible`, a chunked request body that fits into one buffer gets a `Content-Length`. `false` streams it.
+                type: boolean
               requestHeader:
                 description: Sets the request header `X-Haptic-Note`. The value is one line of at most 1024 characters.
                 maxLength: 1024

@@ -311,6 +311,9 @@ spec:
           cors-credentials:
             form: boolean
             text: Allows requests with credentials.
+          cors-preflight:
+            form: boolean
+            text: '`false` passes `OPTIONS` requests to the backend, and only sets the CORS headers.'
           cors-max-age:
             form: duration
             text: How long a browser may cache the preflight response.
@@ -354,6 +357,9 @@ spec:
               map: map
             access: true
             text: '`htpasswd` (the default) reads a password file from the key `auth`. `map` reads one key for each user.'
+          basic-auth-forward:
+            form: boolean
+            text: Sends the header with the password to the backend.
           basic-auth-realm:
             form: text
             text: The realm in the password prompt.
@@ -640,6 +646,9 @@ spec:
           affinity-cookie-secure:
             form: boolean
             text: Sets the cookie's `Secure` attribute on HTTP too.
+          affinity-private:
+            form: boolean
+            text: 'Adds `Cache-Control: private` to the responses that set the cookie.'
           service-upstream:
             form: boolean
             text: Sends requests to the Service's cluster IP instead of its endpoints.
@@ -720,6 +729,13 @@ spec:
           mirror-body:
             form: boolean
             text: '`false` sends the copies without a body.'
+          nginx-compatible:
+            option: like-nginx
+            form: boolean
+            text: Handles URLs, forwarding headers and request bodies as ingress-nginx does. Needs the library `ingress-nginx`.
+          request-buffering:
+            form: boolean
+            text: With `nginx-compatible`, a chunked request body that fits into one buffer gets a `Content-Length`. `false` streams it.
           canary:
             form: boolean
             text: Makes this Ingress a canary for the one with the same host and path in its namespace.

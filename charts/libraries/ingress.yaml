@@ -713,7 +713,9 @@ spec:
           {% do translate("haptic_misplaced_annotations", select_keys(item.metadata.labels, [key])) %}
         {% endfor %}
         {% set declared = translate("haptic_ingress", {"metadata": metadata, "spec": spec, "facts": facts, "annotations": context,
-            "normalize_paths": normalize_paths is true, "untrusted_tenants": untrusted_tenants, "tls_passthrough": tls_passthrough is true}) %}
+            "normalize_paths": normalize_paths is true, "untrusted_tenants": untrusted_tenants, "tls_passthrough": tls_passthrough is true,
+            "needs_outline": _ingress_outlines is true}) %}
+        {% if declared.outline %}{% do file("outline_" ~ metadata.namespace ~ "_" ~ metadata.name, declared.outline | tojson, sensitive=true) %}{% endif %}
         {% for key in declared.host_keys %}{{ emit("_ingress-host-users", key=key, value=item) }}{% endfor %}
         {% if declared.rules %}
           {# These apply to every path, so an error in them fails the whole Ingress. #}

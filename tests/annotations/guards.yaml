@@ -16,6 +16,7 @@ cases:
       - {path: [/home/a%2Fb, "/home;a=1", /%40you, /administrator%2Fx], expect: {backend: other}}
       - {path: /%40me, source: 7, expect: {backend: app, saw: {path: /%40me}}}
   - name: readings-of-a-pattern
+    conversion_note: only one of its readings
     annotations: {<<: *listed, use-regex: true}
     paths: ["/v[0-9]/admin"]
     path_type: ImplementationSpecific

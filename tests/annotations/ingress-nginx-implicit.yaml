@@ -150,6 +150,7 @@ cases:
     requests: [{path: /docs, expect: 404}, {path: /docs/, expect: 200}]
 
   - name: canary-without-pods
+    conversion_note: no ready endpoint
     paths: [/weight, /header]
     ingresses:
       - {paths: [/weight], service: empty, annotations: {canary: true, canary-weight: 50}}
@@ -161,6 +162,7 @@ cases:
       - {path: /header, headers: {Cookie: beta=always}, expect: {backend: app}}
 
   - name: default-backend-headers
+    conversion_note: X-Service-Port
     annotations: {default-backend: errors}
     paths: [{path: /empty, service: empty}, /ready]
     nginx: |

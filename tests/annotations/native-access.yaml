@@ -297,3 +297,11 @@ cases:
     annotations_only: its authentication service is a route of its own host
     requests:
       - {path: [/get, /post], headers: {Content-Type: application/grpc}, expect: 403}
+
+  - name: forwarded-password
+    annotations: {basic-auth-secret: users, basic-auth-forward: true}
+    secrets: {users: {auth: "alice:<apr1>\n"}}
+    current_edition_only: true
+    requests:
+      - {expect: 401}
+      - {user: "alice:secret", expect: {saw: {headers: {authorization: Basic YWxpY2U6c2VjcmV0}}}}

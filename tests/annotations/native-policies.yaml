@@ -295,3 +295,26 @@ cases:
     findings: [UnsupportedAnnotation preserve-path ... edition v3]
     requests:
       - {path: /a//b, expect: {saw: {path: /a/b}}}
+
+  - name: nginx-compatible
+    ingresses:
+      - {paths: [/buffered], annotations: {nginx-compatible: true}}
+      - {paths: [/streamed], annotations: {nginx-compatible: true, request-buffering: false}}
+    current_edition_only: true
+    requests:
+      - {path: /buffered, body: 100, chunked: true, http2: false, expect: {saw: {body: 100, headers: {content-length: "100"}}}}
+      - {path: /streamed, body: 100, chunked: true, http2: false, expect: {saw: {body: 100, headers: {content-length: null}}}}
+
+  - name: preflight-for-the-backend
+    annotations: {cors: true, cors-preflight: false}
+    current_edition_only: true
+    requests:
+      - {method: OPTIONS, headers: *preflight, expect: {backend: app, headers: {access-control-allow-origin: "*"}}}
+
+  - name: private-affinity
+    service: pool
+    annotations: {affinity-cookie: sid, affinity-private: true}
+    current_edition_only: true
+    requests:
+      - {expect: {headers: {set-cookie: "~^sid=", cache-control: private}}}
+      - {cookies: true, expect: {backend: previous, headers: {cache-control: null}}}

@@ -66,6 +66,7 @@ cases:
       - {path: /aaaa/b, expect: {backend: app}}
 
   - name: rewrite-target
+    conversion_note: only one of its readings
     annotations: {use-regex: true, rewrite-target: /new/$2}
     paths: ["/old(/|$)(.*)"]
     ingresses:

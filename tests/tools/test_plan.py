@@ -38,7 +38,7 @@ TIERS = [
     (r"e2e/standalone request_checks::authoring::(templates|python|javascript)_", Tier.LONG),
     (r"e2e/cluster migrate::serves_the_ingresses|e2e/charts (install::rejected|ports::rollout)", Tier.LONG),
     (r"e2e/standalone compatibility::overrides::third_release_works_with_all_libraries", Tier.LONG),
-    (r"e2e/standalone annotations::editions::", Tier.LONG),
+    (r"e2e/standalone annotations::(editions::|cases_pass_after_conversion)", Tier.LONG),
     # The model test of a large installation has the same libraries.
     (r"e2e/standalone model::annotations_and_gateway_routes", Tier.LONG),
     # These need root, Go, plugin toolchains or a browser.
@@ -46,7 +46,7 @@ TIERS = [
     (r"e2e/standalone annotations::(http3|oauth2_proxy)::", Tier.TEST),
     (r"e2e/standalone (request_checks::(changes|confinement|oidc)|streams)::", Tier.TEST),
     # These take too long for every edit.
-    (r"e2e/standalone (annotations::(cases|pairs)|compatibility::overrides|compiler|kill|large|latency|model|properties)", Tier.TEST),
+    (r"e2e/standalone (annotations::(a_sample|cases|pairs)|compatibility::overrides|compiler|kill|large|latency|model|properties)", Tier.TEST),
     (r"e2e/standalone (fetch|gateway|plugin_commands|recovery|tenants::limits|traffic)::", Tier.TEST),
     (r"agent/it (crash|load::thousands)|haproxy/plan_worker (tls|limits)|haproxy/check_jail memory", Tier.TEST),
     (r"plugin-testing/conformance (first_party|fallible|outputs::bench)|plugin-host/host haproxy_verdicts", Tier.TEST),

@@ -108,6 +108,7 @@ spec:
           cors-headers: {form: names, text: The allowed request headers. The default is all.}
           cors-expose: {form: names, text: The response headers that scripts may read.}
           cors-credentials: {form: boolean, text: Allows requests with credentials.}
+          cors-preflight: {form: boolean, text: "`false` passes `OPTIONS` requests to the backend, and only sets the CORS headers."}
           cors-max-age: {form: duration, text: How long a browser may cache the preflight response.}
           # Limits
           max-body-size: {form: size, text: "Rejects larger request bodies with 413. `0` is unlimited."}
@@ -121,6 +122,7 @@ spec:
           deny-list: {form: networks, access: true, text: Rejects these clients with 403.}
           basic-auth-secret: {form: secret, access: true, text: Requires a user name and password from this Secret.}
           basic-auth-format: {values: {htpasswd: htpasswd, map: map}, access: true, text: "`htpasswd` (the default) reads a password file from the key `auth`. `map` reads one key for each user."}
+          basic-auth-forward: {form: boolean, text: Sends the header with the password to the backend.}
           basic-auth-realm: {form: text, text: The realm in the password prompt.}
           api-key-secret: {form: secret, access: true, text: "Requires an API key from this Secret. Each key of the Secret names a consumer, and its value is the API key."}
           api-key-header: {form: identity-header, access: true, text: "The request header with the API key, which the backend does not receive. The default is `X-API-Key`."}
@@ -188,6 +190,7 @@ spec:
           affinity-cookie-same-site: {values: {none: None, lax: Lax, strict: Strict}, text: The cookie's `SameSite` attribute.}
           affinity-cookie-max-age: {form: duration, max: 315360000000, text: "The cookie's lifetime. By default, it ends with the browser session."}
           affinity-cookie-secure: {form: boolean, text: "Sets the cookie's `Secure` attribute on HTTP too."}
+          affinity-private: {form: boolean, text: "Adds `Cache-Control: private` to the responses that set the cookie."}
           service-upstream: {form: boolean, text: Sends requests to the Service's cluster IP instead of its endpoints.}
           proxy-protocol: {values: {"off": "off", v1: v1, v2: v2, v2-ssl: v2-ssl, v2-ssl-cn: v2-ssl-cn}, text: Sends a PROXY protocol header to the backend.}
           server-max-connections: {form: integer, max: 1000000, text: "Limits the requests in progress on each server, per HAProxy pod. Further requests wait."}
@@ -207,6 +210,9 @@ spec:
           mirror-url: {form: url, text: "Sends a copy of each request to this URL, such as `http://test.shop.svc$request_uri`, and ignores the response."}
           mirror-host: {form: template, text: The `Host` header of the copies. The default is the host of `mirror-url`.}
           mirror-body: {form: boolean, text: "`false` sends the copies without a body."}
+          # Routes that come from ingress-nginx
+          nginx-compatible: {option: like-nginx, form: boolean, text: "Handles URLs, forwarding headers and request bodies as ingress-nginx does. Needs the library `ingress-nginx`."}
+          request-buffering: {form: boolean, text: "With `nginx-compatible`, a chunked request body that fits into one buffer gets a `Content-Length`. `false` streams it."}
           # Canaries
           canary: {form: boolean, text: Makes this Ingress a canary for the one with the same host and path in its namespace.}
           canary-header: {form: name, text: "Selects the canary if this header is `always`, and the main backend if it is `never`."}

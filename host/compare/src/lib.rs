@@ -17,7 +17,7 @@ mod tls;
 pub use self::{
     address::{Address, AddressError},
     client::ConnectError,
-    plan::Plan,
+    plan::{Plan, sample_paths},
     report::Report,
     response::Aspect,
     run::{CompareError, Settings, compare},

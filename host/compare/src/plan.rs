@@ -8,6 +8,7 @@ use rustls::pki_types::DnsName;
 use serde::Serialize;
 use serde_json::Value;
 
+pub use self::paths::sample_paths;
 use self::paths::{Reading, Samples};
 use crate::request::{Method, Protocol, Request, Scheme};
 

@@ -17,7 +17,7 @@ use crate::{
     init::InitOptions,
     library::LibraryCommand,
     logging::LogOptions,
-    migrate::{MigrateOptions, compare::CompareOptions},
+    migrate::{MigrateOptions, compare::CompareOptions, convert::ConvertOptions},
     output::OutputOption,
     plugin::PluginCommand,
     preflight::PreflightOptions,
@@ -137,6 +137,8 @@ pub(crate) struct Migrate {
 enum MigrateCommand {
     /// Send the same requests to the old and the new controller, and show where the responses differ
     Compare(CompareOptions),
+    /// Write Gateway API objects and RoutePolicies for Ingresses, and show the requests that they handle differently
+    Convert(ConvertOptions),
 }
 
 #[derive(Args, Debug)]
@@ -154,6 +156,7 @@ impl Migrate {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         match self.command {
             Some(MigrateCommand::Compare(options)) => crate::blocking(options.run()),
+            Some(MigrateCommand::Convert(options)) => options.run(),
             None => self.options.run(),
         }
     }

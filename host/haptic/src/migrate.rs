@@ -4,6 +4,7 @@ mod analysis;
 mod backends;
 pub(crate) mod compare;
 mod controller;
+pub(crate) mod convert;
 mod custom_resources;
 mod difference;
 mod gateways;
@@ -25,6 +26,7 @@ use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use clap::{ArgGroup, Args, ValueEnum};
 use haptic_kubernetes::Access;
+use haptic_model::Finding;
 use serde_json::json;
 
 use self::{
@@ -59,8 +61,17 @@ use crate::{
 /// Exit codes: 0 = everything works or differs as reported, 1 = something is unsupported, closed or could not be
 /// checked, 2 = the command could not run.
 #[derive(Args, Debug)]
-#[command(group = ArgGroup::new("objects").required(true).args(["paths", "resources", "kubeconfig"]))]
 pub(crate) struct MigrateOptions {
+    #[command(flatten)]
+    source: ObjectSource,
+    /// Output format
+    #[arg(long, short, value_enum, value_name = "FORMAT", default_value_t = Format::Text)]
+    output: Format,
+}
+
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("objects").required(true).args(["paths", "resources", "kubeconfig"]))]
+struct ObjectSource {
     /// Directory or file of dumped objects, or `-` for standard input
     #[arg(value_name = "PATH")]
     paths: Vec<PathBuf>,
@@ -79,9 +90,25 @@ pub(crate) struct MigrateOptions {
     /// ConfigMap of the controller [default: found by the controller's flags, or by its labels or name]
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = namespaced_name)]
     configmap: Option<String>,
-    /// Output format
-    #[arg(long, short, value_enum, value_name = "FORMAT", default_value_t = Format::Text)]
-    output: Format,
+}
+
+/// The selected objects, and the controllers that serve them now.
+struct Current<'a> {
+    input: &'a Input,
+    installations: Installations,
+    controller: Controller,
+    gateways: Gateways<'a>,
+    selection: Selection,
+}
+
+/// The settings with which haptic would replace those controllers, and their render.
+struct Replacement {
+    protection: Protection,
+    vocabularies: Vocabularies,
+    settings: Settings,
+    preview: Preview,
+    findings: Vec<Finding>,
+    notes: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -94,14 +121,22 @@ enum Format {
     Values,
 }
 
+/// What is read from a cluster.
+#[derive(Clone, Copy, PartialEq)]
+enum Scope {
+    Ingresses,
+    /// Also the configuration of haptic.
+    WithConfiguration,
+}
+
 const CONNECT_TIMEOUT: Duration = Duration::from_mins(1);
 
 // === impl MigrateOptions ===
 
 impl MigrateOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let input = self.read()?;
-        let report = self.analyse(&input);
+        let input = self.source.read(Scope::Ingresses)?;
+        let report = self.source.select(&input).and_then(Current::analyse);
         // What the analysis lacks is probably in the invalid file, so its error would mislead.
         let is_misleading = report.is_err() && failure::has_errors(&input.findings);
         // Values that lack a file may lack the global access control.
@@ -124,8 +159,12 @@ impl MigrateOptions {
         }
         Ok(failure::exit_code(&input.findings, report.passes()))
     }
+}
 
-    fn read(&self) -> anyhow::Result<Input> {
+// === impl ObjectSource ===
+
+impl ObjectSource {
+    fn read(&self, scope: Scope) -> anyhow::Result<Input> {
         let _progress = output::progress("reading the objects");
         let Some(path) = self.kubeconfig.clone() else {
             return Input::from_dump(&[&self.paths[..], &self.resources].concat());
@@ -135,48 +174,42 @@ impl MigrateOptions {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let mut input = runtime.block_on(Input::from_cluster(&access, CONNECT_TIMEOUT, namespace))?;
         runtime.block_on(input.list_custom(&access, CONNECT_TIMEOUT))?;
+        if scope == Scope::WithConfiguration {
+            runtime.block_on(input.list_configuration(&access, CONNECT_TIMEOUT))?;
+        }
         Ok(input)
     }
 
-    fn analyse(&self, input: &Input) -> anyhow::Result<Report> {
+    fn select<'a>(&self, input: &'a Input) -> anyhow::Result<Current<'a>> {
         let installations = Installations::find(input, &self.classes, self.configmap.as_deref());
         let config_map = self.configmap.as_deref().filter(|name| !installations.has_config_map(name));
-        let mut controller = Controller::find(input, &self.classes, config_map)?;
+        let controller = Controller::find(input, &self.classes, config_map)?;
         let gateways = Gateways::select(input, &self.classes);
         let selection = Selection::new(input, &self.classes, &controller, &gateways)?;
-        if selection.ingresses.is_empty() {
-            let findings = [gateways.findings(&selection), input.findings.clone()].concat();
+        Ok(Current { input, installations, controller, gateways, selection })
+    }
+}
+
+// === impl Current ===
+
+impl Current<'_> {
+    fn analyse(mut self) -> anyhow::Result<Report> {
+        if self.selection.ingresses.is_empty() {
+            let findings = [self.gateways.findings(&self.selection), self.input.findings.clone()].concat();
             let values =
                 json!({ "libraries": ["base", "ssl", "ingress", "annotations"], "gateway": { "enabled": true } });
-            return Ok(Report::new(Controller::default(), vec![], vec![], vec![], &findings, gateways.notes(), values));
+            return Ok(Report::new(
+                Controller::default(),
+                vec![],
+                vec![],
+                vec![],
+                &findings,
+                self.gateways.notes(),
+                values,
+            ));
         }
-        let protection = Protection::new(input, &installations, &selection)?;
-        let loader = crate::offline::plugin_loader()?;
-        let library_of = |ingress| protection.library_of(ingress, &selection, &controller);
-        let known: Vec<_> = selection.ingresses.iter().map(library_of).collect();
-        let vocabularies = Vocabularies::used_by(input, &selection, &controller, &known, &loader);
-        if vocabularies.nginx_prefix().is_none() {
-            // An ingress-nginx in the same cluster serves none of these Ingresses.
-            controller = Controller::default();
-        }
-        let mut notes = report::missing_input(input, &controller, &vocabularies);
-        let mut settings = Settings::translate(input, &controller, &vocabularies);
-        protection.carry(input, &mut settings, &vocabularies, &mut notes);
-        let mut preview = Preview::new(input, &selection, &vocabularies, loader)?;
-
-        if let Some(probe) = settings.probe() {
-            let findings = preview.render(&settings.context_without_annotations(), &[probe])?;
-            settings.apply_probe(&findings, &vocabularies);
-        }
-        settings.allow_passthrough(&selection, &controller, &vocabularies, &mut notes);
-        let ingresses: Vec<_> = selection.ingresses.iter().map(|ingress| ingress.object.clone()).collect();
-        let mut findings = preview.render(&settings.context(), &ingresses)?;
-        // A route that was closed for one reference may have further ones.
-        while settings.share_references(&findings, &controller, &mut notes) {
-            findings = preview.render(&settings.context(), &ingresses)?;
-        }
-        findings.extend(protection.findings(&selection, &settings, &vocabularies));
-        findings.extend(gateways.findings(&selection));
+        let Replacement { protection, vocabularies, settings, mut findings, mut notes, .. } = self.replace()?;
+        let Self { input, mut controller, gateways, selection, .. } = self;
         notes.extend(gateways.notes());
         let served = Served::all(input, &selection, &controller, &protection, &vocabularies);
         let Analysis { general, by_ingress } = Analysis::new(&served, &settings.reports, &mut findings);
@@ -187,6 +220,38 @@ impl MigrateOptions {
         protection.describe(&mut controller);
         vocabularies.check()?;
         Ok(Report::new(controller, settings.reports, reports, general, &findings, notes, values))
+    }
+
+    fn replace(&mut self) -> anyhow::Result<Replacement> {
+        let (input, selection, controller) = (self.input, &self.selection, &mut self.controller);
+        let protection = Protection::new(input, &self.installations, selection)?;
+        let loader = crate::offline::plugin_loader()?;
+        let library_of = |ingress| protection.library_of(ingress, selection, controller);
+        let known: Vec<_> = selection.ingresses.iter().map(library_of).collect();
+        let vocabularies = Vocabularies::used_by(input, selection, controller, &known, &loader);
+        if vocabularies.nginx_prefix().is_none() {
+            // An ingress-nginx in the same cluster serves none of these Ingresses.
+            *controller = Controller::default();
+        }
+        let mut notes = report::missing_input(input, controller, &vocabularies);
+        let mut settings = Settings::translate(input, controller, &vocabularies);
+        protection.carry(input, &mut settings, &vocabularies, &mut notes);
+        let mut preview = Preview::new(input, selection, render::configuration(&vocabularies), loader)?;
+
+        if let Some(probe) = settings.probe() {
+            let findings = preview.render(&settings.context_without_annotations(), &[probe])?.findings;
+            settings.apply_probe(&findings, &vocabularies);
+        }
+        settings.allow_passthrough(selection, controller, &vocabularies, &mut notes);
+        let ingresses: Vec<_> = selection.ingresses.iter().map(|ingress| ingress.object.clone()).collect();
+        let mut findings = preview.render(&settings.context(), &ingresses)?.findings;
+        // A route that was closed for one reference may have further ones.
+        while settings.share_references(&findings, controller, &mut notes) {
+            findings = preview.render(&settings.context(), &ingresses)?.findings;
+        }
+        findings.extend(protection.findings(selection, &settings, &vocabularies));
+        findings.extend(self.gateways.findings(selection));
+        Ok(Replacement { protection, vocabularies, settings, preview, findings, notes })
     }
 }
 

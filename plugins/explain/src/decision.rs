@@ -10,7 +10,8 @@ use route_model::{CLOSED_BACKEND, Target};
 use serde::Serialize;
 
 use crate::{
-    environment::{Lookup, OfflineEnvironment},
+    effects::Details,
+    environment::{Lookup, OfflineEnvironment, Scenario},
     frontend::Frontend,
     render::Render,
     tables::decode,
@@ -48,7 +49,7 @@ pub(crate) enum Protocol {
 pub(crate) struct Decision {
     steps: Vec<String>,
     #[serde(skip_serializing_if = "String::is_empty")]
-    route: String,
+    pub(crate) route: String,
     #[serde(flatten)]
     pub(crate) action: Action,
     /// The action in words.
@@ -71,6 +72,7 @@ pub(crate) struct Run {
     pub(crate) decision: Decision,
     pub(crate) found: FoundRoute,
     pub(crate) tried: Vec<Lookup>,
+    pub(crate) details: Details,
 }
 
 /// The parts of the text `BACKEND|ROUTE|PARAMETERS`.
@@ -82,9 +84,11 @@ struct Route<'a> {
 }
 
 impl Frontend {
-    pub(crate) fn run(&self, render: &mut Render<'_>, socket: Socket<'_>) -> Run {
+    /// With a scenario, the run records its details, and its action has the values of all query parameters.
+    pub(crate) fn run(&self, render: &mut Render<'_>, socket: Socket<'_>, scenario: Option<Scenario>) -> Run {
         let (sent, is_https) = (&self.sent, socket.protocol == Protocol::Https);
         let environment = &mut OfflineEnvironment::new(render, is_https.then_some(&sent.host));
+        environment.scenario = scenario;
         if socket.protocol == Protocol::Stream {
             environment.note(format_args!("a connection arrives from {}", sent.client));
         } else {
@@ -121,8 +125,19 @@ impl Frontend {
                 &Route { listener: found.listener.as_deref(), backend, name, parameters },
             ),
         };
+        if scenario.is_some() {
+            let (target, hsts) = (Target::decode_parameters(parameters), environment.render.setting("hsts"));
+            let hsts = is_https.then(|| hsts.as_str().unwrap_or_default());
+            environment.details.add_target(&target.unwrap_or_default(), hsts, matches!(action, Action::Forward { .. }));
+        }
+        let details = std::mem::take(&mut environment.details);
         let (steps, summary) = (std::mem::take(&mut environment.steps), action.describe());
-        Run { decision: Decision { steps, route: decode(name), action, summary, is_closed_by_namespace }, found, tried }
+        Run {
+            decision: Decision { steps, route: decode(name), action, summary, is_closed_by_namespace },
+            found,
+            tried,
+            details,
+        }
     }
 
     fn find_route(
@@ -190,11 +205,15 @@ impl Frontend {
         if let Some(error) = decision.error {
             environment.note(format_args!("{error}"));
         }
+        if environment.scenario.is_some() {
+            environment.add_decision(&decision);
+        }
         match decision.action {
             request_engine::Action::Forward(forward) => {
                 let unchanged = if forward.restores_target { &sent_target } else { &target };
                 let target = lossy(forward.target.as_deref().unwrap_or(unchanged.as_bytes()));
-                Action::to_backend(route.backend, mask_parameters(&target, &sent.query), &forward)
+                let shown = if environment.scenario.is_some() { target } else { mask_parameters(&target, &sent.query) };
+                Action::to_backend(route.backend, shown, &forward)
             }
             request_engine::Action::Reply(reply) => {
                 let added = decision.response.edits_of_reply(&reply).added;

@@ -11,9 +11,10 @@ use request_engine::{
     rates::RateLimit,
 };
 use route_model::text;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{
+    effects::Details,
     render::{MapEntry, Render},
     words::printable,
 };
@@ -26,6 +27,19 @@ pub(crate) struct OfflineEnvironment<'a, 'r> {
     /// The lookups of plain paths, and the patterns that have matched.
     pub(crate) tried: Vec<Lookup>,
     latest: Option<MapEntry>,
+    pub(crate) scenario: Option<Scenario>,
+    pub(crate) details: Details,
+}
+
+/// What a run assumes about the things that a request does not show.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Scenario {
+    /// The position of each random number in its range, from 0 to 999.
+    draw: u64,
+    /// The response of an authentication service.
+    auth_status: u16,
+    has_certificate: bool,
 }
 
 #[derive(Serialize)]
@@ -52,7 +66,8 @@ enum MatchKind {
 
 impl<'a, 'r> OfflineEnvironment<'a, 'r> {
     pub(crate) fn new(render: &'a mut Render<'r>, server_name: Option<&'a str>) -> Self {
-        Self { render, server_name, steps: Vec::new(), tried: Vec::new(), latest: None }
+        let (steps, tried, latest, scenario, details) = Default::default();
+        Self { render, server_name, steps, tried, latest, scenario, details }
     }
 
     fn assume(&mut self, assumption: &str) {
@@ -68,6 +83,7 @@ impl Environment for OfflineEnvironment<'_, '_> {
         // The status page has no authentication, so it must not confirm a user, a password or a key.
         if map == MapName::Credentials {
             self.assume("the credentials are valid; the result depends on them, and the trace does not verify them");
+            self.details.add("credentials", &String::from_utf8_lossy(key));
             return Ok(Some("unverified".into()));
         }
         let key = String::from_utf8_lossy(key).into_owned();
@@ -114,9 +130,9 @@ impl Environment for OfflineEnvironment<'_, '_> {
         Ok(())
     }
 
-    /// Returns the median, so that a backend with most of the weight wins.
+    /// Returns the median by default, so that a backend with most of the weight wins.
     fn draw(&mut self, limit: u64) -> u64 {
-        limit / 2
+        limit * self.scenario.map_or(500, |scenario| scenario.draw) / 1000
     }
 
     fn mark(&mut self, purpose: &str) -> Result<String, Interrupt> {
@@ -124,9 +140,14 @@ impl Environment for OfflineEnvironment<'_, '_> {
     }
 
     fn tls_session(&mut self) -> Result<Rc<TlsSession>, Interrupt> {
-        let session =
-            |name: &str| TlsSession { protocol: b"TLSv1.3".into(), server_name: name.into(), ..TlsSession::default() };
-        Ok(Rc::new(self.server_name.map(session).unwrap_or_default()))
+        let Some(name) = self.server_name else { return Ok(Rc::default()) };
+        let mut session = TlsSession { protocol: b"TLSv1.3".into(), server_name: name.into(), ..TlsSession::default() };
+        if self.scenario.is_some_and(|scenario| scenario.has_certificate) {
+            let ca = self.render.entry("maps/client-cas.map", name).map_or("-".to_owned(), |entry| entry.value);
+            (session.verified_cas, session.is_verified_by_listener) = (Some([ca, "-".to_owned()]), true);
+            (session.certificate, session.subject) = (b"certificate".into(), b"CN=client".into());
+        }
+        Ok(Rc::new(session))
     }
 
     fn has_trailers(&mut self) -> Result<bool, Interrupt> {
@@ -147,19 +168,23 @@ impl Environment for OfflineEnvironment<'_, '_> {
         Ok(PasswordVerdict::Valid)
     }
 
-    fn fetch(&mut self, _: &Subrequest) -> Result<Option<Rc<Subresponse>>, Interrupt> {
+    fn fetch(&mut self, request: &Subrequest) -> Result<Option<Rc<Subresponse>>, Interrupt> {
         self.assume("the authentication service admits the request; the trace does not call it");
-        Ok(Some(Rc::new(Subresponse { status: 200, ..Subresponse::default() })))
+        self.details.add_subrequest("authentication", request);
+        let status = self.scenario.map_or(200, |scenario| scenario.auth_status);
+        Ok(Some(Rc::new(Subresponse { status, ..Subresponse::default() })))
     }
 
-    fn run_checks(&mut self, _: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
+    fn run_checks(&mut self, call: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
         self.assume("the checks admit the request; the trace does not run them");
+        call.ids.iter().for_each(|_| self.details.add("checks", "a check"));
         let (request, response) = (HeaderEdits::default(), HeaderEdits::default());
         Ok(Some(Rc::new(CheckResult::Continue { request, response, target: TargetEdit::default() })))
     }
 
-    fn inspect(&mut self, _: &[&str], _: &[u8], _: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {
+    fn inspect(&mut self, names: &[&str], _: &[u8], _: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {
         self.assume("the firewall admits the request; the trace does not call it");
+        self.details.add("firewall", &names.join("; "));
         Ok(FirewallVerdict::Admitted)
     }
 

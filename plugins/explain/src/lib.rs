@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod decision;
+mod effects;
 mod environment;
 mod frontend;
 mod ignored;
@@ -23,6 +24,7 @@ impl TemplateFilters for Explain {
 
     const FILTERS: &'static [Filter<Self>] = translation::filters! {
         "haptic_explain_request" => translating(request::trace): "Finds the routes of a host and path.",
+        "haptic_explain_effects" => translating(effects::list): "Lists all that a route does to a request.",
         "haptic_explain_ignored" => direct(ignored::reason): "Returns why an object has no effect.",
         "haptic_explain_sources" => translating(list::sources): "Names the maps that have routes.",
         "haptic_explain_routes" => translating(list::routes): "Lists the routes in entries of those maps.",

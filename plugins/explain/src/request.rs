@@ -60,14 +60,14 @@ pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> tran
     let mut trace = Trace { path: frontend.path.clone(), summary, names, listeners, ..Trace::default() };
     if has_maps && holder.is_none() {
         let protocol = if frontend.sent.is_https { Protocol::Https } else { Protocol::Http };
-        let run = frontend.run(render, Socket { name: None, protocol });
+        let run = frontend.run(render, Socket { name: None, protocol }, None);
         trace.add_ingress(render, run);
     }
     Ok(trace)
 }
 
 impl Trace {
-    fn add_ingress(&mut self, render: &mut Render<'_>, Run { decision, found, mut tried }: Run) {
+    fn add_ingress(&mut self, render: &mut Render<'_>, Run { decision, found, mut tried, .. }: Run) {
         if let Some(position) = selecting_lookup(&tried, &found) {
             tried.truncate(position + 1);
             (self.entry, self.pattern) = (tried[position].entry.take(), tried[position].pattern.take());

@@ -76,7 +76,7 @@ pub(crate) fn listener_routes(
             true => Protocol::Https,
             false => Protocol::Http,
         };
-        let decision = is_reached.then(|| frontend.run(render, Socket { name: Some(&bind), protocol }).decision);
+        let decision = is_reached.then(|| frontend.run(render, Socket { name: Some(&bind), protocol }, None).decision);
         Some(ListenerRoutes { listener, socket, candidates, decision })
     };
     sockets.into_iter().filter_map(routes).collect()

@@ -260,7 +260,7 @@ options! {
 }
 
 /// The part that an option has in access control. Each object enforces such options on its own.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, Serialize)]
 pub(crate) enum Role {
     /// It can deny a client merely by being set.
     Restriction,

@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 26] = [
+const HOST_CRATES: [(&str, &[&str], &str); 27] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
@@ -75,6 +75,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 26] = [
         "the request host runs untrusted code, so it has no access to the agent's files or to the cluster",
     ),
     ("haptic-compare", &[], "the comparison sees both controllers only as a client does, so it favours neither"),
+    ("haptic-convert", &["haptic-compare"], "the converter works on the results of renders, and runs none itself"),
     ("haptic-otlp", &[], "both the controller and the agent export spans, so the exporter cannot depend on either"),
     ("haptic-util", &[], "the helpers have no domain knowledge, so that every crate can use them"),
     (
@@ -177,6 +178,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 26] = [
             "haptic-certificates",
             "haptic-controller",
             "haptic-compare",
+            "haptic-convert",
             "haptic-otlp",
         ],
         "the binary wires all crates together and nothing depends on it",

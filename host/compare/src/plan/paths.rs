@@ -46,6 +46,13 @@ const MAX_SAMPLES: usize = 6;
 const MAX_CANDIDATES: usize = 64;
 const MAX_PATH_BYTES: usize = 2048;
 
+/// Returns request paths that a path or a pattern matches, and then those at its boundary.
+pub fn sample_paths(path: &str, is_pattern: bool) -> Vec<String> {
+    let Samples { matching, neighbours } =
+        Samples::of(path, if is_pattern { Reading::Regex } else { Reading::Literal });
+    [matching, neighbours].concat()
+}
+
 // === impl Samples ===
 
 impl Samples {

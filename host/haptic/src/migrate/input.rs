@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 use anyhow::Context as _;
 use haptic_kubernetes::{Access, Api, ApiError, Limits, Objects, connect};
 use haptic_model::{Finding, SourceLocation};
-use haptic_pipeline::config::BundledLibrary;
+use haptic_pipeline::config::{BundledLibrary, ConfigObjects};
 use haptic_store::RawObject;
 use serde_json::Value;
 
@@ -19,6 +19,8 @@ pub(super) struct Input {
     /// The kinds about which nothing is known, because the dump has none or the user may not list them.
     unread: Vec<&'static str>,
     pub(super) custom: CustomResources,
+    /// The configuration of haptic, if it serves the Ingresses already.
+    pub(super) configuration: ConfigObjects,
     /// Findings about manifests that are invalid or declared twice.
     pub(super) findings: Vec<Finding>,
 }
@@ -39,6 +41,12 @@ const RESOURCES: [Resource; 7] = [
     Resource { api_version: "apps/v1", kind: "DaemonSet", plural: "daemonsets" },
 ];
 
+const CONFIGURATION: [Resource; 3] = [
+    Resource { api_version: "haptic.rs/v1alpha1", kind: "HAProxyTemplateConfig", plural: "haproxytemplateconfigs" },
+    Resource { api_version: "haptic.rs/v1alpha1", kind: "HAProxyTemplateLibrary", plural: "haproxytemplatelibraries" },
+    Resource { api_version: "haptic.rs/v1alpha1", kind: "HAProxyPlugin", plural: "haproxyplugins" },
+];
+
 // === impl Input ===
 
 impl Input {
@@ -54,7 +62,8 @@ impl Input {
         let unread = kinds.filter(|kind| objects.iter().all(|object| *object.kind != **kind)).collect();
         let custom = scan.objects.values().filter(|it| is_foreign_group(it.group()) || is_route_policy(it));
         let custom = CustomResources { objects: custom.cloned().collect(), unread: Vec::new() };
-        Ok(Self { objects, unread, custom, findings: scan.findings })
+        let configuration = ConfigObjects::select(scan.objects.values().cloned());
+        Ok(Self { objects, unread, custom, configuration, findings: scan.findings })
     }
 
     /// Lists the objects of a cluster. A user who may not list ConfigMaps and workloads everywhere gets those of
@@ -83,6 +92,20 @@ impl Input {
             }
         }
         Ok(input)
+    }
+
+    /// Lists the configuration of haptic. A cluster without its CRDs has none.
+    pub(super) async fn list_configuration(&mut self, access: &Access, timeout: Duration) -> anyhow::Result<()> {
+        let api = Api::new(connect(access, timeout).await.context("connecting to the API server")?, Limits::default());
+        let mut objects = self.objects.clone();
+        for resource in &CONFIGURATION {
+            match resource.list(&api, "").await {
+                Err(error) if error.is_not_found() => {}
+                listed => objects.extend(listed.with_context(|| format!("listing {}", resource.plural))?),
+            }
+        }
+        self.configuration = ConfigObjects::select(objects);
+        Ok(())
     }
 
     pub(super) async fn list_custom(&mut self, access: &Access, timeout: Duration) -> anyhow::Result<()> {

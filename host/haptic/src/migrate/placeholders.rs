@@ -19,7 +19,7 @@ use super::{
 pub(super) struct Placeholders {
     /// The kinds that were not read.
     kinds: Vec<&'static str>,
-    /// The `data` of every Secret: a certificate, a CA, and a user in both formats.
+    /// The `data` of every Secret: a certificate, a CA, a user in both formats, and an OIDC client's secret.
     secret_data: Value,
     secrets: BTreeSet<String>,
     /// The Services with the names or numbers of their ports.
@@ -39,6 +39,7 @@ impl Placeholders {
             ("ca.crt", &*certificate),
             ("auth", "user:{PLAIN}placeholder"),
             ("user", "{PLAIN}placeholder"),
+            ("client-secret", "{PLAIN}placeholder"),
         ];
         Ok(Self {
             kinds: ["Secret", "Service"].into_iter().filter(|kind| input.is_unread(kind)).collect(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::anyhow;
 use haptic_haproxy::version::DYNAMIC_BACKENDS;
-use haptic_model::Finding;
+use haptic_model::{Finding, Rendered};
 use haptic_pipeline::{config::ConfigObjects, plugin_loader::PluginLoader, quarantine::Exclusions};
 use haptic_render::Memo;
 use haptic_store::{RawChange, RawObject};
@@ -18,17 +18,41 @@ use super::{
     vocabulary::Vocabularies,
 };
 use crate::{
-    offline::{self, Loaded},
+    offline::{self, Loaded, Prepared},
     output,
 };
 
 /// Everything that a render needs, except for the settings and the Ingresses.
 pub(super) struct Preview {
-    libraries: Vec<&'static str>,
-    plugins: Vec<&'static str>,
+    /// The HAProxyTemplateConfig, and the objects that it refers to.
+    configuration: ConfigObjects,
     objects: Vec<Arc<RawObject>>,
     placeholders: Placeholders,
-    loader: PluginLoader,
+    pub(super) loader: PluginLoader,
+}
+
+pub(super) struct Rendering {
+    pub(super) rendered: Rendered,
+    pub(super) loaded: Loaded,
+    pub(super) prepared: Prepared,
+    pub(super) findings: Vec<Finding>,
+}
+
+const INGRESS_CONTROLLER: &str = "haptic.rs/ingress";
+
+/// Returns the configuration with the bundled libraries that the annotations need.
+pub(super) fn configuration(vocabularies: &Vocabularies) -> ConfigObjects {
+    let manifest = |kind: &str, name: &str, spec: Value| {
+        let metadata = json!({ "name": name, "namespace": "haptic" });
+        object(&json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec }))
+    };
+    let plugins = vocabularies.nginx_prefix().map(|_| "nginx");
+    let spec = json!({
+        "libraryRefs": vocabularies.libraries().iter().map(|name| json!({ "name": name, "bundled": true })).collect::<Value>(),
+        "plugins": plugins.iter().map(|name| json!({ "name": name })).collect::<Value>(),
+    });
+    let plugin = |name| manifest("HAProxyPlugin", name, json!({ "module": { "builtin": { "name": name } } }));
+    ConfigObjects::select(plugins.and_then(plugin).into_iter().chain(manifest("HAProxyTemplateConfig", "haptic", spec)))
 }
 
 // === impl Preview ===
@@ -37,7 +61,7 @@ impl Preview {
     pub(super) fn new(
         input: &Input,
         selection: &Selection,
-        vocabularies: &Vocabularies,
+        configuration: ConfigObjects,
         loader: PluginLoader,
     ) -> anyhow::Result<Self> {
         // The selection decides what is served, so every class is haptic's and there is always a default one.
@@ -45,59 +69,64 @@ impl Preview {
             object(&json!({
                 "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
                 "metadata": { "name": name, "annotations": { DEFAULT_CLASS_ANNOTATION: "true" } },
-                "spec": { "controller": "haptic.rs/ingress" },
+                "spec": { "controller": INGRESS_CONTROLLER },
             }))
         });
         let referenced = input.of_kind("Service").chain(input.of_kind("Secret")).cloned();
         Ok(Self {
-            libraries: vocabularies.libraries(),
-            plugins: vocabularies.nginx_prefix().map(|_| "nginx").into_iter().collect(),
+            configuration,
             objects: classes.chain(referenced).chain(route_policies(input, selection)).collect(),
             placeholders: Placeholders::new(input)?,
             loader,
         })
     }
 
-    /// Returns the findings of a render with `context` as `extraContext`.
-    pub(super) fn render(&mut self, context: &Value, ingresses: &[Arc<RawObject>]) -> anyhow::Result<Vec<Finding>> {
+    /// Renders the objects with `context` as `extraContext`.
+    pub(super) fn render(&mut self, context: &Value, objects: &[Arc<RawObject>]) -> anyhow::Result<Rendering> {
         loop {
-            let mut findings = self.render_once(context, ingresses)?;
-            if !self.placeholders.absorb(&mut findings) {
-                return Ok(findings);
+            let mut rendering = self.render_once(context, objects)?;
+            if !self.placeholders.absorb(&mut rendering.findings) {
+                return Ok(rendering);
             }
         }
     }
 
-    fn render_once(&self, context: &Value, ingresses: &[Arc<RawObject>]) -> anyhow::Result<Vec<Finding>> {
-        let candidate = self.configuration(context).candidate().map_err(failed)?;
-        let objects = self.objects.iter().chain(ingresses).cloned().chain(self.placeholders.objects());
-        let objects = objects.map(RawChange::Upsert).collect();
-        let prepared = Loaded { objects, candidate, findings: Vec::new() }.prepare(&self.loader).map_err(failed)?;
+    fn render_once(&self, context: &Value, given: &[Arc<RawObject>]) -> anyhow::Result<Rendering> {
+        let candidate = self.with_context(context).candidate().map_err(failed)?;
+        let objects = self.objects.iter().chain(given).cloned().chain(self.placeholders.objects());
+        let loaded = Loaded { objects: objects.map(RawChange::Upsert).collect(), candidate, findings: Vec::new() };
+        let prepared = loaded.prepare(&self.loader).map_err(failed)?;
         let _progress = output::progress("rendering");
         let (snapshot, mut memo) = (prepared.store.snapshot(), Memo::default());
         let output = prepared
             .pipeline()
             .execute(&snapshot, DYNAMIC_BACKENDS, Exclusions::default(), &mut memo, offline::now())
             .map_err(|error| failed(error.findings))?;
-        Ok(offline::merged(output.findings, prepared.store.findings()))
+        let findings = offline::merged(output.findings, prepared.store.findings());
+        Ok(Rendering { rendered: output.rendered, loaded, prepared, findings })
     }
 
-    fn configuration(&self, context: &Value) -> ConfigObjects {
-        let manifest = |kind: &str, name: &str, spec: Value| {
-            let metadata = json!({ "name": name, "namespace": "haptic" });
-            object(&json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec }))
+    /// Returns the configuration with these settings, and with the libraries that they need.
+    fn with_context(&self, context: &Value) -> ConfigObjects {
+        let patch = |config: &Arc<RawObject>| {
+            let mut value = config.value();
+            let spec = &mut value["spec"];
+            spec["extraContext"] = context.clone();
+            spec["extraContext"]["ingress_controller"] = INGRESS_CONTROLLER.into();
+            let mut libraries: Vec<_> = items(&spec["libraryRefs"]).cloned().collect();
+            for (setting, name) in
+                [("tcp_services", "tcp"), ("shared_gateways", "annotations"), ("shared_gateways", "gateway")]
+            {
+                if context.get(setting).is_some() && libraries.iter().all(|library| library["name"] != name) {
+                    libraries.push(json!({ "name": name, "bundled": true }));
+                }
+            }
+            spec["libraryRefs"] = libraries.into();
+            object(&value)
         };
-        let tcp = context.get("tcp_services").map(|_| &"tcp");
-        let libraries = self.libraries.iter().chain(tcp).map(|name| json!({ "name": name, "bundled": true }));
-        let spec = json!({
-            "libraryRefs": libraries.collect::<Value>(),
-            "plugins": self.plugins.iter().map(|name| json!({ "name": name })).collect::<Value>(),
-            "extraContext": context,
-        });
-        let plugin =
-            |name: &&str| manifest("HAProxyPlugin", name, json!({ "module": { "builtin": { "name": name } } }));
-        let plugins = self.plugins.iter().filter_map(plugin);
-        ConfigObjects::select(plugins.chain(manifest("HAProxyTemplateConfig", "haptic", spec)))
+        let mut configuration = self.configuration.clone();
+        configuration.configs = configuration.configs.iter().filter_map(patch).collect();
+        configuration
     }
 }
 
@@ -121,5 +150,5 @@ fn route_policies<'a>(input: &'a Input, selection: &'a Selection) -> impl Iterat
 
 fn failed(findings: Vec<Finding>) -> anyhow::Error {
     let lines: String = findings.iter().map(|finding| format!("\n  {}", printable(&finding.to_string()))).collect();
-    anyhow!("the Ingresses cannot be rendered with the derived settings:{lines}")
+    anyhow!("the Ingresses cannot be rendered with these settings:{lines}")
 }

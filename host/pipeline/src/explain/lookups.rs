@@ -58,7 +58,17 @@ impl<'a> Lookups<'a> {
 
     /// Calls a filter until it has the results of all its lookups.
     pub(super) fn call<T: DeserializeOwned>(&mut self, filter: &str, input: Value) -> Result<T, BuiltinError> {
-        let (mut arguments, mut found) = (Value::Array(vec![input, json!([])]), Vec::new());
+        self.call_with(filter, input, &mut Vec::new())
+    }
+
+    /// Like [`Self::call`], but starts with the results of an earlier call, and adds its own.
+    pub(super) fn call_with<T: DeserializeOwned>(
+        &mut self,
+        filter: &str,
+        input: Value,
+        found: &mut Vec<Value>,
+    ) -> Result<T, BuiltinError> {
+        let mut arguments = Value::Array(vec![input, found.clone().into()]);
         for _ in 0..MAX_CALLS {
             let response: Response<T> = self.plugin.call(filter, &arguments)?;
             if let Some(value) = response.value {

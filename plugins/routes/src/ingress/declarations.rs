@@ -1,6 +1,7 @@
 //! Everything that the snippet `ingress` declares for one Ingress, with or without annotations.
 
 mod admission;
+mod outline;
 mod routes;
 mod tls;
 
@@ -34,6 +35,8 @@ pub(crate) struct Input {
     normalize_paths: bool,
     untrusted_tenants: bool,
     tls_passthrough: bool,
+    #[serde(default)]
+    needs_outline: bool,
 }
 
 #[derive(Serialize)]
@@ -50,6 +53,8 @@ pub(crate) struct Declarations {
     extra_hosts: BTreeMap<String, String>,
     /// The keys by which Ingresses of several namespaces are found to share a host.
     host_keys: Vec<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outline: Option<serde_json::Value>,
 }
 
 pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Declarations> {
@@ -68,12 +73,15 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<D
         )?,
         None => Admitted::default(),
     };
+    let plain =
+        input.needs_outline.then(|| admitted.context.as_mut().map(plan::Context::keep_options).unwrap_or_default());
     let mut plan = plan::of(translation, metadata, spec, hosts, admitted.context.take(), !untrusted_tenants)?;
     translation.wait()?;
     if admitted.is_closed && plan.annotated.is_none() {
         closer.close(translation, Condition::Now)?;
     }
     let certificates = tls::certificates(&closer, &admitted, plan.annotated.as_ref());
+    let outline = plain.map(|plain| outline::of(translation, &plan, &admitted, &plain, &certificates)).transpose()?;
     let extra_hosts = plan.annotated.as_mut().map(|it| std::mem::take(&mut it.extra_hosts)).unwrap_or_default();
     let is_compared = !untrusted_tenants && !admitted.is_canary;
     let host_keys = if is_compared { sharing::host_keys(spec, extra_hosts.keys()) } else { Vec::new() };
@@ -89,5 +97,5 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<D
         tls::claim_connections(translation, spec);
     }
     let (rules, Router { backends, parts, .. }) = (Rules::of(&admitted.backend, admitted.haproxy), router);
-    Ok(Declarations { rules, backends, parts, certificates, extra_hosts, host_keys })
+    Ok(Declarations { rules, backends, parts, certificates, extra_hosts, host_keys, outline })
 }

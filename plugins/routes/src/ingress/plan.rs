@@ -22,7 +22,7 @@ use super::{
     summary::Summary,
     target::Settings,
 };
-use crate::options::OptionMap;
+use crate::options::{OptionMap, Options};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -48,6 +48,9 @@ pub(super) struct Context {
     pub(super) settings: Settings,
     #[serde(default)]
     pub(super) marks: Marks,
+    /// Whether each [`PathTarget`] gets its options.
+    #[serde(skip)]
+    pub(super) keeps_options: bool,
 }
 
 #[derive(Default, Serialize)]
@@ -112,6 +115,8 @@ pub(super) struct PathTarget {
     pub(super) fallback: Option<String>,
     /// Whether its requests must reach no other route.
     pub(super) is_guarded: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) options: Option<Options>,
 }
 
 pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Plan> {
@@ -149,6 +154,12 @@ pub(super) fn of(
 }
 
 impl Context {
+    /// Makes the plan keep the options of each path, and returns those of the Ingress.
+    pub(super) fn keep_options(&mut self) -> Options {
+        self.keeps_options = true;
+        self.summary.as_ref().map(|it| it.options.as_ref().unwrap_or(&it.own).clone()).unwrap_or_default()
+    }
+
     fn is_canary(&self, hosts: &Hosts<'_>) -> bool {
         self.has_options(hosts) && self.summary.as_ref().is_some_and(Summary::is_canary)
     }

@@ -355,7 +355,7 @@ impl Layers {
                 service: service.as_ref(),
                 canary: None,
                 is_protected: references.directives.as_ref().is_some_and(denies),
-                uses_fallback: false,
+                uses_fallback: self.effect.fallback.is_some(),
                 host: Host { has_tls: true, has_client_ca: false },
                 settings,
             })?;

@@ -2,7 +2,7 @@
 
 mod admission;
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
@@ -12,7 +12,7 @@ use haptic_e2e::{
 use serde_json::{Value, json};
 
 use crate::{
-    helm::{Helm, chart},
+    helm::{Helm, chart, root},
     release::Release,
 };
 
@@ -95,6 +95,25 @@ async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled(
     release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
     services(env, &[]).await?;
     release.env.close().await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn api_server_accepts_the_output_of_migrate_convert() -> Result<()> {
+    let env = TestEnv::open_isolated_bare("converted").await?;
+    let apply = async |path: &Path, flag| env.cluster().kubectl(&["apply", flag, "-f", &path.to_string_lossy()]).await;
+    apply(&tool("gateway-conformance").context("run `make conformance-tools`")?.join("crds"), "--server-side").await?;
+    apply(&root().join("crds/haptic.rs_routepolicies.yaml"), "--server-side").await?;
+    env.cluster().kubectl(&["wait", "--for=condition=Established", "crd", "--all"]).await?;
+    for namespace in ["blog", "haptic", "office", "shop"] {
+        env.objects
+            .apply(&json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace } }))
+            .await?;
+    }
+    for name in ["ingresses", "remarks", "envoy-gateway"] {
+        let accepted = apply(&root().join(format!("tests/convert/{name}.converted.yaml")), "--dry-run=server").await?;
+        assert!(accepted.contains("routepolicy.haptic.rs/"), "{accepted}");
+    }
+    env.close().await
 }
 
 /// Checks that the upgrades that would close the Gateways' ports fail before they change the configuration.

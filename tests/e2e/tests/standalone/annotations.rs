@@ -2,6 +2,7 @@
 
 mod case;
 mod client;
+mod conversion;
 mod dns;
 mod editions;
 mod expect;
@@ -29,7 +30,7 @@ use std::{
 
 use anyhow::{Result, ensure};
 use futures_util::{StreamExt as _, stream};
-use haptic_e2e::{HaproxyBuild, on_haproxy};
+use haptic_e2e::{HaproxyBuild, builds, on_haproxy};
 
 use self::{
     case::{ANNOTATION_CASES, GATEWAY_CASES, Source},
@@ -57,6 +58,20 @@ on_haproxy!(cases_pass_as_policies:
     cases_pass_as_policies_on_3_2 = "3.2",
     cases_pass_as_policies_on_3_4 = "3.4",
 );
+
+on_haproxy!(cases_pass_after_conversion:
+    cases_pass_after_conversion_on_3_0 = "3.0",
+    cases_pass_after_conversion_on_3_4 = "3.4",
+);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sample_of_cases_passes_after_conversion() -> Result<()> {
+    let mut sources = conversion::load("ingress-nginx-")?;
+    let is_sampled =
+        |label: &str| ["auth", "limits", "paths"].iter().any(|file| label.contains(&format!("-{file}.yaml")));
+    sources.retain(|source| source.case.has_default_configuration() && is_sampled(&source.label));
+    run_sources(&builds(&["3.4"]).remove(0), sources, matrix::first_variants(1)).await
+}
 
 mod oauth2_proxy {
     use super::oauth2_proxy_signs_in;
@@ -91,6 +106,10 @@ async fn cases_pass_as_policies(haproxy: HaproxyBuild) -> Result<()> {
     let sources = translation::load(&selection(), &vocabulary::keys()?)?;
     ensure!(!sources.is_empty(), "HAPTIC_CASES={} selects no case", selection());
     run_sources(&haproxy, sources, matrix::first_variants(1)).await
+}
+
+async fn cases_pass_after_conversion(haproxy: HaproxyBuild) -> Result<()> {
+    run_sources(&haproxy, conversion::load(&selection())?, matrix::first_variants(1)).await
 }
 
 pub(crate) async fn gateway_cases_pass(haproxy: HaproxyBuild) -> Result<()> {

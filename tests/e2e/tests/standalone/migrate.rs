@@ -1,5 +1,6 @@
 //! `haptic migrate` on dumps. `cluster/migrate.rs` tests it with an API server and the chart.
 
+mod convert;
 mod differences;
 mod haproxy;
 

@@ -123,7 +123,8 @@ impl Annotations {
         });
         let (is_canary, policy) = (summary.is_canary(), backend.policy.clone());
         let balance = backend.balance.as_deref().unwrap_or(basic::DEFAULT_BALANCE).to_owned();
-        let context = Some(Context { summary: Some(summary), is_closed, balance, policy, settings, marks });
+        let context =
+            Some(Context { summary: Some(summary), is_closed, balance, policy, settings, marks, keeps_options: false });
         Ok(Admitted { context, is_closed, is_canary, backend, passthrough, haproxy })
     }
 }

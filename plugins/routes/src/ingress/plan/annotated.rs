@@ -46,6 +46,7 @@ struct Planner<'a> {
     /// Whether access to the Ingress is restricted, or must be.
     is_guarded: bool,
     checks: &'a IngressChecks,
+    keeps_options: bool,
     annotated: Annotated,
 }
 
@@ -96,6 +97,7 @@ pub(super) fn translate(
         aliases,
         is_guarded: summary.protected || main.resolved.is_none(),
         checks: &checks,
+        keeps_options: context.keeps_options,
         annotated: Annotated::default(),
     };
     let listed = paths::list(spec, Some(&main.options), &context.marks);
@@ -226,7 +228,8 @@ impl Planner<'_> {
         }
         let variant = service.and_then(|_| self.variant(options, resolved));
         let index = Some(intern(&mut self.annotated.targets, target));
-        let mut planned = PathTarget { index, variant, fallback, ..PathTarget::default() };
+        let options = self.keeps_options.then(|| options.clone());
+        let mut planned = PathTarget { index, variant, fallback, options, ..PathTarget::default() };
         if let Some(offer) = offer {
             let mut options = scope.options.clone();
             options.overlay(offer.options.only(|name| BALANCE_OPTIONS.contains(&name)));

@@ -46,6 +46,10 @@ pub(super) struct Case {
     pub(super) reload: bool,
     /// Whether the only check is that no backend gets a request that must be denied.
     pub(super) only_denials: bool,
+    /// Whether the Ingresses are replaced by the output of `haptic migrate convert`.
+    pub(super) converted: bool,
+    /// A part of the converter's note that explains why a response differs.
+    pub(super) conversion_note: Option<String>,
     /// Why the first edition of the libraries serves such a request.
     pub(super) first_edition_differs: Option<String>,
     /// Whether it needs a feature that the older editions lack.

@@ -17,11 +17,12 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::{
     case::{Case, OneOrMore, Source, text},
     client::{Call, Client, Exchange, Proxy},
+    conversion::Conversion,
     expect::{Expectation, differences, is_denial, is_match, violations},
     gateways, manifests,
     matrix::{self, Bodies, Variant, Version},
     mock::Role,
-    stage::Stage,
+    stage::{MOVED_PORTS, Stage},
     statuses,
     vocabulary::{Key, field_name},
 };
@@ -40,6 +41,8 @@ struct Prepared<'a> {
     case: Case,
     objects: Vec<Value>,
     proxy: Proxy,
+    /// The hosts that have another address after a conversion.
+    moved: BTreeMap<String, Proxy>,
     /// The first step in which the objects have their annotations.
     step: Step,
 }
@@ -124,9 +127,13 @@ async fn try_group(
             None if case.routes.is_empty() => ingress_proxy,
             None => stage.haptic(),
         };
-        cases.push(Prepared { source, case, objects, proxy, step });
+        cases.push(Prepared { source, case, objects, proxy, moved: BTreeMap::new(), step });
     }
-    let first = if haproxy.has_dynamic_backends() { Step::Plain } else { Step::All };
+    let is_converted = cases[0].case.converted;
+    if is_converted {
+        convert(&stage, &mut cases).await?;
+    }
+    let first = if haproxy.has_dynamic_backends() && !is_converted { Step::Plain } else { Step::All };
     write_manifests(&stage, &cases, first)?;
     let haptic = Haptic::start(&stage.shop, haproxy, RunOptions::default())?;
     let mut run = Run { stage, haptic, cases, variants, plan: Value::Null };
@@ -152,6 +159,29 @@ async fn try_group(
     run.keep(haproxy)?;
     run.deploy(Step::Plain).await?;
     failures.extend(changed_files(&plain, &run.haptic.file_set()?));
+    Ok(())
+}
+
+/// Replaces the Ingresses. Of a case that the converter reports, only the denials are checked.
+async fn convert(stage: &Stage, cases: &mut [Prepared<'_>]) -> Result<()> {
+    let objects: Vec<_> = cases.iter().flat_map(|prepared| prepared.objects.clone()).collect();
+    let (conversion, mut addresses) = (Conversion::run(stage, &objects).await?, GATEWAY_ADDRESSES);
+    for Prepared { source, case, objects, moved, step, .. } in &mut *cases {
+        *moved = conversion.replace(source, objects, || {
+            let mut own = stage.proxy_at(addresses.next().context("too many cases have a Gateway")?)?;
+            own.http.set_port(MOVED_PORTS.0);
+            own.https.set_port(MOVED_PORTS.1);
+            Ok(own)
+        })?;
+        (*step, case.only_denials) = (Step::All, conversion.reports(source));
+        (case.findings, case.forbidden_findings, case.statuses) = Default::default();
+    }
+    let reported = cases.iter().filter(|prepared| prepared.case.only_denials).count();
+    ensure!(
+        cases.len() < 30 || reported < cases.len() / 2,
+        "the converter reports {reported} of {} cases",
+        cases.len()
+    );
     Ok(())
 }
 
@@ -342,7 +372,7 @@ impl Run<'_> {
     }
 
     async fn check_call(&self, prepared: &Prepared<'_>, call: &Call<'_>, session: &mut Session) -> Result<Vec<String>> {
-        let (case, proxy) = (&prepared.case, prepared.proxy);
+        let (case, proxy) = (&prepared.case, *prepared.moved.get(call.host).unwrap_or(&prepared.proxy));
         let (stage, request, default) = (&self.stage, call.request, Expectation::default());
         let expectation = request.expect.as_ref().or(case.nginx.is_none().then_some(&default));
         let (start, mut ticks) = (Instant::now(), interval(POLL));

@@ -69,7 +69,7 @@ const MOCK_PORT: u16 = 9000;
 const NGINX: u8 = 2;
 const NGINX_WITH_PROXY_PROTOCOL: u8 = 65;
 /// The HTTP and HTTPS ports of the Ingresses while Gateways have the usual ones.
-const MOVED_PORTS: (u16, u16) = (8180, 8543);
+pub(super) const MOVED_PORTS: (u16, u16) = (8180, 8543);
 const BACKEND_NAME: &str = "backend.test";
 
 // === impl Stage ===

@@ -1,0 +1,187 @@
+//! Converts the SecurityPolicies and BackendTrafficPolicies of Envoy Gateway.
+//!
+//! Each step takes the fields that have the same meaning in a RoutePolicy out of the `spec`. What remains is reported,
+//! so a field of a later version is never ignored.
+
+mod security;
+mod traffic;
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::{
+    Converted, Installation, ObjectName, Remarks,
+    objects::{GATEWAY_GROUP, Names, POLICY_KIND, PolicyFields, closing_fields, items, manifest, text},
+};
+
+const API_GROUP: &str = "gateway.envoyproxy.io/";
+const TARGET_FIELDS: [&str; 3] = ["targetRef", "targetRefs", "targetSelectors"];
+const MAX_TARGETS: usize = 16;
+
+/// The conversion of one policy.
+struct Reader<'a> {
+    namespace: &'a str,
+    /// The fields that are not converted yet.
+    rest: Value,
+    fields: PolicyFields,
+    remarks: Remarks,
+}
+
+/// Converts the policies among `objects`, and reports those of other kinds. The remaining objects are the Gateways and
+/// routes that selectors can match. `advise` returns the next step for a kind and a part of its `spec`.
+pub fn convert(
+    objects: &[Value],
+    installation: &Installation,
+    advise: impl Fn(&str, &Value) -> String,
+) -> Vec<Converted> {
+    let is_foreign = |object: &&Value| {
+        ![GATEWAY_GROUP, "haptic.rs"].iter().any(|group| text(&object["apiVersion"]).starts_with(group))
+    };
+    let has_targets = |object: &&Value| TARGET_FIELDS.iter().any(|field| !object["spec"][field].is_null());
+    let policies: Vec<_> = objects.iter().filter(is_foreign).filter(has_targets).collect();
+    let mut names = Names::new(installation, std::iter::empty());
+    let convert = |policy: &&Value| {
+        let (name, kind) = (ObjectName::of(policy), text(&policy["kind"]));
+        let source = format!("{kind} {name}");
+        if !text(&policy["apiVersion"]).starts_with(API_GROUP)
+            || !["SecurityPolicy", "BackendTrafficPolicy"].contains(&kind)
+        {
+            let unconverted = [format!("the whole policy; {}", advise(kind, &policy["spec"]))].into();
+            return Converted { source, remarks: Remarks { unconverted, ..Remarks::default() }, objects: Vec::new() };
+        }
+        let (fields, remarks) = Default::default();
+        let mut reader = Reader { namespace: &name.namespace, rest: policy["spec"].clone(), fields, remarks };
+        let targets = reader.targets(objects);
+        let is_security = kind == "SecurityPolicy";
+        if is_security {
+            reader.read_security()
+        } else {
+            reader.read_traffic()
+        }
+        let has_outer = policies
+            .iter()
+            .any(|other| other["kind"] == kind && other["spec"].to_string().contains(r#""kind":"Gateway""#));
+        if reader.take("mergeType").is_null() && has_outer && targets.iter().any(|target| target["kind"] != "Gateway") {
+            reader.note(
+                "the policy of the Gateway now applies to these routes too; in Envoy Gateway, this one replaced it",
+            );
+        }
+        let Reader { rest, mut fields, mut remarks, .. } = reader;
+        let mut lost = BTreeSet::new();
+        let rest = without_taken("spec", &policy["spec"], &rest, &mut lost);
+        // Without CORS headers, browsers allow less.
+        if is_security && lost.iter().any(|field| !field.starts_with("spec.cors")) {
+            let denied = fields.get("denyList").map(|list| items(list).to_vec()).unwrap_or_default();
+            fields.extend(closing_fields());
+            fields["denyList"] = denied
+                .iter()
+                .chain(items(&fields["denyList"]).iter().filter(|it| !denied.contains(it)))
+                .cloned()
+                .collect();
+            let note =
+                "the routes are closed until you remove fixedResponseStatus, and 0.0.0.0/0 and ::/0 from denyList";
+            remarks.notes.insert(note.to_owned());
+        }
+        remarks.notes.extend((!lost.is_empty()).then(|| format!("for the rest, {}", advise(kind, &rest))));
+        remarks.unconverted.extend(lost);
+        let write = |targets: &[Value]| {
+            let spec = [("targetRefs".to_owned(), json!(targets))].into_iter().chain(fields.clone()).collect();
+            manifest(
+                POLICY_KIND,
+                &names.allocate(POLICY_KIND, &name, if is_security { "-security" } else { "-traffic" }),
+                spec,
+            )
+        };
+        let objects = targets.chunks(MAX_TARGETS).filter(|_| !fields.is_empty()).map(write).collect();
+        Converted { source, remarks, objects }
+    };
+    policies.iter().map(convert).collect()
+}
+
+/// Returns what remains of a value, and adds the paths of its untouched parts to `found`.
+fn without_taken(path: &str, original: &Value, rest: &Value, found: &mut BTreeSet<String>) -> Value {
+    let remaining: Value = match rest {
+        Value::Null => return Value::Null,
+        _ if rest == original => {
+            found.insert(path.to_owned());
+            return rest.clone();
+        }
+        Value::Object(fields) => {
+            let inner = fields
+                .iter()
+                .map(|(name, it)| (name, without_taken(&format!("{path}.{name}"), &original[name], it, found)));
+            inner.filter(|(_, value)| !value.is_null()).collect()
+        }
+        _ => {
+            let inner = items(rest)
+                .iter()
+                .enumerate()
+                .map(|(at, it)| without_taken(&format!("{path}[{at}]"), &original[at], it, found));
+            inner.filter(|value| !value.is_null()).collect()
+        }
+    };
+    if remaining == json!({}) || remaining == json!([]) { Value::Null } else { remaining }
+}
+
+impl Reader<'_> {
+    /// Returns the value at a path such as `jwt/providers/0/issuer`, or null.
+    fn get(&self, path: &str) -> &Value {
+        self.rest.pointer(&format!("/{path}")).unwrap_or(&Value::Null)
+    }
+
+    fn take(&mut self, path: &str) -> Value {
+        self.rest.pointer_mut(&format!("/{path}")).map(Value::take).unwrap_or_default()
+    }
+
+    /// Takes a field if it has the value with which Envoy Gateway behaves as haptic does.
+    fn take_if(&mut self, path: &str, value: impl Into<Value>) -> bool {
+        *self.get(path) == value.into() && !self.take(path).is_null()
+    }
+
+    fn set(&mut self, field: &str, value: impl Into<Value>) {
+        self.fields.extend(Some(value.into()).filter(|value| !value.is_null()).map(|value| (field.to_owned(), value)));
+    }
+
+    /// Moves values whose form is the same in both policies.
+    fn copy(&mut self, parent: &str, fields: &[(&str, &str)]) {
+        for (path, field) in fields {
+            let value = self.take(&format!("{parent}/{path}"));
+            self.set(field, value);
+        }
+    }
+
+    fn note(&mut self, note: &str) {
+        self.remarks.notes.insert(note.to_owned());
+    }
+
+    /// Returns the references to the targets. A RoutePolicy has no selectors, so it names the objects that match now.
+    fn targets(&mut self, objects: &[Value]) -> Vec<Value> {
+        let mut named = [items(&self.take("targetRefs")), &[self.take("targetRef")]].concat();
+        named.retain(Value::is_object);
+        let selectors = self.get("targetSelectors").clone();
+        for (index, selector) in items(&selectors).iter().enumerate() {
+            let labels = selector["matchLabels"].as_object().into_iter().flatten();
+            let selected = objects.iter().filter(|object| {
+                object["kind"] == selector["kind"]
+                    && object["metadata"]["namespace"] == self.namespace
+                    && labels.clone().all(|(key, value)| object["metadata"]["labels"][key] == *value)
+            });
+            let count = named.len();
+            named.extend(selected.map(|object| json!({ "kind": object["kind"], "name": object["metadata"]["name"] })));
+            self.note("a RoutePolicy has no selectors; add each new route to its targetRefs");
+            let is_plain = selector
+                .as_object()
+                .is_some_and(|it| it.keys().all(|key| ["group", "kind", "matchLabels"].contains(&key.as_str())));
+            if is_plain && named.len() > count {
+                self.take(&format!("targetSelectors/{index}"));
+            }
+        }
+        let reference = |target: &Value| {
+            let fields =
+                ["kind", "name", "sectionName"].into_iter().filter_map(|it| Some((it, target.get(it)?.clone())));
+            [("group", json!(GATEWAY_GROUP))].into_iter().chain(fields).collect()
+        };
+        named.iter().map(reference).collect()
+    }
+}

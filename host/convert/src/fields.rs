@@ -1,0 +1,114 @@
+//! Writes options as the fields of a RoutePolicy. The table of the `haptic.rs/` annotations has their names and forms.
+
+use std::collections::BTreeMap;
+
+use regex::Regex;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use crate::objects::{items, text};
+
+/// The rows by the name of their option, each with the name of its key.
+pub(crate) struct FieldTable(BTreeMap<String, (String, Row)>);
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Row {
+    option: Option<String>,
+    form: String,
+    values: Option<Map<String, Value>>,
+    pattern: Option<String>,
+    min: u64,
+    max: Option<u64>,
+    access: bool,
+}
+
+const TIME_UNITS: [(u64, &str); 5] = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1000, "s"), (1, "ms")];
+const SIZE_UNITS: [(u64, &str); 3] = [(1 << 30, "Gi"), (1 << 20, "Mi"), (1 << 10, "Ki")];
+
+// === impl FieldTable ===
+
+impl FieldTable {
+    pub(crate) fn new(settings: &Value) -> Result<Self, serde_json::Error> {
+        let rows: Option<BTreeMap<String, Row>> =
+            Deserialize::deserialize(&settings["annotation_vocabularies"]["haptic"]["keys"])?;
+        let by_option = |(key, row): (String, Row)| (row.option.clone().unwrap_or(key.clone()), (key, row));
+        Ok(Self(rows.into_iter().flatten().map(by_option).collect()))
+    }
+
+    /// Returns the name and the value of an option's field, or `None` if no field can hold the value.
+    pub(crate) fn field(&self, option: &str, value: &Value, namespace: &str) -> Option<(String, Value)> {
+        let (key, row) = self.0.get(option)?;
+        let mut words = key.split('-');
+        let first = words.next().unwrap_or_default().to_owned();
+        let name = words.fold(first, |name, word| name + &word[..1].to_ascii_uppercase() + &word[1..]);
+        Some((name, row.write(value, namespace)?))
+    }
+
+    /// Returns whether a route may admit more clients without the option.
+    pub(crate) fn controls_access(&self, option: &str) -> bool {
+        self.0.get(option).is_some_and(|(_, row)| row.access)
+    }
+}
+
+// === impl Row ===
+
+impl Row {
+    fn write(&self, value: &Value, namespace: &str) -> Option<Value> {
+        if let Some(choices) = &self.values {
+            let (word, _) = choices.iter().find(|(_, meaning)| *meaning == value)?;
+            return Some(if value.is_string() { json!(word) } else { value.clone() });
+        }
+        let local = || text(value).strip_prefix(&format!("{namespace}/")).unwrap_or(text(value));
+        if let Some(pattern) = &self.pattern {
+            return Regex::new(&format!("^(?:{pattern})$")).ok()?.is_match(local()).then(|| json!(local()));
+        }
+        let is_in_range = |number| (self.min..=self.max.unwrap_or(u64::MAX)).contains(&number);
+        if value.as_u64().is_some_and(|number| !is_in_range(number)) || *value == json!([]) {
+            return None;
+        }
+        let each = |write: &dyn Fn(&Value) -> Option<Value>| items(value).iter().map(write).collect::<Option<Value>>();
+        let pairs = |first: &str, second: &str| each(&|pair| Some(json!({ first: pair[0], second: pair[1] })));
+        match self.form.as_str() {
+            "duration" => Some(json!(duration(value.as_u64()?))),
+            "size" => Some(with_unit(value.as_u64()?, &SIZE_UNITS).map_or(value.clone(), Value::from)),
+            "secret" | "service" => Some(json!(local())),
+            "headers" => pairs("name", "value"),
+            "claim-headers" => pairs("name", "claim"),
+            "replacements" => pairs("pattern", "replacement"),
+            "rates" => each(&|it| Some(json!(rate(it[0].as_u64()?, it[1].as_u64()?, it[2].as_u64()? + 1)))),
+            "claims" => each(&|claim| Some(json!(required_claim(text(&claim[0]), &claim[1])))),
+            "plugins" => each(&|plugin| {
+                let set = plugin.as_object()?.iter().filter(|(_, value)| !value.is_null());
+                Some(set.map(|(field, value)| (field.clone(), value.clone())).collect())
+            }),
+            _ => Some(value.clone()),
+        }
+    }
+}
+
+pub(crate) fn duration(milliseconds: u64) -> String {
+    with_unit(milliseconds, &TIME_UNITS).unwrap_or("0s".to_owned())
+}
+
+fn with_unit(number: u64, units: &[(u64, &str)]) -> Option<String> {
+    let (factor, unit) = units.iter().find(|(factor, _)| number > 0 && number.is_multiple_of(*factor))?;
+    Some(format!("{}{unit}", number / factor))
+}
+
+fn rate(count: u64, period: u64, burst: u64) -> String {
+    let rate = format!("{count}/{}", duration(period));
+    if burst == count { rate } else { format!("{rate} burst {burst}") }
+}
+
+fn required_claim(name: &str, values: &Value) -> String {
+    let quoted = |value: &Value| match text(value) {
+        plain if plain.contains([',', '(', ')']) || plain != plain.trim() => format!("\"{plain}\""),
+        plain => plain.to_owned(),
+    };
+    match values {
+        Value::Null => name.to_owned(),
+        Value::Array(all) => format!("{name} in ({})", all.iter().map(quoted).collect::<Vec<_>>().join(", ")),
+        one => format!("{name}={}", quoted(one)),
+    }
+}

@@ -1,0 +1,129 @@
+//! Writes the paths of the route model as the matches of an HTTPRoute or a GRPCRoute.
+
+use route_model::{Match, PathType, pattern, regex, text};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(tag = "type", content = "value")]
+pub(crate) enum PathMatch {
+    Exact(String),
+    PathPrefix(String),
+    RegularExpression(String),
+}
+
+/// Returns the matches that together take the same paths, or `None` for a pattern that needs PCRE.
+///
+/// `needs_groups` keeps a pattern even if a prefix takes the same paths.
+pub(crate) fn of(matching: &Match, needs_groups: bool) -> Option<Vec<PathMatch>> {
+    let (path, flags) = (&text::encode_path(&matching.path), if matching.ignore_case { "(?i)" } else { "" });
+    let literal =
+        |end: &str| vec![PathMatch::RegularExpression(format!("{flags}{}{end}", pattern::escape(path, "/-_")))];
+    let stem = path.trim_end_matches('/');
+    let is_plain = !matching.ignore_case && is_valid_path(path);
+    Some(match matching.kind {
+        PathType::Default => vec![PathMatch::root()],
+        PathType::Root => vec![PathMatch::Exact("/".to_owned())],
+        PathType::Prefix | PathType::Begin if stem.is_empty() => vec![PathMatch::root()],
+        PathType::Exact if is_plain => vec![PathMatch::Exact(path.clone())],
+        PathType::Exact => literal(""),
+        PathType::Prefix if is_plain => vec![PathMatch::PathPrefix(stem.to_owned())],
+        PathType::Prefix => literal(if stem == path { "(?:/.*)?" } else { "?(?:/.*)?" }),
+        // The prefix gives most requests their precedence, which among patterns depends on the age of the routes.
+        PathType::Begin if is_plain && stem == path => {
+            [vec![PathMatch::PathPrefix(path.clone())], literal("[^/].*")].concat()
+        }
+        PathType::Begin => literal(".*"),
+        PathType::Regex => {
+            let (source, lookup) = (&matching.path, matching.lookup());
+            if !needs_groups && lookup.kind == PathType::Begin && lookup.path == "/" {
+                return Some(vec![PathMatch::root()]);
+            }
+            // The pattern of an Ingress is anchored only at its start.
+            let whole = match source {
+                _ if source.contains('|')
+                    && regex!(r"\((?:[^()|]*\|)+[^()]*\)").replace_all(source, "").contains('|') =>
+                {
+                    format!("{flags}(?:{source}).*")
+                }
+                _ if regex!(r"[^\\](?:\$|\.[*+]|\(\.[*+]\))$").is_match(source) => format!("{flags}{source}"),
+                _ => format!("{flags}{source}.*"),
+            };
+            pattern::check_portable(&whole).ok()?;
+            vec![PathMatch::RegularExpression(whole)]
+        }
+    })
+}
+
+/// Returns whether the schema of an HTTPRoute accepts the text as an exact path or a prefix.
+fn is_valid_path(path: &str) -> bool {
+    regex!(r"^(?:[-A-Za-z0-9/._~!$&'()*+,;=:@]|%[0-9A-Fa-f]{2}){1,1024}$").is_match(path)
+        && !regex!(r"//|/\.\.?(?:/|$)|%2[Ff]").is_match(path)
+}
+
+impl PathMatch {
+    pub(crate) fn root() -> Self {
+        Self::PathPrefix("/".to_owned())
+    }
+
+    pub(crate) fn is_pattern(&self) -> bool {
+        matches!(self, Self::RegularExpression(_))
+    }
+
+    /// Returns the match of a GRPCRoute, or `None` unless the path is the root, a service or a method.
+    pub(crate) fn for_grpc(&self) -> Option<Value> {
+        let names = |path| regex!(r"^/([A-Za-z_]\w*(?:\.[A-Za-z_]\w*)+)(?:/([A-Za-z_]\w*))?$").captures(path);
+        match self {
+            _ if *self == Self::root() => Some(json!({})),
+            Self::PathPrefix(path) => {
+                names(path).filter(|it| it.get(2).is_none()).map(|it| json!({ "method": { "service": it[1] } }))
+            }
+            Self::Exact(path) => {
+                let found = names(path)?;
+                Some(json!({ "method": { "service": found[1], "method": found.get(2)?.as_str() } }))
+            }
+            Self::RegularExpression(_) => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use route_model::Regex;
+
+    use super::*;
+
+    fn takes(converted: &PathMatch, path: &str) -> bool {
+        match converted {
+            PathMatch::Exact(own) => own == path,
+            PathMatch::PathPrefix(own) => format!("{path}/").starts_with(&format!("{}/", own.trim_end_matches('/'))),
+            PathMatch::RegularExpression(own) => Regex::new(&format!("^(?:{own})$")).unwrap().is_match(path),
+        }
+    }
+
+    #[test]
+    fn the_matches_take_the_paths_that_the_ingress_takes() {
+        let literals = ["/", "/a", "/a/", "/a.b", "/a/b", "/a//b", "/a[b]"]
+            .map(|it| (it, [PathType::Exact, PathType::Prefix, PathType::Begin].to_vec()));
+        let patterns = ["/", "/a", "/a$", "/a(/|$)(.*)", "/a|/b$", "/(a|b)/?", r"/a\.*", "/.+", "/?(.*)"];
+        let paths =
+            ["/", "/a", "/A", "/a/", "/ab", "/a.b", "/a..", "/axb", "/a/b", "/a/b/c", "/a//b", "/a[b]", "/b", "/bc"];
+        for (path, kinds) in literals.into_iter().chain(patterns.map(|it| (it, vec![PathType::Regex]))) {
+            for (kind, ignore_case) in
+                kinds.into_iter().flat_map(|kind| [(kind, false), (kind, kind != PathType::Prefix)])
+            {
+                let matching = Match { kind, path: path.to_owned(), ignore_case, tests: Vec::new() };
+                let converted = of(&matching, false).unwrap();
+                for path in paths {
+                    let is_taken = converted.iter().any(|it| takes(it, path));
+                    assert_eq!(is_taken, matching.may_take(path), "{path}: {matching:?} as {converted:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_pattern_that_needs_pcre_has_no_match() {
+        assert_eq!(of(&Match { kind: PathType::Regex, path: "/(?!a).*".to_owned(), ..Match::default() }, false), None);
+    }
+}

@@ -1,0 +1,185 @@
+//! Derives the requests with which the check compares an Ingress and its routes.
+
+use std::{collections::BTreeSet, fmt};
+
+use route_model::{Canary, Match, PathType};
+use serde_json::{Value, json};
+
+use crate::{
+    Form,
+    objects::{items, text},
+    outline::{Options, Outline},
+};
+
+/// A request, and what is assumed about the parts that it does not show.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Probe {
+    pub(crate) host: String,
+    path: String,
+    pub(crate) is_https: bool,
+    method: &'static str,
+    headers: Vec<(String, String)>,
+    client: String,
+    has_certificate: bool,
+    auth_status: u16,
+    /// The position of the random number that selects a backend, from 0 to 999.
+    draw: u64,
+}
+
+const STRANGER: &str = "203.0.113.1";
+const SAMPLE: &str = "haptic-convert";
+const QUERY: &str = "?a=1";
+/// `user:password`.
+const PASSWORD: &str = "Basic dXNlcjpwYXNzd29yZA==";
+/// The number of networks that are tried for each address list.
+const MAX_NETWORKS: usize = 4;
+const MEDIAN: u64 = 500;
+
+pub(crate) fn of(outline: &Outline) -> BTreeSet<Probe> {
+    let paths = outline.plan.paths.iter().map(|path| {
+        let canary = outline.target_of(path).and_then(|target| target.policy.canary.as_ref());
+        (&path.route, outline.options_of(path), canary)
+    });
+    let implicit = outline.implicit_routes().iter().map(|route| (&route.selector, &outline.plain, None));
+    let mut probes = BTreeSet::new();
+    for (selector, options, canary) in paths.chain(implicit) {
+        let samples = samples(&selector.matching);
+        for host in selector.hosts.iter().flat_map(|host| request_hosts(host)) {
+            for (index, path) in samples.iter().enumerate() {
+                let plain = Probe::new(&host, path);
+                let admitted = plain.admitted(options);
+                probes.extend(networks(options, "deny-list").map(|client| Probe { client, ..admitted.clone() }));
+                if index == 0 {
+                    probes.extend(admitted.variants(options));
+                    probes.extend(canary.into_iter().flat_map(|canary| admitted.for_canary(canary)));
+                }
+                probes.extend([Probe { is_https: false, ..plain.clone() }, plain, admitted]);
+            }
+        }
+    }
+    probes
+}
+
+/// Returns paths that match, and then paths at the boundary of the match.
+fn samples(matching: &Match) -> Vec<String> {
+    let mut paths = haptic_compare::sample_paths(&matching.path, matching.kind == PathType::Regex);
+    paths.extend(paths.first().map(|first| first.to_ascii_uppercase()).filter(|upper| !upper.contains('%')));
+    paths.push("/".to_owned());
+    paths
+}
+
+fn request_hosts(host: &str) -> Vec<String> {
+    match host.strip_prefix('*') {
+        Some(domain) => vec![format!("{SAMPLE}{domain}"), format!("a.{SAMPLE}{domain}")],
+        None if host.is_empty() => vec![format!("{SAMPLE}.invalid")],
+        None => vec![host.to_owned()],
+    }
+}
+
+fn networks<'a>(options: &'a Options, list: &str) -> impl Iterator<Item = String> + use<'a> {
+    let networks = options.get(list).map_or(&[][..], items).iter().take(MAX_NETWORKS);
+    networks.filter_map(|network| text(network).split('/').next().map(str::to_owned))
+}
+
+impl Probe {
+    /// Creates the request of a client without any credentials.
+    fn new(host: &str, path: &str) -> Self {
+        let (host, path, client) = (host.to_owned(), path.to_owned(), STRANGER.to_owned());
+        Self {
+            host,
+            path,
+            is_https: true,
+            method: "GET",
+            headers: Vec::new(),
+            client,
+            has_certificate: false,
+            auth_status: 401,
+            draw: MEDIAN,
+        }
+    }
+
+    /// Returns the same request from a client that meets every requirement.
+    fn admitted(&self, options: &Options) -> Self {
+        let mut probe = Self { has_certificate: options.contains_key("client-ca-secret"), ..self.clone() };
+        if options.contains_key("auth-url") {
+            probe.auth_status = 200;
+        }
+        probe.client = networks(options, "allow-list").next().unwrap_or(probe.client);
+        if options.contains_key("basic-auth-secret") {
+            probe = probe.with("authorization", PASSWORD);
+        }
+        if options.contains_key("api-key-secret") {
+            probe = probe.with(options.get("api-key-header").map_or("x-api-key", text), SAMPLE);
+        }
+        probe
+    }
+
+    /// Returns requests that each miss one requirement, or that use one feature.
+    fn variants(&self, options: &Options) -> Vec<Self> {
+        let origins =
+            options.get("cors-origins").map_or(&[][..], items).iter().map(|origin| text(origin).replace('*', SAMPLE));
+        let origins =
+            origins.filter(|origin| origin.contains("://")).take(1).chain([format!("https://{SAMPLE}.invalid")]);
+        let mut all = vec![
+            Self { is_https: false, ..self.clone() },
+            Self { client: STRANGER.to_owned(), ..self.clone() },
+            Self { has_certificate: false, ..self.clone() },
+            Self { headers: Vec::new(), ..self.clone() },
+            Self { method: "POST", ..self.with("content-length", &u32::MAX.to_string()) },
+        ];
+        all.extend(networks(options, "allow-list").map(|client| Self { client, ..self.clone() }));
+        if options.contains_key("auth-url") {
+            all.extend([302, 401, 403, 500].map(|auth_status| Self { auth_status, ..self.clone() }));
+        }
+        for request in origins.filter(|_| options.contains_key("cors")).map(|origin| self.with("origin", &origin)) {
+            all.push(Self { method: "OPTIONS", ..request.with("access-control-request-method", "PUT") });
+            all.extend([Self { method: "OPTIONS", ..request.clone() }, request]);
+        }
+        all
+    }
+
+    fn for_canary(&self, canary: &Canary) -> Vec<Self> {
+        let share = canary.weight.min(canary.total) * 1000 / canary.total.max(1);
+        let mut all: Vec<_> =
+            [share.saturating_sub(10), (share + 10).min(999)].map(|draw| Self { draw, ..self.clone() }).into();
+        for value in ["always", "never"].into_iter().chain(canary.value.as_deref()) {
+            all.extend(canary.header.as_ref().map(|name| self.with(name, value)));
+            all.extend(canary.cookie.as_ref().map(|name| self.with("cookie", &format!("a=1; {name}={value}"))));
+        }
+        all
+    }
+
+    fn with(&self, name: &str, value: &str) -> Self {
+        let mut probe = self.clone();
+        probe.headers.push((name.to_ascii_lowercase(), value.to_owned()));
+        probe
+    }
+
+    /// Returns the input of the filter `haptic_explain_effects`.
+    pub(crate) fn input(&self, form: Form, socket: Option<&str>) -> Value {
+        // The low numbers select the canary of an Ingress, but the first backend of a rule.
+        let draw = if form == Form::Ingresses { self.draw } else { 999 - self.draw };
+        json!({
+            "request": {
+                "method": self.method, "isHttps": self.is_https, "authority": self.host, "host": self.host,
+                "path": self.path, "query": QUERY, "headers": self.headers, "client": self.client,
+            },
+            "scenario": { "draw": draw, "auth_status": self.auth_status, "has_certificate": self.has_certificate },
+            "socket": socket,
+        })
+    }
+}
+
+impl fmt::Display for Probe {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let scheme = if self.is_https { "https" } else { "http" };
+        write!(formatter, "{} {scheme}://{}{}{QUERY}", self.method, self.host, self.path)?;
+        let mut circumstances: Vec<_> = self.headers.iter().map(|(name, value)| format!("{name}: {value}")).collect();
+        circumstances.extend((self.client != STRANGER).then(|| format!("from {}", self.client)));
+        circumstances.extend(self.has_certificate.then(|| "with a client certificate".to_owned()));
+        circumstances
+            .extend((self.auth_status != 401).then(|| format!("authentication responds with {}", self.auth_status)));
+        circumstances.extend((self.draw != MEDIAN).then(|| format!("random number {} of 1000", self.draw)));
+        if circumstances.is_empty() { Ok(()) } else { write!(formatter, " ({})", circumstances.join(", ")) }
+    }
+}

@@ -1,0 +1,141 @@
+//! Lists every effect of a decision, so that `haptic migrate convert` can compare two renders.
+//!
+//! Unlike a trace, the result has the values of headers. The status page must therefore never show it.
+
+use std::collections::BTreeMap;
+
+use request_engine::{Action, Decision, Field, HeaderEdits, Headers, ReplyBody, Subrequest};
+use route_model::Target;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use translation::Translation;
+
+use crate::{
+    decision::{self, Protocol, Socket},
+    environment::{OfflineEnvironment, Scenario},
+    frontend::{Frontend, SentRequest},
+    render::Render,
+};
+
+/// The headers of the response that every backend is assumed to send.
+const BACKEND_RESPONSE: &[u8] = b"server: backend\nx-powered-by: backend\n";
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Probe {
+    request: SentRequest,
+    scenario: Scenario,
+    /// The port of a Gateway with its own address, as `NAMESPACE/NAME:PORT`.
+    socket: Option<String>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct Effects {
+    route: String,
+    #[serde(flatten)]
+    action: decision::Action,
+    /// Everything else that the route does, by aspect.
+    details: Details,
+}
+
+#[derive(Default, Serialize)]
+pub(crate) struct Details(BTreeMap<String, String>);
+
+pub(crate) fn list(translation: &mut Translation, probe: Probe) -> translation::Result<Effects> {
+    let render = &mut Render(translation);
+    let frontend = Frontend::new(render, probe.request)?;
+    let (scheme, protocol) = if frontend.sent.is_https { ("https", Protocol::Https) } else { ("http", Protocol::Http) };
+    let shared = frontend.find_holder(render).unwrap_or_default().map(|gateway| format!("{gateway}:{scheme}"));
+    let bind = probe.socket.or(shared).map(|socket| format!("routes:{socket}"));
+    let run = frontend.run(render, Socket { name: bind.as_deref(), protocol }, Some(probe.scenario));
+    Ok(Effects { route: run.decision.route, action: run.decision.action, details: run.details })
+}
+
+impl Details {
+    /// Adds to an aspect, unless the text is empty.
+    pub(crate) fn add(&mut self, aspect: &str, text: &str) {
+        if !text.is_empty() {
+            let all = self.0.entry(aspect.to_owned()).or_default();
+            all.extend([if all.is_empty() { "" } else { "; " }, text]);
+        }
+    }
+
+    pub(crate) fn add_subrequest(&mut self, aspect: &str, request: &Subrequest) {
+        let server = request.remote.as_ref().map_or(request.backend.clone(), |it| format!("{}:{}", it.name, it.port));
+        self.add(aspect, &format!("{} {} at {server}", request.method, lossy(&request.target)));
+        self.add_fields(&format!("{aspect} header"), &request.headers);
+    }
+
+    /// Adds what the rules of the frontend do for a target, with or without the engine.
+    pub(crate) fn add_target(&mut self, target: &Target, hsts: Option<&str>, is_forwarded: bool) {
+        let Target { filters, policy, .. } = target;
+        self.add(
+            "HSTS",
+            hsts.map(|all| filters.hsts.as_deref().unwrap_or(all)).filter(|it| *it != "false").unwrap_or_default(),
+        );
+        if !is_forwarded {
+            return;
+        }
+        // This exception concerns only requests through a proxy.
+        let exceptions = filters.nginx.as_ref().map(|all| all.iter().filter(|it| *it != "hsts").collect::<Vec<_>>());
+        let settings = json!({
+            "the defaults of ingress-nginx, except": exceptions,
+            "body limit": filters.body,
+            "response timeout": filters.timeout,
+            "tunnel timeout": filters.tunnel,
+            "connect timeout": filters.connect,
+            "queue timeout": filters.queue,
+            "limits": policy.limits,
+            "affinity": policy.affinity.as_ref().map(|it| (&it.name, &it.attributes, it.secure, it.private)),
+            "error pages": policy.errors.as_ref().map(|it| (&it.statuses, &it.destination.backend)),
+            "edits of cookies and redirects": policy.replace,
+        });
+        for (aspect, value) in settings.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
+            self.add(aspect, &value.to_string());
+        }
+    }
+
+    fn add_edits(&mut self, aspect: &str, edits: &HeaderEdits) {
+        let mut removed: Vec<_> =
+            edits.removed.iter().filter(|name| edits.added.iter().all(|it| it.0 != **name)).collect();
+        removed.sort_unstable();
+        removed.dedup();
+        removed.into_iter().for_each(|name| self.add(&format!("{aspect} {}", lossy(name)), "removed"));
+        self.add_fields(aspect, &edits.added);
+    }
+
+    fn add_fields(&mut self, aspect: &str, fields: &[Field]) {
+        for (name, value) in fields {
+            self.add(&format!("{aspect} {}", lossy(name)), &lossy(value));
+        }
+    }
+}
+
+impl OfflineEnvironment<'_, '_> {
+    pub(crate) fn add_decision(&mut self, decision: &Decision) {
+        self.details.add("access log", if decision.is_silent { "off" } else { "" });
+        let response = match &decision.action {
+            Action::Forward(forward) => {
+                self.details.add_edits("request header", &forward.headers);
+                self.details.add("hash key", forward.hash.as_deref().unwrap_or_default());
+                self.details.add("bandwidth", &forward.bandwidth.map(|it| it.to_string()).unwrap_or_default());
+                forward.mirrors.iter().for_each(|mirror| self.details.add_subrequest("mirror", &mirror.request));
+                decision.response.edits_of_response(self, 200, Headers::parse(BACKEND_RESPONSE)).unwrap_or_default()
+            }
+            Action::Reply(reply) => {
+                if let ReplyBody::Text(body) = &reply.body {
+                    self.details.add("body", &lossy(body));
+                }
+                let mut edits = decision.response.edits_of_reply(reply);
+                edits.added.retain(|(name, _)| name != b"location");
+                HeaderEdits { removed: Vec::new(), ..edits }
+            }
+            Action::Close | Action::Upload { .. } => return,
+        };
+        self.details.add_edits("response header", &response);
+    }
+}
+
+fn lossy(text: &[u8]) -> String {
+    String::from_utf8_lossy(text).into_owned()
+}

@@ -1,0 +1,33 @@
+//! The routes of an Ingress with their options, from which `haptic migrate convert` writes Gateway API objects.
+
+use serde_json::{Value, json};
+use translation::{Query, Result, Translation};
+
+use super::{admission::Admitted, tls::Certificate};
+use crate::{
+    ingress::plan::Plan,
+    options::{Options, Role},
+};
+
+/// `plain` has the options of an Ingress whose paths have none of their own.
+pub(super) fn of(
+    translation: &mut Translation,
+    plan: &Plan,
+    admitted: &Admitted,
+    plain: &Options,
+    certificates: &[Certificate],
+) -> Result<Value> {
+    let defaults: Options = translation.get(Query::first("annotation-defaults", json!([])))?;
+    let used = plan.paths.iter().filter_map(|path| path.target.as_ref()?.options.as_ref()).chain([plain]);
+    let roles = used.flat_map(Options::names).filter_map(|name| Some((Role::of(&name)?, name)));
+    Ok(json!({
+        "plan": plan,
+        "plain": plain,
+        "defaults": defaults,
+        "roles": roles.map(|(role, name)| (name, json!(role))).collect::<Value>(),
+        "certificates": certificates,
+        "is_closed": admitted.is_closed,
+        "is_canary": admitted.is_canary,
+        "is_passthrough": admitted.passthrough.is_some(),
+    }))
+}

@@ -1,0 +1,157 @@
+//! `haptic migrate convert`. `annotations::cases_pass_after_conversion` sends requests through its output.
+
+use std::{fs, path::Path, process::Command};
+
+use anyhow::{Context as _, Result};
+use haptic_e2e::{CommandOutput, artifacts, binary};
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+
+use super::{ingress, on_own_host, service};
+
+fn run(path: &Path, arguments: &[&str]) -> Result<CommandOutput> {
+    CommandOutput::of(Command::new(binary()).args(["migrate", "convert"]).arg(path).args(arguments).env("PATH", ""))
+}
+
+fn convert(objects: &[Value], arguments: &[&str]) -> Result<CommandOutput> {
+    let file = tempfile::Builder::new().suffix(".json").tempfile()?;
+    fs::write(&file, json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string())?;
+    run(file.path(), arguments)
+}
+
+/// Returns the result for the Ingress with this name in `shop`, after checking the exit code.
+fn result_for(name: &str, objects: &[Value], code: i32) -> Result<Value> {
+    let output = convert(objects, &["--output", "json"])?;
+    assert_eq!(output.code, code, "{}{}", output.out, output.err);
+    let document: Value = serde_json::from_str(&output.out)?;
+    let mut all = document["converted"].as_array().context("nothing is converted")?.iter();
+    all.find(|it| it["source"] == format!("Ingress shop/{name}")).cloned().context("the Ingress is missing")
+}
+
+fn is_closed(result: &Value) -> bool {
+    let route = result["objects"].as_array().into_iter().flatten().find(|object| object["kind"] == "HTTPRoute");
+    route.is_some_and(|route| route["spec"]["rules"][0]["filters"].to_string().contains("-closed"))
+}
+
+#[test]
+fn the_examples_give_their_expected_output() -> Result<()> {
+    for (name, code) in [("ingresses", 0), ("remarks", 1), ("envoy-gateway", 1)] {
+        let directory = crate::product::root().join("tests/convert");
+        let output = run(&directory.join(format!("{name}.yaml")), &[])?;
+        assert_eq!(output.code, code, "{name}: {}{}", output.out, output.err);
+        artifacts::expect(&directory.join(format!("{name}.converted.yaml")), &output.out)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn the_order_of_the_input_does_not_matter() -> Result<()> {
+    let directory = crate::product::root().join("tests/convert");
+    let text = fs::read_to_string(directory.join("ingresses.yaml"))?;
+    let mut objects =
+        serde_norway::Deserializer::from_str(&text).map(Value::deserialize).collect::<Result<Vec<_>, _>>()?;
+    objects.reverse();
+    assert_eq!(convert(&objects, &[])?.out, fs::read_to_string(directory.join("ingresses.converted.yaml"))?);
+    Ok(())
+}
+
+#[test]
+fn the_older_of_two_ingresses_keeps_a_path_whatever_their_names() -> Result<()> {
+    let mut objects = [
+        ingress("a-open", "shop.example", "/admin", &[]),
+        ingress("z-protected", "shop.example", "/admin", &[("allowlist-source-range", "10.0.0.0/8")]),
+    ];
+    objects[0]["metadata"]["creationTimestamp"] = json!("2026-02-01T00:00:00Z");
+    objects[1]["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
+    assert_eq!(result_for("a-open", &objects, 0)?["objects"], json!([]));
+    Ok(())
+}
+
+#[test]
+fn a_protected_pattern_that_gateway_api_lacks_closes_its_prefix() -> Result<()> {
+    let annotations = [("use-regex", "true"), ("allowlist-source-range", "10.0.0.0/8")];
+    let objects = [
+        ingress("admin", "shop.example", "/admin/(?!public).*", &annotations),
+        ingress("all", "shop.example", "/", &[]),
+    ];
+    let result = result_for("admin", &objects, 1)?;
+    assert!(is_closed(&result), "{result:#}");
+    Ok(())
+}
+
+/// A route with the pattern of another namespace would win by its name, although the Ingress does not.
+#[test]
+fn a_pattern_that_may_take_the_protected_path_of_another_namespace_is_closed() -> Result<()> {
+    let mut protected = ingress(
+        "admin",
+        "shop.example",
+        "/a/admin.*",
+        &[("use-regex", "true"), ("allowlist-source-range", "10.0.0.0/8")],
+    );
+    protected["metadata"]["namespace"] = json!("team");
+    protected["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
+    let result =
+        result_for("open", &[protected, ingress("open", "shop.example", "/[a-z]/.*", &[("use-regex", "true")])], 1)?;
+    assert!(is_closed(&result), "{result:#}");
+    Ok(())
+}
+
+/// The newer Ingress is closed, because the host has another CA. Only the comparison of the decisions shows that.
+#[test]
+fn the_check_closes_a_route_that_admits_a_denied_request() -> Result<()> {
+    let mut older = ingress("older", "shop.example", "/a", &[("auth-tls-secret", "team/ca")]);
+    older["metadata"]["namespace"] = json!("team");
+    older["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
+    let mut objects = [older, ingress("newer", "shop.example", "/b", &[("auth-tls-secret", "shop/ca")])];
+    objects[1]["metadata"]["creationTimestamp"] = json!("2026-02-01T00:00:00Z");
+    for object in &mut objects {
+        object["spec"]["tls"] = json!([{ "hosts": ["shop.example"], "secretName": "tls" }]);
+    }
+    let result = result_for("newer", &objects, 1)?;
+    assert!(is_closed(&result) && result["unconverted"].to_string().contains("would admit"), "{result:#}");
+    Ok(())
+}
+
+#[test]
+fn a_named_port_needs_its_service() -> Result<()> {
+    let (mut named, mut web) = (on_own_host("web", &[]), service("shop", "web"));
+    named["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["port"] = json!({ "name": "http" });
+    web["spec"]["ports"] = json!([{ "name": "http", "port": 8080 }]);
+    assert_eq!(result_for("web", std::slice::from_ref(&named), 1)?["unconverted"].as_array().map(Vec::len), Some(1));
+    let result = result_for("web", &[named, web], 0)?;
+    assert_eq!(result["objects"][1]["spec"]["rules"][0]["backendRefs"], json!([{ "name": "web", "port": 8080 }]));
+    Ok(())
+}
+
+#[test]
+fn an_existing_object_is_not_replaced() -> Result<()> {
+    let existing = json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": { "name": "web", "namespace": "shop" }, "spec": {},
+    });
+    assert_eq!(result_for("web", &[on_own_host("web", &[]), existing], 0)?["objects"][1]["metadata"]["name"], "web-2");
+    Ok(())
+}
+
+#[test]
+fn a_value_cannot_end_its_comment() -> Result<()> {
+    let output = convert(&[on_own_host("web", &[("limit-rps", "x\n---\nkind: Injected\u{1b}[2J")])], &[])?;
+    assert_eq!(output.code, 1, "{}", output.err);
+    let mentions: Vec<_> = output.out.lines().filter(|line| line.contains("Injected")).collect();
+    assert!(
+        !mentions.is_empty() && mentions.iter().all(|line| line.starts_with('#') && !line.contains('\u{1b}')),
+        "{}",
+        output.out
+    );
+    Ok(())
+}
+
+#[test]
+fn an_invalid_file_gives_no_output() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    fs::write(directory.path().join("open.json"), on_own_host("web", &[]).to_string())?;
+    fs::write(directory.path().join("protected.yaml"), "kind: [Ingress")?;
+    let output = run(directory.path(), &[])?;
+    assert_eq!((output.code, &*output.out), (2, ""), "{}", output.err);
+    assert!(output.err.contains("protected.yaml"), "{}", output.err);
+    Ok(())
+}
