@@ -2,7 +2,7 @@
 # Builds the first-party plugins and copies each component to OUTPUT_DIR as <name>.wasm. `make plugins` and the build
 # script of the haptic binary both run this script. The result depends only on the sources and the Rust version.
 #
-# A plugin is any directory here whose Cargo.toml builds a cdylib. The others are shared libraries.
+# A plugin is a crate in one of the four groups that builds a cdylib. The others are shared libraries.
 #
 # usage: plugins/build.sh OUTPUT_DIR [TARGET_DIR]
 set -euo pipefail
@@ -36,7 +36,7 @@ wrapper=$(cksum <rustc-wrapper.sh)
   --workspace --exclude request-module \
   --config "target.wasm32-wasip2.rustflags=['--cfg=wrapper_${wrapper%% *}']"
 
-for manifest in ./*/Cargo.toml; do
+for manifest in {filters,handlers,routing,validators}/*/Cargo.toml; do
   grep -q '^crate-type = .*"cdylib"' "$manifest" || continue
   plugin=$(basename "$(dirname "$manifest")")
   built="$target/wasm32-wasip2/release/${plugin//-/_}.wasm"

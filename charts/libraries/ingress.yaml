@@ -309,7 +309,7 @@ spec:
         {% if rules.is_misdirected %}http-request return status 421{% endif +%}
     _backend:
       template: |
-        {# Declares the backend `wanted` for a port of a Service, with the further `own_rules`. plugins/routes/src/backends.rs has its fields. #}
+        {# Declares the backend `wanted` for a port of a Service, with the further `own_rules`. plugins/routing/routes/src/backends.rs has its fields. #}
         {% set service = resources.services.get_single(wanted.namespace, wanted.service) %}
         {% set resolved = translate("haptic_backend", {"backend": wanted, "service": (service.spec or {}) if service else none,
             "topology_mode": service | dig("metadata", "annotations", "service.kubernetes.io/topology-mode"),

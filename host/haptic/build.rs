@@ -72,8 +72,8 @@ fn embed_manual(repository: &Path, out: &Path) {
     println!("cargo::rerun-if-changed={}", repository.join("docs").display());
     let mut files = Vec::new();
     collect(&repository.join("docs"), "docs", &mut files);
-    let plugins = plugin_names(&repository.join("plugins")).unwrap_or_default();
-    let readmes = plugins.iter().map(|name| format!("plugins/{name}/README.md"));
+    let plugins = find_plugins(&repository.join("plugins")).unwrap_or_default();
+    let readmes = plugins.iter().map(|(name, group)| format!("plugins/{group}/{name}/README.md"));
     let others = readmes.filter(|name| repository.join(name).exists()).chain(OTHER_PAGES.map(str::to_owned));
     files.extend(others.map(|name| (name.clone(), repository.join(name))));
     // An editor's lock file can be a broken link with the name of a page.
@@ -119,7 +119,7 @@ fn embed_plugins(repository: &Path, out: &Path) -> Result<(), String> {
         None => build_plugins(&sources, out)?,
     };
     let mut table = String::from("static EMBEDDED: &[(&str, &[u8], &[u8])] = &[\n");
-    for name in plugin_names(&sources)? {
+    for (name, _) in find_plugins(&sources)? {
         let module = directory.join(format!("{name}.wasm"));
         let path = module.canonicalize().map_err(|error| {
             format!(
@@ -170,13 +170,15 @@ fn build_plugins(sources: &Path, out: &Path) -> Result<PathBuf, String> {
     Ok(modules)
 }
 
-/// Returns the sorted names of the packages in `sources` that build a component.
-fn plugin_names(sources: &Path) -> Result<Vec<String>, String> {
+/// Returns the name and the group of each package in `sources` that builds a component, sorted by name.
+fn find_plugins(sources: &Path) -> Result<Vec<(String, &'static str)>, String> {
     let is_component = |line: &str| line.starts_with("crate-type = ") && line.contains("\"cdylib\"");
     let mut names = Vec::new();
-    for entry in fs::read_dir(sources).into_iter().flatten().flatten() {
-        if fs::read_to_string(entry.path().join("Cargo.toml")).is_ok_and(|text| text.lines().any(is_component)) {
-            names.push(entry.file_name().to_string_lossy().into_owned());
+    for group in ["filters", "handlers", "routing", "validators"] {
+        for entry in fs::read_dir(sources.join(group)).into_iter().flatten().flatten() {
+            if fs::read_to_string(entry.path().join("Cargo.toml")).is_ok_and(|text| text.lines().any(is_component)) {
+                names.push((entry.file_name().to_string_lossy().into_owned(), group));
+            }
         }
     }
     if names.is_empty() {

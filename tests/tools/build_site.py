@@ -181,7 +181,7 @@ def navigation(repository: Repository) -> tuple[str, set[str]]:
             listed.add(page)
             # The README of each built-in plugin appears below their overview.
             for child in repository.pages if page == "plugins/README.md" else []:
-                if name := re.fullmatch(r"plugins/([^/]+)/README\.md", child):
+                if name := re.fullmatch(r"plugins/[^/]+/([^/]+)/README\.md", child):
                     summary += f"  - [{name[1]}]({child})\n"
                     listed.add(child)
     return summary, listed

@@ -81,9 +81,10 @@ impl Page {
     }
 
     pub(super) fn topic(self) -> String {
-        match (TOPICS.iter().find(|(path, _)| *path == self.path), self.path.strip_prefix("plugins/")) {
+        let in_group = self.path.strip_prefix("plugins/").and_then(|path| path.split_once('/'));
+        match (TOPICS.iter().find(|(path, _)| *path == self.path), in_group) {
             (Some((_, topic)), _) => (*topic).to_owned(),
-            (None, Some(plugin)) => format!("plugins/builtin/{}", without_decoration(plugin)),
+            (None, Some((_, plugin))) => format!("plugins/builtin/{}", without_decoration(plugin)),
             (None, None) => without_decoration(self.path).to_owned(),
         }
     }

@@ -209,9 +209,9 @@ fn default_settings(config: Value) -> PluginSettings {
     PluginSettings { config, ..PluginSettings::default() }
 }
 
-/// Reads a file from one of a plugin's test cases.
+/// Reads a file from one of a validator's test cases.
 fn case(plugin: &str, name: &str, file: &str) -> String {
-    let plugins = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins");
+    let plugins = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/validators");
     std::fs::read_to_string(plugins.join(plugin).join("cases").join(name).join("files").join(file)).unwrap()
 }
 

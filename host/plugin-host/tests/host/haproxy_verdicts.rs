@@ -77,7 +77,7 @@ fn every_validator_finds_something_that_haproxy_accepts() {
 
 /// Returns the names of all plugins with validator cases, and the cases that record HAProxy's verdict.
 fn cases() -> (BTreeSet<String>, Vec<VerdictCase>) {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/validators");
     let mut validators = BTreeSet::new();
     let mut verdict_cases = Vec::new();
     for plugin in subdirs(&root).into_iter().filter(|plugin| plugin.join("cases").is_dir()) {

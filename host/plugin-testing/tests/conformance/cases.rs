@@ -112,7 +112,8 @@ fn replays_transcripts_like_protocol_v1() {
 
 #[test]
 fn first_party_cases_pass_with_default_limits_and_no_manifest() {
-    let project = Project::open_with_module(&root().join("plugins/error-file"), &plugin("error-file")).unwrap();
+    let project =
+        Project::open_with_module(&root().join("plugins/validators/error-file"), &plugin("error-file")).unwrap();
     assert_eq!((project.name.as_str(), project.language), ("error-file", None));
     let report = run(&project, &only("line-feeds-alone")).unwrap();
     assert_eq!(report.summary.passed, 1, "{}", text(&report));

@@ -8,7 +8,9 @@ use crate::built::{plugin, quick, root};
 
 #[test]
 fn every_first_party_plugin_passes() {
-    let dirs = fs::read_dir(root().join("plugins")).unwrap().map(|entry| entry.unwrap().path());
+    let dirs = ["filters", "handlers", "routing", "validators"]
+        .map(|group| fs::read_dir(root().join("plugins").join(group)).unwrap());
+    let dirs = dirs.into_iter().flatten().map(|entry| entry.unwrap().path());
     let mut dirs: Vec<_> = dirs.filter(|path| path.join("cases").is_dir()).collect();
     dirs.sort();
     assert!(dirs.len() >= 3, "{dirs:?}");

@@ -24,7 +24,7 @@ fn all_output_formats_agree() {
 
 #[test]
 fn bench_measures_compile_load_start_and_calls() {
-    let project_dir = root().join("plugins/error-file");
+    let project_dir = root().join("plugins/validators/error-file");
     let project = Project::open_with_module(&project_dir, &plugin("error-file")).unwrap();
     let scratch = tempfile::tempdir().unwrap();
     let options = BenchOptions { input: None, scratch: scratch.path().to_owned(), cache_dir: None };

@@ -40,7 +40,7 @@ fn the_list_has_every_page_once_with_its_own_topic() -> Result<()> {
     let listed = list["pages"].as_array().context("no pages")?;
     let column = |name: &str| listed.iter().filter_map(|page| page[name].as_str()).collect::<BTreeSet<_>>();
     assert_eq!((column("topic").len(), column("path").len()), (listed.len(), listed.len()));
-    let outside = ["SECURITY.md", "charts/haptic/README.md", "plugins/maps/README.md", "wit/README.md"];
+    let outside = ["SECURITY.md", "charts/haptic/README.md", "plugins/validators/maps/README.md", "wit/README.md"];
     for path in pages()?.iter().map(String::as_str).chain(outside) {
         assert!(column("path").contains(path), "{path} is not listed");
     }
@@ -63,7 +63,7 @@ fn a_page_is_found_by_topic_path_or_last_part() -> Result<()> {
         ("OIDC", "docs/recipes/oidc.md"),
         ("plugins", "docs/plugins/README.md"),
         ("plugins/README.md", "plugins/README.md"),
-        ("plugins/builtin/maps", "plugins/maps/README.md"),
+        ("plugins/builtin/maps", "plugins/validators/maps/README.md"),
         ("values", "charts/haptic/README.md"),
     ] {
         let page = json(&[name])?;

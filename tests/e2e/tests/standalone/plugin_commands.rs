@@ -30,7 +30,7 @@ fn module() -> Result<String> {
 /// Creates a project with a `plugin.yaml` and a copy of a first-party plugin's cases.
 fn project() -> Result<TempDir> {
     let directory = tempfile::tempdir()?;
-    let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/error-file/cases");
+    let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/validators/error-file/cases");
     copy(&cases, &directory.path().join("cases"))?;
     fs::create_dir(directory.path().join("dist"))?;
     fs::copy(module()?, directory.path().join("dist/error-file.wasm"))?;

@@ -48,7 +48,7 @@ fn root() -> PathBuf {
 fn cases() -> Result<(BTreeMap<ServerOptions, Vec<Case>>, usize)> {
     let mut groups: BTreeMap<ServerOptions, Vec<Case>> = BTreeMap::new();
     let mut skipped = 0;
-    for plugin in directories(&root().join("plugins"))? {
+    for plugin in directories(&root().join("plugins/validators"))? {
         if !plugin.join("cases").is_dir() {
             continue;
         }
@@ -56,10 +56,6 @@ fn cases() -> Result<(BTreeMap<ServerOptions, Vec<Case>>, usize)> {
             let path = directory.join("case.json");
             let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
             let case: Value = serde_json::from_str(&text).with_context(|| format!("read {}", path.display()))?;
-            // Filters have calls, and request handlers have requests or settings.
-            if ["calls", "requests", "settings"].iter().any(|field| case.get(field).is_some()) {
-                continue;
-            }
             let mut files = BTreeMap::new();
             if !collect(&directory.join("files"), &directory.join("files"), &mut files)? {
                 skipped += 1;

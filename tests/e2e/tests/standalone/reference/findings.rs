@@ -33,12 +33,17 @@ struct Explanation {
 #[test]
 fn page_explains_exactly_the_codes_in_the_sources() -> Result<()> {
     let sections: Vec<Section> =
-        serde_norway::from_str(include_str!("findings.yaml")).context("parse findings.yaml")?;
+        serde_norway::from_str(include_str!("../../../../../docs/reference/src/findings.yaml"))
+            .context("parse findings.yaml")?;
     let listed = || sections.iter().flat_map(|section| section.codes.keys()).map(String::as_str);
     ensure!(listed().count() == listed().collect::<BTreeSet<_>>().len(), "findings.yaml has a code twice");
     let general = sections.first().context("findings.yaml is empty")?.codes.keys().map(String::as_str);
-    assert_listed("the first section of reference/findings.yaml", general, FindingCode::ALL.map(FindingCode::label));
-    assert_listed("reference/findings.yaml (or OTHER_WORDS)", listed(), codes()?.iter().map(String::as_str));
+    assert_listed(
+        "the first section of docs/reference/src/findings.yaml",
+        general,
+        FindingCode::ALL.map(FindingCode::label),
+    );
+    assert_listed("docs/reference/src/findings.yaml (or OTHER_WORDS)", listed(), codes()?.iter().map(String::as_str));
 
     let mut parts = Vec::new();
     for Section { text, codes } in &sections {
@@ -54,7 +59,7 @@ fn codes() -> Result<BTreeSet<String>> {
     let mut codes = BTreeSet::from(FindingCode::ALL.map(|it| it.label().to_owned()));
     let mut add = |pattern: &Regex, text: &str| codes.extend(pattern.captures_iter(text).map(|it| it[1].to_owned()));
 
-    let plugins = read(&root().join("plugins/translation/src/finding.rs"))?;
+    let plugins = read(&root().join("plugins/routing/translation/src/finding.rs"))?;
     let variants = plugins.split_once("pub enum Reason {").and_then(|(_, rest)| rest.split_once('}'));
     add(&Regex::new(r"(?m)^ +(\w+),$")?, variants.context("the plugins have no enum Reason")?.0);
 

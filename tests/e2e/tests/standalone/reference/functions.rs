@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::{assert_listed, code, expect_page, sentence, table};
 use crate::{
-    product::{haptic, templates},
+    product::{haptic, root, templates},
     protocol_v1::server::cache,
 };
 
@@ -48,7 +48,8 @@ const METHODS: [(&str, &str); 3] = [
 
 #[test]
 fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
-    let notes: Notes = serde_norway::from_str(include_str!("functions.yaml")).context("parse functions.yaml")?;
+    let notes: Notes = serde_norway::from_str(include_str!("../../../../../docs/reference/src/functions.yaml"))
+        .context("parse functions.yaml")?;
     let listing = haptic(&["functions"])?;
     let (functions, filters) = (listed(&listing, "functions:"), listed(&listing, "filters:"));
     let plugins = plugin_filters()?;
@@ -78,8 +79,10 @@ fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
     page += "\n## Filters of the built-in plugins\n\nThese filters exist only if the configuration \
              [uses the plugin](../plugins/README.md#use-a-plugin).\n";
     for (plugin, filters) in &plugins {
-        page +=
-            &format!("\n### {plugin}\n\nSee the [plugin's README](../../plugins/{plugin}/README.md) for details.\n");
+        let group = if root().join("plugins/routing").join(plugin).is_dir() { "routing" } else { "filters" };
+        page += &format!(
+            "\n### {plugin}\n\nSee the [plugin's README](../../plugins/{group}/{plugin}/README.md) for details.\n"
+        );
         page += &callables("Filter", filters);
     }
     page += &format!("\n## MiniJinja functions\n{}", entries("Function", &notes.functions));

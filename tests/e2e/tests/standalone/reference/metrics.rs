@@ -31,10 +31,11 @@ struct MetricRow {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn page_matches_the_exported_metrics() -> Result<()> {
-    let sections: Vec<Section> = serde_norway::from_str(include_str!("metrics.yaml")).context("parse metrics.yaml")?;
+    let sections: Vec<Section> = serde_norway::from_str(include_str!("../../../../../docs/reference/src/metrics.yaml"))
+        .context("parse metrics.yaml")?;
     let families = all_metrics().await?.families;
     let listed = sections.iter().flat_map(|section| &section.metrics).map(|entry| entry.name.as_str());
-    assert_listed("reference/metrics.yaml", listed, families.keys().map(String::as_str));
+    assert_listed("docs/reference/src/metrics.yaml", listed, families.keys().map(String::as_str));
 
     let mut parts = Vec::new();
     for section in &sections {

@@ -128,7 +128,7 @@ async fn pods_share_state_through_the_store() -> Result<()> {
 
 /// Installs a built-in plugin with the `request` of its `plugin.yaml`.
 fn install(site: &Site, name: &str) -> Result<()> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins").join(name);
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/handlers").join(name);
     let mut manifest: Value = serde_norway::from_str(&fs::read_to_string(directory.join("plugin.yaml"))?)?;
     let mut request = manifest["request"].take();
     request["timeout"] = json!("5s");

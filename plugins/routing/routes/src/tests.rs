@@ -191,7 +191,7 @@ fn a_missing_secret_closes_the_path() {
 /// The flag closes a route for an invalid value, and the documentation and `haptic migrate` read it.
 #[test]
 fn the_native_table_agrees_with_the_marks_of_the_options() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../charts/library-sources/annotations/library.haptic.yaml");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../charts/library-sources/annotations/library.haptic.yaml");
     let library = std::fs::read_to_string(path).unwrap();
     let table = library.split_once("annotation_vocabularies:").unwrap().1.split_once("extraContextSchema:").unwrap().0;
     let rows: Vec<_> = table.lines().filter_map(|line| line.trim().split_once(": {")).collect();
