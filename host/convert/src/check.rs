@@ -66,7 +66,9 @@ impl Converter<'_> {
         }
         let mut all = BTreeMap::new();
         for (index, source) in self.sources.iter().enumerate() {
-            probes::of(&source.outline).into_iter().for_each(|probe| _ = all.entry(probe).or_insert(index));
+            for probe in probes::of(&source.outline) {
+                all.entry(probe).or_insert(index);
+            }
         }
         let by_name: BTreeMap<_, _> = self.sources.iter().map(|it| it.ingress.name.to_string()).zip(0..).collect();
         let mut opened = BTreeSet::new();

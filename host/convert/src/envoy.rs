@@ -55,9 +55,9 @@ pub fn convert(
         let targets = reader.targets(objects);
         let is_security = kind == "SecurityPolicy";
         if is_security {
-            reader.read_security()
+            reader.read_security();
         } else {
-            reader.read_traffic()
+            reader.read_traffic();
         }
         let has_outer = policies
             .iter()

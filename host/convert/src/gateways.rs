@@ -21,7 +21,7 @@ pub(crate) struct Gateways<'a> {
     /// The Gateway for each client CA.
     validating: BTreeMap<ObjectName, ObjectName>,
     /// The hosts with a client CA, each with its Gateway.
-    own_gateways: BTreeMap<String, ObjectName>,
+    by_host: BTreeMap<String, ObjectName>,
     /// The HTTPS listeners by their Gateway and their host name.
     listeners: BTreeMap<(ObjectName, String), Listener>,
 }
@@ -79,14 +79,14 @@ pub(crate) fn report_unlisted_hosts(sources: &mut [Source]) {
 
 impl<'a> Gateways<'a> {
     pub(crate) fn new(sources: &[Source], installation: &'a Installation, names: &mut Names) -> Self {
-        let (validating, own_gateways, listeners) = Default::default();
-        let mut gateways = Self { installation, validating, own_gateways, listeners };
+        let (validating, by_host, listeners) = Default::default();
+        let mut gateways = Self { installation, validating, by_host, listeners };
         let rules = || sources.iter().flat_map(|source| source.rules.iter().map(move |rule| (source, rule)));
         for (host, ca) in rules().filter_map(|(_, rule)| Some((&rule.host, rule.action.client_ca.as_ref()?))) {
             let allocate =
                 || names.allocate("Gateway", &installation.gateway, &format!("-{}-{}", ca.namespace, ca.name));
             let gateway = gateways.validating.entry(ca.clone()).or_insert_with(allocate);
-            gateways.own_gateways.entry(host.clone()).or_insert(gateway.clone());
+            gateways.by_host.entry(host.clone()).or_insert(gateway.clone());
         }
         // An issuer takes the names of a certificate from its listeners, so those without a rule get one too.
         let listed = sources.iter().flat_map(|source| &source.outline.certificates).flat_map(|it| &it.hosts);
@@ -117,7 +117,7 @@ impl<'a> Gateways<'a> {
     }
 
     pub(crate) fn gateway_of(&self, host: &str) -> &ObjectName {
-        self.own_gateways.get(host).unwrap_or(&self.installation.gateway)
+        self.by_host.get(host).unwrap_or(&self.installation.gateway)
     }
 
     /// Returns the `parentRefs` of a route. All its hosts have the same Gateway.
@@ -165,7 +165,7 @@ impl<'a> Gateways<'a> {
             });
             shared.push(manifest("ReferenceGrant", &ObjectName::new(&secret.namespace, &name), spec));
         }
-        Output { shared, by_source, routes: BTreeMap::new(), own_gateways: self.own_gateways.clone() }
+        Output { shared, by_source, routes: BTreeMap::new(), own_gateways: self.by_host.clone() }
     }
 
     fn listener_key(&self, host: &str) -> Option<(ObjectName, String)> {

@@ -10,7 +10,6 @@ use serde_json::{Map, Value};
 pub(crate) type Options = Map<String, Value>;
 
 #[derive(Default, Deserialize)]
-#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Outline {
     pub(crate) plan: Plan,
     /// The options of the Ingress itself.

@@ -87,7 +87,9 @@ pub(crate) fn of_ingress(
     let mut rules: Vec<_> = outline.plan.paths.iter().flat_map(|path| reader.of_path(path)).collect();
     rules.extend(outline.implicit_routes().iter().flat_map(|route| reader.of_implicit(route)));
     if ingress.is_unprotected {
-        rules.iter_mut().for_each(|rule| rule.action.is_closed = true);
+        for rule in &mut rules {
+            rule.action.is_closed = true;
+        }
         remarks
             .unconverted
             .insert("the access control that `haptic migrate` reports as missing; the rules are closed".to_owned());

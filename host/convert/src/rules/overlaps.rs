@@ -63,7 +63,9 @@ fn remove_shadowed(sources: &mut [Source]) {
             }
         }
     }
-    sources.iter_mut().for_each(|source| source.rules.retain(|rule| !rule.matches.is_empty()));
+    for source in sources {
+        source.rules.retain(|rule| !rule.matches.is_empty());
+    }
 }
 
 impl Rule {

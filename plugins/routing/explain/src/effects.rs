@@ -100,7 +100,9 @@ impl Details {
             edits.removed.iter().filter(|name| edits.added.iter().all(|it| it.0 != **name)).collect();
         removed.sort_unstable();
         removed.dedup();
-        removed.into_iter().for_each(|name| self.add(&format!("{aspect} {}", lossy(name)), "removed"));
+        for name in removed {
+            self.add(&format!("{aspect} {}", lossy(name)), "removed");
+        }
         self.add_fields(aspect, &edits.added);
     }
 

@@ -25,6 +25,7 @@ use crate::{backends::rules::Rules, entries::Encoder, is_default, options::Optio
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct Input {
     metadata: Metadata,
     spec: Option<Spec>,
@@ -73,7 +74,7 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<D
         )?,
         None => Admitted::default(),
     };
-    let plain =
+    let own =
         input.needs_outline.then(|| admitted.context.as_mut().map(plan::Context::keep_options).unwrap_or_default());
     let mut plan = plan::of(translation, metadata, spec, hosts, admitted.context.take(), !untrusted_tenants)?;
     translation.wait()?;
@@ -81,7 +82,7 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<D
         closer.close(translation, Condition::Now)?;
     }
     let certificates = tls::certificates(&closer, &admitted, plan.annotated.as_ref());
-    let outline = plain.map(|plain| outline::of(translation, &plan, &admitted, &plain, &certificates)).transpose()?;
+    let outline = own.map(|own| outline::of(translation, &plan, &admitted, &own, &certificates)).transpose()?;
     let extra_hosts = plan.annotated.as_mut().map(|it| std::mem::take(&mut it.extra_hosts)).unwrap_or_default();
     let is_compared = !untrusted_tenants && !admitted.is_canary;
     let host_keys = if is_compared { sharing::host_keys(spec, extra_hosts.keys()) } else { Vec::new() };

@@ -9,20 +9,20 @@ use crate::{
     options::{Options, Role},
 };
 
-/// `plain` has the options of an Ingress whose paths have none of their own.
+/// `own` has the options of an Ingress whose paths have none of their own.
 pub(super) fn of(
     translation: &mut Translation,
     plan: &Plan,
     admitted: &Admitted,
-    plain: &Options,
+    own: &Options,
     certificates: &[Certificate],
 ) -> Result<Value> {
     let defaults: Options = translation.get(Query::first("annotation-defaults", json!([])))?;
-    let used = plan.paths.iter().filter_map(|path| path.target.as_ref()?.options.as_ref()).chain([plain]);
+    let used = plan.paths.iter().filter_map(|path| path.target.as_ref()?.options.as_ref()).chain([own]);
     let roles = used.flat_map(Options::names).filter_map(|name| Some((Role::of(&name)?, name)));
     Ok(json!({
         "plan": plan,
-        "plain": plain,
+        "plain": own,
         "defaults": defaults,
         "roles": roles.map(|(role, name)| (name, json!(role))).collect::<Value>(),
         "certificates": certificates,
