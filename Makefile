@@ -17,7 +17,11 @@ HAPTIC_GUESTS_DIR ?= $(HAPTIC_CACHE)/guests
 HAPTIC_HAPROXY_DIR ?= $(HAPTIC_CACHE)/haproxy/bin
 HAPTIC_REGISTRY_TOOLS_DIR ?= $(HAPTIC_CACHE)/go/bin
 export HAPTIC_CACHE CARGO_TARGET_DIR HAPTIC_PLUGINS_DIR HAPTIC_GUESTS_DIR HAPTIC_HAPROXY_DIR HAPTIC_REGISTRY_TOOLS_DIR
-export PROPTEST_RNG_SEED ?= 1
+ifndef HAPTIC_SEED
+HAPTIC_SEED := $(if $(filter test-long,$(MAKECMDGOALS)),$(shell echo $$((RANDOM * 32768 + RANDOM + 1))),1)
+endif
+export HAPTIC_SEED
+export PROPTEST_RNG_SEED := $(HAPTIC_SEED)
 
 # Settings of the release targets.
 OUT := $(HAPTIC_CACHE)/release
@@ -45,9 +49,13 @@ SHELL_SCRIPTS = .ci/run $(shell find charts host plugins sdk tests \( -name targ
 # Additional Cargo workspaces, each with its own lock file and lints.
 SIDE_WORKSPACES := $(patsubst %/Cargo.toml,%,$(wildcard plugins/Cargo.toml sdk/Cargo.toml tests/guests/Cargo.toml tests/bench/native/Cargo.toml tests/promql/Cargo.toml tests/fuzz/Cargo.toml))
 
+EVERYDAY := run build check test test-libraries lint fmt generate cluster cluster-down site clean
+
 .PHONY: help
 help: ## List the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-17s %s\n", $$1, $$2}'
+	@list() { grep -hE "^($$1):.*## " $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-17s %s\n", $$1, $$2}'; }; \
+	  echo "Everyday targets:"; for target in $(EVERYDAY); do list $$target; done; \
+	  printf '\nOther targets:\n'; list '[a-z0-9-]+' | grep -vE "^  make ($$(tr ' ' '|' <<<'$(EVERYDAY)')) "
 
 .PHONY: check-prerequisites test-prerequisites images-prerequisites test-images-prerequisites
 check-prerequisites test-prerequisites images-prerequisites test-images-prerequisites:
@@ -195,6 +203,7 @@ test-libraries: check-prerequisites haproxies libraries ## Run the request cases
 
 .PHONY: test-long
 test-long: ## Like test, but on every HAProxy version and at full length; then the soak, cluster, recipe, application, login and upgrade tests
+	@echo "the seed of this run is HAPTIC_SEED=$(HAPTIC_SEED)"
 	HAPTIC_LONG_TESTS=1 $(MAKE) test
 	$(MAKE) test-soak
 	$(MAKE) test-cluster

@@ -143,7 +143,10 @@ def main() -> None:
     options = parser.parse_args()
     is_long = os.environ.get("HAPTIC_LONG_TESTS") == "1"
     tier = Tier.CHECK if options.local else Tier.LONG if is_long else Tier.TEST
-    suites = plan(last_built() if options.no_build else build(), tier, options.prefixes, options.filter)
+    binaries = last_built() if options.no_build else build()
+    suites = plan(binaries, tier, options.prefixes, options.filter)
+    selected = plan(binaries, Tier.SELECTED, options.prefixes, options.filter)
+    skipped = sum(len(suite.tests) for suite in selected) - sum(len(suite.tests) for suite in suites)
     LOGS.mkdir(parents=True, exist_ok=True)
     for directory in (LOGS, tempfile.gettempdir()):
         if shutil.disk_usage(directory).free < MIN_FREE_BYTES:
@@ -165,7 +168,7 @@ def main() -> None:
         print(f"\nFAILED {test.suite} {test.name}\n  log:   {process.log}")
         print(f"  rerun: {make} SUITES={test.suite}" + (f" FILTER={test.name}" if test.name else ""))
     print(f"\nthe tests took {time.monotonic() - started:.0f} s")
-    print(f"{len(tests) - len(failures)} passed, {len(failures)} failed", flush=True)
+    print(f"{len(tests) - len(failures)} passed, {len(failures)} failed, {skipped} skipped", flush=True)
     sys.exit(1 if failures else 0)
 
 

@@ -36,6 +36,7 @@ TIERS = [
     (r"e2e/charts (quickstart::|gateway::gateway_keeps_its_address)", Tier.LONG),
     (r"e2e/tools authors::((javascript|python|rust)_guide|rust_builds_are_reproducible)", Tier.LONG),
     (r"e2e/standalone request_checks::authoring::(templates|python|javascript)_", Tier.LONG),
+    (r"e2e/cluster retained::a_new_pod_gets_the_modules", Tier.LONG),
     (r"e2e/cluster migrate::serves_the_ingresses|e2e/charts (install::rejected|ports::rollout)", Tier.LONG),
     (r"e2e/standalone compatibility::overrides::third_release_works_with_all_libraries", Tier.LONG),
     (r"e2e/standalone annotations::(editions::|cases_pass_after_conversion)", Tier.LONG),

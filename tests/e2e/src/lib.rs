@@ -52,7 +52,7 @@ pub use fault::{STEPS, Victim};
 pub use guide::Guide;
 pub use haproxy::{HaproxyBuild, ProcessTable, builds};
 pub use http::{Connection, HttpResponse, get};
-pub use length::is_long_run;
+pub use length::{is_long_run, seed};
 pub use library_guide::LibraryGuide;
 pub use load::{Load, LoadReport, Target};
 pub use network::Network;

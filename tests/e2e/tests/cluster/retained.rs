@@ -10,7 +10,7 @@ use haptic_e2e::{
         INGRESS, SECRET, TEMPLATE_CONFIG,
         stack::{HAPROXY, HAPTIC, HOSTS, HTTP, HTTPS, LEASE_NAME, Stack, one_controller},
     },
-    eventually, get, ingress, is_long_run,
+    eventually, get, ingress,
     request_plugin::RequestPlugin,
     tls::{self, Sni},
     within,
@@ -87,9 +87,6 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_pod_gets_the_modules_of_the_retained_checks() -> Result<()> {
-    if !is_long_run() {
-        return Ok(());
-    }
     let stack = Stack::start("modules", &one_controller).await?;
     let (env, mut plugin) = (&stack.env, RequestPlugin::new("gate")?);
     let module = fs::read(plugin.spec["module"]["file"]["path"].as_str().context("the module is not a file")?)?;

@@ -4,7 +4,7 @@
 //! same files. A round ends when that state also matches the model, which shows that healthy tenants' changes arrive.
 //! From then on, no fault may undo the round's protection and deletion (`ratchet`).
 //!
-//! `HAPTIC_MODEL_STEPS` sets the number of changes and `HAPTIC_MODEL_SEED` the seed. The seed fixes the changes and the
+//! `HAPTIC_MODEL_STEPS` sets the number of changes and `HAPTIC_SEED` the seed. The seed fixes the changes and the
 //! faults, but not their timing.
 
 mod deployed;
@@ -104,7 +104,7 @@ async fn with_paused_gate(haproxy: HaproxyBuild) -> Result<()> {
 
 #[allow(clippy::print_stdout, reason = "the summary is the result of a long run")]
 async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Libraries) -> Result<()> {
-    let (steps, seed) = (setting("HAPTIC_MODEL_STEPS", DEFAULT_STEPS)?, setting("HAPTIC_MODEL_SEED", 1)?);
+    let (steps, seed) = (setting("HAPTIC_MODEL_STEPS", DEFAULT_STEPS)?, haptic_e2e::seed()?);
     let (shop, mut random) = (Shop::open().await?, Rng::with_seed(seed));
     let world = World::create(&shop, &mut random, libraries).await?;
     let haptic = Some(Haptic::serve(&shop, &haproxy).await?);

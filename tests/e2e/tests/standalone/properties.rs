@@ -1,6 +1,6 @@
 //! Seeded property tests of access control and of tenant isolation, with generated objects and requests.
 //!
-//! `HAPTIC_PROPERTY_SEED` sets the seed. It fixes the objects and the requests, but not their timing.
+//! `HAPTIC_SEED` sets the seed. It fixes the objects and the requests, but not their timing.
 
 mod client;
 mod gateways;
@@ -10,10 +10,10 @@ mod sites;
 mod spellings;
 mod stalls;
 
-use std::{env, net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, time::Duration};
 
-use anyhow::{Context as _, Result};
-use haptic_e2e::{CONFIG, Echo, HaproxyBuild, Haptic, RunOptions, Shop, get, service, within};
+use anyhow::Result;
+use haptic_e2e::{CONFIG, Echo, HaproxyBuild, Haptic, RunOptions, Shop, get, seed, service, within};
 use serde_json::{Value, json};
 
 use crate::annotations::mock::Mocks;
@@ -47,10 +47,6 @@ const SERVICES: [(&str, u8); 3] = [("open", 41), ("guarded", 42), ("login", 43)]
 const BACKEND_PORT: u16 = 9000;
 const GATEWAY_PORT: u16 = 9200;
 const DEPLOY_TIMEOUT: Duration = Duration::from_mins(3);
-
-fn seed() -> Result<u64> {
-    env::var("HAPTIC_PROPERTY_SEED").map_or(Ok(1), |text| text.parse().context("HAPTIC_PROPERTY_SEED must be a number"))
-}
 
 // === impl Stage ===
 

@@ -218,7 +218,7 @@ async fn open(objects: &[Value]) -> Result<Shop> {
 }
 
 async fn equals_the_previous_edition(haproxy: HaproxyBuild) -> Result<()> {
-    let seed = std::env::var("PROPTEST_RNG_SEED").map_or(Ok(1), |seed| seed.parse())?;
+    let seed = haptic_e2e::seed()?;
     let (objects, requests) = generate::cases(&mut Rng::with_seed(seed))?;
     let shop = open(&[common_routes()?, objects].concat()).await?;
     let haptic = Haptic::start(&shop, &haproxy, RunOptions::default())?;

@@ -14,7 +14,7 @@ const ROUTES: usize = 4;
 async fn random_route_changes_cause_no_reload_and_no_failed_request() -> Result<()> {
     let shop = open(http_listener()).await?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
-    let rng = &mut Rng::with_seed(22);
+    let rng = &mut Rng::with_seed(haptic_e2e::seed()?);
     let write = |rng: &mut Rng, number: usize, text: &str| {
         shop.apply(&format!("churn-{number}"), &[route(&format!("churn-{number}"), random_rules(rng, text))])
     };

@@ -70,7 +70,7 @@ async fn random_policy_changes_cause_no_reload_no_failed_request_and_no_open_mom
     mocks.start("auth", login).await?;
     shop.apply("login", &[service("login", login, None)])?;
     shop.apply("routes", &routes()?)?;
-    let rng = &mut Rng::with_seed(34);
+    let rng = &mut Rng::with_seed(haptic_e2e::seed()?);
     for subject in SUBJECTS {
         shop.apply(subject.name(), &subject.valid_version(&shop, rng, "first").objects)?;
     }

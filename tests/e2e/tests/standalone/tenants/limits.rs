@@ -68,7 +68,7 @@ fn foreign_entries(haptic: &Haptic) -> Result<BTreeSet<String>> {
 }
 
 async fn hostile_values(haproxy: HaproxyBuild) -> Result<()> {
-    let seed = std::env::var("HAPTIC_SEED").map_or(Ok(1), |seed| seed.parse())?;
+    let seed = haptic_e2e::seed()?;
     let mut random = Random(seed);
     let shop = Shop::open().await?;
     let (own, default) = (shop.issue("shop-tls", VICTIM)?, shop.issue("default-tls", "default.test")?);
