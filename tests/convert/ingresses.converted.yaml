@@ -1,5 +1,5 @@
 # These objects need the chart values that `haptic migrate` prints for the same input.
-# First set the chart values gateway.enabled=true and gateway.shared={haptic/haptic}.
+# First set the chart value gateway.enabled, and add haptic/haptic to gateway.shared.
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway

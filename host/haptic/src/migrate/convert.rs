@@ -13,7 +13,7 @@ use std::{
 use anyhow::Context as _;
 use clap::Args;
 use haptic_convert::{Converted, Converter, Form, Ingress, Installation, ObjectName, Remarks, envoy};
-use haptic_model::Finding;
+use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::explain::RouteTracer;
 use haptic_store::RawObject;
 use serde_json::{Value, json};
@@ -113,7 +113,7 @@ impl ConvertOptions {
         let (input, selected) = (current.input, &current.selection.ingresses);
         if !items(&context["shared_gateways"]).any(|gateway| *gateway == *self.gateway) {
             document.notes.push(format!(
-                "First set the chart values gateway.enabled=true and gateway.shared={{{}}}.",
+                "First set the chart value gateway.enabled, and add {} to gateway.shared.",
                 self.gateway
             ));
         }
@@ -192,9 +192,12 @@ fn read_ingress(ingress: &selection::Ingress, before: &Rendering, findings: &[&F
     let outline = file.map(|file| serde_json::from_slice(&file.content)).transpose()?;
     let mut remarks = Remarks::default();
     let mut is_unprotected = false;
+    // The cause of a closed route can be a warning, such as that about a missing Secret.
+    let is_closed = findings.iter().any(|finding| finding.reason() == report::CLOSED);
     for finding in findings {
-        if report::is_rejection(finding) {
-            remarks.unconverted.insert(finding.message.clone());
+        if report::is_rejection(finding) || (is_closed && finding.code == FindingCode::UnresolvedReference) {
+            let hint = finding.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
+            remarks.unconverted.insert(format!("{}{hint}", finding.message));
         } else if ["IgnoredAnnotation", "InvalidValue"].contains(&finding.reason()) {
             remarks.notes.insert(finding.message.clone());
         }

@@ -7,7 +7,7 @@ use haptic_e2e::{CommandOutput, artifacts, binary};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::{ingress, on_own_host, service};
+use super::{ingress, object, on_own_host, service};
 
 fn run(path: &Path, arguments: &[&str]) -> Result<CommandOutput> {
     CommandOutput::of(Command::new(binary()).args(["migrate", "convert"]).arg(path).args(arguments).env("PATH", ""))
@@ -109,6 +109,14 @@ fn the_check_closes_a_route_that_admits_a_denied_request() -> Result<()> {
     }
     let result = result_for("newer", &objects, 1)?;
     assert!(is_closed(&result) && result["unconverted"].to_string().contains("would admit"), "{result:#}");
+    Ok(())
+}
+
+#[test]
+fn a_closed_ingress_stays_closed_and_names_its_cause() -> Result<()> {
+    let protected = on_own_host("web", &[("auth-type", "basic"), ("auth-secret", "missing")]);
+    let result = result_for("web", &[protected, object("Secret", "shop", "other", "data", json!({}))], 1)?;
+    assert!(is_closed(&result) && result["unconverted"].to_string().contains("Secret shop/missing"), "{result:#}");
     Ok(())
 }
 
