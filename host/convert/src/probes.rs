@@ -26,7 +26,7 @@ pub(crate) struct Probe {
     draw: u64,
 }
 
-const STRANGER: &str = "203.0.113.1";
+const UNLISTED_CLIENT: &str = "203.0.113.1";
 const SAMPLE: &str = "haptic-convert";
 const QUERY: &str = "?a=1";
 /// `user:password`.
@@ -84,7 +84,7 @@ fn networks<'a>(options: &'a Options, list: &str) -> impl Iterator<Item = String
 impl Probe {
     /// Creates the request of a client without any credentials.
     fn new(host: &str, path: &str) -> Self {
-        let (host, path, client) = (host.to_owned(), path.to_owned(), STRANGER.to_owned());
+        let (host, path, client) = (host.to_owned(), path.to_owned(), UNLISTED_CLIENT.to_owned());
         Self {
             host,
             path,
@@ -122,7 +122,7 @@ impl Probe {
             origins.filter(|origin| origin.contains("://")).take(1).chain([format!("https://{SAMPLE}.invalid")]);
         let mut all = vec![
             Self { is_https: false, ..self.clone() },
-            Self { client: STRANGER.to_owned(), ..self.clone() },
+            Self { client: UNLISTED_CLIENT.to_owned(), ..self.clone() },
             Self { has_certificate: false, ..self.clone() },
             Self { headers: Vec::new(), ..self.clone() },
             Self { method: "POST", ..self.with("content-length", &u32::MAX.to_string()) },
@@ -175,7 +175,7 @@ impl fmt::Display for Probe {
         let scheme = if self.is_https { "https" } else { "http" };
         write!(formatter, "{} {scheme}://{}{}{QUERY}", self.method, self.host, self.path)?;
         let mut circumstances: Vec<_> = self.headers.iter().map(|(name, value)| format!("{name}: {value}")).collect();
-        circumstances.extend((self.client != STRANGER).then(|| format!("from {}", self.client)));
+        circumstances.extend((self.client != UNLISTED_CLIENT).then(|| format!("from {}", self.client)));
         circumstances.extend(self.has_certificate.then(|| "with a client certificate".to_owned()));
         circumstances
             .extend((self.auth_status != 401).then(|| format!("authentication responds with {}", self.auth_status)));
