@@ -29,16 +29,25 @@ PREFIX ?= /usr/local
 HELM ?= $(firstword $(shell command -v helm) $(wildcard $(HAPTIC_REGISTRY_TOOLS_DIR)/helm4) helm)
 IMAGE_HAPROXIES := $(HAPTIC_CACHE)/image-haproxy
 
+HOST_ARCH := $(shell uname -m)
+# The architecture of `make dist`, `make package` and `make images`.
+ARCH := $(HOST_ARCH)
+ifneq ($(ARCH),$(HOST_ARCH))
+CROSS_TARGET := $(ARCH)-unknown-linux-gnu
+override HAPTIC_PLUGINS_DIR := $(HAPTIC_PLUGINS_DIR)-$(ARCH)
+export CARGO_TARGET_$(shell tr a-z- A-Z_ <<<$(CROSS_TARGET))_LINKER ?= $(ARCH)-linux-gnu-gcc
+endif
+
 RELEASE := $(CARGO_TARGET_DIR)/release/haptic
 # The binary for images and benchmarks. It uses link-time optimisation, which makes the build slower.
-DIST := $(CARGO_TARGET_DIR)/dist/haptic
+DIST := $(CARGO_TARGET_DIR)/$(CROSS_TARGET:%=%/)dist/haptic
 # The binary that is packaged. If BINARY is set, nothing is built.
 PACKAGED := $(or $(BINARY),$(DIST))
 PACKAGED_BUILD := $(if $(BINARY),,dist)
 # Keeps the builder's paths out of the binary.
 REMAPS = $(or $(CARGO_HOME),$(HOME)/.cargo)=/cargo $(CURDIR)=/haptic $(CARGO_TARGET_DIR)=/target $(shell rustc --print sysroot)=/rust
 DIST_BUILD = RUSTFLAGS="$(RUSTFLAGS) $(REMAPS:%=--remap-path-prefix=%)" CFLAGS="$(CFLAGS) $(REMAPS:%=-ffile-prefix-map=%)" \
-  $(CARGO) build --locked --profile dist
+  $(CARGO) build --locked --profile dist $(CROSS_TARGET:%=--target %)
 BENCH := HAPTIC_BIN=$(DIST) TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)/traefik) $(CARGO_TARGET_DIR)/dist/haptic-bench
 BASELINE := $(HAPTIC_CACHE)/previous-release-optimised
 NEEDS_BASELINE = $(filter targets %-baseline,$(or $(filter-out --%,$(ARGS)),targets))
@@ -66,6 +75,7 @@ toolchain:
 	@tests/tools/prerequisites.sh build
 	@# Installs the version and the Wasm targets of rust-toolchain.toml. Needs no network if they are present.
 	@if command -v rustup >/dev/null; then rustup toolchain install >/dev/null 2>&1 || rustup toolchain install; fi
+	$(if $(CROSS_TARGET),@tests/tools/prerequisites.sh cross && rustup --quiet target add $(CROSS_TARGET))
 	@# Cargo compares modification times, so it would reuse what another checkout has built from its own sources.
 	@if [ "$$(cat $(CARGO_TARGET_DIR)/checkout 2>/dev/null)" != "$(CURDIR)" ]; then \
 	  find host plugins sdk tests -name target -prune -o -name '*.rs' -exec touch {} +; \
@@ -122,8 +132,8 @@ build-bench: toolchain announce-dist plugins
 plugins: toolchain ## Build the built-in plugins and the request engine's module
 	@echo "building the built-in plugins in $(HAPTIC_PLUGINS_DIR)"
 	plugins/build.sh $(HAPTIC_PLUGINS_DIR)
-	plugins/precompile.sh $(HAPTIC_PLUGINS_DIR)
-	plugins/build-module.sh $(HAPTIC_PLUGINS_DIR)
+	plugins/precompile.sh $(HAPTIC_PLUGINS_DIR) "" $(CROSS_TARGET)
+	plugins/build-module.sh $(HAPTIC_PLUGINS_DIR) "" $(CROSS_TARGET)
 
 .PHONY: guests
 guests: toolchain ## Build the misbehaving plugins that the tests load

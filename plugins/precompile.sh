@@ -9,11 +9,14 @@ target=${2:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/guests/target}/precompile
 target=$(mkdir -p "$target" && cd "$target" && pwd)
 cd "$(dirname "$0")/.."
 host=$("${RUSTC:-rustc}" -vV | sed -n 's/^host: //p')
+triple=${3:-$host} features=()
+# By default, Cranelift has only the backend for the builder's architecture.
+if [ "${triple%%-*}" != "${host%%-*}" ]; then target=$target/cross features=(--features wasmtime/all-arch); fi
 
 # The compiler has its own target directory. It then serves every profile of the binary, whose build script may run it.
 unset RUSTFLAGS CARGO_ENCODED_RUSTFLAGS RUSTC_WORKSPACE_WRAPPER CARGO_BUILD_TARGET "${!CARGO_PROFILE_@}"
 CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$target \
-  "${CARGO:-cargo}" build --quiet --locked --profile precompile --package haptic-wasm-engine --target-dir "$target"
+  "${CARGO:-cargo}" build --quiet --locked --profile precompile --package haptic-wasm-engine "${features[@]}" --target-dir "$target"
 compiler=$target/precompile/haptic-precompile
 
 mkdir -p "$modules/images"
@@ -21,7 +24,7 @@ for module in "$modules"/*.wasm; do
   output=$modules/images/$(basename "$module" .wasm)
   if [ "$compiler" -nt "$output.image" ] || ! cmp -s "$module" "$output.module"; then
     rm -f "$output.module"
-    "$compiler" "${3:-$host}" "$module" "$output.image"
+    "$compiler" "$triple" "$module" "$output.image"
     cp "$module" "$output.module"
   fi
 done

@@ -2,13 +2,13 @@
 # Checks the system packages that a make target needs. As root on Debian or Ubuntu it installs the missing ones. It then
 # lists everything that is still missing and fails, so that no build starts in vain.
 #
-# usage: prerequisites.sh build|check|test|images|test-images|bench|site      check includes build, and test includes check
+# usage: prerequisites.sh build|check|test|cross|images|test-images|bench|site      check includes build, and test includes check
 set -euo pipefail
 
 level=${1:-}
 case $level in
-  build | check | test | images | test-images | bench | site) ;;
-  *) echo "usage: prerequisites.sh build|check|test|images|test-images|bench|site" >&2; exit 2 ;;
+  build | check | test | cross | images | test-images | bench | site) ;;
+  *) echo "usage: prerequisites.sh build|check|test|cross|images|test-images|bench|site" >&2; exit 2 ;;
 esac
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -17,6 +17,16 @@ need() { command -v "$1" >/dev/null || packages+=("${@:2}"); }
 
 find_missing_packages() {
   packages=()
+  if [ "$level" = cross ]; then
+    if [ "$(uname -m)" = x86_64 ]; then
+      need aarch64-linux-gnu-gcc gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+      need qemu-aarch64 qemu-user
+    else
+      need x86_64-linux-gnu-gcc gcc-x86-64-linux-gnu libc6-dev-amd64-cross
+      need qemu-x86_64 qemu-user
+    fi
+    return 0
+  fi
   if [ "$level" = images ]; then
     need buildah buildah
     need patchelf patchelf
