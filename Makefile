@@ -52,6 +52,7 @@ BENCH := HAPTIC_BIN=$(DIST) TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)
 BASELINE := $(HAPTIC_CACHE)/previous-release-optimised
 NEEDS_BASELINE = $(filter targets %-baseline,$(or $(filter-out --%,$(ARGS)),targets))
 DEBUG := $(CARGO_TARGET_DIR)/debug/haptic
+TOOLS_ROOT := $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 HAPTIC_CLUSTER := $(HAPTIC_REGISTRY_TOOLS_DIR)/haptic-cluster
 CARGO_DENY_ROOT := $(HAPTIC_CACHE)/cargo-deny
 SHELL_SCRIPTS = .ci/run $(shell find charts host plugins sdk tests \( -name target -o -name node_modules \) -prune -o -name '*.sh' -print)
@@ -59,6 +60,8 @@ SHELL_SCRIPTS = .ci/run $(shell find charts host plugins sdk tests \( -name targ
 SIDE_WORKSPACES := $(patsubst %/Cargo.toml,%,$(wildcard plugins/Cargo.toml sdk/Cargo.toml tests/guests/Cargo.toml tests/bench/native/Cargo.toml tests/promql/Cargo.toml tests/fuzz/Cargo.toml))
 
 EVERYDAY := run build check test test-libraries lint fmt generate cluster cluster-down site clean
+
+include tests/tools/install/tools.mk
 
 .PHONY: help
 help: ## List the targets
@@ -109,7 +112,7 @@ install: $(PACKAGED_BUILD) ## Install the binary, man pages, completions, system
 
 .PHONY: image-haproxies
 image-haproxies: images-prerequisites
-	HAPROXY_VERSIONS="$$(grep -v '^#' charts/images/haproxy-versions)" tests/tools/install-haproxies.sh $(IMAGE_HAPROXIES)
+	HAPROXY_VERSIONS="$$(grep -v '^#' charts/images/haproxy-versions)" tests/tools/install/haproxies.sh $(IMAGE_HAPROXIES)
 
 .PHONY: images
 images: image-haproxies $(PACKAGED_BUILD) ## Build the OCI images in OUT, without a daemon or a base image
@@ -139,42 +142,6 @@ plugins: toolchain ## Build the built-in plugins and the request engine's module
 guests: toolchain ## Build the misbehaving plugins that the tests load
 	@echo "building the test plugins in $(HAPTIC_GUESTS_DIR)"
 	tests/guests/build.sh $(HAPTIC_GUESTS_DIR)
-
-.PHONY: haproxies
-haproxies: ## Install HAProxy 3.0, 3.2 and 3.4 side by side for the tests
-	tests/tools/install-haproxies.sh $(patsubst %/bin,%,$(HAPTIC_HAPROXY_DIR))
-
-.PHONY: registry-tools
-registry-tools: ## Install an OCI registry and cosign for the tests
-	tests/tools/install-registry-tools.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
-
-.PHONY: oauth2-proxy
-oauth2-proxy: ## Install oauth2-proxy for the tests of external authentication
-	tests/tools/install-oauth2-proxy.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
-
-.PHONY: oidc-provider
-oidc-provider: ## Install an OpenID provider for the tests of logins
-	tests/tools/install-npm-tool.sh oidc-provider $(HAPTIC_CACHE)
-
-.PHONY: cluster-tools
-cluster-tools: ## Build the test cluster and install Kubernetes
-	tests/tools/install-cluster.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
-
-.PHONY: browser
-browser: ## Install Chromium and its driver for the tests of the status page and of logins
-	@tests/tools/install-browser.sh
-
-.PHONY: helm-tools
-helm-tools: ## Install Helm 3 and Helm 4 for the chart tests
-	tests/tools/install-helm.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
-
-.PHONY: promtool
-promtool: ## Install promtool for the test of the alerts
-	tests/tools/install-promtool.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
-
-.PHONY: conformance-tools
-conformance-tools: ## Build the Gateway API conformance suite from its Go module
-	tests/tools/install-conformance.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
 .PHONY: cluster
 cluster: announce-debug haproxies cluster-tools build-debug ## Start a local Kubernetes cluster
@@ -229,7 +196,7 @@ test-soak: test-prerequisites haproxies cluster-tools build-debug ## Change rout
 
 .PHONY: test-recipes
 test-recipes: test-prerequisites haproxies oauth2-proxy oidc-provider cluster-tools helm-tools conformance-tools build-debug ## Run docs/recipes in a cluster (needs root); RECIPES="jwt tcp" selects
-	tests/tools/install-grpcurl.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
+	tests/tools/install/grpcurl.sh $(TOOLS_ROOT)
 	HAPTIC_BIN=$(DEBUG) RECIPES="$(RECIPES)" tests/tools/run-tests.py --show-output --filter recipes::every_recipe_runs e2e/charts
 
 .PHONY: test-applications
@@ -238,16 +205,12 @@ test-applications: test-prerequisites test-images-prerequisites haproxies regist
 
 .PHONY: test-logins
 test-logins: test-prerequisites haproxies browser build-debug ## Log in at Keycloak, and fail over Sentinel and cluster stores; needs Maven and Java 17
-	tests/tools/install-keycloak.sh $(HAPTIC_CACHE)/keycloak
+	tests/tools/install/keycloak.sh $(HAPTIC_CACHE)/keycloak
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter oidc::keycloak:: --filter rate_limits::failover:: e2e/standalone
 
 .PHONY: test-cluster
 test-cluster: test-prerequisites ## Run the Go tests of the test cluster itself (needs root)
-	tests/tools/install-cluster.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR)) test
-
-.PHONY: previous-release
-previous-release: build-debug ## Build the previous release from git history for the upgrade test
-	tests/tools/install-previous-release.sh $(HAPTIC_CACHE)/previous-release
+	tests/tools/install/cluster.sh $(TOOLS_ROOT) test
 
 .PHONY: test-upgrade
 test-upgrade: test-prerequisites haproxies cluster-tools helm-tools previous-release ## Upgrade from the previous release under load, and roll back (needs root)
@@ -286,7 +249,7 @@ lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luach
 	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals act core filter Map Regex -- charts/library-sources host/haproxy tests/tools
 	@luacheck --quiet --std lua51 --max-line-length 130 --read-globals redis KEYS ARGV -- host/request-checks
 	@echo "== ruff and mypy"; tests/tools/lint-python.sh $(HAPTIC_CACHE)/python-lint
-	@echo "== eslint"; tests/tools/install-npm-tool.sh eslint $(HAPTIC_CACHE); \
+	@echo "== eslint"; tests/tools/install/npm-tool.sh eslint $(HAPTIC_CACHE); \
 	  $(HAPTIC_CACHE)/eslint/node_modules/.bin/eslint --max-warnings 0 --config $(HAPTIC_CACHE)/eslint/eslint.config.mjs host sdk tests
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
@@ -299,11 +262,11 @@ lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luach
 
 .PHONY: vet
 vet: ## Run go vet on the test cluster
-	tests/tools/install-cluster.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR)) vet
+	tests/tools/install/cluster.sh $(TOOLS_ROOT) vet
 
 .PHONY: deny
 deny: toolchain ## Check the licences, bans and sources of all Rust dependencies
-	@tests/tools/install-cargo-deny.sh $(CARGO_DENY_ROOT)
+	@tests/tools/install/cargo-deny.sh $(CARGO_DENY_ROOT)
 	@for workspace in . $(SIDE_WORKSPACES); do \
 	  printf '== dependencies of %s: ' $$workspace; \
 	  $(CARGO_DENY_ROOT)/bin/cargo-deny --manifest-path $$workspace/Cargo.toml --locked --log-level error \
@@ -315,12 +278,6 @@ docs: plugins ## Build the API documentation; warnings are errors
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --lib --bins --examples --no-deps --document-private-items
 
 SITE ?= $(HAPTIC_CACHE)/manual
-.PHONY: site-tools
-site-tools:
-	@tests/tools/prerequisites.sh site
-	@tests/tools/install-mdbook.sh $(HAPTIC_CACHE)/site
-	@tests/tools/install-npm-tool.sh site $(HAPTIC_CACHE)
-
 .PHONY: site
 site: site-tools ## Build the manual as a searchable site in SITE, and check every link and anchor
 	@tests/tools/build_site.py $(HAPTIC_CACHE)/site "$(SITE)"
@@ -360,23 +317,18 @@ bench: haproxies build-bench guests ## Benchmark the load, calls and memory of p
 	cd tests/bench/native && $(CARGO) build --release
 	HAPTIC_NATIVE_VALIDATORS=$(CARGO_TARGET_DIR)/release/native-validators $(BENCH) plugins
 
-.PHONY: bench-tools
-bench-tools: ## Install h2load, nginx and Traefik for the benchmarks; TRAEFIK selects another binary
-	@tests/tools/prerequisites.sh bench
-	$(if $(TRAEFIK),,tests/tools/install-traefik.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR)))
-
 .PHONY: bench-requests
 bench-requests: bench-tools haproxies build-bench guests ## Benchmark requests against HAProxy, nginx and Traefik; see ARGS=--help
 	PATH=$$PATH:/usr/sbin $(BENCH) requests $(ROUNDS:%=--rounds=%) $(ARGS)
 
 .PHONY: bench-kubernetes
 bench-kubernetes: bench-tools haproxies cluster-tools helm-tools conformance-tools build-bench ## Benchmark the chart in a cluster (needs root); see ARGS=--help
-	$(if $(NEEDS_BASELINE),tests/tools/install-previous-release.sh $(BASELINE) release)
+	$(if $(NEEDS_BASELINE),tests/tools/install/previous-release.sh $(BASELINE) release)
 	HAPTIC_BASELINE=$(BASELINE) $(BENCH) kubernetes $(ARGS)
 
 .PHONY: bench-start
 bench-start: haproxies build ## Compare a cold render, its memory and a start without a cache with the previous release
-	tests/tools/install-previous-release.sh $(BASELINE) release
+	tests/tools/install/previous-release.sh $(BASELINE) release
 	tests/tools/bench-start.py $(RELEASE) $(BASELINE)/haptic $(ARGS)
 
 .PHONY: bench-gateway

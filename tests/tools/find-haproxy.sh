@@ -59,5 +59,5 @@ pick() {
 
 pick && exit 0
 echo "no working HAProxy 3.0 or later found; installing one" >&2
-"$HERE/install-haproxies.sh" "${INSTALLED%/bin}" >&2
+"$HERE/install/haproxies.sh" "${INSTALLED%/bin}" >&2
 pick || { echo "error: the installed HAProxy does not respond to requests: try $INSTALLED/haproxy-3.4 -v" >&2; exit 1; }

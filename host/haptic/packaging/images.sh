@@ -4,7 +4,7 @@
 #
 # usage: images.sh HAPTIC HAPROXIES OUT
 #
-# HAPROXIES is an output directory of tests/tools/install-haproxies.sh with the versions in charts/images/haproxy-versions.
+# HAPROXIES is an output directory of tests/tools/install/haproxies.sh with the versions in charts/images/haproxy-versions.
 set -euo pipefail
 # shellcheck source=host/haptic/packaging/common.sh
 . "$(dirname "$0")/common.sh"

@@ -30,7 +30,7 @@ func checkMachine() error {
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("kube-proxy needs %s, not found in PATH: install the packages nftables and conntrack (tests/tools/install-cluster.sh does)", strings.Join(missing, " and "))
+		return fmt.Errorf("kube-proxy needs %s, not found in PATH: install the packages nftables and conntrack (tests/tools/install/cluster.sh does)", strings.Join(missing, " and "))
 	}
 	err := container.OnOwnThread(func() error {
 		return unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWPID)
@@ -47,7 +47,7 @@ func checkPrograms(cfg supervisor.Config) error {
 	}
 	for _, name := range []string{"haptic-pod", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy"} {
 		if _, err := os.Stat(filepath.Join(filepath.Dir(cfg.Program), name)); err != nil {
-			return fmt.Errorf("%s must be in the same directory as haptic-cluster: run tests/tools/install-cluster.sh (%w)", name, err)
+			return fmt.Errorf("%s must be in the same directory as haptic-cluster: run tests/tools/install/cluster.sh (%w)", name, err)
 		}
 	}
 	if cfg.Assets == "" {

@@ -115,7 +115,7 @@ fn roles_match_haptic_rbac_and_have_no_wildcards() -> Result<()> {
 
 #[test]
 fn roles_cover_the_watch_that_an_older_copy_of_ingress_gets() -> Result<()> {
-    let copy = documents(include_str!("../../../compatibility/735fefbb/libraries/ingress.yaml"))?.remove(0);
+    let copy = documents(include_str!("../../../cases/compatibility/735fefbb/libraries/ingress.yaml"))?.remove(0);
     let values = tempfile::NamedTempFile::new().context("create a temporary file")?;
     for namespaces in [json!([]), json!(["shop"])] {
         let mut watched = copy["spec"]["watchedResources"].clone();

@@ -1,4 +1,4 @@
-//! Runs the pages in `docs/recipes` as they stand. `tests/recipes/README.md` describes how, and has the setup.
+//! Runs the pages in `docs/recipes` as they stand. `tests/cases/recipes/README.md` describes how, and has the setup.
 
 mod page;
 mod shell;
@@ -54,8 +54,8 @@ fn every_recipe_shows_its_result() -> Result<()> {
             ensure!(is_known, "{location}: no test runs the section `{heading}`");
         }
     }
-    for name in page_names("tests/recipes")? {
-        ensure!(recipes.iter().any(|recipe| recipe.name == name), "tests/recipes/{name}.md has no recipe");
+    for name in page_names("tests/cases/recipes")? {
+        ensure!(recipes.iter().any(|recipe| recipe.name == name), "tests/cases/recipes/{name}.md has no recipe");
     }
     Ok(())
 }
@@ -187,7 +187,7 @@ impl Recipe {
 
     fn read(name: &str) -> Result<Self> {
         let page = Page::read(&format!("docs/recipes/{name}.md"))?;
-        Ok(Self { name: name.to_owned(), page, test: Page::read_if_present(&format!("tests/recipes/{name}.md"))? })
+        Ok(Self { name: name.to_owned(), page, test: Page::read_if_present(&format!("tests/cases/recipes/{name}.md"))? })
     }
 
     /// Returns the page's forms. A page without any runs once, with the address of the Ingresses.
@@ -216,7 +216,7 @@ impl Recipe {
 impl Runner {
     /// Opens a shell, and runs these sections of the setup.
     fn open(headings: &[&str]) -> Result<Self> {
-        let (index, setup) = (Page::read("docs/recipes/README.md")?, Page::read("tests/recipes/README.md")?);
+        let (index, setup) = (Page::read("docs/recipes/README.md")?, Page::read("tests/cases/recipes/README.md")?);
         let runner = Self { shell: Shell::open()?, index, setup };
         for heading in headings {
             runner.run(&runner.setup.section(heading))?;

@@ -1,4 +1,4 @@
-//! Runs the cases in `tests/annotations` with real requests. `tests/annotations/README.md` describes their format.
+//! Runs the cases in `tests/cases/annotations` with real requests. `tests/cases/annotations/README.md` describes their format.
 
 mod case;
 mod client;
@@ -130,7 +130,7 @@ fn every_key_is_set_in_a_case_with_requests() -> Result<()> {
     let untested = keys.iter().filter(|key| key.names.iter().all(|name| !tested.contains(name.as_str())));
     let untested = untested.map(|key| key.names[0].as_str());
     let untested: Vec<_> = untested.filter(|key| !is_tested_elsewhere(key, key)).collect();
-    ensure!(untested.is_empty(), "add a case to tests/annotations for each of:\n{}", untested.join("\n"));
+    ensure!(untested.is_empty(), "add a case to tests/cases/annotations for each of:\n{}", untested.join("\n"));
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Compatibility with each release, from the fixtures in `tests/compatibility`.
+//! Compatibility with each release, from the fixtures in `tests/cases/compatibility`.
 
 mod checks;
 mod names;
@@ -27,5 +27,5 @@ fn version_differs_from_every_release() -> anyhow::Result<()> {
 }
 
 fn fixture(release: &str, name: &str) -> PathBuf {
-    root().join("tests/compatibility").join(release).join(name)
+    root().join("tests/cases/compatibility").join(release).join(name)
 }

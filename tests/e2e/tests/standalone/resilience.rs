@@ -1,4 +1,4 @@
-//! Zones and slow start for every kind of route. `tests/annotations/native-backends.yaml` has the cases for outliers.
+//! Zones and slow start for every kind of route. `tests/cases/annotations/native-backends.yaml` has the cases for outliers.
 
 use std::{collections::BTreeSet, net::SocketAddr};
 

@@ -120,8 +120,8 @@ struct CaseFile {
     cases: Vec<Value>,
 }
 
-pub(super) const ANNOTATION_CASES: &str = "tests/annotations";
-pub(super) const GATEWAY_CASES: &str = "tests/annotations/gateway";
+pub(super) const ANNOTATION_CASES: &str = "tests/cases/annotations";
+pub(super) const GATEWAY_CASES: &str = "tests/cases/annotations/gateway";
 /// The fields of a case that describe its first Ingress.
 const INGRESS_FIELDS: [&str; 9] =
     ["namespace", "host", "annotations", "paths", "path_type", "service", "tls", "age", "spec"];

@@ -26,7 +26,7 @@ struct ResponseOption {
     relayed: Map<String, Value>,
 }
 
-const OPTIONS: &str = "tests/annotations/fixtures/response-options.yaml";
+const OPTIONS: &str = "tests/cases/annotations/fixtures/response-options.yaml";
 /// The status that `error-statuses` replaces.
 const REPLACED: u16 = 500;
 /// The headers of the backend that options edit.

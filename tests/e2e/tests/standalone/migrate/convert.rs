@@ -36,7 +36,7 @@ fn is_closed(result: &Value) -> bool {
 #[test]
 fn the_examples_give_their_expected_output() -> Result<()> {
     for (name, code) in [("ingresses", 0), ("remarks", 1), ("envoy-gateway", 1)] {
-        let directory = crate::product::root().join("tests/convert");
+        let directory = crate::product::root().join("tests/cases/convert");
         let output = run(&directory.join(format!("{name}.yaml")), &[])?;
         assert_eq!(output.code, code, "{name}: {}{}", output.out, output.err);
         artifacts::expect(&directory.join(format!("{name}.converted.yaml")), &output.out)?;
@@ -46,7 +46,7 @@ fn the_examples_give_their_expected_output() -> Result<()> {
 
 #[test]
 fn the_order_of_the_input_does_not_matter() -> Result<()> {
-    let directory = crate::product::root().join("tests/convert");
+    let directory = crate::product::root().join("tests/cases/convert");
     let text = fs::read_to_string(directory.join("ingresses.yaml"))?;
     let mut objects =
         serde_norway::Deserializer::from_str(&text).map(Value::deserialize).collect::<Result<Vec<_>, _>>()?;

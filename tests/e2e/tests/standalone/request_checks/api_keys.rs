@@ -1,4 +1,4 @@
-//! Changes of API keys. The cases in `tests/annotations` have the other requests.
+//! Changes of API keys. The cases in `tests/cases/annotations` have the other requests.
 
 use anyhow::Result;
 use haptic_e2e::{Haptic, Shop, builds, ingress};

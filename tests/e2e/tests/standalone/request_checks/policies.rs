@@ -1,4 +1,4 @@
-//! How options become checks. The cases in `tests/annotations` have the requests that need no plugin or provider.
+//! How options become checks. The cases in `tests/cases/annotations` have the requests that need no plugin or provider.
 
 use std::{collections::BTreeMap, net::TcpListener, process::Command};
 

@@ -1,4 +1,4 @@
-//! Protected routes of objects that are too large for `tests/annotations`, and budgets that tenants do not share.
+//! Protected routes of objects that are too large for `tests/cases/annotations`, and budgets that tenants do not share.
 
 use std::{
     fs,

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Records the fixtures of a release in the directory RELEASE. See README.md.
-# usage: tests/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|plugin|request-plugin|state|session]...
+# usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|plugin|request-plugin|state|session]...
 set -euo pipefail
-usage="usage: tests/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|plugin|request-plugin|state|session]..."
+usage="usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|plugin|request-plugin|state|session]..."
 release=${1:?$usage}
 checkout=$(realpath "${2:?$usage}")
 binary=$(realpath "${3:?$usage}")

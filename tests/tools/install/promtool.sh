@@ -2,14 +2,14 @@
 # Installs ROOT/bin/promtool, which evaluates the chart's alerts, from the distribution's package and without its service.
 # conda-forge's Prometheus lacks the program.
 #
-# usage: install-promtool.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
+# usage: tests/tools/install/promtool.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
 # A promtool that is already installed, there or in PATH, is used.
 set -euo pipefail
 
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
 
-# shellcheck source=tests/tools/go.sh
+# shellcheck source=tests/tools/install/go.sh
 . "$(dirname "${BASH_SOURCE[0]}")/go.sh"
 
 say() { printf 'promtool: %s\n' "$*"; }

@@ -2,7 +2,7 @@
 # Checks that Chromium and ChromeDriver are available for the status page tests. Installs the system packages if they are
 # missing, which needs root.
 #
-# usage: install-browser.sh
+# usage: tests/tools/install/browser.sh
 set -euo pipefail
 
 say() { printf 'browser: %s\n' "$*"; }

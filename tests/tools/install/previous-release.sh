@@ -4,7 +4,7 @@
 #   ROOT/haptic    its binary
 #   ROOT/charts    its charts, with their libraries and CRDs
 #
-# usage: install-previous-release.sh ROOT [PROFILE]      with the environment of the Makefile
+# usage: tests/tools/install/previous-release.sh ROOT [PROFILE]      with the environment of the Makefile
 #
 # PROFILE is `dev` (the default, after `make build-debug`) or `release`.
 #
@@ -13,9 +13,9 @@
 set -euo pipefail
 
 COMMIT=b5dcb92217ca6954eb3951541cc069fcfbc548eb
-ROOT=${1:?usage: install-previous-release.sh ROOT [PROFILE]}
+ROOT=${1:?usage: tests/tools/install/previous-release.sh ROOT [PROFILE]}
 PROFILE=${2:-dev}
-REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 
 say() { printf 'previous release: %s\n' "$*"; }
 fail() { printf 'previous release: error: %s\n' "$*" >&2; exit 1; }

@@ -2,7 +2,7 @@
 # Installs ROOT/bin/grpcurl for the test of the recipes. With micromamba it takes conda-forge's build, which needs seconds.
 # Otherwise it builds the Go module.
 #
-# usage: install-grpcurl.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
+# usage: tests/tools/install/grpcurl.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
 # A version that is already installed is kept.
 set -euo pipefail
@@ -10,7 +10,7 @@ set -euo pipefail
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
 VERSION=1.9.3
 
-# shellcheck source=tests/tools/go.sh
+# shellcheck source=tests/tools/install/go.sh
 . "$(dirname "${BASH_SOURCE[0]}")/go.sh"
 
 say() { printf 'grpcurl: %s\n' "$*"; }

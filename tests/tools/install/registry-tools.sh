@@ -4,7 +4,7 @@
 #   ROOT/bin/registry    the CNCF Distribution registry
 #   ROOT/bin/cosign      Sigstore's cosign
 #
-# usage: install-registry-tools.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
+# usage: tests/tools/install/registry-tools.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
 # Versions that are already installed are kept. Each Go build takes several minutes on two cores.
 set -euo pipefail
@@ -13,7 +13,7 @@ ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
 REGISTRY=github.com/distribution/distribution/v3/cmd/registry@v3.1.2
 COSIGN=github.com/sigstore/cosign/v3/cmd/cosign@v3.1.3
 
-# shellcheck source=tests/tools/go.sh
+# shellcheck source=tests/tools/install/go.sh
 . "$(dirname "${BASH_SOURCE[0]}")/go.sh"
 
 say() { printf 'registry tools: %s\n' "$*"; }

@@ -2,10 +2,10 @@
 # Installs the pinned version of cargo-deny as ROOT/bin/cargo-deny. Uses the conda-forge build if micromamba is
 # available, and otherwise compiles it, which takes several minutes.
 #
-# usage: install-cargo-deny.sh ROOT
+# usage: tests/tools/install/cargo-deny.sh ROOT
 set -euo pipefail
 
-ROOT=${1:?usage: install-cargo-deny.sh ROOT}
+ROOT=${1:?usage: tests/tools/install/cargo-deny.sh ROOT}
 VERSION=0.19.0
 
 is_installed() { [ "$("$ROOT/bin/cargo-deny" --version 2>/dev/null)" = "cargo-deny $VERSION" ]; }

@@ -5,16 +5,16 @@
 #   ROOT/bin/gateway-conformance/echo-basic    its backend
 #   ROOT/bin/gateway-conformance/crds          the CRDs of the experimental channel
 #
-# usage: install-conformance.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
+# usage: tests/tools/install/conformance.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
-# An existing build of the same modules is reused. After install-cluster.sh, the first build takes about a minute.
+# An existing build of the same modules is reused. After install/cluster.sh, the first build takes about a minute.
 set -euo pipefail
 
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
-SOURCE=$(cd "$(dirname "${BASH_SOURCE[0]}")/../cluster" && pwd)
+SOURCE=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../cluster" && pwd)
 API=sigs.k8s.io/gateway-api
 
-# shellcheck source=tests/tools/go.sh
+# shellcheck source=tests/tools/install/go.sh
 . "$(dirname "${BASH_SOURCE[0]}")/go.sh"
 
 say() { printf 'conformance: %s\n' "$*"; }

@@ -4,7 +4,7 @@
 #   ROOT/bin/helm3    Helm 3
 #   ROOT/bin/helm4    Helm 4
 #
-# usage: install-helm.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
+# usage: tests/tools/install/helm.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
 # Versions that are already installed are kept. Each Go build takes several minutes on two cores.
 set -euo pipefail
@@ -15,7 +15,7 @@ HELM4=helm.sh/helm/v4/cmd/helm@v4.3.1
 # The Kubernetes version that `helm template` assumes without a cluster. It matches tests/cluster; the default is 1.20.
 KUBERNETES_MINOR=37
 
-# shellcheck source=tests/tools/go.sh
+# shellcheck source=tests/tools/install/go.sh
 . "$(dirname "${BASH_SOURCE[0]}")/go.sh"
 
 say() { printf 'helm: %s\n' "$*"; }

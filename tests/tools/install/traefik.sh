@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs conda-forge's build of Traefik as ROOT/bin/traefik, for the benchmarks. Needs micromamba.
 #
-# usage: install-traefik.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
+# usage: tests/tools/install/traefik.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
 # A version that is already installed is kept.
 set -euo pipefail
@@ -9,7 +9,7 @@ set -euo pipefail
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
 PACKAGE=traefik=3.7.1
 
-# shellcheck source=tests/tools/go.sh
+# shellcheck source=tests/tools/install/go.sh
 . "$(dirname "${BASH_SOURCE[0]}")/go.sh"
 
 say() { printf 'traefik: %s\n' "$*"; }

@@ -3,7 +3,7 @@
 #
 #   ROOT/bin/haproxy-3.0    ROOT/bin/haproxy-3.2    ROOT/bin/haproxy-3.4
 #
-# usage: install-haproxies.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/haproxy
+# usage: tests/tools/install/haproxies.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/haproxy
 #
 # The binaries come from Debian with their own loader and libraries, so they do not depend on the system's glibc. The
 # patchelf that sets their paths comes from there too. Versions that are already installed and work are kept.

@@ -4,7 +4,7 @@
 #   ROOT/bin/haptic-cluster    a link to the build of the current sources, ROOT/bin/cluster-DIGEST/haptic-cluster
 #   ROOT/bin/haptic-traffic    the gRPC, WebSocket and HTTP/3 clients and their backend
 #
-# usage: install-cluster.sh [ROOT [vet|test]]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
+# usage: tests/tools/install/cluster.sh [ROOT [vet|test]]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
 # It then runs `go vet` or the Go tests of tests/cluster, if one of them is named.
 #
@@ -13,13 +13,13 @@
 set -euo pipefail
 
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
-SOURCE=$(cd "$(dirname "${BASH_SOURCE[0]}")/../cluster" && pwd)
+SOURCE=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../cluster" && pwd)
 PACKAGED_KUBERNETES=1.34.3
 KUBERNETES_PROGRAMS=(kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubectl)
 # Builds of other sources are kept this long, because other worktrees may use them.
 KEEP_DAYS=2
 
-# shellcheck source=tests/tools/go.sh
+# shellcheck source=tests/tools/install/go.sh
 . "$(dirname "${BASH_SOURCE[0]}")/go.sh"
 
 say() { printf 'cluster: %s\n' "$*"; }

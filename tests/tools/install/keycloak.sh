@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs Keycloak's distribution from Maven Central in ROOT, and builds it for the tests of logins.
 #
-# usage: install-keycloak.sh ROOT
+# usage: tests/tools/install/keycloak.sh ROOT
 set -euo pipefail
 
 ROOT=$1

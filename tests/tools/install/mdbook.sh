@@ -2,21 +2,21 @@
 # Installs the pinned version of mdBook as ROOT/bin/mdbook. Uses the conda-forge build if micromamba is available, and
 # otherwise compiles it.
 #
-# usage: install-mdbook.sh ROOT
+# usage: tests/tools/install/mdbook.sh ROOT
 set -euo pipefail
 
-ROOT=${1:?usage: install-mdbook.sh ROOT}
+ROOT=${1:?usage: tests/tools/install/mdbook.sh ROOT}
 VERSION=0.5.2
 
 say() { printf 'mdbook: %s\n' "$*"; }
 fail() { printf 'mdbook: error: %s\n' "$*" >&2; exit 1; }
-# shellcheck source=tests/tools/go.sh
+# shellcheck source=tests/tools/install/go.sh
 . "$(dirname "$0")/go.sh"
 
 is_installed() { [ "$("$ROOT/bin/mdbook" --version 2>/dev/null)" = "mdbook v$VERSION" ]; }
 
 compile() {
-  "$(dirname "$0")/prerequisites.sh" build
+  "$(dirname "$0")/../prerequisites.sh" build
   say "compiling version $VERSION; this usually takes about 2 minutes on two cores"
   env -u CARGO_TARGET_DIR CARGO_PROFILE_RELEASE_OPT_LEVEL=1 "${CARGO:-cargo}" install --quiet --locked --force --root "$ROOT" \
     --no-default-features --features search --version "$VERSION" mdbook

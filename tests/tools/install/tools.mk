@@ -1,0 +1,52 @@
+# The targets that install tools for the tests, the benchmarks and the manual. The Makefile includes this file.
+
+.PHONY: haproxies
+haproxies: ## Install HAProxy 3.0, 3.2 and 3.4 side by side for the tests
+	tests/tools/install/haproxies.sh $(patsubst %/bin,%,$(HAPTIC_HAPROXY_DIR))
+
+.PHONY: registry-tools
+registry-tools: ## Install an OCI registry and cosign for the tests
+	tests/tools/install/registry-tools.sh $(TOOLS_ROOT)
+
+.PHONY: oauth2-proxy
+oauth2-proxy: ## Install oauth2-proxy for the tests of external authentication
+	tests/tools/install/oauth2-proxy.sh $(TOOLS_ROOT)
+
+.PHONY: oidc-provider
+oidc-provider: ## Install an OpenID provider for the tests of logins
+	tests/tools/install/npm-tool.sh oidc-provider $(HAPTIC_CACHE)
+
+.PHONY: cluster-tools
+cluster-tools: ## Build the test cluster and install Kubernetes
+	tests/tools/install/cluster.sh $(TOOLS_ROOT)
+
+.PHONY: browser
+browser: ## Install Chromium and its driver for the tests of the status page and of logins
+	@tests/tools/install/browser.sh
+
+.PHONY: helm-tools
+helm-tools: ## Install Helm 3 and Helm 4 for the chart tests
+	tests/tools/install/helm.sh $(TOOLS_ROOT)
+
+.PHONY: promtool
+promtool: ## Install promtool for the test of the alerts
+	tests/tools/install/promtool.sh $(TOOLS_ROOT)
+
+.PHONY: conformance-tools
+conformance-tools: ## Build the Gateway API conformance suite from its Go module
+	tests/tools/install/conformance.sh $(TOOLS_ROOT)
+
+.PHONY: site-tools
+site-tools:
+	@tests/tools/prerequisites.sh site
+	@tests/tools/install/mdbook.sh $(HAPTIC_CACHE)/site
+	@tests/tools/install/npm-tool.sh site $(HAPTIC_CACHE)
+
+.PHONY: previous-release
+previous-release: build-debug ## Build the previous release from git history for the upgrade test
+	tests/tools/install/previous-release.sh $(HAPTIC_CACHE)/previous-release
+
+.PHONY: bench-tools
+bench-tools: ## Install h2load, nginx and Traefik for the benchmarks; TRAEFIK selects another binary
+	@tests/tools/prerequisites.sh bench
+	$(if $(TRAEFIK),,tests/tools/install/traefik.sh $(TOOLS_ROOT))
