@@ -22,7 +22,7 @@ use std::{
 
 use haptic_haproxy::process::{ProcessIdentity, check_socket_path};
 use haptic_model::{Digest, FilePath};
-use haptic_request::CHECKS_DIRECTORY;
+use haptic_request_api::CHECKS_DIRECTORY;
 use haptic_util::AtomicFile;
 use tokio::{sync::watch, task::JoinSet, time::timeout};
 use tracing::warn;

@@ -18,6 +18,11 @@ use std::{
 use anyhow::Context as _;
 use clap::Args;
 use haptic_agent::{Agent, AgentConfig, AgentMetrics, Limits, MAX_OLD_WORKERS};
+use haptic_command::{
+    logging::{self, LogOptions},
+    offline::HaproxyChoice,
+    stop,
+};
 use haptic_haproxy::process::check_socket_path;
 use prometheus_client::registry::Registry;
 use tokio::{
@@ -28,9 +33,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     agent::{listeners::ListenOptions, query::Query},
-    logging::{self, LogOptions},
-    offline::HaproxyChoice,
-    process_metrics, stop,
+    process_metrics,
 };
 
 pub(crate) use host_command::host_command;
@@ -97,12 +100,12 @@ pub(crate) struct AgentOptions {
 impl AgentOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         if let Some(query) = self.query {
-            return crate::blocking(async move { query.run().await });
+            return haptic_command::blocking(async move { query.run().await });
         }
         if init::is_pid_one() {
             return init::run_as_child();
         }
-        crate::blocking(self.serve())
+        haptic_command::blocking(self.serve())
     }
 
     async fn serve(self) -> anyhow::Result<ExitCode> {
@@ -123,7 +126,7 @@ impl AgentOptions {
         config.max_old_workers = self.max_old_workers;
         config.own_ports = listeners.ports().context("reading the listeners' addresses")?;
         config.request_host = Some(host_command(self.log.format()));
-        config.request_engine = Some(&crate::builtin::REQUEST_ENGINE);
+        config.request_engine = Some(&haptic_command::builtin::REQUEST_ENGINE);
         config.console = Some(console);
         // The API socket is created before HAProxy starts, so the directory must exist now.
         let mut builder = DirBuilder::new();

@@ -4,30 +4,15 @@ use std::{path::PathBuf, process::ExitCode};
 
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
+use haptic_command::{logging::LogOptions, output::OutputOption};
+use haptic_migrate::{MigrateOptions, compare::CompareOptions, convert::ConvertOptions};
+use haptic_plugin_tools::PluginCommand;
 
 use crate::{
-    agent::AgentOptions,
-    crds::CrdsOptions,
-    demo_secret::DemoSecret,
-    diff::DiffOptions,
-    docs::DocsOptions,
-    doctor::DoctorOptions,
-    echo::EchoBackend,
-    explain::ExplainOptions,
-    init::InitOptions,
-    library::LibraryCommand,
-    logging::LogOptions,
-    migrate::{MigrateOptions, compare::CompareOptions, convert::ConvertOptions},
-    output::OutputOption,
-    plugin::PluginCommand,
-    preflight::PreflightOptions,
-    probe::ProbeOptions,
-    rbac::RbacOptions,
-    render::RenderOptions,
-    request_host::RequestHostOptions,
-    request_test::SandboxCommand,
-    run::RunOptions,
-    validate::ValidateOptions,
+    agent::AgentOptions, crds::CrdsOptions, demo_secret::DemoSecret, diff::DiffOptions, docs::DocsOptions,
+    doctor::DoctorOptions, echo::EchoBackend, explain::ExplainOptions, init::InitOptions, library::LibraryCommand,
+    preflight::PreflightOptions, probe::ProbeOptions, rbac::RbacOptions, render::RenderOptions,
+    request_host::RequestHostOptions, request_test::SandboxCommand, run::RunOptions, validate::ValidateOptions,
     webhook_configuration::WebhookConfigurationOptions,
 };
 
@@ -155,7 +140,7 @@ pub(crate) struct EchoOptions {
 impl Migrate {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         match self.command {
-            Some(MigrateCommand::Compare(options)) => crate::blocking(options.run()),
+            Some(MigrateCommand::Compare(options)) => haptic_command::blocking(options.run()),
             Some(MigrateCommand::Convert(options)) => options.run(),
             None => self.options.run(),
         }

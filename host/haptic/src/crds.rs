@@ -1,14 +1,14 @@
 //! `haptic crds`.
 
-pub(crate) mod route_policy;
-
 use std::{fs, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::Args;
+use haptic_command::{
+    output::{self, OutputOption},
+    route_policy,
+};
 use serde_json::json;
-
-use crate::output::{self, OutputOption};
 
 #[derive(Args, Debug)]
 pub(crate) struct CrdsOptions {

@@ -4,9 +4,8 @@ use std::{fs, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::Args;
+use haptic_command::output::OutputOption;
 use rcgen::{CertificateParams, DnType, KeyPair};
-
-use crate::output::OutputOption;
 
 #[derive(Args, Debug)]
 pub(crate) struct DemoSecret {

@@ -5,15 +5,14 @@ use std::{collections::BTreeSet, fmt::Write as _, path::PathBuf, process::ExitCo
 use anyhow::Context as _;
 use clap::Args;
 use haptic_agent_api::AgentClient;
-use haptic_haproxy::plan::{Baseline, Diff, Inventory, diff};
-use haptic_model::{FileKind, Finding, MinorVersion, Plan, Rendered};
-use haptic_pipeline::redact::without_hashes;
-
-use crate::{
+use haptic_command::{
     failure,
     offline::{self, HaproxyChoice, Manifests},
     output::{self, OutputOption},
 };
+use haptic_haproxy::plan::{Baseline, Diff, Inventory, diff};
+use haptic_model::{FileKind, Finding, MinorVersion, Plan, Rendered};
+use haptic_pipeline::redact::without_hashes;
 
 #[derive(Args, Debug)]
 pub(crate) struct DiffOptions {

@@ -2,21 +2,19 @@
 
 mod codes;
 mod manual;
-mod markdown;
 mod suggestions;
 
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use clap::Args;
+use haptic_command::output::OutputOption;
 use serde_json::json;
 
-pub(crate) use self::codes::code_of;
 use self::{
     codes::Explanation,
     manual::{Page, Section},
 };
-use crate::output::OutputOption;
 
 #[derive(Args, Debug)]
 pub(crate) struct DocsOptions {

@@ -8,14 +8,13 @@ use std::{env, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::Args;
-use haptic_kubernetes::Access;
-use serde::Serialize;
-
-use crate::{
+use haptic_command::{
     exit, failure,
     offline::HaproxyChoice,
     output::{self, OutputOption},
 };
+use haptic_kubernetes::Access;
+use serde::Serialize;
 
 /// Check this machine or an installation in a cluster, with a next step for each problem.
 ///

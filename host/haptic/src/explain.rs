@@ -3,13 +3,12 @@
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
-use haptic_pipeline::explain::{Explainer, RouteQuery, RouteTracer};
-
-use crate::{
+use haptic_command::{
     failure::{self, CheckFailed},
     offline::{self, HaproxyChoice, Manifests},
     output::{self, OutputOption},
 };
+use haptic_pipeline::explain::{Explainer, RouteQuery, RouteTracer};
 
 /// Show which object and template produced a configuration line, or how a request is routed.
 ///

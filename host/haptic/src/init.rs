@@ -9,9 +9,8 @@ use std::{
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use haptic_command::output::OutputOption;
 use serde_json::json;
-
-use crate::output::OutputOption;
 
 const FILES: [(&str, &str); 2] =
     [("config.yaml", include_str!("init/config.yaml")), ("example.yaml", include_str!("init/example.yaml"))];

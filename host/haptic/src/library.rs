@@ -7,12 +7,13 @@ use std::{
 
 use anyhow::{Context as _, ensure};
 use clap::Subcommand;
+use haptic_command::{failure::CheckFailed, output::OutputOption};
 use haptic_pipeline::config::{BUNDLED_LIBRARIES, BundledLibrary, snippet_to_override};
 use haptic_plugin_testing::manifest::check_name;
 use haptic_store::{DirectorySource, LIBRARY_MANIFEST, library_manifest};
 use serde_json::json;
 
-use crate::{failure::CheckFailed, init, output::OutputOption};
+use crate::init;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum LibraryCommand {

@@ -2,29 +2,17 @@
 //! subcommand.
 
 mod agent;
-mod builtin;
 mod certificates;
 mod cli;
 mod crds;
 mod demo_secret;
-mod diagnostics;
 mod diff;
 mod docs;
 mod doctor;
 mod echo;
 mod explain;
-mod failure;
-mod foreign_policies;
-mod gateway_api;
-mod ignored_class;
 mod init;
-mod input;
 mod library;
-mod logging;
-mod migrate;
-mod offline;
-mod output;
-mod plugin;
 mod ports;
 mod preflight;
 mod probe;
@@ -34,7 +22,6 @@ mod render;
 mod request_host;
 mod request_test;
 mod run;
-mod stop;
 mod validate;
 mod webhook_configuration;
 
@@ -42,6 +29,7 @@ use std::{fs, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::{CommandFactory as _, Parser as _};
+use haptic_command::{blocking, failure, logging, output, stop};
 use serde_json::json;
 
 use crate::cli::{Cli, Command};
@@ -49,14 +37,6 @@ use crate::cli::{Cli, Command};
 /// Objects arrive in bursts, and jemalloc returns the freed memory to the OS. `allocator.c` sets the decay time.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
-/// Exit codes, as documented in `--help`.
-pub(crate) mod exit {
-    /// A check failed: a failing test, an invalid manifest, or a diff that cannot be computed.
-    pub(crate) const CHECK_FAILED: u8 = 1;
-    /// The command could not run, e.g. because a file, HAProxy or a socket is missing.
-    pub(crate) const FAILED: u8 = 2;
-}
 
 fn main() -> ExitCode {
     let cli = Cli::try_parse().unwrap_or_else(|error| failure::exit_with_usage(&error));
@@ -132,8 +112,4 @@ fn print_functions(output: output::OutputOption) -> anyhow::Result<ExitCode> {
     }
     output.print(&result, || text)?;
     Ok(ExitCode::SUCCESS)
-}
-
-fn blocking(future: impl Future<Output = anyhow::Result<ExitCode>>) -> anyhow::Result<ExitCode> {
-    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(future)
 }

@@ -5,19 +5,19 @@ mod live;
 use std::{fmt, path::PathBuf, process::ExitCode, time::Duration};
 
 use clap::{ArgGroup, Args};
-use haptic_model::{CONFIG_PATH, Finding};
-use haptic_pipeline::{check::Cancellation, execute::Output};
-use haptic_store::Scan;
-use serde::Serialize;
-
-use crate::{
+use haptic_command::{
     failure::{self, CheckFailed},
     ignored_class,
     input::{self, ConfigManifests},
     offline::{self, HaproxyChoice, Loaded},
     output::{self, OutputOption},
-    preflight::live::{ClusterReader, ResourceLine},
 };
+use haptic_model::{CONFIG_PATH, Finding};
+use haptic_pipeline::{check::Cancellation, execute::Output};
+use haptic_store::Scan;
+use serde::Serialize;
+
+use crate::preflight::live::{ClusterReader, ResourceLine};
 
 /// Test a configuration against existing cluster objects before installing it.
 ///

@@ -6,6 +6,7 @@ use anyhow::{Context as _, bail};
 use axum::http::{Request, Uri, header};
 use bytes::Bytes;
 use clap::Args;
+use haptic_command::{failure::CheckFailed, output::OutputOption};
 use http_body_util::Empty;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -15,8 +16,6 @@ use tokio::{
     task::JoinSet,
     time::{Instant, MissedTickBehavior, interval, timeout, timeout_at},
 };
-
-use crate::{failure::CheckFailed, output::OutputOption};
 
 #[derive(Args, Debug)]
 pub(crate) struct ProbeOptions {

@@ -3,15 +3,15 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use haptic_controller::cluster::{Access, AccessNames};
-
-use crate::{
-    certificates::CertificateOptions,
+use haptic_command::{
     failure::CheckFailed,
     input::ConfigManifests,
     offline,
     output::{self, OutputOption},
 };
+use haptic_controller::cluster::{Access, AccessNames};
+
+use crate::certificates::CertificateOptions;
 
 #[derive(Args, Debug)]
 pub(crate) struct RbacOptions {

@@ -11,6 +11,12 @@ use std::{
 
 use anyhow::Context as _;
 use clap::Args;
+use haptic_command::{
+    builtin,
+    failure::CheckFailed,
+    offline::{self, HaproxyChoice, Manifests},
+    output::OutputOption,
+};
 use haptic_haproxy::engine;
 use haptic_model::{FileKind, Rendered};
 use haptic_pipeline::{
@@ -19,13 +25,6 @@ use haptic_pipeline::{
     redact::{redacted, without_hashes},
 };
 use serde_json::{Value, json};
-
-use crate::{
-    builtin,
-    failure::CheckFailed,
-    offline::{self, HaproxyChoice, Manifests},
-    output::OutputOption,
-};
 
 #[derive(Args, Debug)]
 pub(crate) struct RenderOptions {

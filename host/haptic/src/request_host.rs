@@ -3,9 +3,8 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use haptic_command::logging::{self, LogFormat};
 use haptic_request_host::RequestHost;
-
-use crate::logging::{self, LogFormat};
 
 #[derive(Args, Debug)]
 pub(crate) struct RequestHostOptions {

@@ -93,7 +93,7 @@ impl SandboxCommand {
         };
         let input: Input = read(&directory.join(INPUT))?;
         if let Self::Haproxy { .. } = self {
-            crate::output::print_error(&format!("[ALERT] (1) : {}\n", input.sandbox.exec_haproxy()));
+            haptic_command::output::print_error(&format!("[ALERT] (1) : {}\n", input.sandbox.exec_haproxy()));
             return Ok(ExitCode::from(EXEC_FAILED));
         }
         write(&directory.join(OUTPUT), &helper::run(&input, command("haproxy", directory)))?;

@@ -16,12 +16,12 @@ use std::{
 
 use anyhow::{Context as _, bail};
 use clap::Args;
-
-use crate::{
+use haptic_command::{
     logging::{self, LogOptions},
-    run::{cluster::ClusterArgs, standalone::StandaloneArgs},
     stop,
 };
+
+use crate::run::{cluster::ClusterArgs, standalone::StandaloneArgs};
 
 /// Default address of the debug server in cluster mode.
 const DEBUG_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8081);

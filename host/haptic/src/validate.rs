@@ -8,6 +8,11 @@ mod routes;
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
+use haptic_command::{
+    failure, ignored_class,
+    offline::{self, HaproxyChoice, Loaded, Manifests},
+    output,
+};
 use haptic_model::{Finding, FindingCode, Severity};
 use haptic_pipeline::{
     check::Cancellation,
@@ -16,9 +21,6 @@ use haptic_pipeline::{
 };
 
 use crate::{
-    failure, ignored_class,
-    offline::{self, HaproxyChoice, Loaded, Manifests},
-    output,
     request_test::SandboxRunner,
     validate::{profile::ProfileOptions, report::Report},
 };

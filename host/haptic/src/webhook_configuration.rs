@@ -4,9 +4,8 @@ use std::{fs, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
+use haptic_command::{failure::CheckFailed, input::ConfigManifests, offline, output::OutputOption};
 use haptic_controller::cluster::{self, WebhookConfiguration, WebhookNames};
-
-use crate::{failure::CheckFailed, input::ConfigManifests, offline, output::OutputOption};
 
 #[derive(Args, Debug)]
 pub(crate) struct WebhookConfigurationOptions {

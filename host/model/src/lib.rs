@@ -1,12 +1,12 @@
 //! The types that all stages share, and the traits through which crates call each other.
 //!
 //! This crate defines identities ([`Digest`], [`PlanId`], [`ObjectRef`]), render output ([`Rendered`], [`Plan`]), diff
-//! results ([`Op`], [`Verdict`]), diagnostics ([`Finding`]) and the traits that a plugin host implements ([`ports`]).
+//! results ([`Op`], [`Verdict`]), diagnostics ([`Finding`]) and the traits that a plugin host implements ([`traits`]).
 //! It performs no I/O, generates no HAProxy text, and uses neither a Kubernetes client nor a template engine. Every
 //! other crate depends on it, and it depends on none of them.
 
-pub mod ports;
 pub mod profile;
+pub mod traits;
 
 mod content;
 mod declared;

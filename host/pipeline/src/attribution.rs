@@ -7,7 +7,7 @@ use std::{borrow::Cow, sync::Arc};
 
 use haptic_model::{
     File, Finding, FindingCode, Origin, Rendered, Severity,
-    ports::{Diagnostic, FailurePolicy, PluginReport},
+    traits::{Diagnostic, FailurePolicy, PluginReport},
 };
 use haptic_render::Renderer;
 use haptic_util::truncate;

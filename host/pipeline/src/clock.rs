@@ -7,7 +7,7 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use haptic_model::ports::Now;
+use haptic_model::traits::Now;
 use thiserror::Error;
 
 #[derive(Clone)]

@@ -9,7 +9,7 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use haptic_model::{
     FileSet, Finding, FindingCode, MinorVersion, Rendered,
-    ports::{Now, OutputValidators, PluginReport},
+    traits::{Now, OutputValidators, PluginReport},
 };
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::Snapshot;

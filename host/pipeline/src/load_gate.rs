@@ -14,7 +14,7 @@ use std::{
 };
 
 pub use context::LoadContext;
-use haptic_model::{Finding, FindingCode, MinorVersion, ObjectRef, Severity, ports::Now};
+use haptic_model::{Finding, FindingCode, MinorVersion, ObjectRef, Severity, traits::Now};
 use haptic_plugin_host::PluginSet;
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::{Store, WatchedResource};

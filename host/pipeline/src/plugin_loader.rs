@@ -12,7 +12,7 @@ use bytes::Bytes;
 use haptic_api as api;
 use haptic_model::{
     Digest, Finding, FindingCode,
-    ports::{Contract, FailurePolicy},
+    traits::{Contract, FailurePolicy},
 };
 use haptic_plugin_fetch::{
     Cache, CacheError, FetchBackoff, Fetcher, ModuleRequest, ModuleState, Modules, Transport, TransportError,

@@ -12,9 +12,9 @@ use std::{
 use haptic_api::PluginReason;
 use haptic_model::{
     Digest, File, FileKind, FilePath, FileSet, ModuleCode, RequestModules,
-    ports::{DeclaredCheck, RequestChecks},
+    traits::{DeclaredCheck, RequestChecks},
 };
-use haptic_request::{CHECKS_DIRECTORY, CheckKind, CheckSpec, FailureMode};
+use haptic_request_api::{CHECKS_DIRECTORY, CheckKind, CheckSpec, FailureMode};
 use haptic_request_checks::{Providers, jwt::Jwt, oidc::Oidc, rate_limit::RateLimit, store::Store};
 pub(crate) use plugin::{RequestPlugin, validate_request};
 use serde::Deserialize;

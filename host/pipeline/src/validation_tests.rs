@@ -21,7 +21,7 @@ use std::{
 };
 
 use haptic_api::{Assertion, AssertionType, ValidationTest};
-use haptic_model::{Finding, FindingCode, MinorVersion, ports::Now};
+use haptic_model::{Finding, FindingCode, MinorVersion, traits::Now};
 use haptic_plugin_host::PluginSet;
 use haptic_render::{Installation, Renderer};
 use haptic_store::WatchedResource;

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use haptic_model::ports::FilterCall;
+use haptic_model::traits::FilterCall;
 use serde_json::Value;
 
 /// The canonicalized arguments of a call that was not canonical.

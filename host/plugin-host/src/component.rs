@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use haptic_model::{Digest, ports::PluginFailureKind};
+use haptic_model::{Digest, traits::PluginFailureKind};
 use parking_lot::Mutex;
 use wasmtime::{Engine, component::Component};
 

@@ -1,6 +1,6 @@
 //! Classifies runtime errors by the limit or rule that was violated.
 
-use haptic_model::ports::PluginFailureKind;
+use haptic_model::traits::PluginFailureKind;
 use wasmtime::{Store, Trap, component::ResourceTableError};
 use wasmtime_wasi::I32Exit;
 

@@ -1,6 +1,6 @@
 //! Inspects a module without running it.
 
-use haptic_model::{Digest, ports::Contract};
+use haptic_model::{Digest, traits::Contract};
 use serde::Serialize;
 use wasmtime::{
     Engine,

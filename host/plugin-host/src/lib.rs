@@ -1,7 +1,7 @@
 //! The Wasm host, which verifies and loads plugins and runs them under resource limits.
 //!
 //! [`PluginHost`] verifies, compiles (or reads from the cache) and links a component. [`PluginSet`] implements the
-//! model's [`haptic_model::ports`] for the plugins of one accepted configuration. [`inspect()`] describes a module
+//! model's [`haptic_model::traits`] for the plugins of one accepted configuration. [`inspect()`] describes a module
 //! without running it. [`request`] runs plugins on the request path.
 //!
 //! This crate does not fetch modules, access Kubernetes or decide which plugin validates which file. Every call blocks

@@ -4,7 +4,7 @@ use std::{collections::HashMap, path::PathBuf, sync::Arc, time::Instant};
 
 use haptic_model::{
     Digest,
-    ports::{Contract, FailurePolicy, FilterDeclaration, PluginFailureKind},
+    traits::{Contract, FailurePolicy, FilterDeclaration, PluginFailureKind},
 };
 use parking_lot::Mutex;
 use thiserror::Error;

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use haptic_model::{
     CompiledModule, Digest,
-    ports::{Contract, FailurePolicy, FilterDeclaration, PluginCounter, PluginFailure, PluginFailureKind},
+    traits::{Contract, FailurePolicy, FilterDeclaration, PluginCounter, PluginFailure, PluginFailureKind},
 };
 use wasmtime::{
     Engine, Store,

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_model::ports::{
+use haptic_model::traits::{
     Contract, Diagnostic, FilterCall, FilterError, FilterSession, PluginFailureKind, PluginReport,
 };
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use haptic_model::{Content, ports::Diagnostic};
+use haptic_model::{Content, traits::Diagnostic};
 
 use crate::v1::types::{Finding, Report, Verdict};
 

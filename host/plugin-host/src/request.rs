@@ -15,7 +15,7 @@ mod instance;
 mod module;
 mod storage;
 
-pub use haptic_model::ports::PluginFailureKind;
+pub use haptic_model::traits::PluginFailureKind;
 
 pub use self::{
     decision::{InvalidDecision, validate_decision},

@@ -7,7 +7,7 @@ use std::{
 };
 
 use foldhash::fast::RandomState;
-use haptic_model::ports::{Contract, FilterCall, FilterError, FilterSession, PluginFailure, PluginFailureKind};
+use haptic_model::traits::{Contract, FilterCall, FilterError, FilterSession, PluginFailure, PluginFailureKind};
 use wasmtime::Store;
 
 use crate::{

@@ -11,7 +11,7 @@ use std::{
 
 use haptic_model::{
     CONFIG_PATH, FileSet,
-    ports::{
+    traits::{
         FilterDeclaration, FilterSession, Now, OutputValidators, PluginCounters, PluginReport, RequestChecks,
         TemplateFilters,
     },

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use haptic_model::ports::{Contract, PluginCounter, PluginFailureKind};
+use haptic_model::traits::{Contract, PluginCounter, PluginFailureKind};
 use parking_lot::Mutex;
 
 use crate::{

@@ -7,7 +7,7 @@ use std::{
 
 use haptic_model::{
     CONFIG_PATH, File, FileSet,
-    ports::{Contract, Now, PluginFailureKind, PluginReport},
+    traits::{Contract, Now, PluginFailureKind, PluginReport},
 };
 use wasmtime::{Store, component::Resource};
 

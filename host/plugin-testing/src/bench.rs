@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_model::ports::{Contract, FilterSession, TemplateFilters as _};
+use haptic_model::traits::{Contract, FilterSession, TemplateFilters as _};
 use haptic_plugin_host::{
     HostError, InvalidPluginSet, Limits, LoadError, PluginHost, PluginSet, PluginUse, RUNTIME, request::StartError,
 };

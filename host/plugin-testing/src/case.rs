@@ -17,7 +17,7 @@ use std::{
 use bytes::Bytes;
 use haptic_model::{
     CONFIG_PATH, File, FileKind, FilePath, FileSet, InvalidFilePath,
-    ports::{Contract, Now},
+    traits::{Contract, Now},
 };
 use haptic_protocol_v1::Subject;
 use haptic_util::ErrorChain;

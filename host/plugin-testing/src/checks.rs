@@ -14,7 +14,7 @@ mod requests;
 
 use std::sync::Arc;
 
-use haptic_model::ports::{Contract, PluginFailureKind};
+use haptic_model::traits::{Contract, PluginFailureKind};
 use haptic_plugin_host::{LoadedPlugin, ProbeResult, request::StartError};
 use haptic_protocol_v1::Subject;
 

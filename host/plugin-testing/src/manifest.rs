@@ -8,7 +8,7 @@ use std::{
 
 use haptic_api::{PartialBody, PluginGrants, PluginLimits, PluginRequest};
 use haptic_plugin_host::{Limits, Purity, request::DataFiles};
-use haptic_request::Grants;
+use haptic_request_api::Grants;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use thiserror::Error;

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_model::ports::{Contract, FilterCall, FilterError, PluginFailureKind};
+use haptic_model::traits::{Contract, FilterCall, FilterError, PluginFailureKind};
 use haptic_plugin_host::{
     DirectFilters, HostError, Inspection, Limits, LoadError, LoadErrorReason, LoadedPlugin, PluginHost, PluginSettings,
     ProbeResult, ValidatorRequest,

@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_request::{Request, ResponseHead};
+use haptic_request_api::{Request, ResponseHead};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -50,7 +50,7 @@ pub struct RequestText {
     /// Only in cases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<DecisionText>,
-    /// The expected effects, as the lines of [`haptic_request::Effects`]. Only in cases.
+    /// The expected effects, as the lines of [`haptic_request_api::Effects`]. Only in cases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<String>,
 }

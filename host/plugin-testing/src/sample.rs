@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use haptic_model::{
     CONFIG_PATH, FilePath, FileSet,
-    ports::{Contract, Now},
+    traits::{Contract, Now},
 };
 use haptic_plugin_host::{LoadedPlugin, ValidatorRequest, request::StartError};
 use haptic_protocol_v1::{Request, Subject};
@@ -40,7 +40,7 @@ pub(crate) struct RequestSample {
     pub(crate) name: String,
     pub(crate) environment: Environment,
     /// Never empty.
-    pub(crate) requests: Vec<haptic_request::Request>,
+    pub(crate) requests: Vec<haptic_request_api::Request>,
 }
 
 /// Collects the validator requests of all cases whose config the plugin accepts.

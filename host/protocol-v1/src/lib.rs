@@ -18,7 +18,7 @@ mod subject;
 
 use haptic_model::{
     InvalidFilePath,
-    ports::{Diagnostic, PluginFailureKind, PluginReport},
+    traits::{Diagnostic, PluginFailureKind, PluginReport},
 };
 use serde::{Deserialize, Serialize};
 use thiserror::Error;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use haptic_model::{
     CONFIG_PATH, File, FileKind, FilePath, FileSet,
-    ports::{Contract, Now},
+    traits::{Contract, Now},
 };
 use haptic_plugin_host::ValidatorRequest;
 

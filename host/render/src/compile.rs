@@ -9,7 +9,7 @@ use std::{
     },
 };
 
-use haptic_model::{CONFIG_PATH, FileKind, FilePath, Finding, FindingCode, ports::TemplateFilters};
+use haptic_model::{CONFIG_PATH, FileKind, FilePath, Finding, FindingCode, traits::TemplateFilters};
 use minijinja::{
     AutoEscape, Environment, Error, ErrorKind, Output, State, UndefinedBehavior, Value, syntax::SyntaxConfig,
     value::ValueKind,

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use haptic_model::{Digest, FindingCode, ports::FilterCall, ports::TemplateFilters};
+use haptic_model::{Digest, FindingCode, traits::FilterCall, traits::TemplateFilters};
 use hmac::{Hmac, KeyInit, Mac};
 use minijinja::{
     Environment, Error, State, Value,

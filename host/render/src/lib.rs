@@ -55,7 +55,7 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use haptic_model::{Finding, MinorVersion, Rendered, ports::TemplateFilters};
+use haptic_model::{Finding, MinorVersion, Rendered, traits::TemplateFilters};
 use haptic_store::{Snapshot, strings};
 
 pub use compile::is_newer_builtin;

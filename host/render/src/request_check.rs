@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use haptic_model::ports::{DeclaredCheck, RequestChecks};
+use haptic_model::traits::{DeclaredCheck, RequestChecks};
 use minijinja::{Environment, Error, Value, context};
 
 use crate::{

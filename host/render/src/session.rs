@@ -5,7 +5,7 @@ use std::{cell::RefCell, collections::VecDeque, sync::Arc};
 
 use haptic_model::{
     FilePath, Finding, FindingCode, ObjectRef, SharedList,
-    ports::{FilterCall, FilterError, FilterSession, PluginFailureKind},
+    traits::{FilterCall, FilterError, FilterSession, PluginFailureKind},
 };
 use haptic_store::{Read, Snapshot, Stamp};
 use minijinja::{Error, Value};

@@ -4,7 +4,7 @@ mod lookups;
 
 use std::collections::BTreeMap;
 
-use haptic_model::{FindingCode, ports::FilterCall};
+use haptic_model::{FindingCode, traits::FilterCall};
 use minijinja::{
     Error, State, Value,
     value::{DynObject, Kwargs, ValueKind},

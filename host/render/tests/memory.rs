@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, fs, sync::Arc};
 
 use haptic_api as api;
-use haptic_model::{MinorVersion, SourceLocation, ports::NoPlugins};
+use haptic_model::{MinorVersion, SourceLocation, traits::NoPlugins};
 use haptic_render::{Inputs, Memo, Quarantined, RawText, Renderer, Template, TemplateSet, UnitFailure, WriteAccess};
 use haptic_store::{RawChange, RawObject, Store, WatchedResource};
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use haptic_request::{CheckError, HeaderEdit};
+use haptic_request_api::{CheckError, HeaderEdit};
 use reqwest::header::HeaderName;
 use serde::Deserialize;
 use serde_json::{Map, Value};

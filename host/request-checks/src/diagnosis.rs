@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use haptic_request::{CheckError, CheckKind, CheckSpec};
+use haptic_request_api::{CheckError, CheckKind, CheckSpec};
 use haptic_util::join;
 
 use crate::{

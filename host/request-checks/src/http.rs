@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use haptic_request::{CheckError, Headers, Response};
+use haptic_request_api::{CheckError, Headers, Response};
 use haptic_util::root_cause;
 use reqwest::{Client, Method, NoProxy, Proxy, redirect::Policy};
 use rustls::pki_types::CertificateDer;

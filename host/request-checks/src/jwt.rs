@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use async_trait::async_trait;
-use haptic_request::{Check, CheckError, CheckSpec, Decision, HeaderEdit, Request};
+use haptic_request_api::{Check, CheckError, CheckSpec, Decision, HeaderEdit, Request};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, get_current_timestamp};
 use parking_lot::Mutex;
 use serde::Deserialize;

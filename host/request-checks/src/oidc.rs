@@ -15,7 +15,7 @@ mod visit;
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use haptic_request::{Check, CheckError, CheckSpec, Decision, Request};
+use haptic_request_api::{Check, CheckError, CheckSpec, Decision, Request};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::timeout;

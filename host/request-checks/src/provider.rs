@@ -4,7 +4,7 @@ mod fetch;
 
 use std::{sync::Arc, time::Duration};
 
-use haptic_request::{CheckError, FetchedKeys, MissingKeys};
+use haptic_request_api::{CheckError, FetchedKeys, MissingKeys};
 use tokio::{
     sync::{Semaphore, watch},
     time::{Instant, sleep_until, timeout_at},

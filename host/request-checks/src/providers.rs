@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use haptic_request::{CheckError, CheckSpec, FetchedKeys, KeyReport, KeySource, SourceId};
+use haptic_request_api::{CheckError, CheckSpec, FetchedKeys, KeyReport, KeySource, SourceId};
 
 use crate::{
     cache::CacheKey,

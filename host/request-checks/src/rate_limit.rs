@@ -9,7 +9,7 @@ mod settings;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use haptic_request::{Check, CheckError, CheckSpec, Decision, Request, Response};
+use haptic_request_api::{Check, CheckError, CheckSpec, Decision, Request, Response};
 use parking_lot::Mutex;
 use ring::digest::{Context, SHA256};
 

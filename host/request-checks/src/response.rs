@@ -1,6 +1,6 @@
 //! The decisions that `jwt` and `oidc` have in common.
 
-use haptic_request::{Decision, HeaderEdit, Headers, Request, Response};
+use haptic_request_api::{Decision, HeaderEdit, Headers, Request, Response};
 
 /// Returns a plain text that no cache keeps.
 pub(crate) fn respond(status: u16, text: &str, mut headers: Headers) -> Decision {

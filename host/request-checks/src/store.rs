@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use haptic_request::CheckError;
+use haptic_request_api::CheckError;
 use parking_lot::Mutex;
 use prometheus_client::{
     metrics::{counter::Counter, gauge::Gauge},

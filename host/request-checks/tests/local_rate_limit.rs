@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use haptic_request::{Check as _, CheckError, CheckKind, CheckSpec, Decision, FailureMode, Request};
+use haptic_request_api::{Check as _, CheckError, CheckKind, CheckSpec, Decision, FailureMode, Request};
 use haptic_request_checks::{
     rate_limit::RateLimit,
     store::{Store, StoreSettings},

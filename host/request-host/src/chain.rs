@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_request::{Decision, FailureMode, HeaderEdit, Request, Response, ResponseHead};
+use haptic_request_api::{Decision, FailureMode, HeaderEdit, Request, Response, ResponseHead};
 use serde_json::{Map, Value};
 
 use crate::{
@@ -165,7 +165,7 @@ impl Checks {
     }
 }
 
-fn apply(headers: haptic_request::Headers, edits: Vec<HeaderEdit>) -> haptic_request::Headers {
+fn apply(headers: haptic_request_api::Headers, edits: Vec<HeaderEdit>) -> haptic_request_api::Headers {
     NetEdits::of_response(headers, edits).added
 }
 

@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::FutureExt as _;
 use haptic_plugin_host::request::validate_decision;
-use haptic_request::{Check, CheckKind, CheckSpec, Decision, Effects, Request};
+use haptic_request_api::{Check, CheckKind, CheckSpec, Decision, Effects, Request};
 use tokio::{sync::Semaphore, time::timeout_at};
 
 use crate::{

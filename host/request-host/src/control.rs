@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use haptic_plugin_host::request::{RequestEngine, RequestModule};
-use haptic_request::{
+use haptic_request_api::{
     Check, CheckError, CheckKind, CheckSpec,
     control::{Command, Reply},
 };

@@ -1,6 +1,6 @@
 //! Reduces a sequence of header edits to what HAProxy can apply: removals, followed by additions.
 
-use haptic_request::{HeaderEdit, Headers};
+use haptic_request_api::{HeaderEdit, Headers};
 
 #[derive(Debug, Default)]
 pub(crate) struct NetEdits {

@@ -1,6 +1,6 @@
 //! The reasons why a check has no decision.
 
-use haptic_request::{CheckError, Response};
+use haptic_request_api::{CheckError, Response};
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Failure {

@@ -1,6 +1,6 @@
 //! The request host: a process beside HAProxy that runs checks on requests.
 //!
-//! The agent starts it with a socket for [`haptic_request::control`] as standard input, and with the listener for
+//! The agent starts it with a socket for [`haptic_request_api::control`] as standard input, and with the listener for
 //! HAProxy as standard output.
 //!
 //! ```text
@@ -37,7 +37,7 @@ use std::{
 };
 
 use haptic_plugin_host::request::RequestEngine;
-use haptic_request::FairBudget;
+use haptic_request_api::FairBudget;
 use prometheus_client::{metrics::gauge::ConstGauge, registry::Registry};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::runtime::Runtime;

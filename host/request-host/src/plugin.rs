@@ -11,7 +11,7 @@ use std::{
 };
 
 use haptic_plugin_host::request::{DataFiles, InstanceOptions, RequestModule};
-use haptic_request::{CheckSpec, FairBudget, PluginSpec, Request};
+use haptic_request_api::{CheckSpec, FairBudget, PluginSpec, Request};
 use haptic_request_checks::{http::HttpClient, store::Store};
 use parking_lot::Mutex;
 use tokio::{task::spawn_blocking, time::timeout_at};

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_request::{CheckKind, CheckSpec, Count, Decision};
+use haptic_request_api::{CheckKind, CheckSpec, Count, Decision};
 use parking_lot::Mutex;
 use prometheus_client::{
     metrics::{counter::Counter, family::Family, histogram::Histogram},

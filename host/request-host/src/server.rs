@@ -2,7 +2,7 @@
 
 use std::{io, os::fd::AsFd as _, sync::Arc, time::Instant};
 
-use haptic_request::control::UPLOAD_MARKER;
+use haptic_request_api::control::UPLOAD_MARKER;
 use rustix::io::Errno;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},

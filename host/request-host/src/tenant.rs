@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_request::{
+use haptic_request_api::{
     FairBudget,
     state::{LocalState, StateOperation, StateResult},
 };

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, io};
 
-use haptic_request::control::Upload;
+use haptic_request_api::control::Upload;
 use parking_lot::Mutex;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},

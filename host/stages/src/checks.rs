@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, ops::Bound};
 use bytes::Bytes;
 use haptic_agent_api::{ApplyManifest, ConflictReason, FailedCheck};
 use haptic_model::{Digest, File, FileSet, Finding, FindingCode, ObjectRef, RequestModules};
-use haptic_request::{CHECKS_DIRECTORY, CheckKind, CheckSpec};
+use haptic_request_api::{CHECKS_DIRECTORY, CheckKind, CheckSpec};
 
 use crate::agent::{Agent, AgentError, ApplyResponse};
 

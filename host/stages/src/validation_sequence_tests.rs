@@ -6,7 +6,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use haptic_haproxy::check::{CheckLimits, Checker};
 use haptic_model::{
     CONFIG_PATH, Digest, FileSet, FindingCode, MinorVersion,
-    ports::{Contract, Diagnostic, FailurePolicy, Now, OutputValidators, PluginReport},
+    traits::{Contract, Diagnostic, FailurePolicy, Now, OutputValidators, PluginReport},
 };
 use haptic_pipeline::{
     check::{Cancellation, CheckRequest, CheckResult, Checkers, ConfigCheck},

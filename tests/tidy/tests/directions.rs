@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 27] = [
+const HOST_CRATES: [(&str, &[&str], &str); 30] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
@@ -27,7 +27,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 27] = [
     ("haptic-wasm-engine", &[], "the compiler of the built-in plugins is built before all other crates"),
     (
         "haptic-plugin-host",
-        &["haptic-request", "haptic-model", "haptic-wasm-engine"],
+        &["haptic-request-api", "haptic-model", "haptic-wasm-engine"],
         "the Wasm host handles files and reports and must not depend on how they are used",
     ),
     (
@@ -43,7 +43,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 27] = [
     (
         "haptic-plugin-testing",
         &[
-            "haptic-request",
+            "haptic-request-api",
             "haptic-request-checks",
             "haptic-api",
             "haptic-model",
@@ -64,14 +64,14 @@ const HOST_CRATES: [(&str, &[&str], &str); 27] = [
     ),
     (
         "haptic-agent",
-        &["haptic-request", "haptic-model", "haptic-haproxy", "haptic-agent-api", "haptic-otlp"],
+        &["haptic-request-api", "haptic-model", "haptic-haproxy", "haptic-agent-api", "haptic-otlp"],
         "the agent runs in every HAProxy pod, so it stays small and leaves decisions to the controller",
     ),
-    ("haptic-request", &[], "the controller, the agent and the request host all share these types"),
-    ("haptic-request-checks", &["haptic-request"], "a check decides on a request, and knows neither SPOP nor Wasm"),
+    ("haptic-request-api", &[], "the controller, the agent and the request host all share these types"),
+    ("haptic-request-checks", &["haptic-request-api"], "a check decides on a request, and knows neither SPOP nor Wasm"),
     (
         "haptic-request-host",
-        &["haptic-model", "haptic-request", "haptic-request-checks", "haptic-plugin-host"],
+        &["haptic-model", "haptic-request-api", "haptic-request-checks", "haptic-plugin-host"],
         "the request host runs untrusted code, so it has no access to the agent's files or to the cluster",
     ),
     ("haptic-compare", &[], "the comparison sees both controllers only as a client does, so it favours neither"),
@@ -81,7 +81,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 27] = [
     (
         "haptic-pipeline",
         &[
-            "haptic-request",
+            "haptic-request-api",
             "haptic-request-checks",
             "haptic-api",
             "haptic-model",
@@ -97,7 +97,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 27] = [
     (
         "haptic-stages",
         &[
-            "haptic-request",
+            "haptic-request-api",
             "haptic-api",
             "haptic-model",
             "haptic-agent-api",
@@ -155,31 +155,77 @@ const HOST_CRATES: [(&str, &[&str], &str); 27] = [
         "the controller and the agent share only the agent API, so that their versions can differ",
     ),
     (
-        "haptic",
+        "haptic-command",
         &[
-            "haptic-request",
-            "haptic-request-checks",
-            "haptic-request-host",
             "haptic-api",
             "haptic-model",
-            "haptic-agent-api",
             "haptic-store",
             "haptic-render",
             "haptic-plugin-host",
             "haptic-plugin-fetch",
+            "haptic-haproxy",
+            "haptic-agent",
+            "haptic-pipeline",
+            "haptic-admin",
+        ],
+        "every command uses it, so it cannot depend on one",
+    ),
+    (
+        "haptic-migrate",
+        &[
+            "haptic-command",
+            "haptic-api",
+            "haptic-model",
+            "haptic-store",
+            "haptic-render",
+            "haptic-haproxy",
+            "haptic-kubernetes",
+            "haptic-pipeline",
+            "haptic-compare",
+            "haptic-convert",
+        ],
+        "a migration renders offline, and runs no controller",
+    ),
+    (
+        "haptic-plugin-tools",
+        &[
+            "haptic-command",
+            "haptic-api",
+            "haptic-model",
+            "haptic-request-api",
+            "haptic-request-checks",
+            "haptic-plugin-host",
+            "haptic-plugin-fetch",
             "haptic-plugin-testing",
             "haptic-protocol-v1",
+        ],
+        "the tools for plugin authors need no cluster and no controller",
+    ),
+    (
+        "haptic",
+        &[
+            "haptic-command",
+            "haptic-migrate",
+            "haptic-plugin-tools",
+            "haptic-api",
+            "haptic-model",
+            "haptic-request-api",
+            "haptic-request-host",
+            "haptic-request-checks",
+            "haptic-agent-api",
+            "haptic-store",
+            "haptic-render",
+            "haptic-plugin-host",
+            "haptic-plugin-testing",
             "haptic-haproxy",
             "haptic-kubernetes",
             "haptic-agent",
+            "haptic-otlp",
             "haptic-pipeline",
             "haptic-stages",
             "haptic-admin",
             "haptic-certificates",
             "haptic-controller",
-            "haptic-compare",
-            "haptic-convert",
-            "haptic-otlp",
         ],
         "the binary wires all crates together and nothing depends on it",
     ),

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fs, ops::Bound, path::Path, sync::Arc, time::Du
 
 use haptic_agent_api::{ApplyManifest, Conflict, ConflictReason, FailedCheck};
 use haptic_model::FilePath;
-use haptic_request::CHECKS_DIRECTORY;
+use haptic_request_api::CHECKS_DIRECTORY;
 use tokio::time::Instant;
 use tracing::warn;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use haptic_model::{Digest, FilePath};
-use haptic_request::{CHECKS_DIRECTORY, CheckKind, CheckSpec};
+use haptic_request_api::{CHECKS_DIRECTORY, CheckKind, CheckSpec};
 use serde::Deserialize;
 
 #[derive(Clone)]

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fs, path::PathBuf, sync::Arc};
 
 use haptic_agent_api::{KeyExchange, KeyRing, ProviderKeys};
 use haptic_model::Digest;
-use haptic_request::FetchedKeys;
+use haptic_request_api::FetchedKeys;
 use haptic_util::AtomicFile;
 use parking_lot::Mutex;
 use tokio::{sync::Notify, task::spawn_blocking};

@@ -11,7 +11,7 @@ use std::{
 };
 
 use haptic_model::{Digest, ModuleCode};
-use haptic_request::{
+use haptic_request_api::{
     CheckSpec, FetchedKeys, KeyReport,
     control::{Command, Reply},
 };

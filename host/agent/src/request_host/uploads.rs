@@ -23,7 +23,7 @@ use std::{
 };
 
 use haptic_haproxy::process::UPLOAD_SOCKET_NAME;
-use haptic_request::{
+use haptic_request_api::{
     FairBudget,
     control::{UPLOAD_MARKER, Upload},
 };

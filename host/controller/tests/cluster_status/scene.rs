@@ -4,7 +4,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
 use haptic_kubernetes::{Api, Backoff, Jitter, Limits};
-use haptic_model::{MinorVersion, Mode, SourceLocation, ports::Now};
+use haptic_model::{MinorVersion, Mode, SourceLocation, traits::Now};
 use haptic_pipeline::{
     clock::WallClock,
     compiled::{ActiveConfig, CompiledConfig},

@@ -3,8 +3,7 @@
 use std::{env, ffi::OsString};
 
 use haptic_agent::HostCommand;
-
-use crate::logging::LogFormat;
+use haptic_command::logging::LogFormat;
 
 /// The only variables that the host inherits.
 const INHERITED: [&str; 8] = [

@@ -5,12 +5,11 @@ use std::{path::PathBuf, process::ExitCode};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use haptic_agent_api::AgentClient;
-use serde_json::json;
-
-use crate::{
+use haptic_command::{
     exit,
     output::{self, OutputOption},
 };
+use serde_json::json;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Query {

@@ -1,15 +1,12 @@
 //! Looks up finding codes and the reasons of conditions in the manual's tables.
 
-use std::{collections::BTreeSet, sync::LazyLock};
+use std::collections::BTreeSet;
 
-use haptic_model::Finding;
+use haptic_command::markdown::{self, codes_of};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::{
-    manual::{Page, Section},
-    markdown::{self, Row},
-};
+use super::manual::{Page, Section};
 
 /// What the manual has about one code. A word can be both a finding code and a reason.
 #[derive(Serialize)]
@@ -29,30 +26,12 @@ struct CodeEntry {
     text: String,
 }
 
-const FINDINGS: &str = "docs/reference/findings.md";
 /// The pages whose tables have codes or reasons in their first column.
-const PAGES: [&str; 3] = [FINDINGS, "docs/reference/conditions.md", "docs/plugins/sources.md"];
-
-/// Returns the most specific code of a finding that `haptic docs` explains. A user's template can give any reason.
-pub(crate) fn code_of(finding: &Finding) -> &str {
-    static CODES: LazyLock<BTreeSet<&str>> = LazyLock::new(|| codes_in(&[FINDINGS]));
-    if CODES.contains(finding.reason()) { finding.reason() } else { finding.code.label() }
-}
+const PAGES: [&str; 3] = ["docs/reference/findings.md", "docs/reference/conditions.md", "docs/plugins/sources.md"];
 
 pub(super) fn all() -> BTreeSet<&'static str> {
-    codes_in(&PAGES)
-}
-
-fn codes_in(paths: &[&str]) -> BTreeSet<&'static str> {
-    let pages = paths.iter().filter_map(|path| Page::at(path));
+    let pages = PAGES.iter().filter_map(|path| Page::at(path));
     pages.flat_map(|page| markdown::rows(page.text)).flat_map(|row| codes_of(&row)).collect()
-}
-
-/// Returns the CamelCase words in backticks in the first cell of a row.
-fn codes_of(row: &Row<'static>) -> Vec<&'static str> {
-    let cell: &'static str = row.first().map_or("", |(_, cell)| *cell);
-    let is_code = |word: &&str| word.starts_with(char::is_uppercase) && word.chars().all(char::is_alphanumeric);
-    cell.split('`').skip(1).step_by(2).filter(is_code).collect()
 }
 
 // === impl Explanation ===

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::markdown;
+use haptic_command::markdown;
 
 include!(concat!(env!("OUT_DIR"), "/manual.rs"));
 

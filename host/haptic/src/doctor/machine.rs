@@ -1,5 +1,10 @@
 //! Checks that this machine can run standalone mode and the offline commands.
 
+use haptic_command::{
+    builtin,
+    offline::{self, HaproxyChoice},
+    plugin_host,
+};
 use haptic_haproxy::{
     check::{Cancellation, CheckMode, CheckVerdict, Enforcement},
     engine, engine_probe,
@@ -8,12 +13,7 @@ use haptic_haproxy::{
 use haptic_model::{CONFIG_PATH, File, FileKind, FilePath, FileSet};
 use haptic_plugin_host::PluginSettings;
 
-use crate::{
-    builtin,
-    doctor::Report,
-    offline::{self, HaproxyChoice},
-    plugin,
-};
+use crate::doctor::Report;
 
 /// HAProxy's optional features, and what needs each.
 const FEATURES: [(&str, &str); 6] = [
@@ -116,7 +116,7 @@ fn check_plugins(report: &mut Report) {
     let Some(module) = modules.get(TEST_PLUGIN) else {
         return report.fail("plugins", "this binary has no built-in plugins", "install haptic again");
     };
-    match plugin::host().and_then(|host| Ok(host.load(TEST_PLUGIN, module, None, &PluginSettings::default())?)) {
+    match plugin_host::create().and_then(|host| Ok(host.load(TEST_PLUGIN, module, None, &PluginSettings::default())?)) {
         Ok(_) => report.ok("plugins", format!("{} are built in, and WebAssembly runs", modules.len())),
         Err(error) => {
             let next_step = "allow executable memory mappings, and remove any limit on virtual memory (`ulimit -v`)";

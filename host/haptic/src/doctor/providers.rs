@@ -7,14 +7,14 @@ use std::{
 };
 
 use anyhow::Context as _;
-use haptic_request::{CHECKS_DIRECTORY, CheckKind, CheckSpec};
-use haptic_request_checks::diagnosis::{Observation, diagnose};
-
-use crate::{
-    doctor::Report,
+use haptic_command::{
     failure::CheckFailed,
     offline::{HaproxyChoice, Manifests},
 };
+use haptic_request_api::{CHECKS_DIRECTORY, CheckKind, CheckSpec};
+use haptic_request_checks::diagnosis::{Observation, diagnose};
+
+use crate::doctor::Report;
 
 const TOPIC: &str = "provider";
 const MAPS_DIRECTORY: &str = "maps/";

@@ -13,6 +13,11 @@ use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use clap::Args;
 use haptic_admin::{DebugServer, DebugState, Health, MetricsServer, ProbeServer, SharedRegistry};
+use haptic_command::{
+    builtin, ignored_class,
+    offline::{self, HaproxyChoice},
+    plugin_host,
+};
 use haptic_controller::cluster::{ClusterOptions, ConfigName, WebhookServer, run_cluster};
 use haptic_haproxy::version::HaproxyBinary;
 use haptic_kubernetes::{Access, Api, InCluster, Limits, connect};
@@ -22,11 +27,8 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    builtin,
     certificates::CertificateOptions,
-    ignored_class,
-    offline::{self, HaproxyChoice},
-    plugin, ports, process_metrics,
+    ports, process_metrics,
     run::{lifetimes::LifetimeArgs, otlp},
 };
 
@@ -94,7 +96,7 @@ impl ClusterArgs {
         }
         let newest = binaries.last().context("no HAProxy binary found")?.minor;
         let client = connect(&access, CONNECT_TIMEOUT).await.context("connecting to the API server")?;
-        let host = plugin::host_with_cache(Some(state.join("plugin-cache"))).context("setting up the plugin host")?;
+        let host = plugin_host::with_cache(Some(state.join("plugin-cache"))).context("setting up the plugin host")?;
         let (health, debug_state, history) = (Health::default(), DebugState::default(), History::default());
         let registry = SharedRegistry::default();
         process_metrics::register(&mut registry.write());

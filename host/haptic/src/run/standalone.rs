@@ -13,6 +13,14 @@ use bytes::Bytes;
 use clap::Args;
 use haptic_admin::{DebugServer, DebugState, Health, MetricsServer, MetricsText, SharedRegistry};
 use haptic_agent::{Agent, AgentConfig, AgentMetrics, AgentTask};
+use haptic_command::{
+    builtin,
+    failure::CheckFailed,
+    ignored_class, input,
+    logging::{self, LogOptions},
+    offline::{self, HaproxyChoice},
+    output, plugin_host,
+};
 use haptic_controller::{RunMode, StandaloneError, StandaloneOptions, run_standalone, standalone::OnceError};
 use haptic_haproxy::version::HaproxyBinary;
 use haptic_model::Finding;
@@ -24,12 +32,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     agent::{SpanExport, host_command},
-    builtin,
-    failure::CheckFailed,
-    ignored_class, input,
-    logging::{self, LogOptions},
-    offline::{self, HaproxyChoice},
-    output, plugin, ports, process_metrics,
+    ports, process_metrics,
     run::{create_private_dir, otlp},
 };
 
@@ -166,7 +169,7 @@ impl StandaloneArgs {
         traces: Traces,
         stop: CancellationToken,
     ) -> anyhow::Result<StandaloneOptions> {
-        let host = plugin::host_with_cache(Some(state.join("plugin-cache"))).context("setting up the plugin host")?;
+        let host = plugin_host::with_cache(Some(state.join("plugin-cache"))).context("setting up the plugin host")?;
         Ok(StandaloneOptions {
             dirs: self.paths(),
             state_dir: state.to_owned(),

@@ -3,15 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use haptic_model::{Finding, FindingCode, ObjectRef, Rendered, Severity};
-use haptic_store::RawObject;
-use serde_json::Value;
-
-use crate::{
+use haptic_command::{
     foreign_policies::{ForeignPolicy, Targets},
     gateway_api::{self, GROUP, finding_about},
     offline::{Objects, route_policies::is_misplaced},
 };
+use haptic_model::{Finding, FindingCode, ObjectRef, Rendered, Severity};
+use haptic_store::RawObject;
+use serde_json::Value;
 
 const NAME_A_GATEWAY: &str = "name a Gateway in spec.parentRefs";
 

@@ -3,13 +3,12 @@
 use std::{cmp::Reverse, collections::BTreeMap, fmt::Write as _, sync::Arc, time::Duration};
 
 use clap::Args;
-use haptic_pipeline::{execute::Pipeline, quarantine::Exclusions, validation_tests::TestRun};
-use haptic_render::{Memo, Renderer, Span, Tracer};
-
-use crate::{
+use haptic_command::{
     offline::{self, Prepared},
     output,
 };
+use haptic_pipeline::{execute::Pipeline, quarantine::Exclusions, validation_tests::TestRun};
+use haptic_render::{Memo, Renderer, Span, Tracer};
 
 #[derive(Args, Debug)]
 pub(super) struct ProfileOptions {

@@ -4,7 +4,7 @@ use std::{cell::RefCell, sync::Arc};
 
 use haptic_agent_api::limits::{self, LimitError};
 use haptic_model::{
-    CONFIG_PATH, Digest, FileSet, Finding, FindingCode, Framer, PlanId, Rendered, Severity, ports::PluginReport,
+    CONFIG_PATH, Digest, FileSet, Finding, FindingCode, Framer, PlanId, Rendered, Severity, traits::PluginReport,
 };
 use haptic_render::{Quarantined, Renderer};
 use haptic_store::RawChange;

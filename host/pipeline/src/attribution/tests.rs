@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haptic_model::{CONFIG_PATH, ports::Contract};
+use haptic_model::{CONFIG_PATH, traits::Contract};
 
 use super::*;
 use crate::testing::{compile, rendered, rendered_with_note};

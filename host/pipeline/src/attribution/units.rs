@@ -2,7 +2,7 @@
 
 use haptic_model::{
     CONFIG_PATH, Finding, Rendered, ServerLines,
-    ports::{PluginFailureKind, PluginReport},
+    traits::{PluginFailureKind, PluginReport},
 };
 use haptic_render::{Renderer, content_at};
 

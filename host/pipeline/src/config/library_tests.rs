@@ -242,7 +242,8 @@ fn configuration_that_needs_the_current_edition_keeps_it_without_the_engine() {
 }
 
 fn exported(release: &str, name: &str) -> Value {
-    let path = format!("{}/../../tests/cases/compatibility/{release}/libraries/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+    let path =
+        format!("{}/../../tests/cases/compatibility/{release}/libraries/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
     haptic_store::parse_manifest("copy.yaml", &std::fs::read_to_string(path).unwrap()).pop().unwrap().value()
 }
 

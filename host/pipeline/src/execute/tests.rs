@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use haptic_haproxy::check::{CheckLimits, Checker};
-use haptic_model::{MinorVersion, ports::Now};
+use haptic_model::{MinorVersion, traits::Now};
 use haptic_render::Memo;
 
 use crate::{

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_model::{Finding, MinorVersion, Severity, ports::Now};
+use haptic_model::{Finding, MinorVersion, Severity, traits::Now};
 use haptic_render::{Inputs, Memo, Quarantined};
 use haptic_store::{HttpAccess, HttpContents, HttpEntry, HttpRequest, Snapshot, Store, UrlPolicy as _};
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use haptic_model::ports::{FilterCall, TemplateFilters as _};
+use haptic_model::traits::{FilterCall, TemplateFilters as _};
 use haptic_plugin_host::{PluginSet, PluginUse};
 use serde::de::DeserializeOwned;
 use serde_json::Value;

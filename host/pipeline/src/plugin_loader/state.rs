@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use haptic_api::{ConditionStatus, PluginConditionType, PluginReason};
-use haptic_model::ports::PluginFailureKind;
+use haptic_model::traits::PluginFailureKind;
 use haptic_plugin_fetch::{FetchError, ModuleRequest, Reason};
 use haptic_plugin_host::{InvalidPluginSet, LoadErrorReason};
 use serde_json::Value;

@@ -8,9 +8,9 @@ use std::{
 
 use bytes::Bytes;
 use haptic_api::{HAProxyPluginSpec, PartialBody, PluginRequest};
-use haptic_model::{Digest, ports::PluginFailureKind};
+use haptic_model::{Digest, traits::PluginFailureKind};
 use haptic_plugin_host::{LoadedPlugin, request::StartError};
-use haptic_request::{Grants, PluginSpec};
+use haptic_request_api::{Grants, PluginSpec};
 use haptic_request_checks::http::HttpClient;
 use parking_lot::Mutex;
 use serde_json::Value;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::ValidationTest;
-use haptic_model::{MinorVersion, ports::Now};
+use haptic_model::{MinorVersion, traits::Now};
 use haptic_plugin_host::PluginSet;
 use haptic_render::Renderer;
 use serde_json::{Value, json};

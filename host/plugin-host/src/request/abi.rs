@@ -1,6 +1,6 @@
 //! The types of `request.wit` and `response.wit`, written by hand so that a call borrows the request instead of copying it.
 
-use haptic_request::Headers;
+use haptic_request_api::Headers;
 use wasmtime::{
     Store,
     component::{ComponentExportIndex, ComponentType, Instance, InstancePre, Lift, Lower, TypedFunc},
@@ -155,7 +155,7 @@ impl HandlerIndices {
 
 // === impl Decision ===
 
-impl From<Decision> for haptic_request::Decision {
+impl From<Decision> for haptic_request_api::Decision {
     fn from(decision: Decision) -> Self {
         let convert = |edits: Vec<HeaderEdit>| edits.into_iter().map(Into::into).collect();
         match decision {
@@ -163,7 +163,7 @@ impl From<Decision> for haptic_request::Decision {
                 Self::Continue { request_edits: convert(request), response_edits: convert(response), claims: None }
             }
             Decision::Respond(Response { status, headers, body }) => {
-                Self::Respond(haptic_request::Response { status, headers: with_lower_case_names(headers), body })
+                Self::Respond(haptic_request_api::Response { status, headers: with_lower_case_names(headers), body })
             }
         }
     }
@@ -171,7 +171,7 @@ impl From<Decision> for haptic_request::Decision {
 
 // === impl HeaderEdit ===
 
-impl From<HeaderEdit> for haptic_request::HeaderEdit {
+impl From<HeaderEdit> for haptic_request_api::HeaderEdit {
     fn from(edit: HeaderEdit) -> Self {
         match edit {
             HeaderEdit::Set((name, value)) => Self::Set(lower_case(name), value),

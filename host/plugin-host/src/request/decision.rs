@@ -1,6 +1,6 @@
 //! Validates a decision before HAProxy applies it.
 
-use haptic_request::{Decision, HeaderEdit};
+use haptic_request_api::{Decision, HeaderEdit};
 use thiserror::Error;
 
 /// With its headers, a response must fit into one SPOE frame.

@@ -1,6 +1,6 @@
 //! The host functions of `exchange` and `telemetry`. They validate each effect, and collect it for the end of the call.
 
-use haptic_request::Count;
+use haptic_request_api::Count;
 use percent_encoding::percent_decode_str;
 use wasmtime::component::Linker;
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use haptic_request::{CheckError, Effects, Grants, Headers, Response};
+use haptic_request_api::{CheckError, Effects, Grants, Headers, Response};
 use wasmtime::{
     StoreContextMut,
     component::{ComponentNamedList, Lift, Linker, LinkerInstance, Lower},

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc, time::Instant};
 
-use haptic_model::ports::PluginFailureKind;
-use haptic_request::{Decision, Effects, Grants, Request, ResponseHead};
+use haptic_model::traits::PluginFailureKind;
+use haptic_request_api::{Decision, Effects, Grants, Request, ResponseHead};
 use thiserror::Error;
 use wasmtime::Store;
 

@@ -2,7 +2,7 @@
 
 use std::{num::NonZero, thread, time::Instant};
 
-use haptic_model::{Digest, ports::Contract};
+use haptic_model::{Digest, traits::Contract};
 use wasmtime::component::{Component, InstancePre, Linker};
 
 use crate::{

@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use haptic_request::{
+use haptic_request_api::{
     FairBudget,
     state::{LocalState, MAX_TTL, StateOperation, StateResult},
 };

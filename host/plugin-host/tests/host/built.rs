@@ -13,7 +13,7 @@ use std::{
 
 use haptic_model::{
     FileKind, FilePath, FileSet,
-    ports::{Now, OutputValidators as _, PluginReport},
+    traits::{Now, OutputValidators as _, PluginReport},
 };
 use haptic_plugin_host::{Limits, LoadedPlugin, PluginHost, PluginSet, PluginSettings, PluginUse, ValidatorScope};
 use serde_json::Value;

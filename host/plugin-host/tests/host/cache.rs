@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use haptic_model::ports::{FilterCall, TemplateFilters as _};
+use haptic_model::traits::{FilterCall, TemplateFilters as _};
 use haptic_plugin_host::{CacheError, HostError, PluginHost, PluginSet, PluginUse};
 use serde_json::json;
 use tempfile::TempDir;

@@ -1,7 +1,7 @@
 //! Tests the rules for the decisions of request checks.
 
 use haptic_plugin_host::request::{InvalidDecision, validate_decision};
-use haptic_request::{Decision, HeaderEdit, Response};
+use haptic_request_api::{Decision, HeaderEdit, Response};
 
 fn edits(request_edits: Vec<HeaderEdit>, response_edits: Vec<HeaderEdit>) -> Result<(), InvalidDecision> {
     validate_decision(&Decision::Continue { request_edits, response_edits, claims: None })

@@ -1,6 +1,6 @@
 //! Tests the first-party plugins as components.
 
-use haptic_model::ports::{Diagnostic, FilterCall, FilterError, OutputValidators as _, TemplateFilters as _};
+use haptic_model::traits::{Diagnostic, FilterCall, FilterError, OutputValidators as _, TemplateFilters as _};
 use haptic_plugin_host::{PluginSet, PluginSettings, PluginUse, ValidatorScope};
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@ use std::{fs, path::PathBuf};
 
 use haptic_model::{
     Digest,
-    ports::{Contract, FilterCall, FilterError, OutputValidators as _, TemplateFilters as _},
+    traits::{Contract, FilterCall, FilterError, OutputValidators as _, TemplateFilters as _},
 };
 use haptic_plugin_host::{PluginSet, PluginUse, ValidatorScope};
 use serde_json::json;

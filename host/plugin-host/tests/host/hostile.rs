@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Instant};
 
-use haptic_model::ports::{
+use haptic_model::traits::{
     FilterCall, FilterError, FilterSession, OutputValidators as _, PluginFailureKind, PluginReport,
     TemplateFilters as _,
 };

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_model::ports::OutputValidators as _;
+use haptic_model::traits::OutputValidators as _;
 use serde_json::json;
 
 use crate::{

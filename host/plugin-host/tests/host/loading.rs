@@ -1,6 +1,6 @@
 //! Tests which modules load, and the errors for those that do not.
 
-use haptic_model::{Digest, ports::Contract};
+use haptic_model::{Digest, traits::Contract};
 use haptic_plugin_host::{LoadErrorReason, PluginSettings, Purity, inspect};
 use serde_json::json;
 

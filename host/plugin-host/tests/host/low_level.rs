@@ -4,7 +4,7 @@ use std::{sync::Arc, thread, time::Instant};
 
 use haptic_model::{
     File, FileKind, FilePath,
-    ports::{FilterCall, FilterError, OutputValidators as _, PluginFailureKind, TemplateFilters as _},
+    traits::{FilterCall, FilterError, OutputValidators as _, PluginFailureKind, TemplateFilters as _},
 };
 use haptic_plugin_host::{LoadErrorReason, LoadedPlugin, PluginSettings, thread_cpu_time};
 use serde_json::Value;

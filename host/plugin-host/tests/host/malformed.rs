@@ -19,7 +19,7 @@ fn load(bytes: &[u8]) -> Result<(), LoadError> {
     let settings = PluginSettings { limits, ..PluginSettings::default() };
     let plugin = shared_host().load("malformed", bytes, None, &settings)?;
     // If it loads, any result is acceptable.
-    if plugin.contracts().contains(&haptic_model::ports::Contract::AuxiliaryFile) {
+    if plugin.contracts().contains(&haptic_model::traits::Contract::AuxiliaryFile) {
         check_file(&set_of([plugin]), "general/a", "one\n");
     }
     Ok(())

@@ -2,7 +2,7 @@
 
 use std::{fmt::Debug, str::FromStr};
 
-use haptic_model::ports::{FilterCall, OutputValidators as _, TemplateFilters as _};
+use haptic_model::traits::{FilterCall, OutputValidators as _, TemplateFilters as _};
 use prometheus_client::{encoding::text, registry::Registry};
 use serde_json::json;
 use tempfile::TempDir;

@@ -10,7 +10,7 @@ use std::{
     time::{Instant, SystemTime},
 };
 
-use haptic_model::{Digest, ports::Contract};
+use haptic_model::{Digest, traits::Contract};
 use haptic_plugin_host::{
     LoadErrorReason, PluginSettings,
     request::{
@@ -18,7 +18,7 @@ use haptic_plugin_host::{
         StartError,
     },
 };
-use haptic_request::{CheckError, Decision, Grants, HeaderEdit, Headers, Request, Response};
+use haptic_request_api::{CheckError, Decision, Grants, HeaderEdit, Headers, Request, Response};
 use serde_json::{Value, json};
 
 use crate::{

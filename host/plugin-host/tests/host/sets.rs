@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use haptic_model::ports::{OutputValidators as _, TemplateFilters as _};
+use haptic_model::traits::{OutputValidators as _, TemplateFilters as _};
 use haptic_plugin_host::{InvalidPluginSet, LoadedPlugin, PluginSet, PluginUse, ValidatorScope};
 use serde_json::json;
 

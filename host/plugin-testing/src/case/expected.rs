@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use haptic_model::ports::{Diagnostic, FilterError, PluginFailureKind};
+use haptic_model::traits::{Diagnostic, FilterError, PluginFailureKind};
 use haptic_plugin_host::RawReport;
 use haptic_protocol_v1::{Response, ResponseVerdict};
 use serde::{Deserialize, Deserializer, Serialize};

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use haptic_request::Request;
+use haptic_request_api::Request;
 use haptic_request_checks::http::is_allowed;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Runs a case in the Wasm host.
 
-use haptic_model::ports::{Contract, FilterCall, Now, PluginFailureKind};
+use haptic_model::traits::{Contract, FilterCall, Now, PluginFailureKind};
 use haptic_plugin_host::{LoadErrorReason, LoadedPlugin, request::StartError};
 use haptic_protocol_v1::{Request, Response, Subject};
 use serde_json::Value;

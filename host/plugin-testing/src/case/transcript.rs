@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use haptic_model::{CONFIG_PATH, ports::Diagnostic};
+use haptic_model::{CONFIG_PATH, traits::Diagnostic};
 use haptic_protocol_v1::{Response, ResponseVerdict};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::Value;

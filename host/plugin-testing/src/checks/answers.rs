@@ -2,7 +2,7 @@
 
 use std::{thread, time::Instant};
 
-use haptic_model::ports::{Diagnostic, Now};
+use haptic_model::traits::{Diagnostic, Now};
 use haptic_plugin_host::{ProbeResult, ProbeVerdict, RawReport};
 use haptic_protocol_v1::Subject;
 
@@ -223,7 +223,7 @@ mod tests {
 
     use haptic_model::{
         FilePath,
-        ports::{Contract, FailurePolicy, PluginFailureKind, PluginReport},
+        traits::{Contract, FailurePolicy, PluginFailureKind, PluginReport},
     };
 
     use crate::case::file;
@@ -268,7 +268,7 @@ mod tests {
             path: "a.map".to_owned(),
             warnings: Vec::new(),
             errors: raw.errors.clone(),
-            failure: failure.map(|kind| haptic_model::ports::PluginFailure { plugin, kind }),
+            failure: failure.map(|kind| haptic_model::traits::PluginFailure { plugin, kind }),
             failure_policy: FailurePolicy::Fail,
             elapsed: std::time::Duration::ZERO,
         };

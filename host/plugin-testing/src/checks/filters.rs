@@ -1,6 +1,6 @@
 //! Checks that filters are pure, are declared correctly, and handle any value that a template may pass.
 
-use haptic_model::ports::{FilterCall, FilterError, PluginFailureKind};
+use haptic_model::traits::{FilterCall, FilterError, PluginFailureKind};
 use haptic_plugin_host::DirectFilters;
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use haptic_model::{File, ports::PluginFailureKind};
+use haptic_model::{File, traits::PluginFailureKind};
 use haptic_protocol_v1::Subject;
 
 use crate::{

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haptic_model::ports::PluginFailureKind;
+use haptic_model::traits::PluginFailureKind;
 use haptic_plugin_host::{Limits, ProbeResult};
 
 use crate::{

@@ -1,6 +1,6 @@
 //! Checks of the component itself: loading, imports, generation and case coverage.
 
-use haptic_model::ports::Contract;
+use haptic_model::traits::Contract;
 use haptic_plugin_host::{LoadErrorReason, Purity};
 
 use crate::{checks::Context, report::CheckOutcome};

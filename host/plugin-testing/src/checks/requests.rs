@@ -5,7 +5,7 @@ mod variants;
 use std::net::Ipv4Addr;
 
 use haptic_plugin_host::request::StartError;
-use haptic_request::{Grants, Request};
+use haptic_request_api::{Grants, Request};
 use serde_json::{Map, Value};
 
 use crate::{

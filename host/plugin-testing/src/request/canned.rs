@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use haptic_plugin_host::request::HttpCaller;
-use haptic_request::{CheckError, Headers, Response};
+use haptic_request_api::{CheckError, Headers, Response};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 

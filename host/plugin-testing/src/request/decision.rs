@@ -1,6 +1,6 @@
 //! A decision as JSON and as lines of text.
 
-use haptic_request::{Decision, HeaderEdit, Response};
+use haptic_request_api::{Decision, HeaderEdit, Response};
 use serde::{Deserialize, Serialize};
 
 use crate::request::HeaderLine;

@@ -7,13 +7,13 @@ use std::{
     vec,
 };
 
-use haptic_model::ports::PluginFailureKind;
+use haptic_model::traits::PluginFailureKind;
 use haptic_plugin_host::{
     GUARANTEED_CPU_DIVISOR, LoadedPlugin, ManualClock,
     request::{DataFiles, InstanceOptions, ManualState, RequestInstance, StartError},
     thread_cpu_time,
 };
-use haptic_request::{Grants, Request};
+use haptic_request_api::{Grants, Request};
 use serde_json::Value;
 
 use crate::request::{CannedCall, DecisionText, canned::CannedHttp};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use haptic_model::ports::{Contract, Now, PluginReport};
+use haptic_model::traits::{Contract, Now, PluginReport};
 use haptic_plugin_host::LoadedPlugin;
 
 use crate::{Connection, FrameTooLarge, MAX_FRAME_BYTES, Request, RequestError, Response, frame, serve::stats::Stats};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haptic_model::ports::{PluginFailureKind, PluginReport};
+use haptic_model::traits::{PluginFailureKind, PluginReport};
 use parking_lot::Mutex;
 
 use crate::{Response, ResponseVerdict};

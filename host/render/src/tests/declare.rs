@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use haptic_model::{Declarations, FindingCode, MinorVersion, Rendered, SourceLocation, StatusPhase, ports::NoPlugins};
+use haptic_model::{Declarations, FindingCode, MinorVersion, Rendered, SourceLocation, StatusPhase, traits::NoPlugins};
 use haptic_store::{RawObject, Store, WatchedResource};
 use proptest::prelude::*;
 use serde_json::{Value, json};

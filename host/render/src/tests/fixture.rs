@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api as api;
-use haptic_model::{MinorVersion, Rendered, ports::NoPlugins};
+use haptic_model::{MinorVersion, Rendered, traits::NoPlugins};
 use haptic_store::{Store, WatchedResource};
 use serde_json::Value;
 

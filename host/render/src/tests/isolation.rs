@@ -80,7 +80,7 @@ fn select_matches_by_value_and_skips_objects_without_the_field() {
 #[test]
 fn syntax_error_names_template_and_line() {
     let fixture = Fixture::new(MAIN, &[("unit", "\n\n{% if %}")]);
-    let findings = crate::Renderer::compile(fixture.set, Arc::new(haptic_model::ports::NoPlugins)).err().unwrap();
+    let findings = crate::Renderer::compile(fixture.set, Arc::new(haptic_model::traits::NoPlugins)).err().unwrap();
     assert!(findings[0].to_string().starts_with("snippet unit:3: "), "{findings:?}");
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use haptic_model::ports::{FilterCall, FilterDeclaration, FilterError, FilterSession, TemplateFilters};
+use haptic_model::traits::{FilterCall, FilterDeclaration, FilterError, FilterSession, TemplateFilters};
 
 use super::fixture::Fixture;
 use crate::{Memo, Renderer};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use haptic_model::{
     Rendered,
-    ports::{FilterCall, FilterDeclaration, FilterError, FilterSession, TemplateFilters},
+    traits::{FilterCall, FilterDeclaration, FilterError, FilterSession, TemplateFilters},
 };
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@ use base64::{
     Engine as _,
     engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
-use haptic_request::{CheckError, CheckSpec, Response};
+use haptic_request_api::{CheckError, CheckSpec, Response};
 use jsonwebtoken::{Algorithm, AlgorithmFamily};
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;

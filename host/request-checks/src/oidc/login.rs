@@ -1,7 +1,7 @@
 //! Begins a login, and finishes it at the redirect path.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use haptic_request::{Decision, Headers};
+use haptic_request_api::{Decision, Headers};
 use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
 

@@ -1,6 +1,6 @@
 //! The responses of a login that a browser shows or follows.
 
-use haptic_request::{Decision, Headers, Request, Response};
+use haptic_request_api::{Decision, Headers, Request, Response};
 use haptic_util::html_escape;
 use url::Url;
 

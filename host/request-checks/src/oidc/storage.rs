@@ -7,7 +7,7 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use haptic_request::Headers;
+use haptic_request_api::Headers;
 use parking_lot::Mutex;
 use redis::Cmd;
 use tokio::time::sleep;

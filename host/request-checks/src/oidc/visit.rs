@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use haptic_request::{Check as _, CheckError, Decision, HeaderEdit, Headers, Request};
+use haptic_request_api::{Check as _, CheckError, Decision, HeaderEdit, Headers, Request};
 use tokio::time::timeout;
 use url::Url;
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use haptic_request::{CheckError, CheckKind, CheckSpec, FetchedKeys, KeySource, SourceId};
+use haptic_request_api::{CheckError, CheckKind, CheckSpec, FetchedKeys, KeySource, SourceId};
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use url::Url;

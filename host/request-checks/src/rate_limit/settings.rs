@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, net::IpAddr};
 
-use haptic_request::Request;
+use haptic_request_api::Request;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 
 use std::{sync::LazyLock, time::Duration};
 
-use haptic_request::state::{
+use haptic_request_api::state::{
     ENTRY_OVERHEAD_BYTES, MAX_TTL, MIN_VALUE_BYTES, SWEEP_ENTRIES, StateError, StateOperation, StateResult,
     TENANT_BYTES,
 };

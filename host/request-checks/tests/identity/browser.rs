@@ -1,6 +1,6 @@
 //! A browser's cookies, and the policy at which it logs in.
 
-use haptic_request::{Check as _, CheckError, CheckKind, CheckSpec, Decision, Request};
+use haptic_request_api::{Check as _, CheckError, CheckKind, CheckSpec, Decision, Request};
 use haptic_request_checks::{Providers, oidc::Oidc, store::Store};
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};

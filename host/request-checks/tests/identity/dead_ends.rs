@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::http::StatusCode;
-use haptic_request::{CheckSpec, Decision, Request};
+use haptic_request_api::{CheckSpec, Decision, Request};
 use serde_json::json;
 
 use crate::{

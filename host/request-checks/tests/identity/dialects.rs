@@ -1,6 +1,6 @@
 //! Logins at providers that differ from the specifications' examples, and the options for them.
 
-use haptic_request::{Decision, Request};
+use haptic_request_api::{Decision, Request};
 use serde_json::json;
 
 use crate::{

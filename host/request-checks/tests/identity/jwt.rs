@@ -1,6 +1,6 @@
 use std::{sync::Arc, time::Duration};
 
-use haptic_request::{Check as _, CheckError, CheckKind, Decision};
+use haptic_request_api::{Check as _, CheckError, CheckKind, Decision};
 use haptic_request_checks::{Providers, jwt::Jwt};
 use jsonwebtoken::get_current_timestamp;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING};

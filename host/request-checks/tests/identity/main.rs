@@ -15,7 +15,7 @@ mod stored_sessions;
 
 use std::time::Duration;
 
-use haptic_request::{CheckKind, CheckSpec, Decision, FailureMode, HeaderEdit, Request};
+use haptic_request_api::{CheckKind, CheckSpec, Decision, FailureMode, HeaderEdit, Request};
 use serde_json::Value;
 use tokio::time;
 

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use haptic_request::{Check as _, CheckSpec, Decision, Request};
+use haptic_request_api::{Check as _, CheckSpec, Decision, Request};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 

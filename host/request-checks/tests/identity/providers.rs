@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haptic_request::{CheckKind, CheckSpec, FetchedKeys};
+use haptic_request_api::{CheckKind, CheckSpec, FetchedKeys};
 use haptic_request_checks::{Providers, jwt::Jwt};
 use serde_json::json;
 

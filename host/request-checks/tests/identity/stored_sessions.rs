@@ -2,7 +2,7 @@
 
 use std::{net::TcpListener, process::Stdio};
 
-use haptic_request::CheckSpec;
+use haptic_request_api::CheckSpec;
 use haptic_request_checks::{
     Providers,
     oidc::Oidc,

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Instant};
 
 use haptic_plugin_host::request::{HttpCaller, PolicyState};
-use haptic_request::{
+use haptic_request_api::{
     CheckError, Headers, Response,
     state::{StateOperation, StateResult},
 };

@@ -9,7 +9,7 @@ use std::{
 };
 
 use haptic_plugin_host::request::{InstanceOptions, PluginFailureKind, RequestInstance, RequestModule};
-use haptic_request::Request;
+use haptic_request_api::Request;
 use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,

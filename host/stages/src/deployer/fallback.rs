@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use haptic_haproxy::plan::guard_changes;
 use haptic_model::{FileKind, FilePath, FileRecord, Mode, Plan, Rendered};
-use haptic_request::CHECKS_DIRECTORY;
+use haptic_request_api::CHECKS_DIRECTORY;
 use imbl::ordmap::DiffItem;
 
 use crate::events::{GateOutcome, GateVerdict, Render};

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use haptic_haproxy::check::{CheckLimits, Checker};
-use haptic_model::{Finding, MinorVersion, Rendered, ports::Now};
+use haptic_model::{Finding, MinorVersion, Rendered, traits::Now};
 use haptic_pipeline::{
     check::{Cancellation, Checkers},
     clock::WallClock,

@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Result, anyhow, ensure};
-use haptic_model::ports::{FilterCall, TemplateFilters};
+use haptic_model::traits::{FilterCall, TemplateFilters};
 use haptic_plugin_host::{PluginHost, PluginSet, PluginUse};
 use haptic_render::{FileTemplate, Inputs, Memo, Quarantined, RawText, Renderer, Template, TemplateSet};
 use haptic_store::Store;

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use haptic_model::ports::{Now, OutputValidators as _};
+use haptic_model::traits::{Now, OutputValidators as _};
 use haptic_plugin_host::{Limits, PluginHost, PluginSet, PluginSettings};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use serde_json::json;

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Instant};
 use anyhow::{Result, ensure};
 use haptic_model::{
     File, FileKind, FilePath, FileSet,
-    ports::{Now, OutputValidators as _},
+    traits::{Now, OutputValidators as _},
 };
 use haptic_plugin_host::{PluginHost, PluginSet, PluginUse, ValidatorScope};
 use serde_json::{Value, json};

@@ -110,7 +110,8 @@ async fn api_server_accepts_the_output_of_migrate_convert() -> Result<()> {
             .await?;
     }
     for name in ["ingresses", "remarks", "envoy-gateway"] {
-        let accepted = apply(&root().join(format!("tests/cases/convert/{name}.converted.yaml")), "--dry-run=server").await?;
+        let accepted =
+            apply(&root().join(format!("tests/cases/convert/{name}.converted.yaml")), "--dry-run=server").await?;
         assert!(accepted.contains("routepolicy.haptic.rs/"), "{accepted}");
     }
     env.close().await

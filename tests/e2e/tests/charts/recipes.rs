@@ -187,7 +187,11 @@ impl Recipe {
 
     fn read(name: &str) -> Result<Self> {
         let page = Page::read(&format!("docs/recipes/{name}.md"))?;
-        Ok(Self { name: name.to_owned(), page, test: Page::read_if_present(&format!("tests/cases/recipes/{name}.md"))? })
+        Ok(Self {
+            name: name.to_owned(),
+            page,
+            test: Page::read_if_present(&format!("tests/cases/recipes/{name}.md"))?,
+        })
     }
 
     /// Returns the page's forms. A page without any runs once, with the address of the Ingresses.

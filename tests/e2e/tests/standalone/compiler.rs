@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::binary;
-use haptic_model::ports::{FilterCall, TemplateFilters as _};
+use haptic_model::traits::{FilterCall, TemplateFilters as _};
 use haptic_plugin_host::{
     CompileFailure, CompileLimits, Compiler, CompilerProcess, LoadErrorReason, LoadedPlugin, PluginHost, PluginSet,
     PluginSettings, PluginUse,

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use haptic_model::Digest;
-use haptic_request::MissingKeys;
+use haptic_request_api::MissingKeys;
 use tokio::time::Instant;
 
 /// The minimum time between two reasons of one source. The controller reads the whole state after each change.

@@ -2,7 +2,7 @@
 
 use std::{io, sync::Arc};
 
-use haptic_request::{FairBudget, Reservation};
+use haptic_request_api::{FairBudget, Reservation};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 /// The header `BYTES|NAMESPACE|TICKET|SOCKET`: how much of the body to read, and where to send the request.

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_agent_api::tls::Credentials;
+use haptic_command::offline;
 use haptic_kubernetes::{ApiError, Objects};
 use serde_json::Value;
 
 use super::{Installation, flag, items, text};
-use crate::{doctor::Report, offline};
+use crate::doctor::Report;
 
 /// The remaining lifetime below which a renewal is overdue, in seconds.
 const RENEWAL_MARGIN: u64 = 7 * 24 * 3600;

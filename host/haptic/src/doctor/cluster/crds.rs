@@ -1,10 +1,11 @@
 //! Checks that the cluster's CRDs have every field of this version.
 
+use haptic_command::route_policy;
 use haptic_kubernetes::{Api, ApiError, Objects};
 use serde_json::{Value, json};
 
 use super::{items, name_of};
-use crate::{crds::route_policy, doctor::Report};
+use crate::doctor::Report;
 
 pub(super) async fn check(api: &Api, report: &mut Report) -> Result<(), ApiError> {
     let definitions = Objects::in_cluster(api, "apiextensions.k8s.io/v1", "customresourcedefinitions");

@@ -1,6 +1,6 @@
 //! Counts the work of a review.
 
-use haptic_model::ports::{Now, OutputValidators, PluginReport};
+use haptic_model::traits::{Now, OutputValidators, PluginReport};
 
 use super::*;
 use crate::quarantine::Exclusions;

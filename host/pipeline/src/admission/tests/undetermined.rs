@@ -2,7 +2,7 @@
 
 use haptic_model::{
     FindingCode,
-    ports::{Contract, FailurePolicy, Now, OutputValidators, PluginFailure, PluginFailureKind, PluginReport},
+    traits::{Contract, FailurePolicy, Now, OutputValidators, PluginFailure, PluginFailureKind, PluginReport},
 };
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::{net::Ipv6Addr, sync::Arc};
 
-use haptic_request::{Request, ResponseHead};
+use haptic_request_api::{Request, ResponseHead};
 use serde_json::{Map, json};
 
 use crate::{

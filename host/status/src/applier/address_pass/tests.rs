@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use haptic_kubernetes::testing::FakeApi;
-use haptic_model::{MinorVersion, ports::Now};
+use haptic_model::{MinorVersion, traits::Now};
 use haptic_pipeline::{
     compiled::CompiledConfig,
     config::ConfigObjects,

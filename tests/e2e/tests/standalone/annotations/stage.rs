@@ -266,5 +266,6 @@ pub(super) fn go_tool(name: &str) -> PathBuf {
 }
 
 fn fixture(name: &str) -> Result<String> {
-    fs::read_to_string(repository("tests/cases/annotations/fixtures").join(name)).with_context(|| format!("read {name}"))
+    fs::read_to_string(repository("tests/cases/annotations/fixtures").join(name))
+        .with_context(|| format!("read {name}"))
 }

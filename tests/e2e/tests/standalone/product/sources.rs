@@ -20,6 +20,12 @@ pub(crate) fn shipped_sources() -> Result<Vec<(PathBuf, String)>> {
     Ok(found)
 }
 
+/// Returns whether a file is a Rust source of the binary's commands.
+pub(crate) fn is_command_source(file: &Path) -> bool {
+    let crates = ["host/haptic/src", "host/command/src", "host/migrate/src", "host/plugin-tools/src"];
+    crates.iter().any(|directory| file.starts_with(directory)) && file.extension().is_some_and(|it| it == "rs")
+}
+
 fn collect(directory: &Path, found: &mut Vec<(PathBuf, String)>) -> Result<()> {
     for path in list(directory)? {
         if path.is_symlink() || SKIPPED.iter().any(|name| path.ends_with(name)) {

@@ -13,7 +13,7 @@ use anyhow::{Context, Result, bail, ensure};
 use haptic_e2e::within;
 use haptic_model::{
     File, FileKind, FilePath, FileSet,
-    ports::{Contract, Now},
+    traits::{Contract, Now},
 };
 use haptic_plugin_host::{Limits, LoadErrorReason, LoadedPlugin, PluginHost, PluginSettings, ValidatorRequest};
 use haptic_protocol_v1::{Request, RequestFile, RequestFileKind, Response, VERSION};

@@ -8,8 +8,7 @@ use super::{assert_listed, code, code_list, expect_page, link, sentence, sentenc
 use crate::product::{
     between,
     help::{Argument, CommandHelp, commands},
-    read, root,
-    workspace::files,
+    sources::{is_command_source, shipped_sources},
 };
 
 const INTRODUCTION: &str = "The `haptic` binary contains the controller, the agent and all tools. Every command accepts `-h` or \
@@ -82,11 +81,9 @@ fn page_matches_the_help() -> Result<()> {
 /// The help does not list every variable, so this test searches the sources of the binary.
 #[test]
 fn page_lists_exactly_the_variables_that_the_binary_reads() -> Result<()> {
-    let directory = root().join("host/haptic/src");
     // The TLS library reads this one.
     let mut names = BTreeSet::from(["SSL_CERT_FILE".to_owned()]);
-    for file in files(&directory)?.iter().filter(|file| file.extension().is_some_and(|extension| extension == "rs")) {
-        let text = read(&directory.join(file))?;
+    for (_, text) in shipped_sources()?.into_iter().filter(|(file, _)| is_command_source(file)) {
         let calls = between(&text, "env::var(\"", "\"").chain(between(&text, "env::var_os(\"", "\""));
         let constants = between(&text, "&str = \"", "\"").filter(|value| value.starts_with("HAPTIC_"));
         // Fault injection is only for tests.

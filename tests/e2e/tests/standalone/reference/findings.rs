@@ -8,7 +8,10 @@ use regex::Regex;
 use serde::Deserialize;
 
 use super::{assert_listed, code, expect_page, table};
-use crate::product::{read, root, sources::shipped_sources};
+use crate::product::{
+    read, root,
+    sources::{is_command_source, shipped_sources},
+};
 
 /// The CamelCase texts in the sources of findings that are not codes.
 const OTHER_WORDS: [&str; 7] =
@@ -71,7 +74,7 @@ fn codes() -> Result<BTreeSet<String>> {
         if path.extension().is_some_and(|extension| extension != "rs") {
             add(&argument, &text);
             add(&row, &text);
-        } else if text.contains("Finding") && (path.starts_with("host/haptic") || text.contains("reason: Some(")) {
+        } else if text.contains("Finding") && (is_command_source(&path) || text.contains("reason: Some(")) {
             add(&literal, &text);
         }
     }

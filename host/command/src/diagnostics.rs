@@ -1,0 +1,148 @@
+//! Formats findings as a compiler would, with an excerpt from the user's manifest.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    ops::Range,
+    sync::LazyLock,
+};
+
+use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
+use haptic_model::{Finding, Severity, SourceLocation};
+use haptic_pipeline::config::{BUNDLED_LIBRARIES, BundledLibrary};
+use parking_lot::Mutex;
+
+use crate::{markdown, output};
+
+/// A command may read a file or load a plugin twice, for example for both sides of a diff.
+static PRINTED: Mutex<BTreeSet<Finding>> = Mutex::new(BTreeSet::new());
+
+/// The lines of each manifest that a finding has named. A line that may be confidential is `None`.
+#[derive(Default)]
+struct Manifests(HashMap<String, Vec<Option<String>>>);
+
+/// Prints findings to standard error, with errors last. Skips those that were already printed.
+pub fn print(findings: &[Finding]) {
+    let renderer = if output::has_colour() { Renderer::styled() } else { Renderer::plain() };
+    let mut manifests = Manifests::default();
+    let mut sorted: Vec<&Finding> =
+        findings.iter().filter(|finding| PRINTED.lock().insert((*finding).clone())).collect();
+    sorted.sort();
+    for finding in sorted {
+        let line = finding.location.as_ref().and_then(|location| manifests.line(location));
+        output::print_error(&format!("{}\n", renderer.render(&[group(finding, line)])));
+    }
+}
+
+fn group<'a>(finding: &'a Finding, line: Option<&'a str>) -> Group<'a> {
+    let level = if finding.severity == Severity::Error { Level::ERROR } else { Level::WARNING };
+    let object = finding.object.as_ref().map(|object| format!("{object}: ")).unwrap_or_default();
+    let mut group = Group::with_title(level.primary_title(format!("{object}{}", finding.message)));
+    if let Some(location) = &finding.location {
+        let (number, column) = (location.line as usize, location.column as usize);
+        let origin = Origin::path(printable(&location.file));
+        group = match (line, number, column) {
+            (Some(line), ..) => {
+                let snippet = Snippet::source(line).line_start(number).path(printable(&location.file));
+                group.element(snippet.annotation(AnnotationKind::Primary.span(span(line, column))))
+            }
+            (None, 0, _) => group.element(origin),
+            (None, _, 0) => group.element(origin.line(number)),
+            (None, ..) => group.element(origin.line(number).char_column(column)),
+        };
+    }
+    let hint = finding.hint.as_deref().map(|hint| Level::HELP.with_name("next step").message(printable(hint)));
+    group.elements(hint).element(Level::NOTE.with_name("more").message(format!("haptic docs {}", code_of(finding))))
+}
+
+/// Returns the bytes from the 1-based column to the end of the line. Column 0 means the line without its indentation.
+fn span(line: &str, column: usize) -> Range<usize> {
+    let end = line.trim_end().len();
+    let at_column = column.checked_sub(1).and_then(|index| line.char_indices().nth(index));
+    at_column.map_or(line.len() - line.trim_start().len(), |(start, _)| start).min(end)..end
+}
+
+/// Replaces control characters, which the renderer passes to the terminal in hints and paths.
+fn printable(text: &str) -> String {
+    text.replace(char::is_control, "\u{fffd}")
+}
+
+/// Splits a manifest into lines, and withholds those that may hold a key or a password. The document may be broken, so
+/// this goes by its text.
+fn public_lines(text: &str) -> Vec<Option<String>> {
+    let lines: Vec<&str> = text.lines().collect();
+    let mut public = Vec::with_capacity(lines.len());
+    for document in lines.chunk_by(|_, next| !next.starts_with("---")) {
+        let is_secret = document.iter().any(|line| {
+            let compact = line.replace([' ', '\t', '"', '\''], "").to_lowercase();
+            let has_data = compact.split(['{', ',']).any(|field| field.trim_start_matches('-').starts_with("data:"));
+            has_data || ["kind:secret", "stringdata:", "privatekey-"].iter().any(|sign| compact.contains(sign))
+        });
+        public.extend(document.iter().map(|line| {
+            let lower = line.to_lowercase();
+            let has_credentials = ["passw", "token", "authorization", "auth "].iter().any(|word| lower.contains(word))
+                || lower.split_once("://").is_some_and(|(_, url)| url.contains(['@', '?']));
+            (!is_secret && !has_credentials).then(|| (*line).to_owned())
+        }));
+    }
+    public
+}
+
+// === impl Manifests ===
+
+impl Manifests {
+    fn line(&mut self, location: &SourceLocation) -> Option<&str> {
+        let lines = self.0.entry(location.file.to_string()).or_insert_with(|| {
+            let bundled = BUNDLED_LIBRARIES
+                .iter()
+                .flat_map(BundledLibrary::editions)
+                .find(|library| *library.file == *location.file);
+            let text = bundled.map(|library| library.text.to_owned());
+            text.or_else(|| haptic_store::manifest_text(&location.file))
+                .map(|text| public_lines(&text))
+                .unwrap_or_default()
+        });
+        lines.get((location.line as usize).checked_sub(1)?)?.as_deref()
+    }
+}
+
+/// Returns the most specific code of a finding that `haptic docs` explains. A user's template can give any reason.
+fn code_of(finding: &Finding) -> &str {
+    const PAGE: &str = include_str!("../../../docs/reference/findings.md");
+    static CODES: LazyLock<BTreeSet<&str>> =
+        LazyLock::new(|| markdown::rows(PAGE).iter().flat_map(markdown::codes_of).collect());
+    if CODES.contains(finding.reason()) { finding.reason() } else { finding.code.label() }
+}
+
+#[cfg(test)]
+mod tests {
+    use haptic_model::FindingCode;
+
+    use super::*;
+
+    #[test]
+    fn withholds_secrets_even_in_broken_documents() {
+        for confidential in [
+            "kind: Secret\nmetadata: hunter2",
+            "kind: Secert\ndata:\n  key: hunter2",
+            "{\"apiVersion\": \"v1\", \"stringData\" : {\"a\": \"hunter2\"}}",
+            "template: |\n  -----BEGIN EC PRIVATE KEY-----\n  hunter2",
+            "url: https://me:hunter2@registry.example/x",
+            "template: user me insecure-password hunter2",
+        ] {
+            let lines = public_lines(&format!("metadata: before\n---\n{confidential}\n---\nsecretName: after\n"));
+            let shown = lines.into_iter().flatten().collect::<String>();
+            assert!(!shown.contains("hunter2") && shown.contains("before") && shown.contains("after"), "{shown}");
+        }
+    }
+
+    #[test]
+    fn any_position_and_text_is_printable() {
+        for line in ["", "   ", "é: \u{1b}[2J ü  ", "\tkey"] {
+            for column in 0..16 {
+                let finding =
+                    Finding::error(FindingCode::InvalidValue, "\u{1b}[2J").at("\u{1b}", 3, column).hint("\u{1b}");
+                assert!(!Renderer::plain().render(&[group(&finding, Some(line))]).contains('\u{1b}'));
+            }
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Finds the served objects that a policy selects.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use haptic_model::ObjectRef;
+use haptic_store::RawObject;
+use serde_json::Value;
+
+use crate::gateway_api::{self, items, text};
+
+/// The objects that haptic serves, and the Services behind them.
+#[derive(Default)]
+pub struct Targets(BTreeMap<ObjectRef, Candidate>);
+
+struct Candidate {
+    group: String,
+    labels: Value,
+}
+
+/// A served object, or one of its listeners, rules or ports.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct Target {
+    pub object: ObjectRef,
+    section: String,
+}
+
+/// The label of a Gateway's pods, by which Istio's policies can select it.
+const GATEWAY_LABEL: &str = "gateway.networking.k8s.io/gateway-name";
+
+// === impl Targets ===
+
+impl Targets {
+    /// `all` supplies the labels of the Services.
+    pub fn new<'a>(
+        served: impl IntoIterator<Item = &'a RawObject>,
+        all: impl IntoIterator<Item = &'a RawObject>,
+    ) -> Self {
+        let mut targets = BTreeMap::new();
+        for object in served {
+            let mut value = object.value();
+            for service in services(&object.namespace, &value["spec"]) {
+                targets.insert(service, Candidate { group: String::new(), labels: Value::Null });
+            }
+            let labels = value["metadata"]["labels"].take();
+            targets.insert(object.reference(), Candidate { group: object.group().to_owned(), labels });
+        }
+        for service in all.into_iter().filter(|object| &*object.kind == "Service" && object.group().is_empty()) {
+            if let Some(target) = targets.get_mut(&service.reference()) {
+                target.labels = service.value()["metadata"]["labels"].take();
+            }
+        }
+        Self(targets)
+    }
+
+    /// Returns the targets of a policy in `namespace`.
+    pub(super) fn selected_by(&self, namespace: &str, spec: &Value) -> BTreeSet<Target> {
+        let mut selected = BTreeSet::new();
+        let mut add = |object: &ObjectRef, reference: &Value| {
+            selected.insert(Target { object: object.clone(), section: text(&reference["sectionName"]).to_owned() });
+        };
+        for reference in items(&spec["targetRefs"]).iter().chain([&spec["targetRef"]]) {
+            let kind = text(&reference["kind"]);
+            let namespace = if kind == "GatewayClass" { "" } else { gateway_api::namespace_of(reference, namespace) };
+            let object = ObjectRef::new(kind, namespace, text(&reference["name"]));
+            if self.0.get(&object).is_some_and(|candidate| candidate.has_group_of(reference)) {
+                add(&object, reference);
+            }
+        }
+        for selector in items(&spec["targetSelectors"]) {
+            let is_local = matches!(text(&selector["namespaces"]["from"]), "" | "Same");
+            for (object, candidate) in &self.0 {
+                let is_in_scope =
+                    *object.kind == *text(&selector["kind"]) && (!is_local || *object.namespace == *namespace);
+                if is_in_scope && candidate.has_group_of(selector) && candidate.has_labels_of(selector) {
+                    add(object, selector);
+                }
+            }
+        }
+        let gateway = ObjectRef::new("Gateway", namespace, text(&spec["selector"]["matchLabels"][GATEWAY_LABEL]));
+        if self.0.contains_key(&gateway) {
+            add(&gateway, &Value::Null);
+        }
+        selected
+    }
+}
+
+/// Returns the Services in the backends of a route or an Ingress.
+fn services(namespace: &str, spec: &Value) -> Vec<ObjectRef> {
+    let rules = items(&spec["rules"]);
+    let references = rules.iter().flat_map(|rule| items(&rule["backendRefs"]));
+    let references = references.filter(|reference| matches!(text(&reference["kind"]), "" | "Service"));
+    let paths = rules.iter().flat_map(|rule| items(&rule["http"]["paths"]));
+    let backends = paths.map(|path| &path["backend"]).chain([&spec["defaultBackend"]]);
+    let service = |reference: &Value| {
+        Some(ObjectRef::new("Service", gateway_api::namespace_of(reference, namespace), reference["name"].as_str()?))
+    };
+    references.chain(backends.map(|backend| &backend["service"])).filter_map(service).collect()
+}
+
+// === impl Candidate ===
+
+impl Candidate {
+    /// An empty group matches too, because each implementation has its own default.
+    fn has_group_of(&self, reference: &Value) -> bool {
+        let group = text(&reference["group"]);
+        group.is_empty() || group == self.group || (group == "core" && self.group.is_empty())
+    }
+
+    fn has_labels_of(&self, selector: &Value) -> bool {
+        let holds = |expression: &Value| {
+            let label = &self.labels[text(&expression["key"])];
+            match text(&expression["operator"]) {
+                "In" => items(&expression["values"]).contains(label),
+                "NotIn" => !items(&expression["values"]).contains(label),
+                "DoesNotExist" => label.is_null(),
+                _ => !label.is_null(),
+            }
+        };
+        let mut labels = selector["matchLabels"].as_object().into_iter().flatten();
+        labels.all(|(name, value)| self.labels[name] == *value)
+            && items(&selector["matchExpressions"]).iter().all(holds)
+    }
+}
+
+// === impl Target ===
+
+impl std::fmt::Display for Target {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { object, section } = self;
+        match &*object.kind {
+            _ if section.is_empty() => write!(f, "{object}"),
+            "Gateway" | "ListenerSet" => write!(f, "listener {section} of {object}"),
+            "Service" => write!(f, "port {section} of {object}"),
+            _ => write!(f, "rule {section} of {object}"),
+        }
+    }
+}

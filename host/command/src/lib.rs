@@ -1,0 +1,31 @@
+//! What the commands of the binary share: the terminal, the built-in plugins, and offline renders of manifests.
+
+pub mod builtin;
+pub mod diagnostics;
+pub mod failure;
+pub mod foreign_policies;
+pub mod gateway_api;
+pub mod ignored_class;
+pub mod input;
+pub mod logging;
+pub mod markdown;
+pub mod offline;
+pub mod output;
+pub mod plugin_host;
+pub mod route_policy;
+pub mod stop;
+
+use std::process::ExitCode;
+
+/// Exit codes, as documented in `--help`.
+pub mod exit {
+    /// A check failed: a failing test, an invalid manifest, or a diff that cannot be computed.
+    pub const CHECK_FAILED: u8 = 1;
+    /// The command could not run, e.g. because a file, HAProxy or a socket is missing.
+    pub const FAILED: u8 = 2;
+}
+
+/// Runs an asynchronous command on a new runtime.
+pub fn blocking(future: impl Future<Output = anyhow::Result<ExitCode>>) -> anyhow::Result<ExitCode> {
+    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(future)
+}

@@ -1,0 +1,330 @@
+//! Offline loading and rendering of manifest directories, shared by `validate`, `render`, `diff` and `explain`.
+
+pub mod route_policies;
+
+use std::{
+    env,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    sync::Arc,
+    thread,
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+use anyhow::Context as _;
+use bytes::Bytes;
+use clap::Args;
+use haptic_haproxy::{
+    check::{CheckLimits, Checker, Starter},
+    version::{HaproxyBinary, Search, VersionError},
+};
+use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity, traits::Now};
+use haptic_pipeline::{
+    check::{Cancellation, CheckBudget, Checkers, ConfigCheck},
+    config::{self, Candidate, ConfigObjects},
+    execute::Pipeline,
+    http::{ContentReview, HttpSources},
+    plugin_loader::PluginLoader,
+    quarantine::Exclusions,
+};
+use haptic_plugin_fetch::{FetchBackoff, Fetcher, Limits, Modules, Transport};
+use haptic_plugin_host::PluginSet;
+use haptic_render::{Memo, Renderer};
+use haptic_store::{RawChange, RawObject, Store, WatchedResource};
+
+pub use crate::diagnostics::print as print_findings;
+use crate::{builtin, failure, ignored_class, input, output, plugin_host};
+
+#[derive(Args, Debug)]
+pub struct Manifests {
+    /// Directory or file of manifests, or `-` for standard input; the first definition of an object wins
+    #[arg(required_unless_present = "standalone", conflicts_with = "standalone", value_name = "PATH")]
+    paths: Vec<PathBuf>,
+    /// Same as PATH; can be repeated
+    #[arg(long, value_name = "PATH")]
+    standalone: Vec<PathBuf>,
+}
+
+#[derive(Args, Debug)]
+pub struct HaproxyChoice {
+    /// HAProxy binary [default: the one in PATH, or the newest in HAPTIC_HAPROXY_DIR]
+    #[arg(long, value_name = "PATH")]
+    haproxy: Option<PathBuf>,
+}
+
+/// A function that returns why HAProxy cannot load the request engine.
+pub(crate) type EngineFailure<'a> = &'a dyn Fn() -> Option<String>;
+
+/// The objects read from the directories, and the configuration built from them.
+pub struct Loaded {
+    pub objects: Vec<RawChange>,
+    pub candidate: Candidate,
+    /// Findings from reading the files.
+    pub findings: Vec<Finding>,
+}
+
+/// Compiled templates, loaded plugins and a populated store.
+pub struct Prepared {
+    pub renderer: Arc<Renderer>,
+    pub plugins: Arc<PluginSet>,
+    pub resources: Vec<WatchedResource>,
+    pub store: Store,
+    /// The findings of the plugins.
+    warnings: Vec<Finding>,
+    check: CheckBudget,
+    http_sources: Arc<HttpSources>,
+}
+
+/// The objects of the manifests, and the resources that the configuration watches.
+pub struct Objects<'a> {
+    changes: &'a [RawChange],
+    resources: &'a [WatchedResource],
+}
+
+// === impl Manifests ===
+
+impl Manifests {
+    pub fn new(paths: Vec<PathBuf>) -> Self {
+        Self { paths, standalone: Vec::new() }
+    }
+
+    /// Reads the directories. Without a valid configuration, it returns the findings of all files.
+    pub fn load(&self) -> anyhow::Result<Result<Loaded, Vec<Finding>>> {
+        self.load_for(&|| None)
+    }
+
+    /// Reads like [`Self::load`], with an edition of the libraries that does without an unavailable request engine.
+    pub fn load_for(&self, engine_failure: EngineFailure<'_>) -> anyhow::Result<Result<Loaded, Vec<Finding>>> {
+        let paths = [&self.paths[..], &self.standalone].concat();
+        // Standard input may be a terminal, so it is read before the progress is shown.
+        input::open(&paths);
+        let _progress = output::progress("reading the manifests");
+        let scan = input::scan(&paths)?;
+        let mut findings = scan.findings;
+        findings.extend(config::decode_errors(scan.objects.values()));
+        let objects = ConfigObjects::select(scan.objects.values().cloned());
+        Ok(match objects.candidate_for(engine_failure) {
+            // The configuration is probably in the invalid file, so reporting it as missing would mislead.
+            Err(_) if objects.configs.is_empty() && findings.iter().any(is_invalid_manifest) => Err(findings),
+            Ok(candidate) => Ok(Loaded { objects: scan.changes, candidate, findings }),
+            Err(errors) => Err(merged(findings, errors)),
+        })
+    }
+
+    /// Renders with every validator, but without `haproxy -c`.
+    ///
+    /// An invalid or unreadable manifest fails the render. The output would lack its objects, while a controller keeps their last
+    /// valid version.
+    pub fn render(
+        &self,
+        haproxy: MinorVersion,
+        engine_failure: EngineFailure<'_>,
+    ) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
+        self.render_with(haproxy, engine_failure, |_| {})
+    }
+
+    /// Renders like [`Self::render`], after `adjust` has changed the configuration.
+    pub fn render_with(
+        &self,
+        haproxy: MinorVersion,
+        engine_failure: EngineFailure<'_>,
+        adjust: impl FnOnce(&mut Candidate),
+    ) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
+        let rendered = match self.load_for(engine_failure)? {
+            Ok(mut loaded) => {
+                adjust(&mut loaded.candidate);
+                loaded.render(haproxy)?.map(|(rendered, prepared)| {
+                    let ignored = ignored_class::findings(&prepared.renderer, &prepared.store.snapshot(), &rendered);
+                    let ignored = prepared.store.locate(ignored);
+                    Rendered { findings: merged(rendered.findings, ignored), ..rendered }
+                })
+            }
+            Err(findings) => Err(findings),
+        };
+        Ok(rendered.and_then(|rendered| {
+            if rendered.findings.iter().any(is_invalid_manifest) { Err(rendered.findings) } else { Ok(rendered) }
+        }))
+    }
+}
+
+// === impl Loaded ===
+
+impl Loaded {
+    /// Loads the plugins, compiles the templates and populates a store.
+    pub fn prepare(&self, loader: &PluginLoader) -> Result<Prepared, Vec<Finding>> {
+        let candidate = &self.candidate;
+        let located = |findings| candidate.sources.all_in_manifests(findings);
+        let basics = candidate.check_basics();
+        if !basics.is_empty() {
+            return Err(located(basics));
+        }
+        let _progress = output::progress("loading the plugins and templates");
+        fetch_once(loader, candidate).map_err(|error| {
+            vec![Finding::error(FindingCode::PluginFailed, format!("fetching plugin modules: {error:#}"))]
+        })?;
+        let loading = loader.load(candidate);
+        let (warnings, plugins) = (loading.warnings, loading.set);
+        let plugins = plugins.map_err(|errors| merged(errors, warnings.clone()))?;
+        let renderer = Renderer::compile(candidate.templates.clone(), plugins.clone()).map_err(located)?;
+        let resources = candidate.resources().map_err(located)?;
+        let mut store = Store::new(resources.clone());
+        store.sync(&self.objects);
+        let (check, http_sources) = (candidate.settings.check, candidate.http_sources.clone());
+        Ok(Prepared { renderer: Arc::new(renderer), plugins, resources, store, warnings, check, http_sources })
+    }
+
+    /// Adds the findings of the files and the store to those of a render, and points all of them at manifests.
+    pub fn complete_findings(&self, prepared: &Prepared, findings: Vec<Finding>) -> Vec<Finding> {
+        let mut findings = prepared.store.locate(self.candidate.sources.all_in_manifests(findings));
+        findings.extend(prepared.store.findings());
+        findings.extend(self.candidate.warnings.iter().chain(&prepared.warnings).cloned());
+        route_policies::check(&self.objects_for(prepared), &mut findings);
+        merged(self.findings.clone(), findings)
+    }
+
+    pub fn objects_for<'a>(&'a self, prepared: &'a Prepared) -> Objects<'a> {
+        Objects { changes: &self.objects, resources: &prepared.resources }
+    }
+
+    /// Renders the valid objects with every validator, but without `haproxy -c`.
+    pub fn render(&self, haproxy: MinorVersion) -> anyhow::Result<Result<(Rendered, Prepared), Vec<Finding>>> {
+        let loader = plugin_loader()?;
+        let prepared = self.prepare(&loader).map_err(|errors| merged(self.findings.clone(), errors));
+        Ok(prepared.and_then(|mut prepared| {
+            let _progress = output::progress("rendering");
+            let mut memo = prepared.fetch_urls(haproxy, None);
+            let snapshot = prepared.store.snapshot();
+            let output = prepared.pipeline().execute(&snapshot, haproxy, Exclusions::default(), &mut memo, now());
+            let output = output.map_err(|error| self.complete_findings(&prepared, error.findings))?;
+            let rendered = Rendered { findings: self.complete_findings(&prepared, output.findings), ..output.rendered };
+            Ok((rendered, prepared))
+        }))
+    }
+}
+
+// === impl Objects ===
+
+impl<'a> Objects<'a> {
+    pub fn all(&self) -> impl Iterator<Item = &'a RawObject> + use<'a> {
+        self.changes.iter().filter_map(|change| match change {
+            RawChange::Upsert(object) => Some(&**object),
+            RawChange::Delete(_) => None,
+        })
+    }
+
+    /// Returns whether the object's kind is watched in any version. The store reports a wrong version.
+    pub fn is_watched(&self, object: &RawObject) -> bool {
+        self.resources.iter().any(|it| it.is_of(object.group(), &it.resources) && it.is_kind(&object.kind))
+    }
+}
+
+// === impl Prepared ===
+
+impl Prepared {
+    pub fn pipeline(&self) -> Pipeline {
+        Pipeline { renderer: Arc::clone(&self.renderer), validators: self.plugins.clone(), check: self.check }
+    }
+
+    /// Fetches and validates the URLs that the templates read. Returns the memo for the render that follows.
+    pub fn fetch_urls(&mut self, haproxy: MinorVersion, check: Option<&dyn ConfigCheck>) -> Memo {
+        let (pipeline, cancelled, mut memo) = (&self.pipeline(), &Cancellation::default(), Memo::default());
+        let review = ContentReview { pipeline, sources: &self.http_sources, haproxy, check, now: now(), cancelled };
+        review.load(&mut self.store, None, &mut memo);
+        memo
+    }
+}
+
+// === impl HaproxyChoice ===
+
+impl HaproxyChoice {
+    pub fn any() -> Self {
+        Self { haproxy: None }
+    }
+
+    pub fn of(haproxy: PathBuf) -> Self {
+        Self { haproxy: Some(haproxy) }
+    }
+
+    pub fn find(&self) -> anyhow::Result<HaproxyBinary> {
+        let path = env::var_os("PATH");
+        let directory = haproxy_directory();
+        let search =
+            Search { explicit: self.haproxy.as_deref(), search_path: path.as_deref(), directory: directory.as_deref() };
+        let found = HaproxyBinary::find(search).or_else(|error| {
+            // Distributions install HAProxy in /usr/sbin, which is not in an ordinary user's PATH on Debian.
+            let bins = path.iter().flat_map(env::split_paths).filter(|directory| directory.ends_with("bin"));
+            let sbins = env::join_paths(bins.map(|bin| bin.with_file_name("sbin"))).ok();
+            match HaproxyBinary::find(Search { search_path: sbins.as_deref(), directory: None, ..search }) {
+                Err(VersionError::NoneFound(_)) => Err(error),
+                found => found,
+            }
+        });
+        Ok(found?)
+    }
+
+    pub fn checkers(&self) -> anyhow::Result<(HaproxyBinary, Checkers)> {
+        let binary = self.find()?;
+        let checker = checker(&binary.path)?;
+        Ok((binary, Checkers::new([checker])))
+    }
+
+    /// Returns why this HAProxy cannot load the request engine. A command that needs HAProxy reports a missing one.
+    pub fn engine_failure(&self) -> Option<String> {
+        self.checkers().ok()?.1.engine_failure()
+    }
+}
+
+/// Creates a checker that starts checks through `/proc/self/exe`, which works even if the binary was replaced or
+/// deleted.
+pub fn checker(binary: &Path) -> anyhow::Result<Checker> {
+    let checker = Checker::new(binary, CheckLimits::STANDARD)
+        .with_context(|| format!("setting up configuration checks with {}", binary.display()))?
+        .with_engine(&builtin::REQUEST_ENGINE);
+    let program = PathBuf::from("/proc/self/exe");
+    Ok(checker.with_starter(Starter::Process { program, arguments: vec!["check-jail".to_owned()] }))
+}
+
+pub fn plugin_loader() -> anyhow::Result<PluginLoader> {
+    let host = plugin_host::create()?;
+    let modules = builtin::modules().into_iter().map(|(name, bytes)| (name, Bytes::from_static(bytes))).collect();
+    let fetcher = Fetcher::new(Transport::new(Limits::default())?, None);
+    Ok(PluginLoader::new(Arc::new(host), modules, Modules::new(fetcher, FetchBackoff::default())))
+}
+
+/// Fetches plugin modules on a separate thread with its own runtime, because the caller may already be inside one.
+fn fetch_once(loader: &PluginLoader, candidate: &Candidate) -> anyhow::Result<()> {
+    let fetch = || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.context("starting a runtime").map(|runtime| runtime.block_on(loader.fetch_once(candidate)))
+    };
+    thread::scope(|scope| scope.spawn(fetch).join()).map_err(|_| anyhow::anyhow!("the fetch thread panicked"))?
+}
+
+pub fn now() -> Now {
+    Now(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()))
+}
+
+fn is_invalid_manifest(finding: &Finding) -> bool {
+    finding.code == FindingCode::InvalidManifest && finding.severity == Severity::Error
+}
+
+/// Joins two lists of findings, sorted and without duplicates.
+pub fn merged(mut findings: Vec<Finding>, more: Vec<Finding>) -> Vec<Finding> {
+    findings.extend(more);
+    findings.sort();
+    findings.dedup();
+    findings
+}
+
+/// Prints findings and returns the exit code for them, which is not 0 if any is an error.
+pub fn report(findings: &[Finding]) -> ExitCode {
+    print_findings(findings);
+    failure::exit_code(findings, !failure::has_errors(findings))
+}
+
+pub fn haproxy_directory() -> Option<PathBuf> {
+    env::var_os("HAPTIC_HAPROXY_DIR").map(PathBuf::from).or_else(|| {
+        let home = env::var_os("HOME")?;
+        Some(Path::new(&home).join(".cache/haptic/haproxy/bin"))
+    })
+}

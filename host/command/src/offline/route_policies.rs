@@ -1,0 +1,126 @@
+//! Checks the manifests of RoutePolicies as an API server would, and points findings at their fields.
+
+use std::{cell::LazyCell, collections::BTreeMap};
+
+use haptic_api::{FieldError, yaml::Step};
+use haptic_model::{Finding, FindingCode, ObjectRef, Severity, SourceLocation};
+use haptic_store::RawObject;
+use serde_json::Value;
+
+use super::Objects;
+use crate::route_policy::{self, API_VERSION, KIND, SPEC_SCHEMA};
+
+/// Adds the errors that the templates have not reported.
+pub(super) fn check(objects: &Objects<'_>, findings: &mut Vec<Finding>) {
+    let schema = LazyCell::new(|| route_policy::definition().pointer(SPEC_SCHEMA).cloned().unwrap_or_default());
+    let mut by_object: BTreeMap<ObjectRef, Vec<&mut Finding>> = BTreeMap::new();
+    for finding in findings.iter_mut() {
+        if let Some(object) = finding.object.clone().filter(|object| &*object.kind == KIND) {
+            by_object.entry(object).or_default().push(finding);
+        }
+    }
+    let mut added = Vec::new();
+    for object in objects.all() {
+        if is_misplaced(object) && !objects.is_watched(object) {
+            let message = format!("{} has no kind `{}`, so the policy is not applied", object.api_version, object.kind);
+            let hint = format!("write `apiVersion: {API_VERSION}` and `kind: {KIND}`");
+            added.push(at(object, &[], Finding::error(FindingCode::InvalidManifest, message).hint(hint)));
+        } else if *object.kind == *KIND && *object.api_version == *API_VERSION {
+            let reported = by_object.remove(&object.reference()).unwrap_or_default();
+            added.extend(check_fields(object, &schema, reported));
+            if !objects.is_watched(object) {
+                let message = "the configuration does not watch RoutePolicies, so the policy is not applied";
+                let hint = "load the current bundled libraries `ingress` and `annotations`";
+                added.push(at(object, &[], Finding::error(FindingCode::ConfigInvalid, message).hint(hint)));
+            }
+        }
+    }
+    findings.extend(added);
+}
+
+/// Returns whether an object is meant as a RoutePolicy but has another API group. The configuration's checks and the
+/// store report a wrong kind or version within haptic's group.
+pub fn is_misplaced(object: &RawObject) -> bool {
+    let group = object.group();
+    // Other projects have a RoutePolicy in their own groups.
+    let is_meant = || {
+        !group.contains('.')
+            || group.ends_with("networking.k8s.io")
+            || group.starts_with("haptic.")
+            || haptic_api::nearest(group, &[haptic_api::GROUP]).is_some()
+    };
+    group != haptic_api::GROUP && is_meant() && haptic_api::nearest(&object.kind, &[KIND]).is_some()
+}
+
+/// Moves the findings that name a field to that field, and returns the violations of the schema that none names.
+fn check_fields(object: &RawObject, schema: &Value, mut reported: Vec<&mut Finding>) -> Vec<Finding> {
+    let mut value = object.value();
+    let mut spec = value["spec"].take();
+    if let Some(fields) = spec.as_object_mut() {
+        for finding in &mut reported {
+            let name = words(&finding.message).find(|word| fields.contains_key(*word));
+            if let Some(name) = name.filter(|name| is_named(finding, name)) {
+                finding.location = Some(location(object, &[field("spec"), field(name)]));
+            }
+        }
+        // The API server drops these.
+        fields.retain(|name, value| !value.is_null() || schema["properties"][name]["nullable"] == true);
+    }
+    let mut errors = haptic_api::validate(schema, &spec, vec![field("spec")]);
+    errors.retain(|error| match error.path.get(1) {
+        Some(Step::Field(name)) => !reported.iter().any(|it| it.severity == Severity::Error && is_named(it, name)),
+        _ => true,
+    });
+    let names = value.as_object().into_iter().flat_map(serde_json::Map::keys);
+    let unknown = names.filter(|name| !["apiVersion", "kind", "metadata", "spec", "status"].contains(&name.as_str()));
+    errors.extend(unknown.map(|name| FieldError {
+        path: vec![field(name)],
+        message: format!("{name} is not a known field"),
+        hint: Some("check the indentation; the options belong in `spec`".to_owned()),
+    }));
+    let finding = |FieldError { path, mut message, hint }| {
+        // The field's description is more helpful than its pattern.
+        if let Some(start) = message.find("does not match `") {
+            message.replace_range(start.., "is not valid");
+        }
+        let described = || match path.get(1)? {
+            Step::Field(name) => Some(format!("correct it. {}", schema["properties"][name]["description"].as_str()?)),
+            Step::Item(_) => None,
+        };
+        at(
+            object,
+            &path,
+            Finding { hint: hint.or_else(described), ..Finding::error(FindingCode::InvalidValue, message) },
+        )
+    };
+    errors.into_iter().map(finding).collect()
+}
+
+/// Returns whether a message has the name of a field other than as an ordinary word, such as `redirect`.
+fn is_named(finding: &Finding, name: &str) -> bool {
+    let has = |text: String| finding.message.contains(&text);
+    words(&finding.message).any(|word| word == name)
+        && (name.contains(|it: char| !it.is_ascii_lowercase())
+            || has(format!("spec.{name}"))
+            || has(format!("`{name}`")))
+}
+
+fn words(message: &str) -> impl Iterator<Item = &str> {
+    message.split(|it: char| !it.is_alphanumeric() && !"-_".contains(it))
+}
+
+fn field(name: &str) -> Step {
+    Step::Field(name.to_owned())
+}
+
+fn at(object: &RawObject, path: &[Step], finding: Finding) -> Finding {
+    Finding { location: Some(location(object, path)), ..finding.about(Some(object.reference())) }
+}
+
+fn location(object: &RawObject, path: &[Step]) -> SourceLocation {
+    let source = object.source.clone();
+    match object.manifest.as_ref().and_then(|manifest| manifest.position(path)) {
+        Some(position) => SourceLocation { line: position.line, column: position.column, ..source },
+        None => source,
+    }
+}

@@ -1,0 +1,115 @@
+//! Collects the differences of all Ingresses: from their keys, from their neighbours, and from the findings of the render.
+
+use std::collections::BTreeMap;
+
+use haptic_model::{Finding, FindingCode, ObjectRef};
+
+use super::{
+    backends,
+    difference::{Catalog, Difference},
+    hosts,
+    report::{CLOSED, LESS_PROTECTED, is_rejection},
+    served::Served,
+    vocabulary::{Class, HAPROXYTECH, KeyReport},
+};
+
+/// Each list is ordered by harm.
+pub(crate) struct Analysis {
+    /// The differences that apply to every Ingress of a controller.
+    pub(crate) general: Vec<Difference>,
+    pub(crate) by_ingress: BTreeMap<ObjectRef, Vec<Difference>>,
+}
+
+/// Parts of the warnings about things that the controllers treat in the same way.
+const SAME_RESULT: [&str; 7] = [
+    "annotations of another ingress controller have no effect",
+    "unknown annotations have no effect",
+    "have no effect with TLS passthrough",
+    "looks like a pattern",
+    "has no effect, because no other Ingress",
+    "has a TCP port",
+    "hosts that are not lower-case DNS names",
+];
+
+// === impl Analysis ===
+
+impl Analysis {
+    /// Adds the differences that have a reason to `findings`.
+    pub(crate) fn new(all: &[Served<'_>], settings: &[KeyReport], findings: &mut Vec<Finding>) -> Self {
+        let catalog = Catalog::new();
+        let by_object: BTreeMap<_, _> = all.iter().map(|it| (Some(it.ingress.object.reference()), it)).collect();
+        let mut by_ingress: BTreeMap<_, Vec<Difference>> = BTreeMap::new();
+        for finding in findings.iter() {
+            if let Some(served) = by_object.get(&finding.object).filter(|it| changes_a_response(finding, it)) {
+                let difference = of_finding(finding, served, &catalog);
+                by_ingress.entry(served.ingress.object.reference()).or_default().push(difference);
+            }
+        }
+        let own = all.iter().flat_map(|served| catalog.of_ingress(served).into_iter().map(move |it| (served, it)));
+        for (served, difference) in
+            own.chain(hosts::differences(all, &catalog)).chain(backends::differences(all, &catalog))
+        {
+            let known = by_ingress.entry(served.ingress.object.reference()).or_default();
+            // One request is enough for each kind of difference.
+            if let Some(same) = known.iter_mut().find(|other| other.id == difference.id) {
+                same.keys.extend(difference.keys);
+            } else {
+                findings.extend(difference.finding(served.ingress));
+                known.push(difference);
+            }
+        }
+        for differences in by_ingress.values_mut() {
+            differences.sort_by_key(|difference| difference.harm);
+        }
+        Self { general: general(all, settings, &catalog), by_ingress }
+    }
+}
+
+fn general(all: &[Served<'_>], settings: &[KeyReport], catalog: &Catalog) -> Vec<Difference> {
+    let mut general: Vec<Difference> = Vec::new();
+    let examples: BTreeMap<_, _> = all.iter().rev().map(|it| ((it.library, &it.ingress.class), it)).collect();
+    for difference in examples.values().flat_map(|example| catalog.of_controller(example)) {
+        if !general.iter().any(|other| other.id == difference.id) {
+            general.push(Difference { reason: None, ..difference });
+        }
+    }
+    for (setting, example) in
+        settings.iter().filter(|it| it.class == Class::Unsupported).zip(all.iter().take(1).cycle())
+    {
+        let fields = [("key", &*setting.key), ("detail", setting.detail.as_deref().unwrap_or_default())];
+        general.push(catalog.named("unsupported-setting", &example.target(), &fields));
+    }
+    general.sort_by_key(|difference| difference.harm);
+    general
+}
+
+/// Returns whether the controller does something else than a finding describes. An unknown finding counts as such.
+fn changes_a_response(finding: &Finding, served: &Served<'_>) -> bool {
+    let has = |part: &str| finding.message.contains(part);
+    if finding.code == FindingCode::RouteConflict {
+        // The other two controllers also give a contested route or host to the older Ingress.
+        return served.library == HAPROXYTECH;
+    }
+    let is_same = match finding.reason() {
+        _ if is_rejection(finding) => false,
+        "IgnoredAnnotation" => !has("annotations of two controllers"),
+        "HostShared" => true,
+        // Without the Service, every controller returns 503. Without the certificate, it presents its default one.
+        "UnresolvedReference" if has("does not exist") || has("has no port") => true,
+        _ => SAME_RESULT.into_iter().any(has),
+    };
+    !is_same
+}
+
+fn of_finding(finding: &Finding, served: &Served<'_>, catalog: &Catalog) -> Difference {
+    let id = match finding.reason() {
+        CLOSED => "closed",
+        LESS_PROTECTED => "global-protection",
+        "GlobalSettingAdded" | "GlobalSettingLost" => "settings-of-class",
+        "LimitExceeded" if finding.message.contains("proxy-buffer-size") => "large-response-headers",
+        _ if finding.code == FindingCode::RouteConflict => "contested",
+        _ => "not-applied",
+    };
+    let difference = catalog.named(id, &served.target(), &[("message", &finding.message)]);
+    Difference { hint: finding.hint.clone(), reason: Some(finding.reason().to_owned()), ..difference }
+}

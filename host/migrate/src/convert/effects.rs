@@ -1,0 +1,84 @@
+//! Runs a request through the request engine, and describes its backend without the name that the library gave it.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use haptic_convert::Effects;
+use haptic_pipeline::explain::{Explainer, RouteTracer};
+use haptic_store::Snapshot;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::cluster::Cluster;
+use crate::render::Rendering;
+
+pub(super) struct Inspector<'a> {
+    rendering: &'a Rendering,
+    snapshot: Arc<Snapshot>,
+    tracer: &'a RouteTracer,
+    cluster: &'a Cluster,
+}
+
+/// The result of the filter `haptic_explain_effects`.
+#[derive(Deserialize)]
+struct Decision {
+    route: String,
+    backend: Option<String>,
+    target: Option<String>,
+    status: Option<u16>,
+    location: Option<String>,
+    details: BTreeMap<String, String>,
+}
+
+/// The keywords that only name a server.
+const IDENTIFIERS: [&str; 2] = ["guid", "cookie"];
+
+impl<'a> Inspector<'a> {
+    pub(super) fn new(rendering: &'a Rendering, tracer: &'a RouteTracer, cluster: &'a Cluster) -> Self {
+        Self { rendering, snapshot: rendering.prepared.store.snapshot(), tracer, cluster }
+    }
+
+    pub(super) fn effects(&self, probes: Vec<Value>) -> anyhow::Result<Vec<Effects>> {
+        let Rendering { rendered, loaded, prepared, .. } = self.rendering;
+        let (renderer, sources) = (&prepared.renderer, &loaded.candidate.sources);
+        let results =
+            Explainer { rendered, snapshot: &self.snapshot, renderer, sources }.effects(self.tracer, probes)?;
+        results.into_iter().map(|result| self.describe(result)).collect()
+    }
+
+    fn describe(&self, result: Value) -> anyhow::Result<Effects> {
+        let rendered = &self.rendering.rendered;
+        let Decision { route, backend, target, mut status, location, mut details } = serde_json::from_value(result)?;
+        let server = backend
+            .as_ref()
+            .and_then(|name| rendered.plan.backends.get(name.as_str())?.servers.iter().find(|it| !it.disabled));
+        status = status.or((backend.is_some() && server.is_none()).then_some(503));
+        let decision = match (server, status, location) {
+            (Some(server), ..) => {
+                let keywords = server.keywords.iter().filter(|keyword| !IDENTIFIERS.contains(&&*keyword.name));
+                let keywords =
+                    keywords.map(|it| [&*it.name, it.value.as_deref().unwrap_or_default()].join(" ").trim().to_owned());
+                details.extend(
+                    keywords.reduce(|all, next| format!("{all}, {next}")).map(|all| ("server".to_owned(), all)),
+                );
+                let address = server.address.to_string();
+                let service = self.cluster.services.get(&address).map_or(address, ToString::to_string);
+                format!("{} at {service}:{}", target.unwrap_or_default(), server.port)
+            }
+            (None, Some(status), Some(location)) => format!("{status} to {location}"),
+            (None, Some(status), None) => status.to_string(),
+            (None, None, _) => "the connection is closed".to_owned(),
+        };
+        if server.is_none() {
+            // The engine forwards a request to a backend that responds itself, such as that for 404.
+            details.retain(|aspect, text| {
+                !aspect.starts_with("request header") && aspect != "hash key" && text != "removed"
+            });
+            details.retain(|aspect, _| aspect != "body" || status != Some(403));
+        }
+        // The values of haptic's own headers depend on the name of the route.
+        details.retain(|aspect, _| !aspect.contains(" x-haptic-"));
+        details.insert("decision".to_owned(), decision);
+        // nginx has this status for a closed connection.
+        Ok(Effects { route, status: status.or(server.is_none().then_some(444)), details })
+    }
+}

@@ -1,0 +1,205 @@
+//! Describes requests that haptic answers differently, by the table in `difference/table.yaml`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use haptic_model::{Finding, Severity};
+use regex::{Regex, RegexBuilder};
+use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
+
+use super::{
+    input::table,
+    report::{LESS_PROTECTED, finding},
+    selection::Ingress,
+    served::{Served, Target},
+};
+
+/// A request, with its result before and after the migration.
+#[derive(Clone, Serialize)]
+pub(crate) struct Difference {
+    pub(crate) id: String,
+    pub(crate) harm: Harm,
+    /// The method, the URL and the circumstances.
+    pub(crate) request: String,
+    pub(crate) old: String,
+    pub(crate) new: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) hint: Option<String>,
+    /// The reason of the finding that reports the same.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reason: Option<String>,
+    /// The annotations or global settings that cause it, without their prefix.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) keys: BTreeSet<String>,
+}
+
+/// The effect of a difference, from worst to least.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Harm {
+    /// A request that was denied passes.
+    Exposure,
+    /// A request that succeeded fails, or reaches another Service.
+    Failure,
+    /// The status, a header or the pod differs.
+    Change,
+    /// Only unusual requests or the wording of an error differ.
+    Detail,
+}
+
+/// The known differences.
+pub(crate) struct Catalog(Vec<Row>);
+
+/// A row of the table. `difference/table.yaml` describes the fields.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Row {
+    id: String,
+    #[serde(default)]
+    libraries: Vec<String>,
+    when: Option<BTreeMap<String, Condition>>,
+    #[serde(default)]
+    unless: BTreeMap<String, Condition>,
+    harm: Harm,
+    request: String,
+    old: String,
+    new: String,
+    hint: Option<String>,
+    reason: Option<String>,
+}
+
+/// A regular expression for a trimmed value, which ignores case.
+struct Condition(Regex);
+
+// === impl Catalog ===
+
+impl Catalog {
+    pub(crate) fn new() -> Self {
+        Self(table(include_str!("difference/table.yaml")))
+    }
+
+    /// Returns the differences that the Ingress's own annotations cause.
+    pub(crate) fn of_ingress(&self, served: &Served<'_>) -> Vec<Difference> {
+        self.matching(served, |name| served.get(name), |name| served.own(name).is_some())
+            .filter(|difference| !difference.keys.is_empty())
+            .collect()
+    }
+
+    /// Returns the differences that the controller's settings and defaults cause, with `example` for the URLs.
+    pub(crate) fn of_controller(&self, example: &Served<'_>) -> Vec<Difference> {
+        let global = |name: &str| example.global(name.trim_start_matches("global:"));
+        self.matching(example, global, |name| global(name).is_some()).collect()
+    }
+
+    /// Returns a difference that depends on several objects. `fields` fill the placeholders of its texts.
+    pub(crate) fn named(&self, id: &str, target: &Target, fields: &[(&str, &str)]) -> Difference {
+        let row = self.0.iter().find(|row| row.id == id && row.when.is_none()).expect("the table has the row");
+        row.describe(target, fields)
+    }
+
+    fn matching<'a>(
+        &self,
+        served: &Served<'_>,
+        value: impl Fn(&str) -> Option<&'a str>,
+        is_cause: impl Fn(&str) -> bool,
+    ) -> impl Iterator<Item = Difference> {
+        let applies = |row: &&Row| row.libraries.is_empty() || row.libraries.iter().any(|it| it == served.library);
+        self.0.iter().filter(applies).filter_map(move |row| {
+            let text = |names: &str| names.split('|').find_map(&value).unwrap_or_default();
+            let holds = |(names, condition): (&String, &Condition)| condition.0.is_match(text(names));
+            let when = row.when.as_ref()?;
+            if !when.iter().all(holds) || row.unless.iter().any(holds) {
+                return None;
+            }
+            let names = when.keys().flat_map(|names| names.split('|')).filter(|name| is_cause(name));
+            let keys = names.map(|name| name.rsplit(':').next().unwrap_or(name).to_owned()).collect();
+            Some(Difference { keys, ..row.describe(&served.target(), &[]) })
+        })
+    }
+}
+
+// === impl Row ===
+
+impl Row {
+    fn describe(&self, target: &Target, fields: &[(&str, &str)]) -> Difference {
+        let (url, Target { host, path, .. }) = (target.url(), target);
+        let fill = |text: &String| {
+            let own = [("url", &*url), ("host", &**host), ("path", &**path)];
+            own.iter().chain(fields).fold(text.clone(), |text, (name, it)| text.replace(&format!("<{name}>"), it))
+        };
+        Difference {
+            id: self.id.clone(),
+            harm: self.harm,
+            request: fill(&self.request),
+            old: fill(&self.old),
+            new: fill(&self.new),
+            hint: self.hint.as_ref().map(fill),
+            reason: self.reason.clone(),
+            keys: fields.iter().filter(|(name, _)| *name == "key").map(|(_, key)| (*key).to_owned()).collect(),
+        }
+    }
+}
+
+// === impl Difference ===
+
+impl Difference {
+    /// Returns the same as a finding, if its row has a reason. Losing a protection is an error.
+    pub(crate) fn finding(&self, ingress: &Ingress) -> Option<Finding> {
+        let reason = self.reason.as_deref()?;
+        let severity = if reason == LESS_PROTECTED { Severity::Error } else { Severity::Warning };
+        let message = format!("{}. Before: {}. With haptic: {}", self.request, self.old, self.new);
+        Some(Finding { hint: self.hint.clone(), ..finding(ingress, severity, reason, message) })
+    }
+}
+
+// === impl Harm ===
+
+impl Harm {
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Exposure => "exposure",
+            Self::Failure => "failure",
+            Self::Change => "change",
+            Self::Detail => "detail",
+        }
+    }
+}
+
+// === impl Condition ===
+
+impl<'de> Deserialize<'de> for Condition {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let pattern = String::deserialize(deserializer)?;
+        RegexBuilder::new(&pattern).case_insensitive(true).build().map(Self).map_err(D::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use haptic_pipeline::config::BundledLibrary;
+
+    use super::*;
+
+    /// Without a row, an Ingress with such a key would get the verdict `works`.
+    #[test]
+    fn every_approximated_key_has_a_row() {
+        let catalog = Catalog::new();
+        for library in ["ingress-nginx", "haproxytech", "haproxy-ingress"] {
+            let rows = catalog.0.iter().filter(|row| row.libraries.iter().any(|it| it == library));
+            let names = rows.flat_map(|row| row.when.iter().flatten()).flat_map(|(names, _)| names.split(['|', ':']));
+            let names: Vec<_> = names.collect();
+            let manifest = BundledLibrary::find(library).expect("the library is bundled").object().value();
+            let keys = manifest["spec"]["extraContext"]["annotation_vocabularies"][library]["keys"].as_object();
+            let approximated = keys.into_iter().flatten().filter(|(_, entry)| entry["class"] == "approximated");
+            let missing: Vec<_> = approximated.map(|(key, _)| key).filter(|key| !names.contains(&&***key)).collect();
+            assert!(missing.is_empty(), "{library}: {missing:?}");
+        }
+    }
+
+    #[test]
+    fn every_row_names_a_request() {
+        for row in Catalog::new().0 {
+            let method = row.request.split(' ').next().unwrap_or_default();
+            assert!(["GET", "POST", "OPTIONS"].contains(&method) && row.request.contains('<'), "{}", row.id);
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Finds what haptic would not apply of other implementations' policies and `ExtensionRef` filters.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use haptic_command::{
+    foreign_policies::{ForeignPolicy, Purpose, Targets},
+    gateway_api::{self, GROUP, finding_about, items, text},
+    route_policy,
+};
+use haptic_model::{Finding, FindingCode, ObjectRef, Severity};
+use haptic_store::RawObject;
+use serde_json::Value;
+
+use super::{
+    input::Input,
+    report::{LESS_PROTECTED, finding},
+    selection::{Ingress, Selection},
+};
+
+/// The selected GatewayClasses, Gateways, ListenerSets and routes.
+pub(crate) struct Gateways<'a> {
+    input: &'a Input,
+    objects: Vec<&'a RawObject>,
+    /// The names of the selected classes that have a Gateway.
+    pub(crate) classes: BTreeSet<String>,
+}
+
+/// An `ExtensionRef` filter.
+pub(crate) struct Extension {
+    /// The path of the filter within its route.
+    field: String,
+    pub(crate) group: String,
+    pub(crate) object: ObjectRef,
+}
+
+pub(crate) const MIDDLEWARE: &str = "Middleware";
+const MIDDLEWARES_ANNOTATION: &str = "traefik.ingress.kubernetes.io/router.middlewares";
+
+// === impl Gateways ===
+
+impl<'a> Gateways<'a> {
+    /// Selects the Gateways of the `wanted` classes with their routes, or all if there are none.
+    pub(crate) fn select(input: &'a Input, wanted: &[String]) -> Self {
+        let is_wanted = |class: &str| wanted.is_empty() || wanted.iter().any(|name| name == class);
+        let own = || input.custom().filter(|object| object.group() == GROUP);
+        let (mut objects, mut classes) = (Vec::new(), BTreeSet::new());
+        for gateway in own().filter(|object| &*object.kind == "Gateway") {
+            let class = text(&gateway.value()["spec"]["gatewayClassName"]).to_owned();
+            if is_wanted(&class) {
+                objects.push(gateway);
+                classes.insert(class);
+            }
+        }
+        objects.extend(own().filter(|object| &*object.kind == "GatewayClass" && is_wanted(&object.name)));
+        let children = own().filter(|object| gateway_api::has_parents(object));
+        let (sets, routes): (Vec<_>, Vec<_>) = children.partition(|object| &*object.kind == "ListenerSet");
+        for children in [sets, routes] {
+            let selected: BTreeSet<_> = objects.iter().map(|object| object.reference()).collect();
+            objects.extend(children.into_iter().filter(|child| {
+                let mut parents = gateway_api::parents(child, &child.value()["spec"]).into_iter().flatten();
+                parents.any(|parent| wanted.is_empty() || selected.contains(&parent))
+            }));
+        }
+        Self { input, objects, classes }
+    }
+
+    /// Returns whether the input has a Gateway or a route of any class.
+    pub(crate) fn exist(&self) -> bool {
+        self.input.custom().any(|it| gateway_api::has_parents(it) || (it.group() == GROUP && &*it.kind == "Gateway"))
+    }
+
+    /// Returns notes about what was not checked.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let unread = self.input.custom.unread.join(", ");
+        let unread = (!unread.is_empty())
+            .then(|| format!("These resources were not read, so policies may be missing from the report: {unread}."));
+        let has_routes = self.objects.iter().any(|object| gateway_api::has_parents(object));
+        let note = "Gateways and routes were checked only for policies and ExtensionRef filters. Give them haptic's class \
+                    and run `haptic validate` for the rest. They need the chart value gateway.enabled.";
+        unread.into_iter().chain(has_routes.then(|| note.to_owned())).collect()
+    }
+
+    /// Returns the findings about policies and routes, and about each Ingress that a policy names.
+    ///
+    /// A policy on a Service leaves the verdicts alone, because ingress controllers do not apply it either.
+    pub(crate) fn findings(&self, selection: &Selection) -> Vec<Finding> {
+        let ingresses: BTreeMap<_, _> = selection.ingresses.iter().map(|it| (it.object.reference(), it)).collect();
+        let served = self.objects.iter().copied().chain(ingresses.values().map(|ingress| &*ingress.object));
+        let targets = Targets::new(served, self.input.of_kind("Service").map(Arc::as_ref));
+        let mut findings = self.extension_findings();
+        for policy in ForeignPolicy::find(self.input.custom().filter(|object| object.group() != GROUP), &targets) {
+            findings.push(policy.finding());
+            let named = policy.targets.iter().filter_map(|target| ingresses.get(&target.object));
+            findings.extend(named.map(|it| ignored(it, &policy.object.reference().to_string(), &policy.purpose)));
+        }
+        findings.extend(self.middleware_findings(selection));
+        findings
+    }
+
+    /// Reports the Middlewares that Ingresses name. One that was not read may restrict access.
+    fn middleware_findings(&self, selection: &Selection) -> Vec<Finding> {
+        let middlewares =
+            self.input.custom().filter(|it| &*it.kind == MIDDLEWARE && it.group().starts_with("traefik."));
+        let known: BTreeMap<_, _> =
+            middlewares.map(|it| (format!("{}-{}@kubernetescrd", it.namespace, it.name), it)).collect();
+        let mut findings = Vec::new();
+        for ingress in &selection.ingresses {
+            let names = ingress.annotations.get(MIDDLEWARES_ANNOTATION).into_iter().flat_map(|names| names.split(','));
+            for name in names.map(str::trim).filter(|name| !name.is_empty()) {
+                let purpose =
+                    known.get(name).map_or_else(Purpose::unknown, |it| Purpose::of(&it.kind, &it.value()["spec"]));
+                findings.push(ignored(ingress, &format!("Traefik's Middleware {name}"), &purpose));
+            }
+        }
+        findings
+    }
+
+    fn extension_findings(&self) -> Vec<Finding> {
+        let known: BTreeMap<_, _> = self.input.custom().map(|it| ((it.group(), it.reference()), it)).collect();
+        let mut findings = Vec::new();
+        for route in &self.objects {
+            for Extension { field, group, object } in Extension::foreign(route) {
+                let message = format!(
+                    "{field} names {object} of {group}, which haptic does not support, so its requests get 500"
+                );
+                let extension = known.get(&(group.as_str(), object));
+                let hint =
+                    extension.map_or_else(Purpose::unknown, |it| Purpose::of(&it.kind, &it.value()["spec"])).advice();
+                let finding = Finding::error(FindingCode::InvalidValue, message).hint(hint);
+                findings.push(finding_about(route, "UnsupportedFilter", finding));
+            }
+        }
+        findings
+    }
+}
+
+fn ignored(ingress: &Ingress, subject: &str, purpose: &Purpose) -> Finding {
+    let (severity, reason) =
+        if purpose.may_restrict { (Severity::Error, LESS_PROTECTED) } else { (Severity::Warning, "IgnoredPolicy") };
+    finding(ingress, severity, reason, format!("haptic ignores {subject}")).hint(purpose.advice())
+}
+
+// === impl Extension ===
+
+impl Extension {
+    /// Returns the filters of a route that name another kind than RoutePolicy.
+    pub(crate) fn foreign(route: &RawObject) -> Vec<Self> {
+        let mut found = Vec::new();
+        let mut add = |path: &str, owner: &Value| {
+            for (index, filter) in items(&owner["filters"]).iter().enumerate() {
+                let [group, kind, name] = ["group", "kind", "name"].map(|field| text(&filter["extensionRef"][field]));
+                if filter["type"] == "ExtensionRef" && (group, kind) != (haptic_api::GROUP, route_policy::KIND) {
+                    let object = ObjectRef::new(kind, &route.namespace, name);
+                    found.push(Self { field: format!("{path}.filters[{index}]"), group: group.to_owned(), object });
+                }
+            }
+        };
+        for (index, rule) in items(&route.value()["spec"]["rules"]).iter().enumerate() {
+            let path = format!("spec.rules[{index}]");
+            add(&path, rule);
+            for (index, backend) in items(&rule["backendRefs"]).iter().enumerate() {
+                add(&format!("{path}.backendRefs[{index}]"), backend);
+            }
+        }
+        found
+    }
+}

@@ -1,0 +1,298 @@
+//! Finds the differences that come from several Ingresses sharing a host.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{
+    difference::{Catalog, Difference},
+    pattern,
+    served::{Served, Target, path_text},
+    vocabulary::{HAPROXY_INGRESS, NGINX},
+};
+
+/// The Ingresses that one controller serves under one host name.
+struct Host<'a> {
+    name: &'a str,
+    /// Oldest first, without the canaries.
+    members: Vec<&'a Served<'a>>,
+    canaries: Vec<&'a Served<'a>>,
+    catalog: &'a Catalog,
+}
+
+/// A difference, with the Ingress that it concerns.
+pub(crate) type Found<'a> = (&'a Served<'a>, Difference);
+
+/// The directives with which a server snippet may restrict access.
+const RESTRICTIONS: [&str; 7] =
+    ["deny", "internal", "auth_", "ssl_verify_client", "access_by_lua", "limit_", "satisfy"];
+
+pub(crate) fn differences<'a>(all: &'a [Served<'a>], catalog: &'a Catalog) -> Vec<Found<'a>> {
+    let mut by_name: BTreeMap<&str, Vec<&Served<'_>>> = BTreeMap::new();
+    for served in all {
+        for host in served.ingress.hosts() {
+            by_name.entry(host).or_default().push(served);
+        }
+    }
+    let mut found = Vec::new();
+    for (name, sharing) in &by_name {
+        for group in by_controller(sharing) {
+            let (canaries, members) = group.into_iter().partition(|served| served.is_canary());
+            let host = Host { name, members, canaries, catalog };
+            found.extend(host.differences());
+            found.extend(host.aliases(|alias| by_name.contains_key(alias)));
+        }
+    }
+    found
+}
+
+/// Groups Ingresses by their controller, in their order. One without a class is in every group of its library.
+pub(crate) fn by_controller<'a>(sharing: &[&'a Served<'a>]) -> Vec<Vec<&'a Served<'a>>> {
+    let mut leaders: Vec<&Served<'_>> = Vec::new();
+    let (with_class, without): (Vec<_>, Vec<_>) = sharing.iter().copied().partition(|it| it.ingress.class.is_some());
+    for served in with_class.into_iter().chain(without) {
+        if !leaders.iter().any(|leader| leader.has_controller_of(served)) {
+            leaders.push(served);
+        }
+    }
+    leaders.iter().map(|leader| sharing.iter().copied().filter(|it| it.has_controller_of(leader)).collect()).collect()
+}
+
+// === impl Host ===
+
+impl<'a> Host<'a> {
+    fn differences(&self) -> Vec<Found<'a>> {
+        let mut found = self.passthrough();
+        let library = self.members.first().map(|served| served.library);
+        if matches!(library, Some(NGINX | HAPROXY_INGRESS)) {
+            found.extend([self.client_certificates(), self.app_root(), self.https_redirect()].concat());
+            found.extend(self.pattern_order());
+        }
+        if library == Some(NGINX) {
+            found.extend([self.server_snippet(), self.regex_mode(), self.backend_tls(), self.canaries()].concat());
+            found.extend(self.default_backend());
+        }
+        found.extend(self.contested_paths());
+        found
+    }
+
+    fn client_certificates(&self) -> Vec<Found<'a>> {
+        let verifies =
+            |it: &Served<'_>| it.get("auth-tls-secret").is_some() && it.get("auth-tls-verify-client") != Some("off");
+        let requires = |it: &Served<'_>| !it.get("auth-tls-verify-client").is_some_and(|it| it.starts_with("optional"));
+        let owners: Vec<_> = self.members.iter().filter(|it| verifies(it)).collect();
+        let lost = |other: &&'a Served<'a>| {
+            owners.iter().find_map(|owner| {
+                let differs = |name: &&str| owner.get(name).is_some() && owner.get(name) != other.get(name);
+                let (id, key) = if !verifies(other) || (requires(owner) && !requires(other)) {
+                    ("client-certificate-of-host", "auth-tls-secret")
+                } else {
+                    ("client-ca-of-host", ["auth-tls-secret", "auth-tls-match-cn"].into_iter().find(differs)?)
+                };
+                Some(self.report(id, other, &self.target(other), owner, key))
+            })
+        };
+        self.members.iter().filter_map(lost).collect()
+    }
+
+    fn passthrough(&self) -> Vec<Found<'a>> {
+        let passes = |it: &Served<'_>| {
+            let is_on = it.is_on("ssl-passthrough") || matches!(it.get("ssl-passthrough"), Some("on" | "enabled"));
+            is_on && it.switch("global:--enable-ssl-passthrough") != Some(false)
+        };
+        let Some(owner) = self.members.iter().find(|it| passes(it)) else { return Vec::new() };
+        let others = self.members.iter().filter(|it| !passes(it));
+        others.map(|it| self.report("passthrough-of-host", it, &self.target(it), owner, "ssl-passthrough")).collect()
+    }
+
+    fn server_snippet(&self) -> Vec<Found<'a>> {
+        let Some((owner, snippet)) = self.oldest_with("server-snippet", |_| true) else { return Vec::new() };
+        let id = if restricts_access(snippet) { "restricting-snippet-of-host" } else { "snippet-of-host" };
+        let losing = self.losing(owner, "server-snippet");
+        losing.map(|other| self.report(id, other, &self.target(other), owner, "server-snippet")).collect()
+    }
+
+    fn app_root(&self) -> Vec<Found<'a>> {
+        let Some((owner, _)) = self.oldest_with("app-root", |_| true) else { return Vec::new() };
+        let has_root = |it: &&&Served<'_>| self.paths(it).any(|path| path_text(path) == "/");
+        let root = self.members.iter().find(has_root).or(self.members.first());
+        let losing = self.losing(owner, "app-root").filter(|it| root.is_some_and(|root| std::ptr::eq(*root, *it)));
+        let target = owner.target_of(self.name, &Value::Null);
+        let concerned = losing.flat_map(|root| [root, owner]);
+        concerned.map(|it| self.report("app-root-of-host", it, &target, owner, "app-root")).collect()
+    }
+
+    /// Reports a `spec.defaultBackend` that ingress-nginx ignores, because it reads only that of the oldest Ingress.
+    fn default_backend(&self) -> Option<Found<'a>> {
+        let oldest = self.members.first().filter(|it| !it.ingress.has_default_backend())?;
+        let newer = self.members.iter().find(|it| it.ingress.has_default_backend())?;
+        let mut paths = self.members.iter().flat_map(|it| self.paths(it));
+        let is_reached = !paths.any(|path| path_text(path) == "/" && path["pathType"] != "Exact");
+        let target = newer.target_of(self.name, &Value::Null);
+        is_reached.then(|| self.report("default-backend-of-host", newer, &target, oldest, ""))
+    }
+
+    fn aliases(&self, is_host: impl Fn(&str) -> bool) -> Vec<Found<'a>> {
+        let Some((owner, text)) = self.oldest_with("server-alias", |_| true) else { return Vec::new() };
+        let aliases: Vec<_> = text.split([',', ' ']).filter(|alias| !alias.is_empty() && *alias != self.name).collect();
+        let report = |id, served: &'a Served<'a>, alias: &str| {
+            let mut target = self.target(served);
+            target.host = alias.replace('*', "any");
+            self.report(id, served, &target, owner, "server-alias")
+        };
+        let mut found: Vec<_> =
+            aliases.iter().filter(|it| is_host(it)).take(1).map(|it| report("alias-is-host", owner, it)).collect();
+        if let Some(alias) = aliases.iter().find(|alias| !is_host(alias)) {
+            found.extend(self.losing(owner, "server-alias").map(|other| report("alias-of-host", other, alias)));
+        }
+        found
+    }
+
+    fn https_redirect(&self) -> Vec<Found<'a>> {
+        let with_tls: Vec<_> = self.members.iter().filter(|it| it.has_tls()).collect();
+        let Some(owner) = with_tls.first() else { return Vec::new() };
+        let losing = self.members.iter().filter(|it| {
+            !with_tls.iter().any(|other| other.has_namespace_of(it))
+                && it.switch("ssl-redirect") != Some(false)
+                && !it.is_on("force-ssl-redirect")
+        });
+        losing.map(|it| self.report("https-redirect-of-host", it, &self.target(it), owner, "ssl-redirect")).collect()
+    }
+
+    fn backend_tls(&self) -> Vec<Found<'a>> {
+        let Some((owner, _)) = self.oldest_with("proxy-ssl-secret", |_| true) else { return Vec::new() };
+        let losing = self.members.iter().filter(|it| {
+            it.get("backend-protocol").is_some_and(|name| name.eq_ignore_ascii_case("https"))
+                && it.get("proxy-ssl-secret").is_none()
+                && !it.is_on("proxy-ssl-location-only")
+        });
+        losing.map(|it| self.report("backend-tls-of-host", it, &self.target(it), owner, "proxy-ssl-secret")).collect()
+    }
+
+    /// Reports the paths that stay plain, because only another namespace has regular expressions.
+    fn regex_mode(&self) -> Vec<Found<'a>> {
+        let owners: Vec<_> = self.members.iter().filter_map(|it| Some((*it, it.regex_key()?))).collect();
+        let Some((owner, key)) = owners.first() else { return Vec::new() };
+        let plain = self.members.iter().filter(|it| !owners.iter().any(|(owner, _)| owner.has_namespace_of(it)));
+        let lost = |other: &&'a Served<'a>| {
+            // As a regular expression, the prefix `/` matches the same requests.
+            let path = self.paths(other).find(|path| path_text(path) != "/" || path["pathType"] == "Exact")?;
+            let mut target = other.target_of(self.name, path);
+            let upper = pattern::example(&target.path).to_uppercase();
+            target.path = if upper == target.path { upper + "x" } else { upper };
+            let id = if other.is_protected() { "regex-mode-of-guard" } else { "regex-mode-of-host" };
+            Some(self.report(id, other, &target, owner, key))
+        };
+        plain.filter_map(lost).collect()
+    }
+
+    /// Reports the overlapping paths of which the controller and haptic prefer different ones.
+    fn pattern_order(&self) -> Vec<Found<'a>> {
+        let is_pattern = |served: &Served<'_>, path: &Value| {
+            let is_typed = served.library != NGINX && matches!(path["pathType"].as_str(), Some("Prefix" | "Exact"));
+            served.regex_key().is_some() && !is_typed
+        };
+        let routes = self.members.iter().flat_map(|it| self.paths(it).map(move |path| (*it, path)));
+        let routes: Vec<_> = routes.map(|(served, path)| (served, path, is_pattern(served, path))).collect();
+        let mut found = Vec::new();
+        for &(owner, own, _) in routes.iter().filter(|(.., is_pattern)| *is_pattern) {
+            let (text, start) = (path_text(own), pattern::literal_start(path_text(own)));
+            for &(other, path, is_other_pattern) in &routes {
+                let other_text = path_text(path);
+                let other_start = if is_other_pattern { pattern::literal_start(other_text) } else { other_text };
+                let is_below = other_start.starts_with(start) && text != start;
+                let is_reordered = text.len() > other_text.len()
+                    && if owner.library == NGINX {
+                        // Between namespaces, haptic compares only the literal starts.
+                        is_below && !owner.has_namespace_of(other)
+                    } else {
+                        // HAProxy Ingress tries patterns last.
+                        !is_other_pattern
+                            && path["pathType"] != "Exact"
+                            && (start.starts_with(other_start) || (is_below && !other.is_protected()))
+                    };
+                if !is_reordered {
+                    continue;
+                }
+                let is_deeper = other_start.len() > start.len();
+                let target = if is_deeper { other.target_of(self.name, path) } else { owner.target_of(self.name, own) };
+                if !(is_deeper && pattern::excludes(text, &target.path)) {
+                    let (old, new) = if owner.library == NGINX { (owner, other) } else { (other, owner) };
+                    let (old, new) = (old.name(), new.name());
+                    let fields = [("old", &*old), ("new", &*new), ("key", owner.regex_key().unwrap_or_default())];
+                    found.extend([owner, other].map(|it| (it, self.catalog.named("pattern-order", &target, &fields))));
+                }
+            }
+        }
+        found
+    }
+
+    fn canaries(&self) -> Vec<Found<'a>> {
+        let mut found = Vec::new();
+        for canary in &self.canaries {
+            for path in self.paths(canary) {
+                let has_path = |it: &&&Served<'_>| self.paths(it).any(|own| path_text(own) == path_text(path));
+                let main = self.members.iter().find(has_path).filter(|main| !main.has_namespace_of(canary));
+                let concerned = main.into_iter().flat_map(|main| [main, canary]);
+                let target = canary.target_of(self.name, path);
+                found.extend(
+                    concerned.map(|it| self.report("canary-of-other-namespace", it, &target, canary, "canary")),
+                );
+            }
+        }
+        found
+    }
+
+    /// Reports the paths that two Ingresses of the same age have. haptic prefers the first name, and nginx the last.
+    fn contested_paths(&self) -> Vec<Found<'a>> {
+        let (mut holders, mut found) = (BTreeMap::new(), Vec::new());
+        for served in self.members.iter().filter(|it| it.library == NGINX && it.ingress.created.is_some()) {
+            for path in self.paths(served) {
+                let holder = *holders.entry((path_text(path), path["pathType"].as_str())).or_insert(*served);
+                if holder.ingress.created == served.ingress.created && !std::ptr::eq(holder, *served) {
+                    let (old, new, target) = (served.name(), holder.name(), served.target_of(self.name, path));
+                    let difference = self.catalog.named("same-age", &target, &[("old", &old), ("new", &new)]);
+                    found.extend([(holder, difference.clone()), (*served, difference)]);
+                }
+            }
+        }
+        found
+    }
+
+    /// Returns the Ingresses for which haptic does not apply the owner's value of a key that covers the host.
+    fn losing(&self, owner: &'a Served<'a>, key: &'static str) -> impl Iterator<Item = &'a Served<'a>> {
+        self.members.iter().copied().filter(move |other| {
+            let applied = match other.library {
+                NGINX if other.has_namespace_of(owner) => return false,
+                NGINX => self.oldest_with(key, |it| it.has_namespace_of(other)).map(|(_, text)| text),
+                _ => other.own(key),
+            };
+            applied != owner.own(key)
+        })
+    }
+
+    fn oldest_with(&self, key: &str, is_wanted: impl Fn(&Served<'_>) -> bool) -> Option<(&'a Served<'a>, &'a str)> {
+        self.members.iter().filter(|it| is_wanted(it)).find_map(|it| Some((*it, it.own(key)?)))
+    }
+
+    fn paths(&self, served: &Served<'a>) -> impl Iterator<Item = &'a Value> + use<'a> {
+        let name = self.name;
+        served.ingress.routes().filter(move |(host, _)| *host == name).map(|(_, path)| path)
+    }
+
+    fn target(&self, served: &Served<'a>) -> Target {
+        served.target_of(self.name, self.paths(served).next().unwrap_or(&Value::Null))
+    }
+
+    fn report(&self, id: &str, served: &'a Served<'a>, target: &Target, owner: &Served<'_>, key: &str) -> Found<'a> {
+        (served, self.catalog.named(id, target, &[("other", &owner.name()), ("key", key)]))
+    }
+}
+
+fn restricts_access(snippet: &str) -> bool {
+    let code = snippet.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let words: Vec<&str> =
+        code.flat_map(|line| line.split([' ', '\t', ';', '{', '}'])).filter(|it| !it.is_empty()).collect();
+    words.iter().any(|word| RESTRICTIONS.iter().any(|start| word.starts_with(start)))
+        || words.windows(2).any(|pair| pair[0] == "return" && pair[1].starts_with(['4', '5']))
+}

@@ -1,0 +1,204 @@
+//! Reads the objects to migrate, from a dump or from a cluster.
+
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
+
+use anyhow::Context as _;
+use haptic_command::{foreign_policies::is_foreign_group, route_policy};
+use haptic_kubernetes::{Access, Api, ApiError, Limits, Objects, connect};
+use haptic_model::{Finding, SourceLocation};
+use haptic_pipeline::config::{BundledLibrary, ConfigObjects};
+use haptic_store::RawObject;
+use serde_json::Value;
+
+use super::custom_resources::CustomResources;
+
+/// The objects that the report is based on.
+#[derive(Default)]
+pub(crate) struct Input {
+    objects: Vec<Arc<RawObject>>,
+    /// The kinds about which nothing is known, because the dump has none or the user may not list them.
+    unread: Vec<&'static str>,
+    pub(crate) custom: CustomResources,
+    /// The configuration of haptic, if it serves the Ingresses already.
+    pub(crate) configuration: ConfigObjects,
+    /// Findings about manifests that are invalid or declared twice.
+    pub(crate) findings: Vec<Finding>,
+}
+
+struct Resource {
+    api_version: &'static str,
+    kind: &'static str,
+    plural: &'static str,
+}
+
+const RESOURCES: [Resource; 7] = [
+    Resource { api_version: "networking.k8s.io/v1", kind: "Ingress", plural: "ingresses" },
+    Resource { api_version: "networking.k8s.io/v1", kind: "IngressClass", plural: "ingressclasses" },
+    Resource { api_version: "v1", kind: "Service", plural: "services" },
+    Resource { api_version: "v1", kind: "Secret", plural: "secrets" },
+    Resource { api_version: "v1", kind: "ConfigMap", plural: "configmaps" },
+    Resource { api_version: "apps/v1", kind: "Deployment", plural: "deployments" },
+    Resource { api_version: "apps/v1", kind: "DaemonSet", plural: "daemonsets" },
+];
+
+const CONFIGURATION: [Resource; 3] = [
+    Resource { api_version: "haptic.rs/v1alpha1", kind: "HAProxyTemplateConfig", plural: "haproxytemplateconfigs" },
+    Resource { api_version: "haptic.rs/v1alpha1", kind: "HAProxyTemplateLibrary", plural: "haproxytemplatelibraries" },
+    Resource { api_version: "haptic.rs/v1alpha1", kind: "HAProxyPlugin", plural: "haproxyplugins" },
+];
+
+// === impl Input ===
+
+impl Input {
+    pub(crate) fn from_dump(paths: &[PathBuf]) -> anyhow::Result<Self> {
+        let scan = haptic_command::input::scan(paths)?;
+        let is_wanted = |object: &&Arc<RawObject>| {
+            // An Ingress of a removed API version is kept, so that the render reports it.
+            let is_ingress = &*object.kind == "Ingress" && matches!(object.group(), "networking.k8s.io" | "extensions");
+            is_ingress || RESOURCES.iter().any(|it| *it.kind == *object.kind && *it.api_version == *object.api_version)
+        };
+        let objects: Vec<_> = scan.objects.values().filter(is_wanted).cloned().collect();
+        let kinds = RESOURCES.iter().map(|resource| resource.kind);
+        let unread = kinds.filter(|kind| objects.iter().all(|object| *object.kind != **kind)).collect();
+        let custom = scan.objects.values().filter(|it| is_foreign_group(it.group()) || is_route_policy(it));
+        let custom = CustomResources { objects: custom.cloned().collect(), unread: Vec::new() };
+        let configuration = ConfigObjects::select(scan.objects.values().cloned());
+        Ok(Self { objects, unread, custom, configuration, findings: scan.findings })
+    }
+
+    /// Lists the objects of a cluster. A user who may not list ConfigMaps and workloads everywhere gets those of
+    /// `controller_namespace`.
+    pub(crate) async fn from_cluster(
+        access: &Access,
+        timeout: Duration,
+        controller_namespace: Option<&str>,
+    ) -> anyhow::Result<Self> {
+        let client = connect(access, timeout).await.context("connecting to the API server")?;
+        let api = Api::new(client, Limits::default());
+        let mut input = Self::default();
+        for resource in &RESOURCES {
+            let mut listed = resource.list(&api, "").await;
+            if let Some(namespace) = controller_namespace
+                && matches!(resource.kind, "ConfigMap" | "Deployment" | "DaemonSet")
+                && listed.as_ref().is_err_and(ApiError::is_forbidden)
+            {
+                input.unread.push(resource.kind);
+                listed = resource.list(&api, namespace).await;
+            }
+            match listed {
+                Ok(objects) => input.objects.extend(objects),
+                Err(error) if error.is_forbidden() && resource.kind != "Ingress" => input.unread.push(resource.kind),
+                Err(error) => return Err(error).with_context(|| format!("listing {}", resource.plural)),
+            }
+        }
+        Ok(input)
+    }
+
+    /// Lists the configuration of haptic. A cluster without its CRDs has none.
+    pub(crate) async fn list_configuration(&mut self, access: &Access, timeout: Duration) -> anyhow::Result<()> {
+        let api = Api::new(connect(access, timeout).await.context("connecting to the API server")?, Limits::default());
+        let mut objects = self.objects.clone();
+        for resource in &CONFIGURATION {
+            match resource.list(&api, "").await {
+                Err(error) if error.is_not_found() => {}
+                listed => objects.extend(listed.with_context(|| format!("listing {}", resource.plural))?),
+            }
+        }
+        self.configuration = ConfigObjects::select(objects);
+        Ok(())
+    }
+
+    pub(crate) async fn list_custom(&mut self, access: &Access, timeout: Duration) -> anyhow::Result<()> {
+        let client = connect(access, timeout).await.context("connecting to the API server")?;
+        self.custom = CustomResources::list(&Api::new(client, Limits::default())).await;
+        Ok(())
+    }
+
+    /// Returns the objects of Gateway API, and those that may be policies or extensions.
+    pub(crate) fn custom(&self) -> impl Iterator<Item = &RawObject> {
+        self.custom.objects.iter().map(Arc::as_ref)
+    }
+
+    pub(crate) fn of_kind(&self, kind: &'static str) -> impl Iterator<Item = &Arc<RawObject>> {
+        self.objects.iter().filter(move |object| *object.kind == *kind)
+    }
+
+    pub(crate) fn is_unread(&self, kind: &str) -> bool {
+        self.unread.contains(&kind)
+    }
+
+    /// Returns the data of the ConfigMap `NAMESPACE/NAME`.
+    pub(crate) fn config_map(&self, reference: &str) -> Option<BTreeMap<String, String>> {
+        let found = self.of_kind("ConfigMap").find(|object| qualified_name(object) == reference)?;
+        Some(texts(&found.value()["data"]))
+    }
+}
+
+// === impl Resource ===
+
+impl Resource {
+    async fn list(&self, api: &Api, namespace: &str) -> Result<Vec<Arc<RawObject>>, ApiError> {
+        // Skip the types of Secrets that the controller does not watch either.
+        let ssl = BundledLibrary::find("ssl").expect("the library is bundled").object().value();
+        let fields = ssl["spec"]["watchedResources"][self.plural]["fieldSelector"].as_str().unwrap_or_default();
+        let mut objects = Vec::new();
+        let add = |mut value: Value| {
+            // The items of a list have no type.
+            value["apiVersion"] = self.api_version.into();
+            value["kind"] = self.kind.into();
+            objects.extend(object(&value));
+        };
+        Objects::in_scope(api, self.api_version, self.plural, namespace).for_each("", fields, add).await?;
+        Ok(objects)
+    }
+}
+
+/// Creates an object that comes from no file. Returns `None` if it has no type or no name.
+pub(crate) fn object(value: &Value) -> Option<Arc<RawObject>> {
+    let namespace = value["metadata"]["namespace"].as_str().unwrap_or_default();
+    RawObject::new(value, namespace, SourceLocation { file: "".into(), line: 0, column: 0 }).map(Arc::new)
+}
+
+pub(crate) fn is_route_policy(object: &RawObject) -> bool {
+    *object.api_version == *route_policy::API_VERSION && *object.kind == *route_policy::KIND
+}
+
+/// Parses a table that is compiled into the binary.
+pub(crate) fn table<T: serde::de::DeserializeOwned>(yaml: &str) -> Vec<T> {
+    let document = haptic_api::yaml::read(yaml).expect("the table is YAML").pop().expect("the table is not empty");
+    serde_json::from_value(document.into_value()).expect("the table has valid rows")
+}
+
+pub(crate) fn qualified_name(object: &RawObject) -> String {
+    format!("{}/{}", object.namespace, object.name)
+}
+
+/// Returns the entries of a map of strings, such as annotations.
+pub(crate) fn texts(map: &Value) -> BTreeMap<String, String> {
+    let entries = map.as_object().into_iter().flatten();
+    entries.map(|(key, value)| (key.clone(), value.as_str().unwrap_or_default().to_owned())).collect()
+}
+
+/// Returns the items of a list that may be absent.
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Parses a Boolean as ingress-nginx does.
+pub(crate) fn boolean(text: &str) -> Option<bool> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "true" | "t" | "1" => Some(true),
+        "false" | "f" | "0" => Some(false),
+        _ => None,
+    }
+}
+
+/// Splits `NAMESPACE/NAME`, if both parts have only the characters of a DNS name.
+pub(crate) fn split_name(text: &str) -> Option<(&str, &str)> {
+    let is_valid = |part: &str| !part.is_empty() && part.chars().all(is_name_character);
+    text.split_once('/').filter(|(namespace, name)| is_valid(namespace) && is_valid(name))
+}
+
+pub(crate) fn is_name_character(character: char) -> bool {
+    matches!(character, 'a'..='z' | '0'..='9' | '-' | '.')
+}

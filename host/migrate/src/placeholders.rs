@@ -1,0 +1,91 @@
+//! Stands in for the Secrets and Services that were not read, so that their absence closes no route in the preview.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use anyhow::Context as _;
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use haptic_model::{Finding, FindingCode};
+use haptic_store::RawObject;
+use serde_json::{Value, json};
+
+use super::{
+    input::{Input, object, split_name},
+    report::{CLOSED, referenced},
+};
+
+pub(crate) struct Placeholders {
+    /// The kinds that were not read.
+    kinds: Vec<&'static str>,
+    /// The `data` of every Secret: a certificate, a CA, a user in both formats, and an OIDC client's secret.
+    secret_data: Value,
+    secrets: BTreeSet<String>,
+    /// The Services with the names or numbers of their ports.
+    services: BTreeMap<String, BTreeSet<String>>,
+}
+
+// === impl Placeholders ===
+
+impl Placeholders {
+    pub(crate) fn new(input: &Input) -> anyhow::Result<Self> {
+        let issued = rcgen::generate_simple_self_signed(["placeholder.invalid".to_owned()])
+            .context("generating a placeholder certificate")?;
+        let (certificate, key) = (issued.cert.pem(), issued.signing_key.serialize_pem());
+        let entries = [
+            ("tls.crt", &*certificate),
+            ("tls.key", &*key),
+            ("ca.crt", &*certificate),
+            ("auth", "user:{PLAIN}placeholder"),
+            ("user", "{PLAIN}placeholder"),
+            ("client-secret", "{PLAIN}placeholder"),
+        ];
+        Ok(Self {
+            kinds: ["Secret", "Service"].into_iter().filter(|kind| input.is_unread(kind)).collect(),
+            secret_data: entries.into_iter().map(|(name, text)| (name, BASE64_STANDARD.encode(text))).collect(),
+            secrets: BTreeSet::new(),
+            services: BTreeMap::new(),
+        })
+    }
+
+    /// Removes the findings about references that cannot be checked, and adds placeholders for them. Returns whether
+    /// any is new, in which case another render is needed.
+    pub(crate) fn absorb(&mut self, findings: &mut Vec<Finding>) -> bool {
+        let closed: BTreeSet<_> =
+            findings.iter().filter(|it| it.reason() == CLOSED).map(|it| it.object.clone()).collect();
+        let mut is_changed = false;
+        findings.retain(|finding| {
+            let reference = self.kinds.iter().find_map(|kind| Some((*kind, referenced(&finding.message, kind)?)));
+            match reference.filter(|_| finding.code == FindingCode::UnresolvedReference) {
+                None => return true,
+                Some(("Secret", name)) => is_changed |= self.secrets.insert(name.to_owned()),
+                // A missing Service matters only if it authenticates the requests.
+                Some((_, name)) if closed.contains(&finding.object) => {
+                    let port = finding.message.split_once("has no port ").and_then(|(_, rest)| rest.split(' ').next());
+                    let ports = self.services.entry(name.to_owned()).or_default();
+                    is_changed |= ports.insert(port.unwrap_or("80").to_owned());
+                }
+                Some(_) => {}
+            }
+            false
+        });
+        is_changed
+    }
+
+    pub(crate) fn objects(&self) -> impl Iterator<Item = Arc<RawObject>> {
+        let secrets = self.secrets.iter().map(|name| ("Secret", name, "data", self.secret_data.clone()));
+        let services = self.services.iter().map(|(name, ports)| {
+            let port = |(text, spare): (&String, u16)| match text.parse::<u16>() {
+                Ok(number) => json!({ "port": number }),
+                Err(_) => json!({ "name": text, "port": spare }),
+            };
+            ("Service", name, "spec", json!({ "ports": ports.iter().zip(1..).map(port).collect::<Value>() }))
+        });
+        secrets.chain(services).filter_map(|(kind, name, field, content)| {
+            let (namespace, name) = split_name(name)?;
+            let metadata = json!({ "namespace": namespace, "name": name });
+            object(&json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata, field: content }))
+        })
+    }
+}

@@ -1,0 +1,248 @@
+//! Carries the global keys of the HAProxy controllers into the chart values, and reports the protection that is lost.
+
+use std::collections::{BTreeMap, btree_map::Entry};
+
+use haptic_model::{Finding, Severity};
+
+use super::{
+    controller::{Controller, DEFAULT_CONTROLLER_CLASS},
+    haproxy::{GlobalKey, Globals, Installations, Product},
+    input::Input,
+    report::{LESS_PROTECTED, finding},
+    selection::{Ingress, Selection},
+    settings::{Settings, Table},
+    text::is_control,
+    vocabulary::{Class, KeyReport, NGINX, Vocabularies},
+};
+
+/// The global keys of each class that haptic would serve.
+pub(crate) struct Protection {
+    by_class: BTreeMap<Option<String>, Option<Globals>>,
+    /// The class of most Ingresses. `default_annotations` applies to all classes, so it holds only this one's keys.
+    main: Option<String>,
+}
+
+/// The starts of the keys that protect routes or belong to one that does, besides those that a table marks.
+const RELATED: [&str; 3] = ["auth-", "limit-", "rate-limit-"];
+/// The starts of the keys that protect routes and have no default annotation.
+const NOT_CARRIED: [&str; 4] = ["oauth", "cr-frontend-", "auth-tls-default-secret", "ssl-headers-prefix"];
+/// The keys that match the lists above, but protect nothing.
+const UNRELATED: [&str; 3] = ["auth-log-format", "auth-proxy", "ssl-passthrough"];
+/// The words with which HAProxy directives may restrict access.
+const RESTRICTIONS: [&str; 9] =
+    ["deny", "reject", "tarpit", "silent-drop", "auth", "return", "redirect", "lua", "del-header"];
+/// The names of one restriction, of which the first that is set wins.
+const SYNONYMS: [&[&str]; 4] = [
+    &["allow-list", "whitelist", "allowlist"],
+    &["deny-list", "blacklist", "denylist"],
+    &["allowlist-source-range", "whitelist-source-range"],
+    &["auth-secret"],
+];
+const NOT_READ: &str =
+    "The values lack its global keys, including any access control. Select its ConfigMap with --configmap.";
+const SEPARATE: &str = "move the key from default_annotations to the Ingresses of its class";
+
+// === impl Protection ===
+
+impl Protection {
+    pub(crate) fn new(input: &Input, installations: &Installations, selection: &Selection) -> anyhow::Result<Self> {
+        let mut by_class = BTreeMap::new();
+        for ingress in selection.ingresses.iter().chain(&selection.also_served) {
+            if let Entry::Vacant(entry) = by_class.entry(ingress.class.clone()) {
+                entry.insert(installations.globals(input, ingress.class.as_deref())?);
+            }
+        }
+        let count = |class: &Option<String>| selection.ingresses.iter().filter(|it| it.class == *class).count();
+        let served = by_class.iter().filter(|(_, globals)| globals.is_some()).map(|(class, _)| class);
+        let main = served.max_by_key(|class| count(class)).cloned().flatten();
+        Ok(Self { by_class, main })
+    }
+
+    /// Returns the library for the controller of an Ingress, if an IngressClass or a workload shows which it is.
+    pub(crate) fn library_of(
+        &self,
+        ingress: &Ingress,
+        selection: &Selection,
+        nginx: &Controller,
+    ) -> Option<&'static str> {
+        let is_nginx = match selection.controller_of(ingress.class.as_deref()) {
+            Some(name) => name == nginx.controller_class() || name == DEFAULT_CONTROLLER_CLASS,
+            None => nginx.workload.is_some() && ingress.class.as_deref() == Some(nginx.class_name()),
+        };
+        is_nginx.then_some(NGINX).or_else(|| Some(self.of(ingress.class.as_ref())?.product.library()))
+    }
+
+    /// Returns the global keys and the flags that apply to an Ingress.
+    pub(crate) fn texts_of(&self, ingress: &Ingress) -> BTreeMap<String, String> {
+        let Some(globals) = self.of(ingress.class.as_ref()) else { return BTreeMap::new() };
+        globals.keys.iter().map(|(name, key)| (name.clone(), key.text.clone())).chain(globals.flags.clone()).collect()
+    }
+
+    /// Adds the main class's keys to the settings and the default annotations.
+    pub(crate) fn carry(
+        &self,
+        input: &Input,
+        settings: &mut Settings,
+        vocabularies: &Vocabularies,
+        notes: &mut Vec<String>,
+    ) {
+        let Some(globals) = self.of(self.main.as_ref()) else {
+            if vocabularies.libraries().iter().any(|library| library.starts_with("haproxy")) {
+                notes.push(format!("No HAProxy ingress controller was found for these classes. {NOT_READ}"));
+            }
+            return;
+        };
+        if globals.config_map.is_none() {
+            notes.push(format!("The ConfigMap of {} was not found. {NOT_READ}", globals.product.library()));
+        }
+        let table = Table::haproxy();
+        for (name, key) in &globals.keys {
+            let target = vocabularies.key_of(globals.product.library(), name);
+            let is_protecting = protects(name, key, &target, vocabularies);
+            // For the other controller, this key concerns the connections to backends.
+            let is_listener = name == "proxy-protocol" && globals.product == Product::Haproxytech;
+            let row = if is_listener { "proxy-protocol-sources" } else { name };
+            if !is_protecting && settings.add(&table, row, &key.text, &Controller::default(), input, vocabularies) {
+                settings.reports.last_mut().expect("the key has a report").key.clone_from(name);
+                continue;
+            }
+            match (classify(key, &target, vocabularies), obstacle(name, key, &target, vocabularies)) {
+                (_, None) => settings.add_default(name, target, &key.text, vocabularies),
+                (Some(report), _)
+                    if !is_protecting && !matches!(report.class, Class::Supported | Class::Approximated) =>
+                {
+                    settings.reports.push(KeyReport { key: name.clone(), ..report });
+                }
+                (_, reason) => {
+                    settings.reports.push(KeyReport::new(name, Class::Unsupported, reason.map(str::to_owned)));
+                }
+            }
+        }
+        for (flag, text) in &globals.flags {
+            settings.add(&table, flag, text, &Controller::default(), input, vocabularies);
+        }
+    }
+
+    /// Reports the Ingresses whose global keys are not those in the values.
+    pub(crate) fn findings(
+        &self,
+        selection: &Selection,
+        settings: &Settings,
+        vocabularies: &Vocabularies,
+    ) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for ingress in selection.ingresses.iter().chain(&selection.also_served) {
+            let own = self.of(ingress.class.as_ref());
+            findings.extend(own.into_iter().flat_map(|globals| lost_by(ingress, globals, settings, vocabularies)));
+            let Some(main) = self.of(self.main.as_ref()) else { continue };
+            let is_added = |name: &&String| {
+                settings.default_text(&vocabularies.key_of(main.product.library(), name)).is_some()
+                    && own.is_none_or(|globals| !globals.keys.contains_key(*name))
+            };
+            for name in main.keys.keys().filter(is_added) {
+                let message = format!("the values apply the global {name} of another class to this Ingress too");
+                findings.push(finding(ingress, Severity::Warning, "GlobalSettingAdded", message).hint(SEPARATE));
+            }
+            for (name, key) in own.iter().flat_map(|globals| &globals.keys) {
+                let target = vocabularies.key_of(main.product.library(), name);
+                if main.keys.get(name).is_none_or(|it| it.text != key.text)
+                    && !protects(name, key, &target, vocabularies)
+                {
+                    let message = format!("the values lack {name} of ConfigMap {}", key.config_map);
+                    let lost = finding(ingress, Severity::Warning, "GlobalSettingLost", message);
+                    findings.push(lost.hint("set it as an annotation of this Ingress"));
+                }
+            }
+        }
+        findings
+    }
+
+    /// Names the main class's installation in the report, unless ingress-nginx was found.
+    pub(crate) fn describe(&self, controller: &mut Controller) {
+        if let Some(globals) = self.of(self.main.as_ref()).filter(|_| !controller.is_found()) {
+            controller.workload.clone_from(&globals.workload);
+            controller.config_map =
+                globals.config_map.clone().or_else(|| Some(globals.keys.values().next()?.config_map.clone()));
+        }
+    }
+
+    fn of(&self, class: Option<&String>) -> Option<&Globals> {
+        self.by_class.get(&class.cloned())?.as_ref()
+    }
+}
+
+fn lost_by(ingress: &Ingress, globals: &Globals, settings: &Settings, vocabularies: &Vocabularies) -> Vec<Finding> {
+    let library = globals.product.library();
+    let lost = |message: String, hint: &str| finding(ingress, Severity::Error, LESS_PROTECTED, message).hint(hint);
+    let mut findings = Vec::new();
+    if let Some(name) = &globals.unread_parameters {
+        let message =
+            format!("the parameters of the IngressClass may restrict access, but their ConfigMap {name} was not read");
+        findings.push(lost(message, "dump it too, with the controller's Deployment or DaemonSet"));
+    }
+    for (name, key) in &globals.keys {
+        let target = vocabularies.key_of(library, name);
+        if !protects(name, key, &target, vocabularies) {
+            continue;
+        }
+        let applies = format!("{library} applies {name} of ConfigMap {} to this Ingress", key.config_map);
+        let own = |name: &str| vocabularies.text_of(library, name, &ingress.annotations);
+        let synonyms = SYNONYMS.into_iter().find(|names| names.contains(&name.as_str())).unwrap_or_default();
+        // HAProxy Ingress lets an Ingress replace a global key, and the other controller applies both.
+        let is_replaceable = globals.product == Product::HaproxyIngress;
+        if is_replaceable && own(name).is_some() || own(name) == Some(&*key.text) {
+            continue;
+        }
+        let mut rivals = synonyms.iter().skip_while(|other| is_replaceable && **other != name.as_str());
+        if let Some(rival) = rivals.find(|other| own(other).is_some_and(|text| text != key.text)) {
+            let message = format!("{applies}. With haptic the Ingress's own {rival} replaces it");
+            findings.push(lost(message, "make the annotation at least as strict as the global key"));
+        } else if settings.default_text(&target) != Some(&*key.text) {
+            findings
+                .push(lost(format!("{applies}. The values do not"), "protect the Ingress with annotations of its own"));
+        }
+    }
+    findings
+}
+
+/// Returns whether a global key restricts access, or belongs to one that does. `target` is its name as an annotation.
+fn protects(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> bool {
+    if is_snippet(name) {
+        let code = key.text.lines().filter(|line| !line.trim_start().starts_with('#'));
+        return code.flat_map(|line| line.split([' ', '\t', '.'])).any(|word| RESTRICTIONS.contains(&word));
+    }
+    let is_idle = UNRELATED.contains(&name)
+        || (name == "ssl-headers-prefix" && key.text == "X-SSL")
+        || class_of(key, target, vocabularies) == Some(Class::NoEffect);
+    let is_listed = RELATED.iter().chain(&NOT_CARRIED).any(|start| name.starts_with(start));
+    !is_idle && (is_listed || vocabularies.restricts_access(target))
+}
+
+/// Returns why a key cannot be a default annotation.
+fn obstacle(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<&'static str> {
+    if is_snippet(name) {
+        Some("Its directives may restrict access. Rewrite them as annotations or as a snippet of the hook `frontend`.")
+    } else if NOT_CARRIED.iter().any(|start| name.starts_with(start))
+        || !matches!(class_of(key, target, vocabularies), Some(Class::Supported | Class::Approximated))
+    {
+        Some("haptic has no default for it. `haptic docs reference/annotations` lists the keys for each Ingress.")
+    } else if key.text.contains(|it| is_control(it) && it != '\n') {
+        Some("The value has a control character.")
+    } else if (name.ends_with("-secret") || ["server-ca", "server-crt"].contains(&name)) && !key.text.contains('/') {
+        Some("A default annotation needs the Secret as NAMESPACE/NAME.")
+    } else {
+        None
+    }
+}
+
+fn class_of(key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<Class> {
+    classify(key, target, vocabularies).map(|report| report.class)
+}
+
+fn classify(key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<KeyReport> {
+    vocabularies.classify(target, &[(target.to_owned(), key.text.clone())].into())
+}
+
+fn is_snippet(name: &str) -> bool {
+    name.starts_with("config-") || name.ends_with("-config-snippet")
+}

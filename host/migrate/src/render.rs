@@ -1,0 +1,154 @@
+//! Renders Ingresses in memory, as a controller with the printed values would.
+
+use std::sync::Arc;
+
+use anyhow::anyhow;
+use haptic_command::{
+    offline::{self, Loaded, Prepared},
+    output,
+};
+use haptic_haproxy::version::DYNAMIC_BACKENDS;
+use haptic_model::{Finding, Rendered};
+use haptic_pipeline::{config::ConfigObjects, plugin_loader::PluginLoader, quarantine::Exclusions};
+use haptic_render::Memo;
+use haptic_store::{RawChange, RawObject};
+use serde_json::{Value, json};
+
+use super::{
+    input::{Input, is_route_policy, items, object},
+    placeholders::Placeholders,
+    selection::{DEFAULT_CLASS_ANNOTATION, Selection},
+    text::printable,
+    vocabulary::Vocabularies,
+};
+
+/// Everything that a render needs, except for the settings and the Ingresses.
+pub(crate) struct Preview {
+    /// The HAProxyTemplateConfig, and the objects that it refers to.
+    configuration: ConfigObjects,
+    objects: Vec<Arc<RawObject>>,
+    placeholders: Placeholders,
+    pub(crate) loader: PluginLoader,
+}
+
+pub(crate) struct Rendering {
+    pub(crate) rendered: Rendered,
+    pub(crate) loaded: Loaded,
+    pub(crate) prepared: Prepared,
+    pub(crate) findings: Vec<Finding>,
+}
+
+const INGRESS_CONTROLLER: &str = "haptic.rs/ingress";
+
+/// Returns the configuration with the bundled libraries that the annotations need.
+pub(crate) fn configuration(vocabularies: &Vocabularies) -> ConfigObjects {
+    let manifest = |kind: &str, name: &str, spec: Value| {
+        let metadata = json!({ "name": name, "namespace": "haptic" });
+        object(&json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec }))
+    };
+    let plugins = vocabularies.nginx_prefix().map(|_| "nginx");
+    let spec = json!({
+        "libraryRefs": vocabularies.libraries().iter().map(|name| json!({ "name": name, "bundled": true })).collect::<Value>(),
+        "plugins": plugins.iter().map(|name| json!({ "name": name })).collect::<Value>(),
+    });
+    let plugin = |name| manifest("HAProxyPlugin", name, json!({ "module": { "builtin": { "name": name } } }));
+    ConfigObjects::select(plugins.and_then(plugin).into_iter().chain(manifest("HAProxyTemplateConfig", "haptic", spec)))
+}
+
+// === impl Preview ===
+
+impl Preview {
+    pub(crate) fn new(
+        input: &Input,
+        selection: &Selection,
+        configuration: ConfigObjects,
+        loader: PluginLoader,
+    ) -> anyhow::Result<Self> {
+        // The selection decides what is served, so every class is haptic's and there is always a default one.
+        let classes = selection.class_names().into_iter().chain(["haptic"]).filter_map(|name| {
+            object(&json!({
+                "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
+                "metadata": { "name": name, "annotations": { DEFAULT_CLASS_ANNOTATION: "true" } },
+                "spec": { "controller": INGRESS_CONTROLLER },
+            }))
+        });
+        let referenced = input.of_kind("Service").chain(input.of_kind("Secret")).cloned();
+        Ok(Self {
+            configuration,
+            objects: classes.chain(referenced).chain(route_policies(input, selection)).collect(),
+            placeholders: Placeholders::new(input)?,
+            loader,
+        })
+    }
+
+    /// Renders the objects with `context` as `extraContext`.
+    pub(crate) fn render(&mut self, context: &Value, objects: &[Arc<RawObject>]) -> anyhow::Result<Rendering> {
+        loop {
+            let mut rendering = self.render_once(context, objects)?;
+            if !self.placeholders.absorb(&mut rendering.findings) {
+                return Ok(rendering);
+            }
+        }
+    }
+
+    fn render_once(&self, context: &Value, given: &[Arc<RawObject>]) -> anyhow::Result<Rendering> {
+        let candidate = self.with_context(context).candidate().map_err(failed)?;
+        let objects = self.objects.iter().chain(given).cloned().chain(self.placeholders.objects());
+        let loaded = Loaded { objects: objects.map(RawChange::Upsert).collect(), candidate, findings: Vec::new() };
+        let prepared = loaded.prepare(&self.loader).map_err(failed)?;
+        let _progress = output::progress("rendering");
+        let (snapshot, mut memo) = (prepared.store.snapshot(), Memo::default());
+        let output = prepared
+            .pipeline()
+            .execute(&snapshot, DYNAMIC_BACKENDS, Exclusions::default(), &mut memo, offline::now())
+            .map_err(|error| failed(error.findings))?;
+        let findings = offline::merged(output.findings, prepared.store.findings());
+        Ok(Rendering { rendered: output.rendered, loaded, prepared, findings })
+    }
+
+    /// Returns the configuration with these settings, and with the libraries that they need.
+    fn with_context(&self, context: &Value) -> ConfigObjects {
+        let patch = |config: &Arc<RawObject>| {
+            let mut value = config.value();
+            let spec = &mut value["spec"];
+            spec["extraContext"] = context.clone();
+            spec["extraContext"]["ingress_controller"] = INGRESS_CONTROLLER.into();
+            let mut libraries: Vec<_> = items(&spec["libraryRefs"]).cloned().collect();
+            for (setting, name) in
+                [("tcp_services", "tcp"), ("shared_gateways", "annotations"), ("shared_gateways", "gateway")]
+            {
+                if context.get(setting).is_some() && libraries.iter().all(|library| library["name"] != name) {
+                    libraries.push(json!({ "name": name, "bundled": true }));
+                }
+            }
+            spec["libraryRefs"] = libraries.into();
+            object(&value)
+        };
+        let mut configuration = self.configuration.clone();
+        configuration.configs = configuration.configs.iter().filter_map(patch).collect();
+        configuration
+    }
+}
+
+/// Returns the RoutePolicies of the selected Ingresses, without the targets that the preview lacks.
+fn route_policies<'a>(input: &'a Input, selection: &'a Selection) -> impl Iterator<Item = Arc<RawObject>> {
+    input.custom().filter(|object| is_route_policy(object)).filter_map(|policy| {
+        let is_selected = |target: &&Value| {
+            let mut ingresses = selection.ingresses.iter().map(|ingress| &ingress.object);
+            target["kind"] == "Ingress"
+                && ingresses.any(|it| it.namespace == policy.namespace && target["name"] == *it.name)
+        };
+        let mut value = policy.value();
+        let targets: Vec<_> = items(&value["spec"]["targetRefs"]).filter(is_selected).cloned().collect();
+        if targets.is_empty() {
+            return None;
+        }
+        value["spec"]["targetRefs"] = targets.into();
+        RawObject::new(&value, &policy.namespace, policy.source.clone()).map(Arc::new)
+    })
+}
+
+fn failed(findings: Vec<Finding>) -> anyhow::Error {
+    let lines: String = findings.iter().map(|finding| format!("\n  {}", printable(&finding.to_string()))).collect();
+    anyhow!("the Ingresses cannot be rendered with these settings:{lines}")
+}

@@ -1,0 +1,306 @@
+//! Combines the classes of keys, the findings and the differences into a verdict for each Ingress.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use haptic_model::{Finding, FindingCode, ObjectRef, Severity};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::{
+    controller::Controller,
+    difference::{Difference, Harm},
+    input::{Input, is_name_character, split_name},
+    selection::{Ingress, Selection},
+    vocabulary::{Class, KeyReport, Vocabularies, name_of},
+};
+
+/// The result of the command, and the layout of its JSON output.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Report {
+    pub(crate) summary: Summary,
+    /// The differences that apply to every Ingress, ordered by harm.
+    pub(crate) differences: Vec<Difference>,
+    /// The Deployment or DaemonSet of the controller.
+    pub(crate) controller: Option<String>,
+    pub(crate) config_map: Option<String>,
+    pub(crate) ingresses: Vec<IngressReport>,
+    /// The keys of the ConfigMap and the flags of the controller.
+    pub(crate) settings: Vec<KeyReport>,
+    /// The findings that belong to none of `ingresses`, such as those about skipped manifests.
+    pub(crate) findings: Vec<FindingReport>,
+    pub(crate) notes: Vec<String>,
+    pub(crate) values: Value,
+}
+
+#[derive(Serialize)]
+pub(crate) struct IngressReport {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+    pub(crate) class: Option<String>,
+    pub(crate) verdict: MigrationVerdict,
+    /// Whether routes answer 403 because their access control cannot be enforced.
+    pub(crate) closed: bool,
+    /// Ordered by harm.
+    pub(crate) differences: Vec<Difference>,
+    pub(crate) keys: Vec<KeyReport>,
+    pub(crate) findings: Vec<FindingReport>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum MigrationVerdict {
+    Works,
+    Differs,
+    Unsupported,
+}
+
+#[derive(Serialize)]
+pub(crate) struct FindingReport {
+    pub(crate) severity: Severity,
+    pub(crate) reason: String,
+    pub(crate) message: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) hint: Option<String>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct Summary {
+    pub(crate) ingresses: usize,
+    pub(crate) works: usize,
+    pub(crate) differs: usize,
+    pub(crate) unsupported: usize,
+    pub(crate) closed: usize,
+    /// The number of Ingresses with at least one key.
+    pub(crate) annotated: usize,
+    pub(crate) keys: usize,
+    pub(crate) classes: Vec<ClassCount>,
+    /// The differences of single Ingresses, ordered by harm.
+    pub(crate) differences: Vec<Affected>,
+}
+
+/// The Ingresses that have one kind of difference.
+#[derive(Serialize)]
+pub(crate) struct Affected {
+    pub(crate) harm: Harm,
+    pub(crate) id: String,
+    /// As `NAMESPACE/NAME`.
+    pub(crate) ingresses: Vec<String>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct ClassCount {
+    pub(crate) class: Class,
+    /// The number of Ingresses whose worst key has this class.
+    pub(crate) ingresses: usize,
+    pub(crate) keys: usize,
+}
+
+pub(crate) const CLOSED: &str = "RouteClosed";
+/// The starts of the findings that only list the keys of the classes `no-effect`, `unknown` and `skipped`.
+const IGNORED_KEYS: [&str; 2] = ["annotations without effect:", "annotations of another ingress controller have no"];
+pub(crate) const LESS_PROTECTED: &str = "LessProtected";
+pub(crate) const NOT_PERMITTED: &str = "ReferenceNotPermitted";
+
+// === impl Report ===
+
+impl Report {
+    pub(crate) fn new(
+        controller: Controller,
+        settings: Vec<KeyReport>,
+        ingresses: Vec<IngressReport>,
+        differences: Vec<Difference>,
+        findings: &[Finding],
+        notes: Vec<String>,
+        values: Value,
+    ) -> Self {
+        let located = |finding: &Finding| {
+            let mut report = FindingReport::new(finding);
+            report.message = Finding { hint: None, ..finding.clone() }.to_string();
+            // An Ingress that lost to another one of its name was not checked.
+            if finding.code == FindingCode::DuplicateObject && finding.object.as_ref().is_some_and(is_ingress) {
+                report.severity = Severity::Error;
+                report.hint = Some("check the two files separately".to_owned());
+            }
+            report
+        };
+        Self {
+            controller: controller.workload,
+            config_map: controller.config_map,
+            summary: Summary::new(&ingresses),
+            differences,
+            ingresses,
+            settings,
+            findings: findings.iter().map(located).collect(),
+            notes,
+            values,
+        }
+    }
+
+    pub(crate) fn passes(&self) -> bool {
+        self.summary.unsupported == 0
+            && self.settings.iter().all(|setting| setting.class != Class::Unsupported)
+            && self.findings.iter().all(|finding| finding.severity != Severity::Error)
+    }
+}
+
+// === impl IngressReport ===
+
+impl IngressReport {
+    /// Returns a report for each Ingress, and the findings that belong to none of them.
+    pub(crate) fn all(
+        selection: &Selection,
+        findings: Vec<Finding>,
+        mut differences: BTreeMap<ObjectRef, Vec<Difference>>,
+        vocabularies: &Vocabularies,
+    ) -> (Vec<Self>, Vec<Finding>) {
+        let mut by_object: BTreeMap<Option<ObjectRef>, Vec<Finding>> = BTreeMap::new();
+        for finding in findings {
+            by_object.entry(finding.object.clone()).or_default().push(finding);
+        }
+        let report = |ingress: &Ingress| {
+            let findings = by_object.remove(&Some(ingress.object.reference())).unwrap_or_default();
+            let differences = differences.remove(&ingress.object.reference()).unwrap_or_default();
+            Self::new(ingress, findings, differences, vocabularies)
+        };
+        let reports = selection.ingresses.iter().map(report).collect();
+        (reports, by_object.into_values().flatten().collect())
+    }
+
+    fn new(
+        ingress: &Ingress,
+        mut findings: Vec<Finding>,
+        differences: Vec<Difference>,
+        vocabularies: &Vocabularies,
+    ) -> Self {
+        let annotations = &ingress.annotations;
+        let mut keys: Vec<_> = annotations.keys().filter_map(|key| vocabularies.classify(key, annotations)).collect();
+        for key in keys.iter_mut().filter(|key| key.class != Class::Unsupported) {
+            if findings.iter().any(|finding| key_of(finding) == Some(&*key.key) && is_rejection(finding)) {
+                (key.class, key.detail) = (Class::Unsupported, None);
+            }
+            let is_cause = differences.iter().flat_map(|it| &it.keys).any(|name| name == name_of(&key.key));
+            if key.class == Class::Approximated && !is_cause {
+                (key.class, key.detail) = (Class::Supported, None);
+            }
+        }
+        findings.retain(|finding| !IGNORED_KEYS.iter().any(|start| finding.message.starts_with(start)));
+
+        let has_unsupported_key = keys.iter().any(|key| key.class == Class::Unsupported);
+        let closed = findings.iter().any(|finding| finding.reason() == CLOSED);
+        // ingress-nginx also gives a contested route to the older Ingress.
+        let is_error = |it: &Finding| is_rejection(it) && it.code != FindingCode::RouteConflict;
+        let verdict = if closed || has_unsupported_key || findings.iter().any(is_error) {
+            MigrationVerdict::Unsupported
+        } else if differences.is_empty() {
+            MigrationVerdict::Works
+        } else {
+            MigrationVerdict::Differs
+        };
+        Self {
+            namespace: ingress.object.namespace.to_string(),
+            name: ingress.object.name.to_string(),
+            class: ingress.class.clone(),
+            verdict,
+            closed,
+            differences,
+            keys,
+            findings: findings.iter().map(FindingReport::new).collect(),
+        }
+    }
+}
+
+/// Returns notes about the objects that could not be read.
+pub(crate) fn missing_input(input: &Input, controller: &Controller, vocabularies: &Vocabularies) -> Vec<String> {
+    let mut notes = Vec::new();
+    let unread: Vec<_> = ["Service", "Secret"].into_iter().filter(|kind| input.is_unread(kind)).collect();
+    if !unread.is_empty() {
+        notes.push(format!("{}s were not read, so references to them were not checked.", unread.join("s and ")));
+    }
+    if vocabularies.nginx_prefix().is_some() {
+        if controller.config_map.is_none() {
+            notes.push(format!(
+                "The ConfigMap {} was not found, so its defaults are assumed. Select it with --configmap.",
+                controller.get("--configmap").unwrap_or("of ingress-nginx")
+            ));
+        }
+        if controller.workload.is_none() {
+            notes
+                .push("The Deployment or DaemonSet of ingress-nginx was not found, so its flags were not read.".into());
+        }
+    }
+    notes
+}
+
+/// Returns the annotation that a finding names as its cause.
+pub(crate) fn key_of(finding: &Finding) -> Option<&str> {
+    let (_, rest) = finding.message.split_once("annotation ")?;
+    let key = rest.split(|it: char| !it.is_ascii_alphanumeric() && !"-_./".contains(it)).next()?;
+    // A key may have no prefix, so the caller compares the result with its own keys.
+    Some(key)
+}
+
+/// Returns the `NAMESPACE/NAME` that follows `kind` in a message.
+pub(crate) fn referenced<'a>(message: &'a str, kind: &str) -> Option<&'a str> {
+    message.split(&format!("{kind} ")).skip(1).find_map(|rest| {
+        let name = rest.split(|it| it != '/' && !is_name_character(it)).next()?.trim_end_matches('.');
+        split_name(name).map(|_| name)
+    })
+}
+
+/// Returns whether a finding means that its cause is not applied, or only in part.
+pub(crate) fn is_rejection(finding: &Finding) -> bool {
+    matches!(finding.reason(), "UnsupportedAnnotation" | "UntranslatedSnippet") || finding.severity == Severity::Error
+}
+
+/// Creates a finding that only this command reports.
+pub(crate) fn finding(ingress: &Ingress, severity: Severity, reason: &str, message: String) -> Finding {
+    let finding = Finding::warning(FindingCode::TemplateWarning, message).about(Some(ingress.object.reference()));
+    Finding { severity, reason: Some(reason.into()), ..finding }
+}
+
+fn is_ingress(object: &ObjectRef) -> bool {
+    &*object.kind == "Ingress"
+}
+
+// === impl FindingReport ===
+
+impl FindingReport {
+    fn new(finding: &Finding) -> Self {
+        let (message, hint) = (finding.message.clone(), finding.hint.clone());
+        Self { severity: finding.severity, reason: finding.reason().to_owned(), message, hint }
+    }
+}
+
+// === impl Summary ===
+
+impl Summary {
+    fn new(ingresses: &[IngressReport]) -> Self {
+        let with = |verdict| ingresses.iter().filter(|ingress| ingress.verdict == verdict).count();
+        let keys = || ingresses.iter().flat_map(|ingress| &ingress.keys).map(|key| key.class);
+        let worst = || ingresses.iter().filter_map(|ingress| ingress.keys.iter().map(|key| key.class).max());
+        let count = |class| ClassCount {
+            class,
+            ingresses: worst().filter(|other| *other == class).count(),
+            keys: keys().filter(|other| *other == class).count(),
+        };
+        let mut affected: BTreeMap<_, Vec<String>> = BTreeMap::new();
+        for ingress in ingresses {
+            for kind in ingress.differences.iter().map(|it| (it.harm, &it.id)).collect::<BTreeSet<_>>() {
+                affected.entry(kind).or_default().push(format!("{}/{}", ingress.namespace, ingress.name));
+            }
+        }
+        let affected = affected.into_iter().map(|((harm, id), ingresses)| Affected { harm, id: id.clone(), ingresses });
+        Self {
+            differences: affected.collect(),
+            ingresses: ingresses.len(),
+            works: with(MigrationVerdict::Works),
+            differs: with(MigrationVerdict::Differs),
+            unsupported: with(MigrationVerdict::Unsupported),
+            closed: ingresses.iter().filter(|ingress| ingress.closed).count(),
+            annotated: worst().count(),
+            keys: keys().count(),
+            classes: Class::ALL.into_iter().map(count).collect(),
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Selects the Ingresses by class, and derives the chart values that serve them beside their current controller.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use anyhow::ensure;
+use haptic_store::RawObject;
+use serde_json::{Value, json};
+
+use super::{
+    controller::{Controller, DEFAULT_CONTROLLER_CLASS},
+    gateways::Gateways,
+    input::{Input, is_name_character, items, texts},
+};
+
+pub(crate) struct Selection {
+    /// Sorted by namespace and name.
+    pub(crate) ingresses: Vec<Ingress>,
+    /// The Ingresses of other classes that have the controller of a selected one. haptic serves them too.
+    pub(crate) also_served: Vec<Ingress>,
+    /// The existing IngressClasses by name.
+    classes: BTreeMap<String, IngressClass>,
+}
+
+pub(crate) struct Ingress {
+    pub(crate) object: Arc<RawObject>,
+    pub(crate) class: Option<String>,
+    pub(crate) annotations: BTreeMap<String, String>,
+    pub(crate) spec: Value,
+    pub(crate) created: Option<String>,
+}
+
+struct IngressClass {
+    controller: String,
+    is_default: bool,
+}
+
+pub(crate) const DEFAULT_CLASS_ANNOTATION: &str = "ingressclass.kubernetes.io/is-default-class";
+
+// === impl Selection ===
+
+impl Selection {
+    /// Selects the Ingresses of the `wanted` classes, or all if there are none. The selection is empty only if
+    /// `gateways` is not.
+    pub(crate) fn new(
+        input: &Input,
+        wanted: &[String],
+        controller: &Controller,
+        gateways: &Gateways<'_>,
+    ) -> anyhow::Result<Self> {
+        let classes = input.of_kind("IngressClass").map(|object| (object.name.to_string(), IngressClass::read(object)));
+        let ingresses = input.of_kind("Ingress").map(Ingress::read).collect();
+        let mut selection = Self { ingresses, also_served: Vec::new(), classes: classes.collect() };
+        ensure!(
+            !selection.ingresses.is_empty() || gateways.exist(),
+            "found no Ingress or Gateway; check the path or --context"
+        );
+        let used = selection.class_names();
+        for class in wanted {
+            ensure!(
+                used.contains(class.as_str())
+                    || selection.classes.contains_key(class)
+                    || gateways.classes.contains(class),
+                "nothing has the class `{class}`; set --class to one of {used:?}"
+            );
+        }
+        if !wanted.is_empty() {
+            let takes_classless = controller.switch("--watch-ingress-without-class") == Some(true)
+                || wanted.iter().any(|name| selection.classes.get(name).is_some_and(|class| class.is_default));
+            let is_wanted = |it: &Ingress| it.class.as_ref().map_or(takes_classless, |name| wanted.contains(name));
+            let (selected, mut others): (Vec<_>, Vec<_>) = selection.ingresses.drain(..).partition(is_wanted);
+            let controllers: Vec<_> = wanted.iter().filter_map(|name| selection.controller_of(Some(name))).collect();
+            others
+                .retain(|it| selection.controller_of(it.class.as_deref()).is_some_and(|it| controllers.contains(&it)));
+            (selection.ingresses, selection.also_served) = (selected, others);
+            ensure!(
+                !selection.ingresses.is_empty() || !gateways.classes.is_empty(),
+                "no Ingress has the class {}; correct --class",
+                wanted.join(" or ")
+            );
+        }
+        selection.ingresses.sort_by_key(|ingress| ingress.object.reference());
+        Ok(selection)
+    }
+
+    pub(crate) fn class_names(&self) -> BTreeSet<&str> {
+        self.ingresses.iter().filter_map(|ingress| ingress.class.as_deref()).collect()
+    }
+
+    /// Returns whether a selected class belongs to ingress-nginx, by its controller or else by its name.
+    pub(crate) fn has_nginx_class(&self) -> bool {
+        self.class_names().into_iter().any(|name| match self.classes.get(name) {
+            Some(class) => class.controller == DEFAULT_CONTROLLER_CLASS,
+            None => name == "nginx",
+        })
+    }
+
+    /// Returns the chart values that serve the most used class while its controller still runs. Adds a note about the
+    /// selected Ingresses that they do not cover.
+    pub(crate) fn chart_values(&self, input: &Input, controller: &Controller, notes: &mut Vec<String>) -> Value {
+        let count = |name: Option<&str>| self.ingresses.iter().filter(|it| it.class.as_deref() == name).count();
+        let controller_of =
+            |name: &str| self.classes.get(name).map_or(controller.controller_class(), |it| it.controller.as_str());
+        let default = self.classes.iter().find(|(_, class)| class.is_default).map(|(name, _)| name.as_str());
+        let used = self.class_names();
+        let rank = |name: &&str| (controller_of(name) == controller.controller_class(), count(Some(*name)));
+        // The class annotation may hold text that no IngressClass can have as its name.
+        let names = used.iter().copied().filter(|name| name.chars().all(is_name_character));
+        let main = names.max_by_key(rank).or(default).unwrap_or(controller.class_name());
+        let is_served = |name: &str| self.classes.contains_key(name) && controller_of(name) == controller_of(main);
+
+        let are_classes_known = !input.is_unread("IngressClass");
+        let create = are_classes_known && !self.classes.contains_key(main);
+        let class = json!({ "create": create, "name": main, "controller": controller_of(main) });
+        let (mut extra, others): (Vec<&str>, Vec<&str>) =
+            used.iter().copied().filter(|name| *name != main).partition(|name| is_served(name));
+        if !are_classes_known {
+            notes.push(format!(
+                "IngressClasses were not read. The values assume that the IngressClass {main} exists, with the controller {}.",
+                controller_of(main)
+            ));
+        }
+        if !others.is_empty() {
+            notes.push(format!(
+                "The classes {} were checked together with {main}, but the values do not serve them. Check each with --class.",
+                others.join(", ")
+            ));
+        }
+        if default.is_some_and(is_served) {
+            extra.push("");
+        } else if count(None) > 0 {
+            notes.push(format!(
+                "haptic serves Ingresses without a class ({} here) only if {main} is the default IngressClass. Give them a \
+                 class, or annotate the IngressClass with {DEFAULT_CLASS_ANNOTATION}=true.",
+                count(None)
+            ));
+        }
+        // Until the traffic has moved, the Ingresses' status and admission belong to the old controller.
+        let mut webhook = json!({ "enabled": false });
+        if !extra.is_empty() {
+            webhook["extraIngressClasses"] = json!(extra);
+        }
+        json!({ "ingressClass": class, "ingressStatus": { "fromService": false }, "webhook": webhook })
+    }
+
+    /// Returns the controller of the IngressClass with this name, or of the default one.
+    pub(crate) fn controller_of(&self, name: Option<&str>) -> Option<&str> {
+        let class = name.map_or_else(|| self.classes.values().find(|it| it.is_default), |name| self.classes.get(name));
+        class.map(|class| class.controller.as_str())
+    }
+}
+
+// === impl Ingress ===
+
+impl Ingress {
+    /// Returns the host and the path object of every route. The host is empty if the rule has none.
+    pub(crate) fn routes(&self) -> impl Iterator<Item = (&str, &Value)> {
+        items(&self.spec["rules"]).flat_map(|rule| {
+            items(&rule["http"]["paths"]).map(move |path| (rule["host"].as_str().unwrap_or_default(), path))
+        })
+    }
+
+    /// Returns the hosts of all rules, also of those without paths.
+    pub(crate) fn hosts(&self) -> BTreeSet<&str> {
+        items(&self.spec["rules"]).map(|rule| rule["host"].as_str().unwrap_or_default()).collect()
+    }
+
+    pub(crate) fn has_default_backend(&self) -> bool {
+        !self.spec["defaultBackend"].is_null()
+    }
+
+    /// Returns the namespace and name of every backend's Service.
+    pub(crate) fn services(&self) -> impl Iterator<Item = (&str, &str)> {
+        let backends = self.routes().map(|(_, path)| &path["backend"]).chain([&self.spec["defaultBackend"]]);
+        backends.filter_map(|backend| Some((&*self.object.namespace, backend["service"]["name"].as_str()?)))
+    }
+
+    fn read(object: &Arc<RawObject>) -> Self {
+        let mut value = object.value();
+        let annotations = texts(&value["metadata"]["annotations"]);
+        let field = value["spec"]["ingressClassName"].as_str().filter(|name| !name.is_empty()).map(str::to_owned);
+        let class = field.or_else(|| annotations.get("kubernetes.io/ingress.class").cloned());
+        let class = class.filter(|name| !name.is_empty());
+        let created = value["metadata"]["creationTimestamp"].as_str().map(str::to_owned);
+        Self { object: Arc::clone(object), class, annotations, spec: value["spec"].take(), created }
+    }
+}
+
+// === impl IngressClass ===
+
+impl IngressClass {
+    fn read(object: &RawObject) -> Self {
+        let value = object.value();
+        Self {
+            controller: value["spec"]["controller"].as_str().unwrap_or_default().to_owned(),
+            is_default: value["metadata"]["annotations"][DEFAULT_CLASS_ANNOTATION] == "true",
+        }
+    }
+}

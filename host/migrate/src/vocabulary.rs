@@ -1,0 +1,314 @@
+//! Classes annotation keys by the tables of the bundled libraries. The plugin `routes` decides which row reads a key.
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+use haptic_pipeline::{
+    config::BUNDLED_LIBRARIES,
+    plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader},
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{
+    controller::Controller,
+    input::{Input, texts},
+    selection::{Ingress, Selection},
+};
+
+/// The vocabularies that the objects need.
+pub(crate) struct Vocabularies {
+    /// By rank.
+    used: Vec<Vocabulary>,
+    plugin: BuiltinPlugin,
+    /// The first failure of the plugin, which invalidates the report.
+    error: RefCell<Option<BuiltinError>>,
+}
+
+/// The plugin's result for one key.
+#[derive(Default, Deserialize)]
+struct Resolution {
+    rank: Option<i64>,
+    winner: Option<String>,
+}
+
+/// An entry of the setting `annotation_vocabularies`.
+#[derive(Deserialize)]
+struct Vocabulary {
+    #[serde(skip)]
+    library: &'static str,
+    rank: i64,
+    prefixes: Vec<String>,
+    #[serde(default)]
+    fallback_prefixes: Vec<String>,
+    keys: BTreeMap<String, AnnotationKey>,
+}
+
+#[derive(Deserialize, Serialize)]
+struct AnnotationKey {
+    option: Option<String>,
+    #[serde(default)]
+    class: Class,
+    text: String,
+    difference: Option<String>,
+    #[serde(default)]
+    harmless: Vec<String>,
+    #[serde(default)]
+    access: bool,
+}
+
+/// The support for a key, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Class {
+    #[default]
+    Supported,
+    /// Another key of the Ingress takes precedence.
+    Skipped,
+    /// The original controller ignores the key too.
+    Unknown,
+    NoEffect,
+    Approximated,
+    Unsupported,
+}
+
+/// The class of an annotation or a global setting.
+#[derive(Clone, Serialize)]
+pub(crate) struct KeyReport {
+    pub(crate) key: String,
+    pub(crate) class: Class,
+    /// The difference, or the reason for the class.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) detail: Option<String>,
+    /// The chart values that replace a global setting.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) values: Vec<String>,
+}
+
+pub(crate) const NGINX: &str = "ingress-nginx";
+pub(crate) const HAPROXYTECH: &str = "haproxytech";
+pub(crate) const HAPROXY_INGRESS: &str = "haproxy-ingress";
+const NATIVE: &str = "annotations";
+/// The fallback prefix that stands for keys without one.
+const NO_PREFIX: &str = "/";
+/// The ends of the prefixes of ingress controllers, for keys that no loaded library reads.
+const CONTROLLER_DOMAINS: [&str; 6] =
+    ["ingress.kubernetes.io", "haproxy.com", "nginx.org", "nginx.com", "konghq.com", "projectcontour.io"];
+
+// === impl Vocabularies ===
+
+impl Vocabularies {
+    /// Selects the vocabularies of the controllers. `known` has the library for each Ingress whose controller is known.
+    /// For the others, their keys decide.
+    pub(crate) fn used_by(
+        input: &Input,
+        selection: &Selection,
+        controller: &Controller,
+        known: &[Option<&str>],
+        loader: &PluginLoader,
+    ) -> Self {
+        let unknown =
+            || selection.ingresses.iter().zip(known).filter(|(_, it)| it.is_none()).map(|(ingress, _)| ingress);
+        let mut keys: Vec<String> = unknown().flat_map(|it| it.annotations.keys().cloned()).collect();
+        let backends: BTreeSet<_> = unknown().flat_map(Ingress::services).collect();
+        let may_be_nginx = unknown().next().is_some() && (controller.is_found() || selection.has_nginx_class());
+        for service in input.of_kind("Service").filter(|it| backends.contains(&(&*it.namespace, &*it.name))) {
+            keys.extend(texts(&service.value()["metadata"]["annotations"]).into_keys());
+        }
+        let is_used = |prefixes: &[String]| keys.iter().any(|key| strip(prefixes, key).is_some());
+        let (used, unused): (Vec<_>, Vec<_>) = bundled(controller).into_iter().partition(|vocabulary| {
+            vocabulary.library == NATIVE
+                || known.contains(&Some(vocabulary.library))
+                || is_used(&vocabulary.prefixes)
+                || (!selection.has_nginx_class()
+                    && keys.iter().any(|key| vocabulary.unprefixed(key).is_some_and(|entry| entry.access)))
+                || (vocabulary.library == NGINX && may_be_nginx)
+        });
+        let mut this = Self { used, plugin: BuiltinPlugin::new(loader, "routes"), error: RefCell::default() };
+        // Several controllers share the fallback prefix, so it selects a vocabulary only if nothing else does.
+        if this.used.iter().all(|vocabulary| vocabulary.library == NATIVE) {
+            let prefixed = keys.iter().filter(|key| key.contains('/')).map(|key| (key.clone(), String::new()));
+            let rank = this.resolve(&unused, &prefixed.collect()).into_values().find_map(|it| it.rank);
+            this.used.extend(unused.into_iter().filter(|vocabulary| Some(vocabulary.rank) == rank));
+        }
+        this
+    }
+
+    /// Fails if any call of the plugin has failed.
+    pub(crate) fn check(&self) -> Result<(), BuiltinError> {
+        self.error.take().map_or(Ok(()), Err)
+    }
+
+    /// Returns the chart value `libraries`.
+    pub(crate) fn libraries(&self) -> Vec<&'static str> {
+        // Every other vocabulary loads the native one.
+        let needed = self.used.iter().map(|it| it.library).filter(|library| *library != NATIVE || self.used.len() == 1);
+        ["base", "ssl", "ingress"].into_iter().chain(needed).collect()
+    }
+
+    /// Returns the libraries whose keys an Ingress has, or else the one whose defaults it gets.
+    pub(crate) fn libraries_of(&self, ingress: &Ingress) -> Vec<&'static str> {
+        let foreign = || self.used.iter().filter(|vocabulary| vocabulary.library != NATIVE);
+        let is_used = |it: &&Vocabulary| ingress.annotations.keys().any(|key| strip(&it.prefixes, key).is_some());
+        let used: Vec<_> = foreign().filter(is_used).map(|vocabulary| vocabulary.library).collect();
+        if used.is_empty() { vec![foreign().next().map_or(NATIVE, |vocabulary| vocabulary.library)] } else { used }
+    }
+
+    /// Returns the prefix of ingress-nginx's keys, if its vocabulary is used.
+    pub(crate) fn nginx_prefix(&self) -> Option<&str> {
+        self.used.iter().find(|vocabulary| vocabulary.library == NGINX)?.prefixes.first().map(String::as_str)
+    }
+
+    /// Returns a name under the main prefix of a library.
+    pub(crate) fn key_of(&self, library: &str, name: &str) -> String {
+        let prefix = self.used.iter().find(|it| it.library == library).and_then(|it| it.prefixes.first());
+        format!("{}{name}", prefix.map_or("", String::as_str))
+    }
+
+    /// Returns the text of a name under any prefix of a library, unless it is empty.
+    pub(crate) fn text_of<'a>(
+        &self,
+        library: &str,
+        name: &str,
+        annotations: &'a BTreeMap<String, String>,
+    ) -> Option<&'a str> {
+        let vocabulary = self.used.iter().find(|vocabulary| vocabulary.library == library)?;
+        let prefixes = vocabulary.prefixes.iter().chain(&vocabulary.fallback_prefixes);
+        let mut texts =
+            prefixes.filter_map(|it| annotations.get(&format!("{}{name}", it.trim_start_matches(NO_PREFIX))));
+        texts.next().map(|text| text.trim()).filter(|text| !text.is_empty())
+    }
+
+    /// Classes one of `annotations` by the tables alone. Returns `None` if it is not meant for an ingress controller.
+    pub(crate) fn classify(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<KeyReport> {
+        let report = |class, detail: &str| Some(KeyReport::new(key, class, Some(detail.to_owned())));
+        let prefixes = || self.used.iter().flat_map(|vocabulary| &vocabulary.prefixes);
+        let resolution = self.resolve(&self.used, annotations).remove(key).unwrap_or_default();
+        if let Some(winner) = &resolution.winner {
+            return report(Class::Skipped, &format!("{winner} applies instead."));
+        }
+        let Some(entry) = self.row(key, &resolution) else {
+            let domain = key.split_once('/')?.0;
+            return if prefixes().any(|prefix| key.starts_with(prefix)) {
+                report(Class::Unknown, "The controller of this prefix does not know the key either.")
+            } else if CONTROLLER_DOMAINS.iter().any(|end| domain.ends_with(end)) {
+                report(Class::Unknown, "No loaded library reads this key.")
+            } else {
+                None
+            };
+        };
+        let text = annotations.get(key).map(|text| text.trim().to_lowercase()).unwrap_or_default();
+        match entry.class {
+            Class::Supported => Some(KeyReport::new(key, Class::Supported, None)),
+            Class::Unsupported if text.is_empty() || entry.harmless.contains(&text) => {
+                report(Class::NoEffect, "This value leaves the feature off.")
+            }
+            class => report(class, &without_links(entry.difference.as_ref().unwrap_or(&entry.text))),
+        }
+    }
+
+    /// Returns the option that one of `annotations` sets.
+    pub(crate) fn option<'a>(&'a self, key: &'a str, annotations: &BTreeMap<String, String>) -> Option<&'a str> {
+        self.row(key, self.resolve(&self.used, annotations).get(key)?)?.option.as_deref().or(key.rsplit('/').next())
+    }
+
+    pub(crate) fn restricts_access(&self, key: &str) -> bool {
+        let resolution = self.resolve(&self.used, &[(key.to_owned(), String::new())].into()).remove(key);
+        self.row(key, &resolution.unwrap_or_default()).is_some_and(|entry| entry.access)
+    }
+
+    fn row(&self, key: &str, resolution: &Resolution) -> Option<&AnnotationKey> {
+        self.used.iter().find(|vocabulary| Some(vocabulary.rank) == resolution.rank)?.keys.get(name_of(key))
+    }
+
+    fn resolve(&self, tables: &[Vocabulary], annotations: &BTreeMap<String, String>) -> BTreeMap<String, Resolution> {
+        let reduced = |Vocabulary { rank, prefixes, fallback_prefixes, keys, .. }: &Vocabulary| {
+            let rows: BTreeMap<_, _> = annotations.keys().filter_map(|key| keys.get_key_value(name_of(key))).collect();
+            json!({ "rank": rank, "prefixes": prefixes, "fallback_prefixes": fallback_prefixes, "keys": rows })
+        };
+        // Without the values, Ingresses with the same keys share a cached result.
+        let keys: BTreeMap<_, _> = annotations.keys().map(|key| (key, "")).collect();
+        let input = json!({ "annotations": keys, "tables": tables.iter().map(reduced).collect::<Value>() });
+        self.plugin.call("haptic_annotation_precedence", &input).unwrap_or_else(|error| {
+            self.error.borrow_mut().get_or_insert(error);
+            BTreeMap::new()
+        })
+    }
+}
+
+// === impl Vocabulary ===
+
+impl Vocabulary {
+    /// Returns the entry for a key without a prefix, if the vocabulary reads those.
+    fn unprefixed(&self, key: &str) -> Option<&AnnotationKey> {
+        self.keys.get(key).filter(|_| self.fallback_prefixes.iter().any(|prefix| prefix == NO_PREFIX))
+    }
+}
+
+pub(crate) fn name_of(key: &str) -> &str {
+    key.rsplit('/').next().unwrap_or(key)
+}
+
+fn bundled(controller: &Controller) -> Vec<Vocabulary> {
+    let mut all = Vec::new();
+    for library in BUNDLED_LIBRARIES.iter().filter(|library| library.text.contains("annotation_vocabularies:")) {
+        let manifest = library.object().value();
+        let tables = manifest["spec"]["extraContext"]["annotation_vocabularies"].as_object();
+        for table in tables.into_iter().flat_map(serde_json::Map::values) {
+            let mut vocabulary = Vocabulary::deserialize(table).expect("a bundled table is valid");
+            vocabulary.library = library.name;
+            if let Some(prefix) = controller.get("--annotations-prefix").filter(|_| library.name == NGINX) {
+                vocabulary.prefixes = vec![format!("{prefix}/")];
+            }
+            all.push(vocabulary);
+        }
+    }
+    all.sort_by_key(|vocabulary| vocabulary.rank);
+    all
+}
+
+fn strip<'a>(prefixes: &[String], key: &'a str) -> Option<&'a str> {
+    prefixes.iter().find_map(|prefix| key.strip_prefix(prefix.as_str()))
+}
+
+/// Replaces each Markdown link with its text.
+fn without_links(markdown: &str) -> String {
+    let parts =
+        markdown.split_once("](").and_then(|(head, tail)| Some((head.rsplit_once('[')?, tail.split_once(')')?)));
+    match parts {
+        Some(((before, text), (_, after))) => format!("{before}{text}{}", without_links(after)),
+        None => markdown.to_owned(),
+    }
+}
+
+// === impl KeyReport ===
+
+impl KeyReport {
+    pub(crate) fn new(key: &str, class: Class, detail: Option<String>) -> Self {
+        Self { key: key.to_owned(), class, detail, values: Vec::new() }
+    }
+}
+
+// === impl Class ===
+
+impl Class {
+    /// The classes in the order of the summary.
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Supported, Self::Approximated, Self::NoEffect, Self::Unknown, Self::Skipped, Self::Unsupported];
+}
+
+impl fmt::Display for Class {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Supported => "supported",
+            Self::Skipped => "skipped",
+            Self::Unknown => "unknown",
+            Self::NoEffect => "no effect",
+            Self::Approximated => "approximated",
+            Self::Unsupported => "unsupported",
+        })
+    }
+}

@@ -1,0 +1,149 @@
+//! `haptic plugin build`, which builds the component named in `plugin.yaml`.
+
+mod go;
+mod javascript;
+mod python;
+mod rust;
+mod tool;
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
+
+use anyhow::{Context as _, bail, ensure};
+use clap::{Args, ValueEnum};
+use haptic_api::PluginModule;
+use haptic_command::{
+    exit,
+    failure::{self, CheckFailed},
+    output::{self, OutputOption},
+};
+use haptic_plugin_testing::manifest::{Language, MANIFEST};
+use haptic_util::AtomicFile;
+use serde::Serialize;
+use serde_json::json;
+
+use crate::{module, project::Project, snippet::Snippet, tools_dir};
+
+#[derive(Args, Debug)]
+pub struct BuildOptions {
+    /// Project directory, containing plugin.yaml
+    #[arg(default_value = ".")]
+    dir: PathBuf,
+    /// Build a component that imports only haptic's own interfaces, like `pure: true` in plugin.yaml
+    #[arg(long)]
+    pure: bool,
+    #[command(flatten)]
+    output: OutputOption,
+}
+
+#[derive(Args, Debug)]
+pub struct ToolchainOptions {
+    /// Languages to install tools for
+    #[arg(value_enum, default_values_t = [Toolchain::Python, Toolchain::JavaScript])]
+    languages: Vec<Toolchain>,
+    #[command(flatten)]
+    output: OutputOption,
+}
+
+/// A language whose build tools haptic installs.
+#[derive(Clone, Copy, Debug, Serialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
+enum Toolchain {
+    Python,
+    #[value(name = "javascript")]
+    JavaScript,
+}
+
+/// The result of a build.
+enum BuildOutcome {
+    Built(Vec<u8>),
+    /// Compilation failed, and the compiler has printed its errors.
+    CompileFailed,
+}
+
+// === impl BuildOptions ===
+
+impl BuildOptions {
+    pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
+        let Project { dir, manifest } = Project::open(&self.dir)?;
+        let dir = dir.canonicalize().with_context(|| format!("resolving {}", dir.display()))?;
+        let pure = self.pure || manifest.pure;
+        let grants = manifest.request.clone().unwrap_or_default().grants;
+        if grants.clock || grants.random {
+            ensure!(
+                manifest.language != Language::Python,
+                "Python plugins have no clock and no random numbers; remove these grants from {MANIFEST}"
+            );
+            ensure!(!pure, "the grants `clock` and `random` need WASI; set `pure: false` in {MANIFEST}");
+        }
+        let outcome = match manifest.language {
+            Language::Rust => rust::build(&dir, pure)?,
+            Language::Python => python::build(&dir, &tools()?)?,
+            Language::Go => go::build(&dir)?,
+            Language::JavaScript => javascript::build(&dir, &tools()?, &grants)?,
+        };
+        let BuildOutcome::Built(bytes) = outcome else {
+            bail!(CheckFailed::new(format!("failed to build {}; see the errors above", manifest.name)));
+        };
+        let inspection = module::inspect("the built module", &bytes)?;
+        if inspection.contracts.is_empty() {
+            bail!(CheckFailed::new("the built component exports no haptic:plugin contract; export at least one"));
+        }
+        let path = dir.join(manifest.module());
+        write(&path, &bytes)?;
+        let path = path.canonicalize().with_context(|| format!("resolving {}", path.display()))?;
+        let path = path.display().to_string();
+        output::print_error(&format!("built {path}"));
+        let result = json!({ "path": path });
+        let module = PluginModule { file: Some(haptic_api::FileModule { path }), ..PluginModule::default() };
+        let snippet = Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None };
+        snippet.print(self.output, "", result)?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+// === impl ToolchainOptions ===
+
+impl ToolchainOptions {
+    pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
+        let tools = tools()?;
+        let (mut toolchains, mut code) = (Vec::new(), ExitCode::SUCCESS);
+        for language in self.languages {
+            let installed = match language {
+                Toolchain::Python => python::install(&tools),
+                Toolchain::JavaScript => javascript::install(&tools),
+            };
+            match installed {
+                Ok(dir) => {
+                    output::print_error(&format!("ready: {}", dir.display()));
+                    toolchains.push(json!({ "language": language, "directory": dir.display().to_string() }));
+                }
+                Err(error) => {
+                    let error = failure::without_repeats(&format!("{error:#}"));
+                    output::print_error(&format!("error: {error}"));
+                    toolchains.push(json!({ "language": language, "error": error }));
+                    code = ExitCode::from(exit::FAILED);
+                }
+            }
+        }
+        if self.output.is_json() {
+            output::print_json(&json!({ "toolchains": toolchains }))?;
+        }
+        Ok(code)
+    }
+}
+
+/// Returns the directory for build tools.
+fn tools() -> anyhow::Result<PathBuf> {
+    tools_dir().context("no home directory to install build tools in; set HAPTIC_CACHE to a directory")
+}
+
+/// Writes a file atomically.
+fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
+    let dir = path.parent().expect("the module path is inside the project");
+    fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
+    AtomicFile::new(path).mode(0o644).write(bytes).with_context(|| format!("writing {}", path.display()))
+}

@@ -1,0 +1,113 @@
+//! `haptic plugin push`, which uploads a component to an OCI registry.
+
+use std::{
+    env,
+    io::{self, Read as _},
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use haptic_api::{OciModule, PluginModule};
+use haptic_command::{
+    failure::CheckFailed,
+    output::{self, OutputOption},
+};
+use haptic_plugin_fetch::{ComponentNames, Credentials, FetchError, ImageReference, Limits, Transport, push};
+use haptic_plugin_testing::manifest::{MANIFEST, Manifest, check_name};
+use serde_json::json;
+
+use crate::{
+    login, module,
+    project::Project,
+    snippet::{Snippet, annotations_of, default_manifest},
+};
+
+/// The environment variable with the password for `--username`.
+const PASSWORD: &str = "HAPTIC_REGISTRY_PASSWORD";
+
+#[derive(Args, Debug)]
+#[command(allow_missing_positional = true, after_help = login::HELP)]
+pub struct PushOptions {
+    /// Project directory or component file
+    #[arg(default_value = ".", value_name = "DIR|FILE")]
+    plugin: PathBuf,
+    /// Registry, repository and tag, e.g. ghcr.io/acme/my-check:1.0.0
+    image: ImageReference,
+    /// Registry user, instead of the saved credentials; the password is read from HAPTIC_REGISTRY_PASSWORD or with --password-stdin
+    #[arg(long, value_name = "NAME")]
+    username: Option<String>,
+    /// Read the password from standard input
+    #[arg(long, requires = "username")]
+    password_stdin: bool,
+    #[command(flatten)]
+    output: OutputOption,
+}
+
+// === impl PushOptions ===
+
+impl PushOptions {
+    pub(crate) async fn run(self) -> anyhow::Result<ExitCode> {
+        let (path, manifest) = component(&self.plugin)?;
+        let bytes = module::read(&path)?;
+        let path = path.display().to_string();
+        let inspection = module::inspect(&path, &bytes)?;
+        if inspection.contracts.is_empty() || !inspection.refused_imports.is_empty() {
+            bail!(CheckFailed::new(format!(
+                "{path} would fail to load; run `haptic plugin inspect {path}` for details"
+            )));
+        }
+        let credentials = self.credentials().await?;
+        let (exports, imports) = (inspection.exports.clone(), inspection.imports.clone());
+        let names = ComponentNames { exports, imports, annotations: annotations_of(&manifest) };
+        let transport = Transport::new(Limits::default())?;
+        output::print_error(&format!("pushing {path} ({} bytes) to {}", bytes.len(), self.image));
+        let image = match push(&transport, &self.image, bytes.into(), &names, credentials.as_ref()).await {
+            Ok(pushed) => pushed.image.to_string(),
+            Err(FetchError { message, next_step, .. }) => bail!("pushing to {}: {message}; {next_step}", self.image),
+        };
+        let heading = format!(
+            "# pushed {image}\n# To sign it: cosign sign --key cosign.key {image}\n#   and set `cosignKey` below to the \
+             contents of cosign.pub\n"
+        );
+        let oci = OciModule { image: self.image.to_string(), pull_secret: None };
+        let module = PluginModule { oci: Some(oci), ..PluginModule::default() };
+        let snippet = Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None };
+        snippet.print(self.output, &heading, json!({ "image": image }))?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    async fn credentials(&self) -> anyhow::Result<Option<Credentials>> {
+        let Some(username) = &self.username else {
+            return Ok(login::saved_credentials(&self.image).await?.into_iter().next());
+        };
+        let password = if self.password_stdin {
+            let mut text = String::new();
+            io::stdin().read_to_string(&mut text).context("reading the password from standard input")?;
+            text.trim_end_matches(['\r', '\n']).to_owned()
+        } else {
+            let Ok(password) = env::var(PASSWORD) else {
+                bail!("no password for `{username}`; set {PASSWORD}, or use --password-stdin");
+            };
+            password
+        };
+        Ok(Some(Credentials::new(username, password)))
+    }
+}
+
+/// Returns the component's path and its manifest, which is synthesized for a bare component file.
+fn component(plugin: &Path) -> anyhow::Result<(PathBuf, Manifest)> {
+    if plugin.is_dir() {
+        let project = Project::open(plugin)?;
+        return Ok((project.module(), project.manifest));
+    }
+    let name = plugin.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+    check_name(&name).with_context(|| {
+        format!(
+            "the file name `{name}` is not a valid plugin name; push the project directory with its {MANIFEST} \
+             instead"
+        )
+    })?;
+    Ok((plugin.to_owned(), default_manifest(name)))
+}

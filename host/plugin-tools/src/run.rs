@@ -1,0 +1,178 @@
+//! `haptic plugin run`, which tries a plugin on files, on one request or on one filter call.
+
+mod filter;
+mod request;
+mod validator;
+
+use std::{path::PathBuf, process::ExitCode};
+
+use clap::Args;
+use haptic_command::{
+    exit,
+    failure::CheckFailed,
+    logging::{self, LogFormat},
+    offline,
+    output::{self, OutputOption},
+    plugin_host,
+};
+use haptic_model::{
+    Finding, FindingCode, Severity,
+    traits::{FailurePolicy, Now, PluginFailure, PluginFailureKind},
+};
+use haptic_plugin_host::{PluginSettings, Purity};
+use haptic_plugin_testing::{
+    manifest::{ManifestLimits, ManifestRequest},
+    request::DecisionText,
+};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+
+use crate::{
+    login, module,
+    serve::{self, ValidatorContract},
+    source::{Module, Origin, Verification},
+};
+
+/// Shows all of the plugin's own log messages, but not its failures, which are printed as findings.
+const LOG_FILTER: &str = "warn,haptic_plugin_host::call=debug,haptic_plugin_host::plugin=off";
+
+const EXAMPLES: &str = "Examples:
+  haptic plugin run error-file general/503.http
+  haptic plugin run . haproxy.cfg --data maps/host.map
+  haptic plugin run dist/my-filters.wasm --filter shorten --value 'Some text' --arg 4
+  haptic plugin run . --request https://shop.example/cart --header 'x-client-version: 3'";
+
+#[derive(Args, Debug)]
+#[command(after_help = format!("{EXAMPLES}\n\n{}", login::HELP))]
+pub struct RunOptions {
+    /// Project directory, component file (.wasm), name of a built-in plugin, or OCI reference
+    plugin: String,
+    /// Files to validate, each in its own call; `-` reads standard input
+    #[arg(value_name = "FILE", required_unless_present_any = ["filter", "request"], conflicts_with = "filter")]
+    files: Vec<PathBuf>,
+    /// Another rendered file that the validator may read; can be repeated
+    #[arg(long, value_name = "FILE", conflicts_with = "filter")]
+    data: Vec<PathBuf>,
+    /// Directory that the paths passed to the validator are relative to; a file outside it is passed by its name
+    #[arg(long, value_name = "DIR", default_value = ".", conflicts_with = "filter")]
+    base: PathBuf,
+    /// Contract to call if the plugin exports both validators [default: rendered-output for haproxy.cfg, otherwise
+    /// auxiliary-file]
+    #[arg(long, value_enum, conflicts_with = "filter")]
+    contract: Option<ValidatorContract>,
+    /// Pass this fixed time to the validator instead of the current time
+    #[arg(long, value_name = "SECONDS SINCE 1970", conflicts_with = "filter")]
+    now: Option<u64>,
+    #[command(flatten)]
+    call: filter::CallOptions,
+    #[command(flatten)]
+    http: request::RequestOptions,
+    /// Plugin config as JSON, or @FILE to read it from a file [default: the project's, or {}]
+    #[arg(long, value_name = "JSON|@FILE", value_parser = serve::config)]
+    config: Option<Map<String, Value>>,
+    /// Limits per call, as in an HAProxyPlugin [default: the project's, or timeout=100ms,memory=64Mi,outputBytes=1Mi]
+    #[arg(long, value_name = "NAME=VALUE,...", value_parser = serve::limits)]
+    limits: Option<ManifestLimits>,
+    #[command(flatten)]
+    verification: Verification,
+    #[command(flatten)]
+    output: OutputOption,
+}
+
+/// The result of the calls.
+#[derive(Default)]
+struct CallOutcome {
+    findings: Vec<Finding>,
+    /// The filter's result.
+    value: Option<Value>,
+    /// The request handler's result.
+    decision: Option<DecisionText>,
+    /// One line per validated file, or the decision as text.
+    summary: String,
+    skipped: Vec<SkippedFile>,
+}
+
+/// A file that could not be passed to the validator.
+#[derive(Serialize)]
+struct SkippedFile {
+    file: String,
+    error: String,
+}
+
+// === impl RunOptions ===
+
+impl RunOptions {
+    pub(crate) async fn run(self) -> anyhow::Result<ExitCode> {
+        logging::start_with_default(LogFormat::Text, LOG_FILTER);
+        let Module { name, bytes, origin } = Module::open(&self.plugin, &self.verification).await?;
+        let request = match &origin {
+            Origin::Project(manifest) => manifest.request.clone().unwrap_or_default(),
+            _ => ManifestRequest::without_project(),
+        };
+        let settings = self.settings(origin);
+        let host = plugin_host::create()?;
+        module::announce_compilation(&host, &bytes);
+        let plugin = host.load(&name, &bytes, None, &settings).map_err(|error| CheckFailed::new(error.to_string()))?;
+        let CallOutcome { findings, value, decision, summary, skipped } = if let Some(filter) = &self.call.filter {
+            self.call.run(&plugin, filter)?
+        } else if let Some(url) = &self.http.request {
+            let timeout = self.limits.and_then(|limits| limits.timeout).or(request.timeout);
+            // The handler's HTTP calls block on this runtime.
+            tokio::task::block_in_place(|| self.http.run(&plugin, url, &ManifestRequest { timeout, ..request }))?
+        } else {
+            let inputs = validator::Inputs { files: &self.files, data: &self.data, base: &self.base };
+            inputs.validate(&plugin, self.contract, self.now.map_or_else(serve::wall_clock, Now))?
+        };
+        let passed = skipped.is_empty() && findings.iter().all(|finding| finding.severity != Severity::Error);
+        for file in &skipped {
+            output::print_error(&format!("error: {}", file.error));
+        }
+        if self.output.is_json() {
+            let mut report = json!({ "passed": passed, "findings": findings, "skipped": skipped });
+            if let Some(value) = value {
+                report["value"] = value;
+            }
+            if let Some(decision) = decision {
+                report["decision"] = json!(decision);
+            }
+            output::print_json(&report)?;
+        } else {
+            offline::print_findings(&findings);
+            output::print(&value.map_or(summary, |value| format!("{value:#}\n")));
+        }
+        if !skipped.is_empty() {
+            return Ok(ExitCode::from(exit::FAILED));
+        }
+        Ok(if passed { ExitCode::SUCCESS } else { ExitCode::from(exit::CHECK_FAILED) })
+    }
+
+    /// Returns the project's settings, overridden by the flags.
+    fn settings(&self, origin: Origin) -> PluginSettings {
+        let (purity, limits, config) = match origin {
+            Origin::Project(manifest) => (manifest.purity(), manifest.limits, manifest.config),
+            _ => (Purity::Wasi, ManifestLimits::default(), Map::new()),
+        };
+        let flags = self.limits.unwrap_or_default();
+        let limits = ManifestLimits {
+            timeout: flags.timeout.or(limits.timeout),
+            memory: flags.memory.or(limits.memory),
+            output_bytes: flags.output_bytes.or(limits.output_bytes),
+        };
+        PluginSettings {
+            config: Value::Object(self.config.clone().unwrap_or(config)),
+            limits: limits.limits(),
+            failure_policy: FailurePolicy::Fail,
+            purity,
+        }
+    }
+}
+
+fn failure_finding(failure: &PluginFailure) -> Finding {
+    let hint = match failure.kind {
+        PluginFailureKind::Timeout { .. } => "raise the limit, e.g. with --limits timeout=2s",
+        PluginFailureKind::MemoryLimit { .. } => "raise the limit, e.g. with --limits memory=256Mi",
+        PluginFailureKind::OutputLimit { .. } => "raise the limit, e.g. with --limits outputBytes=8Mi",
+        _ => "fix the plugin, or report this input to its author",
+    };
+    Finding::error(FindingCode::PluginFailed, failure.to_string()).hint(hint)
+}
