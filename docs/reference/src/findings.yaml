@@ -104,7 +104,7 @@
       fix: Use an object in the same namespace, or have the operator [share it](../annotations.md#other-namespaces).
     RouteClosed:
       cause: >-
-        A route responds with 403, because haptic [cannot enforce](../guards.md#failures) its access control, or because its
+        A route responds with 403, because haptic [cannot enforce](../access-control.md#failures) its access control, or because its
         [declaration](routes.md) is invalid. A closed canary gets no requests. A failed route can also close others of its namespace.
       fix: Fix the cause in the message, or the object's other findings. The route then opens by itself.
     TargetNotServed:

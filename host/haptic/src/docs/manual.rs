@@ -76,6 +76,8 @@ impl Page {
     pub(super) fn find(name: &str) -> Option<Self> {
         let path = name.trim_start_matches("./").trim_end_matches('/');
         let topic = without_decoration(path).to_lowercase();
+        // The former name of a page keeps working.
+        let topic = if topic == "guards" { "access-control".to_owned() } else { topic };
         let by_last_part = || only(Self::all().filter(|page| page.topic().ends_with(&format!("/{topic}"))));
         Self::at(path).or_else(|| Self::all().find(|page| page.topic() == topic)).or_else(by_last_part)
     }
