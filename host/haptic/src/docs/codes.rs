@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use haptic_command::markdown::{self, codes_of};
+use haptic_command::markdown::{self, Row, codes_of};
 use serde::Serialize;
 use serde_json::{Map, Value};
 

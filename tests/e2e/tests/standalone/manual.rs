@@ -65,6 +65,7 @@ fn a_page_is_found_by_topic_path_or_last_part() -> Result<()> {
         ("plugins/README.md", "plugins/README.md"),
         ("plugins/builtin/maps", "plugins/validators/maps/README.md"),
         ("values", "charts/haptic/README.md"),
+        ("guards", "docs/access-control.md"),
     ] {
         let page = json(&[name])?;
         assert_eq!(page["path"], path, "{name}");
