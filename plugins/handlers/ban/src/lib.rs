@@ -20,7 +20,7 @@ pub struct Ban {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Settings {
+pub struct BanSettings {
     failures: u32,
     window: String,
     duration: String,
@@ -29,7 +29,7 @@ pub struct Settings {
 
 haptic_plugin_sdk::export! { request: Ban }
 
-impl Default for Settings {
+impl Default for BanSettings {
     fn default() -> Self {
         Self { failures: 10, window: "1m".to_owned(), duration: "10m".to_owned(), statuses: vec![401, 403] }
     }
@@ -37,9 +37,9 @@ impl Default for Settings {
 
 impl RequestHandler for Ban {
     type Config = NoConfig;
-    type Settings = Settings;
+    type Settings = BanSettings;
 
-    fn new(_: NoConfig, Settings { failures, window, duration, statuses }: Settings) -> Result<Self, String> {
+    fn new(_: NoConfig, BanSettings { failures, window, duration, statuses }: BanSettings) -> Result<Self, String> {
         let parse = |name: &str, text: &str| {
             let duration = values::duration(text).filter(|it| (Duration::from_secs(1)..=MAX_DURATION).contains(it));
             duration.ok_or_else(|| format!("`{name}` must be a duration from 1s to 24h, such as `10m`"))

@@ -15,14 +15,14 @@ use crate::database::Database;
 const UNKNOWN: &str = "ZZ";
 
 pub struct Country {
-    settings: Settings,
+    settings: CountrySettings,
     /// The first request opens it, because no grant works before.
     database: Option<Database>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Settings {
+pub struct CountrySettings {
     allow: Option<Vec<String>>,
     deny: Vec<String>,
     header: String,
@@ -30,7 +30,7 @@ pub struct Settings {
 
 haptic_plugin_sdk::export! { request: Country }
 
-impl Default for Settings {
+impl Default for CountrySettings {
     fn default() -> Self {
         Self { allow: None, deny: Vec::new(), header: "x-country".to_owned() }
     }
@@ -42,9 +42,9 @@ fn is_code(text: &str) -> bool {
 
 impl RequestHandler for Country {
     type Config = NoConfig;
-    type Settings = Settings;
+    type Settings = CountrySettings;
 
-    fn new(_: NoConfig, mut settings: Settings) -> Result<Self, String> {
+    fn new(_: NoConfig, mut settings: CountrySettings) -> Result<Self, String> {
         if settings.allow.is_some() && !settings.deny.is_empty() {
             return Err("set either `allow` or `deny`".to_owned());
         }
@@ -72,7 +72,7 @@ impl RequestHandler for Country {
         };
         let code =
             database.country_of(request.client)?.filter(|code| is_code(code)).unwrap_or_else(|| UNKNOWN.to_owned());
-        let Settings { allow, deny, header } = &self.settings;
+        let CountrySettings { allow, deny, header } = &self.settings;
         let is_allowed = allow.as_ref().is_none_or(|allowed| allowed.contains(&code)) && !deny.contains(&code);
         // The grants for both are optional.
         let _ = (set_log_field("country", &code), count(if is_allowed { "allowed" } else { "denied" }, &code, 1));

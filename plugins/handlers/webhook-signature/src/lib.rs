@@ -20,7 +20,7 @@ pub struct WebhookSignature {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Settings {
+pub struct SignatureSettings {
     format: String,
     /// `NAME/KEY` of a granted Secret.
     secret: String,
@@ -46,9 +46,9 @@ haptic_plugin_sdk::export! { request: WebhookSignature }
 
 impl RequestHandler for WebhookSignature {
     type Config = NoConfig;
-    type Settings = Settings;
+    type Settings = SignatureSettings;
 
-    fn new(_: NoConfig, Settings { format, secret, window }: Settings) -> Result<Self, String> {
+    fn new(_: NoConfig, SignatureSettings { format, secret, window }: SignatureSettings) -> Result<Self, String> {
         let format = match format.to_ascii_lowercase().as_str() {
             "github" => Format::GitHub,
             "stripe" => Format::Stripe,

@@ -44,7 +44,7 @@ const ADDRESS_CACHE_BYTES: usize = 1 << 20;
 /// The state of one of HAProxy's threads.
 struct Worker {
     engine: Engine,
-    settings: Settings,
+    settings: ModuleSettings,
     core: Table,
     /// The objects of `Map.new`, with their method `lookup`.
     maps: Vec<(MapName, Table, Function)>,
@@ -60,7 +60,7 @@ struct Worker {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
-struct Settings {
+struct ModuleSettings {
     max_header_bytes: usize,
     error_pages: Vec<u16>,
     restores_nginx_paths: bool,
@@ -106,7 +106,7 @@ fn bind<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(
 }
 
 impl Worker {
-    fn new(lua: &Lua, settings: Settings) -> mlua::Result<Self> {
+    fn new(lua: &Lua, settings: ModuleSettings) -> mlua::Result<Self> {
         let class: Table = lua.globals().get("Map")?;
         let load = |name: MapName| {
             let kind: i64 = class.get(if name.is_prefix() { "_beg" } else { "_str" })?;

@@ -7,7 +7,7 @@ use bstr::ByteSlice as _;
 use request_engine::{Action, Decision, Forward, HeaderEdits, Reply, ReplyBody};
 use route_model::write_block;
 
-use crate::{Settings, checks};
+use crate::{ModuleSettings, checks};
 
 /// Every buffer holds a text of this size.
 pub(crate) const SHORT_TEXT_BYTES: usize = 4096;
@@ -29,7 +29,7 @@ pub(crate) fn field_block<'a>(fields: impl Iterator<Item = (&'a [u8], &'a [u8])>
 }
 
 impl Output {
-    pub(crate) fn of(decision: &Decision, settings: &Settings, target: &[u8]) -> Self {
+    pub(crate) fn of(decision: &Decision, settings: &ModuleSettings, target: &[u8]) -> Self {
         let mut output = Self::default();
         let response_edits = match &decision.action {
             Action::Close => return output,
@@ -90,7 +90,7 @@ impl Output {
     }
 
     /// Adds the edits to the text, and returns whether the rules apply them.
-    fn add_blocks(&mut self, message: &str, edits: &HeaderEdits, settings: &Settings) -> bool {
+    fn add_blocks(&mut self, message: &str, edits: &HeaderEdits, settings: &ModuleSettings) -> bool {
         if edits.is_empty() || !settings.has_header_blocks || edits.names().any(|name| SPECIAL_HEADERS.contains(&name))
         {
             return edits.is_empty();

@@ -8,7 +8,7 @@ use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 use crate::{
     certificates::check_key_pair,
     conditions::{Problem, report_failure},
-    objects::{Family, GatewaySpec, Input, Listener, Reference, read},
+    objects::{Family, GatewayInput, GatewaySpec, Listener, Reference, read},
     permissions::{Referrer, admits},
     tenants,
 };
@@ -44,7 +44,7 @@ pub(crate) struct ListenerSet {
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Owner(pub(crate) u8, pub(crate) String, pub(crate) String);
 
-pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     report_failure(translation);
     let (metadata, spec): (_, GatewaySpec) = (input.metadata()?, input.spec()?);
     let mut gateway = Gateway {
@@ -89,7 +89,7 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<
     Ok(())
 }
 
-pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn of_set(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let parent: Reference = read("spec.parentRef", &input.item["spec"]["parentRef"])?;
     let id = format!("{}/{}", parent.namespace_or(&metadata.namespace), parent.name);

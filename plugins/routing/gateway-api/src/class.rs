@@ -7,7 +7,7 @@ use translation::{Phase, Query, Reason, Result, Translation};
 
 use crate::{
     conditions::{ACCEPTED, Conditions, Problem},
-    objects::{GROUP, Input, read},
+    objects::{GROUP, GatewayInput, read},
 };
 
 /// The supported features, which the API requires in sorted order. Only version 1.6 has `HTTPRouteRetry` and
@@ -32,7 +32,7 @@ const RELEASES: [&str; 2] = ["v1.6", "v1.7"];
 const RESOURCES: &str = "backendtlspolicies gatewayclasses gateways grpcroutes httproutes listenersets referencegrants \
     tcproutes tlsroutes";
 
-pub(crate) fn accept(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn accept(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let parameters: Map<String, Value> = read("spec.parametersRef", &input.item["spec"]["parametersRef"])?;
     let message = "haptic has no GatewayClass parameters; remove spec.parametersRef";
     let problem = (!parameters.is_empty()).then(|| Problem::new(Reason::InvalidParameters, message));

@@ -14,7 +14,7 @@ pub(crate) use self::certificates::{KeyPair, MAX_EXCLUSIONS, closest_certificate
 use crate::{
     claims::{Gateway, ListenerSet, Owner},
     conditions::{Problem, report_failure},
-    objects::{Family, GatewaySpec, Input, Listener, Mode, Reference, Settings, or_default},
+    objects::{Family, GatewayInput, GatewaySettings, GatewaySpec, Listener, Mode, Reference, or_default},
     permissions::{covers, is_name},
     ports::Port,
     tenants,
@@ -77,12 +77,12 @@ struct Listeners<'a> {
     gateway: &'a Gateway,
     owner: Owner,
     all: &'a [Listener],
-    settings: &'a Settings,
+    settings: &'a GatewaySettings,
     /// See [`ListenerSet::verdicts`].
     verdicts: Option<Vec<String>>,
 }
 
-pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<Vec<HostEntry>> {
+pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostEntry>> {
     let metadata = input.metadata()?;
     let Some(gateway) = Gateway::find(translation, &metadata.id())? else { return Ok(Vec::new()) };
     report_failure(translation);
@@ -91,7 +91,7 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<
     Listeners { id, gateway: &gateway, owner, all: &spec.listeners, settings, verdicts: None }.program(translation)
 }
 
-pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<Vec<HostEntry>> {
+pub(crate) fn of_set(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostEntry>> {
     let metadata = input.metadata()?;
     let Some(set) = ListenerSet::find(translation, &metadata)? else { return Ok(Vec::new()) };
     let Some(gateway) = Gateway::find(translation, &set.gateway)? else { return Ok(Vec::new()) };

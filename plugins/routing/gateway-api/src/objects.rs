@@ -10,17 +10,17 @@ pub(crate) const GROUP: &str = "gateway.networking.k8s.io";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct GatewayInput {
     /// The unit's object or key.
     pub(crate) item: Value,
     /// The kind of a route.
     pub(crate) kind: Option<String>,
-    pub(crate) settings: Settings,
+    pub(crate) settings: GatewaySettings,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Settings {
+pub(crate) struct GatewaySettings {
     /// The namespace of the installation.
     pub(crate) namespace: String,
     pub(crate) controller: String,
@@ -125,9 +125,9 @@ pub(crate) enum Mode {
     Terminate,
 }
 
-// === impl Input ===
+// === impl GatewayInput ===
 
-impl Input {
+impl GatewayInput {
     pub(crate) fn metadata(&self) -> Result<Metadata> {
         Ok(parse(&self.item["metadata"]).map_err(|error| format!("metadata: {error}"))?)
     }

@@ -10,7 +10,7 @@ use translation::{Finding, Phase, Query, Reason, Result, Stop, Translation, text
 use crate::{
     certificates::{Source, check_authorities},
     conditions::{ACCEPTED, Conditions, Problem, RESOLVED_REFS},
-    objects::{GROUP, Input, Reference, items, read},
+    objects::{GROUP, GatewayInput, Reference, items, read},
     permissions::Referrer,
 };
 
@@ -31,7 +31,7 @@ struct Policy {
 }
 
 /// Emits the policy for its Services. An invalid one is emitted too, so that they are not reached without TLS.
-pub(crate) fn offer(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (metadata, validation) = (input.metadata()?, &input.item["spec"]["validation"]);
     let references: Vec<Reference> =
         match read("spec.validation.caCertificateRefs is skipped", &validation["caCertificateRefs"]) {
@@ -82,7 +82,7 @@ pub(crate) fn offer(translation: &mut Translation, input: Input) -> Result<()> {
 }
 
 /// Reports to each Gateway that has a route to one of the policy's Services.
-pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn report(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let (namespace, mut gateways, mut problem, mut own) = (&*metadata.namespace, BTreeSet::new(), None, None);
     for (service, section) in targets(&input) {
@@ -144,7 +144,7 @@ fn is_dns_name(name: &str) -> bool {
 }
 
 /// Returns the name of each Service that the policy targets, with that of its port or nothing.
-fn targets(input: &Input) -> impl Iterator<Item = (&str, &str)> {
+fn targets(input: &GatewayInput) -> impl Iterator<Item = (&str, &str)> {
     let services =
         items(&input.item["spec"]["targetRefs"]).iter().filter(|it| !is_set(&it["group"]) && it["kind"] == "Service");
     let named = services.filter_map(|it| Some((it["name"].as_str()?, it["sectionName"].as_str().unwrap_or_default())));

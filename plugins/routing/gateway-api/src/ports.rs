@@ -11,7 +11,7 @@ use crate::{
     certificates::{Source, check_authorities},
     claims::{Gateway, Owner},
     conditions::Problem,
-    objects::{Family, Input, Mode, Reference, Settings, items, read},
+    objects::{Family, GatewayInput, GatewaySettings, Mode, Reference, items, read},
     permissions::Referrer,
     services,
 };
@@ -63,7 +63,7 @@ pub(crate) struct Port {
 
 /// A Gateway, one of its ports and its addresses.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-struct Request(String, u64, Vec<String>);
+struct PortRequest(String, u64, Vec<String>);
 
 /// The creation time, namespace and name of a ListenerSet, and the position of its listener.
 type Age = (String, String, String, usize);
@@ -77,13 +77,13 @@ struct PodPorts {
 }
 
 /// Binds each listener to its own port. The older Gateway keeps a contested one.
-pub(crate) fn bind_own(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn bind_own(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let mut reserved =
         ["http_port", "https_port", "metrics_port"].map(|name| translation.value(Query::setting(name))).to_vec();
     let services = translation.value(Query::setting("tcp_services"));
     reserved.extend(services.as_object().into_iter().flatten().map(|(_, service)| service["port"].clone()));
     let mut holders: BTreeMap<u64, Vec<(String, Vec<String>)>> = BTreeMap::new();
-    for Request(gateway, port, addresses) in requests(translation, &input.settings)? {
+    for PortRequest(gateway, port, addresses) in requests(translation, &input.settings)? {
         let holders = holders.entry(port).or_default();
         let overlaps = |held: &[String]| held.is_empty() || held.iter().any(|address| addresses.contains(address));
         let holder = holders.iter().find(|(_, held)| addresses.is_empty() || overlaps(held));
@@ -110,7 +110,7 @@ pub(crate) fn bind_own(translation: &mut Translation, input: Input) -> Result<()
 }
 
 /// Gives each port of each Gateway a pod port. The Services record the assignment, so that it outlasts the controller.
-pub(crate) fn bind_pod(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn bind_pod(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let PodPorts { first, count, .. } = translation.get(Query::setting("gateway_ports"))?;
     let requests = requests(translation, &input.settings)?;
     if requests.is_empty() {
@@ -124,7 +124,7 @@ pub(crate) fn bind_pod(translation: &mut Translation, input: Input) -> Result<()
     let own = services.iter().filter(|(name, _)| name.starts_with("gw-")).flat_map(|(_, ports)| *ports);
     let mut pool = Pool::new(first, count, own.filter_map(|port| port["targetPort"].as_u64()));
     let mut counts = BTreeMap::new();
-    for Request(gateway, port, _) in requests {
+    for PortRequest(gateway, port, _) in requests {
         if input.settings.sharing.includes(&gateway) {
             let problem = Some(Problem(Reason::PortUnavailable, input.settings.sharing.other_port_problem()));
             Binding { port, problem, ..Binding::default() }.emit(translation, &gateway);
@@ -145,7 +145,7 @@ pub(crate) fn bind_pod(translation: &mut Translation, input: Input) -> Result<()
 }
 
 /// Decides the protocol family and the validation of client certificates of one port.
-pub(crate) fn describe(translation: &mut Translation, input: Input) -> Result<Option<Port>> {
+pub(crate) fn describe(translation: &mut Translation, input: GatewayInput) -> Result<Option<Port>> {
     let (id, number): (String, u64) = parse(&input.item)?;
     let gateway = Gateway::find(translation, &id)?.unwrap_or_default();
     let binding: Option<Binding> = translation.get(Query::first("gateway-bindings", input.item.clone()))?;
@@ -203,10 +203,10 @@ pub(crate) fn has_insecure_fallback(gateway: &Gateway) -> bool {
 
 /// Returns the distinct requests: those of Gateways before those of ListenerSets, and the oldest first. It answers those
 /// for the ports of the Ingresses itself.
-fn requests(translation: &mut Translation, settings: &Settings) -> Result<Vec<Request>> {
-    let mut requests: Vec<Request> = translation.get(Query::collected("gateway-port-requests", json!([])))?;
+fn requests(translation: &mut Translation, settings: &GatewaySettings) -> Result<Vec<PortRequest>> {
+    let mut requests: Vec<PortRequest> = translation.get(Query::collected("gateway-port-requests", json!([])))?;
     // Only the oldest ListenerSet of each port is read, because a port can have thousands.
-    let mut of_sets: Vec<(Age, Request)> = Vec::new();
+    let mut of_sets: Vec<(Age, PortRequest)> = Vec::new();
     for key in translation.get::<Vec<Value>>(Query::keys("_gateway-set-port-requests", json!([])))? {
         of_sets.extend(translation.get::<Option<_>>(Query::first("_gateway-set-port-requests", key))?);
     }
@@ -215,7 +215,7 @@ fn requests(translation: &mut Translation, settings: &Settings) -> Result<Vec<Re
     requests.extend(of_sets.into_iter().map(|(_, request)| request));
     let (mut seen, mut shared_ports) = (BTreeSet::new(), BTreeMap::new());
     requests.retain(|request| seen.insert(request.clone()));
-    requests.retain(|Request(gateway, port, _)| {
+    requests.retain(|PortRequest(gateway, port, _)| {
         let Some(mode) = settings.sharing.mode_of(gateway, *port) else { return true };
         let first = *shared_ports.entry((gateway.clone(), mode.name())).or_insert(*port);
         let message = format!("the ports {first} and {port} are the same port of the Ingresses; use only {first}");

@@ -23,7 +23,7 @@ use translation::{
 
 use self::{access::Access, callbacks::Callback, parents::Attachment, problems::Problems};
 use crate::{
-    objects::{Input, Settings, items, read},
+    objects::{GatewayInput, GatewaySettings, items, read},
     rule::{self, ListenerPort, RouteKind, TranslatedRule},
 };
 
@@ -40,7 +40,7 @@ struct Route<'a> {
     metadata: Metadata,
     spec: &'a Value,
     hostnames: Vec<String>,
-    settings: &'a Settings,
+    settings: &'a GatewaySettings,
     /// The RoutePolicies that target the route.
     policies: Vec<Attached>,
 }
@@ -65,7 +65,7 @@ struct Used {
     callbacks: BTreeMap<Callback, Option<usize>>,
 }
 
-pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Vec<RuleRoutes>> {
+pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> Result<Vec<RuleRoutes>> {
     let mut route = Route::new(&input)?;
     route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
     let (mut parents, attachments) = route.attach(translation)?;
@@ -115,7 +115,7 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<V
 // === impl Route ===
 
 impl<'a> Route<'a> {
-    fn new(input: &'a Input) -> Result<Self> {
+    fn new(input: &'a GatewayInput) -> Result<Self> {
         let (kind, metadata) = (input.kind.as_deref().unwrap_or_default(), input.metadata()?);
         let (spec, settings) = (&input.item["spec"], &input.settings);
         Ok(Self { kind, metadata, spec, hostnames: Vec::new(), settings, policies: Vec::new() })

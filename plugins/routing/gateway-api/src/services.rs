@@ -15,7 +15,7 @@ pub(crate) use self::addresses::Addresses;
 use crate::{
     claims::{Gateway, usable_addresses},
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem},
-    objects::{Infrastructure, Input, Settings, items, read},
+    objects::{GatewayInput, GatewaySettings, Infrastructure, items, read},
     ports::Binding,
 };
 
@@ -42,7 +42,7 @@ struct Services {
 }
 
 /// Returns the name of a Gateway's Service. An existing one keeps its name if the controller name changes.
-pub(crate) fn name(translation: &mut Translation, settings: &Settings, gateway: &str) -> Result<String> {
+pub(crate) fn name(translation: &mut Translation, settings: &GatewaySettings, gateway: &str) -> Result<String> {
     let existing: Option<String> = translation.get(Query::first("_gateway-existing-services", json!([gateway])))?;
     Ok(existing.unwrap_or_else(|| {
         let start: String = format!("gw-{}", regex!("[^a-z0-9]+").replace_all(gateway, "-")).chars().take(46).collect();
@@ -52,7 +52,7 @@ pub(crate) fn name(translation: &mut Translation, settings: &Settings, gateway: 
 
 /// Declares the Service. It keeps the ports of invalid listeners and of a rejected Gateway, so that an error does not
 /// cost the Gateway its address.
-pub(crate) fn declare(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (metadata, settings, services) = (input.metadata()?, &input.settings, Services::read(translation)?);
     let id = metadata.id();
     if settings.sharing.includes(&id) {
@@ -132,7 +132,7 @@ fn port(name: &Value, protocol: &str, number: &Value, target: &Value) -> Value {
 
 /// Returns the address for `loadBalancerIP`. Only an annotation can request two, and load balancers reject both forms
 /// together.
-fn load_balancer_ip<'a>(addresses: &'a [String], input: &Input) -> Option<&'a str> {
+fn load_balancer_ip<'a>(addresses: &'a [String], input: &GatewayInput) -> Option<&'a str> {
     let annotations = input.item["spec"]["infrastructure"]["annotations"].as_object();
     let texts = || annotations.into_iter().flatten().filter_map(|(_, value)| value.as_str());
     let is_annotated = |address: &str| addresses.len() > 1 && texts().any(|text| text.contains(address));
@@ -141,7 +141,7 @@ fn load_balancer_ip<'a>(addresses: &'a [String], input: &Input) -> Option<&'a st
 
 /// Returns whether a Gateway keeps a Service that it does not declare. One that is not served does, unless it has moved
 /// to another class that exists. A Service that the watch has not delivered is kept as well.
-pub(crate) fn keep(translation: &mut Translation, input: Input) -> Result<bool> {
+pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result<bool> {
     let (metadata, settings, class) = (input.metadata()?, &input.settings, class_of(&input));
     let name = name(translation, settings, &metadata.id())?;
     let has_class =
@@ -183,7 +183,7 @@ pub(crate) fn keep(translation: &mut Translation, input: Input) -> Result<bool> 
     Ok(true)
 }
 
-fn class_of(input: &Input) -> &str {
+fn class_of(input: &GatewayInput) -> &str {
     input.item["spec"]["gatewayClassName"].as_str().unwrap_or_default()
 }
 

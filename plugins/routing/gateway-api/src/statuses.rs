@@ -7,12 +7,12 @@ use crate::{
     claims::{Gateway, ListenerSet, Owner},
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem, RESOLVED_REFS},
     listeners::Report,
-    objects::{GROUP, Input, Mode},
+    objects::{GROUP, GatewayInput, Mode},
     ports::has_insecure_fallback,
     services::Addresses,
 };
 
-pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let (id, reports) = (metadata.id(), reports_of(translation, &Owner::of_gateway(&metadata))?);
     let sets: u64 = translation.get(Query::count("gateway-attached-sets", json!([id])))?;
@@ -46,7 +46,7 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<
     Ok(())
 }
 
-pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn of_set(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let reports = reports_of(translation, &Owner::of_set(&metadata))?;
     let (Some(set), Some(reports)) = (ListenerSet::find(translation, &metadata)?, reports) else { return Ok(()) };

@@ -12,7 +12,7 @@ use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 
 use crate::{
     listeners::{Parent, Section},
-    objects::{Input, Reference, items, read},
+    objects::{GatewayInput, Reference, items, read},
     permissions::{admits, with_wildcards},
 };
 
@@ -58,7 +58,7 @@ struct NamedListener {
 }
 
 /// Claims a route's names on the listeners that are programmed.
-pub(crate) fn claim_hosts(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn claim_hosts(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     Round::FINAL.each_name(translation, &input, |translation, names, listener, name| {
         names.claim(translation, &metadata, name)?;
@@ -159,7 +159,7 @@ impl Round {
     fn each_name(
         &self,
         translation: &mut Translation,
-        input: &Input,
+        input: &GatewayInput,
         mut visit: impl FnMut(&mut Translation, Names<'_>, &Section, &str) -> Result<()>,
     ) -> Result<()> {
         let (own, spec) = (input.metadata()?.namespace, &input.item["spec"]);

@@ -41,7 +41,7 @@ use crate::{
 /// The option to which every table adds. For all others, the table of the lowest rank wins.
 const CUMULATIVE: &str = "deny-list";
 
-pub(crate) struct Input {
+pub(crate) struct AnnotationInput {
     pub(crate) annotations: OptionMap,
     /// The tables. Each needs only the keys that occur in `annotations`.
     pub(crate) tables: Vec<Table>,
@@ -50,7 +50,7 @@ pub(crate) struct Input {
     pub(crate) spec: Spec,
     /// The options of the setting `default_annotations`.
     pub(crate) defaults: Options,
-    pub(crate) settings: Settings,
+    pub(crate) settings: AnnotationSettings,
     /// The results of the [`Pending`] lookups, in the second pass.
     resolved: Resolved,
 }
@@ -70,7 +70,7 @@ pub(crate) enum Origin {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Settings {
+pub(crate) struct AnnotationSettings {
     unenforced_access_control: String,
     max_header_bytes: u64,
     https_redirect: bool,
@@ -119,7 +119,7 @@ struct Progress {
 }
 
 /// Reads the annotations, and reports their findings.
-pub(crate) fn read(translation: &mut Translation, input: &mut Input) -> translation::Result<Reading> {
+pub(crate) fn read(translation: &mut Translation, input: &mut AnnotationInput) -> translation::Result<Reading> {
     input.tables.sort_by_key(Table::rank);
     input.resolved = Resolved::default();
     let (mut reading, pending) = read_tables(input)?;
@@ -131,7 +131,7 @@ pub(crate) fn read(translation: &mut Translation, input: &mut Input) -> translat
     Ok(reading)
 }
 
-fn read_tables(input: &Input) -> Result<(Reading, Pending), String> {
+fn read_tables(input: &AnnotationInput) -> Result<(Reading, Pending), String> {
     let mut progress = Progress::default();
     let (annotations, shadowed) = table::candidates(&input.annotations, &input.tables);
     let shadowed: Vec<String> = shadowed.into_keys().collect();
@@ -164,10 +164,15 @@ fn read_tables(input: &Input) -> Result<(Reading, Pending), String> {
     Ok((reading, pending))
 }
 
-// === impl Input ===
+// === impl AnnotationInput ===
 
-impl Input {
-    pub(crate) fn new(annotations: OptionMap, tables: Vec<Table>, namespace: &str, settings: Settings) -> Self {
+impl AnnotationInput {
+    pub(crate) fn new(
+        annotations: OptionMap,
+        tables: Vec<Table>,
+        namespace: &str,
+        settings: AnnotationSettings,
+    ) -> Self {
         let (spec, defaults, resolved) = Default::default();
         Self {
             annotations,
@@ -186,7 +191,7 @@ impl Input {
 
 impl Reading {
     /// Closes the routes if an option of a check lacks another. An invalid option has its own finding.
-    fn check_completeness(&mut self, input: &Input) {
+    fn check_completeness(&mut self, input: &AnnotationInput) {
         let label = |option: &str| match input.origin {
             Origin::Policy => fields::path_of(option),
             _ => format!("{}{option}", fields::PREFIX),
@@ -200,7 +205,7 @@ impl Reading {
     }
 
     /// Reports the native options for CORS if nothing turns it on or off.
-    fn check_cors(&mut self, input: &Input) {
+    fn check_cors(&mut self, input: &AnnotationInput) {
         let is_unset =
             input.origin == Origin::Ingress && self.summary.options.as_ref().is_some_and(|it| it.cors.is_none());
         if let Some(key) = input.annotations.keys().find(|key| is_unset && key.starts_with("haptic.rs/cors-")) {
@@ -230,7 +235,7 @@ impl Summary {
     /// Lays over each other the controller's defaults, the operator's settings and annotations, and the own options.
     fn apply_defaults(
         &mut self,
-        input: &Input,
+        input: &AnnotationInput,
         controller: Option<&Table>,
         findings: &mut Vec<Finding>,
     ) -> Result<(), String> {

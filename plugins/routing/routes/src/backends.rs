@@ -91,7 +91,7 @@ pub(crate) struct GatewayUse {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct BackendInput {
     backend: Backend,
     service: Option<ServiceSpec>,
     topology_mode: Value,
@@ -164,7 +164,7 @@ struct ExternalName {
 #[derive(Serialize)]
 struct Outage(&'static str, String);
 
-pub(crate) fn resolve(translation: &mut Translation, mut input: Input) -> Result<ResolvedBackend> {
+pub(crate) fn resolve(translation: &mut Translation, mut input: BackendInput) -> Result<ResolvedBackend> {
     input.backend.apply_options()?;
     let is_ipv6_first = input.service.as_ref().is_some_and(|service| service.ip_families[0] == "IPv6");
     endpoints::sort(&mut input.slices, if is_ipv6_first { "IPv6" } else { "IPv4" });
@@ -236,9 +236,9 @@ impl Backend {
     }
 }
 
-// === impl Input ===
+// === impl BackendInput ===
 
-impl Input {
+impl BackendInput {
     fn add_servers(&self, translation: &mut Translation, resolved: &mut ResolvedBackend) -> Result<Option<Outage>> {
         let backend = &self.backend;
         let (service, port) = match self.find_port() {

@@ -15,7 +15,7 @@ pub(crate) const FIX_ROUTE: &str = "fix or shorten the settings of the route";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct RouteInput {
     /// The route without its checks.
     route: Box<RawValue>,
     checks: Vec<Map<String, Value>>,
@@ -54,7 +54,7 @@ pub(crate) struct Declared {
 }
 
 /// Returns the map entries of a route, or those that close it.
-pub(crate) fn declare(translation: &mut Translation, input: Input) -> translation::Result<Vec<Group>> {
+pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> translation::Result<Vec<Group>> {
     let (encoder, route) = (input.encoder, input.route.get());
     let mut parsed = parse(route);
     if let Ok(parsed) = &mut parsed {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use translation::{Finding, Metadata, Query, Reason, Result, Translation, parse, without_nulls};
 
 use crate::{
-    annotations::{self, Origin, Settings, fields},
+    annotations::{self, AnnotationSettings, Origin, fields},
     checks::{self, Family, Owner},
     ingress::references::{References, Resolved},
     options::{OptionMap, Options},
@@ -38,11 +38,11 @@ const MAX_BYTES: usize = 14_000;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct PolicyInput {
     metadata: Metadata,
     spec: Value,
     /// `None` without the library `annotations`.
-    settings: Option<Settings>,
+    settings: Option<AnnotationSettings>,
 }
 
 /// A value of the collection `_route-policies`.
@@ -73,7 +73,7 @@ struct TargetRef {
 }
 
 /// Emits what a policy sets.
-pub(crate) fn read(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<()> {
     let Metadata { namespace, name, .. } = &input.metadata;
     let (reading, invalid) =
         translation.with_findings(|translation| Reading::of(translation, namespace, &input.spec, input.settings));
@@ -96,7 +96,12 @@ impl Reading {
         Ok(found.unwrap_or(Self { is_closed: true, invalid, ..Self::default() }))
     }
 
-    fn of(translation: &mut Translation, namespace: &str, spec: &Value, settings: Option<Settings>) -> Result<Self> {
+    fn of(
+        translation: &mut Translation,
+        namespace: &str,
+        spec: &Value,
+        settings: Option<AnnotationSettings>,
+    ) -> Result<Self> {
         let Some(settings) = settings else {
             // The policy may be meant for another installation, so only its status reports this, once it has a route.
             return Ok(Self { is_closed: true, lacks_library: true, ..Self::default() });
@@ -107,7 +112,7 @@ impl Reading {
             translation.warn(&Finding::invalid(format!("spec.targetRefs: {problem}"), "fix the reference"));
         }
         let fields::Converted { annotations, tables, is_closed } = fields::convert(translation, &given)?;
-        let mut input = annotations::Input::new(annotations, tables, namespace, settings);
+        let mut input = annotations::AnnotationInput::new(annotations, tables, namespace, settings);
         input.origin = Origin::Policy;
         let read = annotations::read(translation, &mut input)?;
         input.annotations.retain(|key, _| !read.rejected.contains(key));

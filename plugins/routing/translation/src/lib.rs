@@ -37,7 +37,7 @@ pub struct Translation {
 
 /// The value of a translating filter. The second edition passes it as a list.
 #[derive(Deserialize)]
-struct Request<I> {
+struct TranslationRequest<I> {
     input: I,
     found: Vec<(Value, Value)>,
 }
@@ -75,7 +75,7 @@ pub fn translating<I: DeserializeOwned, O: Serialize>(
     function: fn(&mut Translation, I) -> Result<O>,
     text: &str,
 ) -> std::result::Result<String, FilterError> {
-    let Request { input, found } = decode(text)?;
+    let TranslationRequest { input, found } = decode(text)?;
     let mut translation = Translation { has_overrides: text.starts_with('['), ..Translation::with_results(found) };
     let result = function(&mut translation, input);
     if !translation.missing.is_empty() {

@@ -31,7 +31,7 @@ pub struct Level {
 
 /// The input of the filter `haptic_policy_target`.
 #[derive(Serialize, Deserialize)]
-pub struct Request {
+pub struct PolicyRequest {
     /// The policies of the route's parents, the outermost first.
     pub outer: Vec<Level>,
     pub own: Level,

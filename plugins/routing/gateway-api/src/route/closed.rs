@@ -7,7 +7,7 @@ use translation::{Result, Translation, policies::attached};
 
 use super::{Access, Attachment, Problems, Route, RuleRoutes, Scope, Used};
 use crate::{
-    objects::{Input, items},
+    objects::{GatewayInput, items},
     rule,
 };
 
@@ -19,7 +19,7 @@ pub(crate) struct ClosedRoute {
 }
 
 /// Returns the routes that respond with 403, or `None` if the route has no protection or no listener.
-pub(crate) fn close(translation: &mut Translation, input: Input) -> Result<Option<ClosedRoute>> {
+pub(crate) fn close(translation: &mut Translation, input: GatewayInput) -> Result<Option<ClosedRoute>> {
     let mut route = Route::new(&input)?;
     route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
     let Ok((_, attachments)) = route.attach(translation) else { return Ok(None) };

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use translation::{Finding, Query, Reason, Result, Translation};
 
 use super::{Route, callbacks::Callback, parents::Attachment, patterns::Pattern};
-use crate::{objects::Input, permissions::with_wildcards, rule::RouteKind};
+use crate::{objects::GatewayInput, permissions::with_wildcards, rule::RouteKind};
 
 /// The collection of [`Comparison`]s by route. Released copies of the library read it under this name.
 const COMPARISONS: &str = "_gateway-guarded-patterns";
@@ -20,7 +20,7 @@ pub(super) enum Comparison {
 }
 
 /// Emits the route whose key is the item if it may have findings. Only those routes must then be looked up.
-pub(crate) fn compare(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn compare(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let comparisons: Vec<Comparison> = translation.get(Query::collected(COMPARISONS, input.item.clone()))?;
     let has_login = comparisons.iter().any(|comparison| matches!(comparison, Comparison::CoveredCallback(_)));
     if has_login || !findings(translation, input.item.clone())?.is_empty() {
@@ -29,7 +29,7 @@ pub(crate) fn compare(translation: &mut Translation, input: Input) -> Result<()>
     Ok(())
 }
 
-pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn report(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (metadata, kind) = (input.metadata()?, input.item["kind"].as_str().unwrap_or_default());
     for finding in findings(translation, key_of(kind, &metadata.namespace, &metadata.name))? {
         translation.warn(&finding);

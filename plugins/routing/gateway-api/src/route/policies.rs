@@ -4,7 +4,7 @@ use route_model::{Match, Target};
 use serde_json::{Value, json};
 use translation::{
     Query, Reason, Result, Translation,
-    policies::{Attached, Effect, Level, Request, Service, attached, exists},
+    policies::{Attached, Effect, Level, PolicyRequest, Service, attached, exists},
     text_of,
 };
 
@@ -79,7 +79,7 @@ impl Scope<'_> {
         let has_policies = has_defaults || !outer.is_empty() || !own.is_empty();
         if has_policies || !filtered.options.is_empty() || !filtered.guards.is_empty() {
             let backend = backend.map(|it| read::<Reference>("a reference to a backend", it)).transpose()?;
-            let request = Request {
+            let request = PolicyRequest {
                 outer,
                 own,
                 defaults: self.access.defaults.clone(),

@@ -7,7 +7,7 @@ use super::{Services, name};
 use crate::{
     claims::usable_addresses,
     conditions::Problem,
-    objects::{Settings, items},
+    objects::{GatewaySettings, items},
     ports::Binding,
 };
 
@@ -25,7 +25,7 @@ type Found = (Vec<String>, Option<Problem>);
 impl Addresses {
     pub(crate) fn find(
         translation: &mut Translation,
-        settings: &Settings,
+        settings: &GatewaySettings,
         gateway: &str,
         requested: &[String],
     ) -> Result<Self> {
@@ -52,7 +52,7 @@ impl Addresses {
     }
 }
 
-fn of_settings(translation: &mut Translation, settings: &Settings) -> Result<Vec<String>> {
+fn of_settings(translation: &mut Translation, settings: &GatewaySettings) -> Result<Vec<String>> {
     let listed: Vec<String> = translation.get(Query::setting("gateway_addresses"))?;
     let bound = settings.bind_address.iter().filter(|it| !["", "*", "::", "0.0.0.0"].contains(&it.as_str()));
     Ok(if listed.is_empty() { bound.cloned().collect() } else { listed })
@@ -60,7 +60,7 @@ fn of_settings(translation: &mut Translation, settings: &Settings) -> Result<Vec
 
 fn of_service(
     translation: &mut Translation,
-    settings: &Settings,
+    settings: &GatewaySettings,
     services: &Services,
     gateway: &str,
     requested: &[String],
@@ -94,7 +94,7 @@ fn of_service(
 }
 
 /// Returns the addresses that the controller writes to the status of Ingresses.
-fn of_ingresses(translation: &mut Translation, settings: &Settings, requested: &[String]) -> Result<Found> {
+fn of_ingresses(translation: &mut Translation, settings: &GatewaySettings, requested: &[String]) -> Result<Found> {
     let status = &settings.sharing.ingress_status;
     let (mut assigned, mut waiting) = (texts(items(&status["addresses"])), None);
     if let Some(name) = status["publishService"]["name"].as_str() {

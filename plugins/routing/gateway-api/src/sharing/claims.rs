@@ -12,7 +12,7 @@ use translation::{Finding, Metadata, Query, Reason, Result, Translation, policie
 
 use crate::{
     listeners::{Parent, Section},
-    objects::{GROUP, Input, Reference, Settings, items, read},
+    objects::{GROUP, GatewayInput, GatewaySettings, Reference, items, read},
     permissions::{admits, with_wildcards},
     tenants,
 };
@@ -61,7 +61,7 @@ pub(crate) struct IngressInput {
 }
 
 /// Makes the hosts of a route take part in the division of names among namespaces, which Ingresses then obey too.
-pub(crate) fn of_tenant(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn of_tenant(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let claim = json!({ "namespace": metadata.namespace, "age": metadata.age(), "has_default": false });
     for name in parent_names(translation, &input)?.iter().flat_map(|it| &it.names).filter(|it| !it.is_empty()) {
@@ -73,7 +73,7 @@ pub(crate) fn of_tenant(translation: &mut Translation, input: Input) -> Result<(
     Ok(())
 }
 
-pub(crate) fn of_route(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn of_route(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (metadata, mut parents) = (input.metadata()?, parent_names(translation, &input)?);
     let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
     for ParentNames { gateway, names, protected, .. } in &mut parents {
@@ -143,7 +143,7 @@ pub(super) fn foreign_owner(
 }
 
 /// Returns the names of a route on each parent that has shared listeners for it. The empty name stands for all hosts.
-fn parent_names(translation: &mut Translation, input: &Input) -> Result<Vec<ParentNames>> {
+fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<Vec<ParentNames>> {
     let (own, spec) = (input.metadata()?.namespace, &input.item["spec"]);
     // The route's own unit reports fields of the wrong type.
     let hostnames: Vec<String> = read("spec.hostnames", &spec["hostnames"]).unwrap_or_default();
@@ -205,7 +205,7 @@ fn has_access_control(
     Ok(keys.into_iter().any(|key| translation.value(Query::first("_route-policy-restricts", key)) != false))
 }
 
-fn status_entry(given: &Value, settings: &Settings) -> Value {
+fn status_entry(given: &Value, settings: &GatewaySettings) -> Value {
     let mut reference = Map::from_iter([("group".to_owned(), GROUP.into()), ("kind".to_owned(), "Gateway".into())]);
     reference.extend(read::<Map<String, Value>>("spec.parentRefs", given).unwrap_or_default());
     json!({ "parentRef": reference, "controllerName": settings.controller })

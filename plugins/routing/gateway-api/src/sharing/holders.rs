@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     conditions::{Conditions, PROGRAMMED, Problem},
-    objects::Input,
+    objects::GatewayInput,
     permissions::with_wildcards,
 };
 
@@ -27,7 +27,7 @@ pub(crate) struct HolderEntry(&'static str, String, String);
 /// Decides a name that a route claims. The older object keeps it, but a route does not end the access control of an
 /// older Ingress that has its wildcard. Nor does it end that of a newer one with the same name and namespace, unless that
 /// would cost another namespace its routes or a Gateway its access control.
-pub(crate) fn decide(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn decide(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (name,): (String,) = parse(&input.item)?;
     let route: Option<Claim> = translation.get(Query::first(ROUTE_CLAIMS, json!([name])))?;
     let same = ingress(translation, &name, "any")?;
@@ -58,7 +58,7 @@ fn affects_others(translation: &mut Translation, name: &str, ingress: &Claim) ->
 }
 
 /// Returns the entries for the names that stay with an Ingress, and reports the others.
-pub(crate) fn of_ingress(translation: &mut Translation, input: Input) -> Result<Vec<HolderEntry>> {
+pub(crate) fn of_ingress(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HolderEntry>> {
     let metadata = input.metadata()?;
     let mut names: Vec<String> = translation.get(Query::first("_gateway-ingress-names", json!([metadata.id()])))?;
     if input.settings.untrusted_tenants {
@@ -94,7 +94,7 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
 }
 
 /// Returns the entries for the names that a route's Gateway holds, and reports the others.
-pub(crate) fn of_route(translation: &mut Translation, input: Input) -> Result<Vec<HolderEntry>> {
+pub(crate) fn of_route(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HolderEntry>> {
     let metadata = input.metadata()?;
     let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
     let parents: Vec<ParentNames> = translation.get(Query::first("_gateway-shared-routes", json!([object])))?;
@@ -134,7 +134,7 @@ pub(crate) fn of_route(translation: &mut Translation, input: Input) -> Result<Ve
 /// Returns why a name does not belong to a route's Gateway.
 fn conflict(
     translation: &mut Translation,
-    input: &Input,
+    input: &GatewayInput,
     metadata: &Metadata,
     own: &str,
     name: &str,

@@ -10,7 +10,7 @@ use super::{Claim, NEXT_STEP, Names, Round, is_tenant, wider};
 use crate::{
     claims::Owner,
     listeners::{Parent, Section},
-    objects::{Family, GatewaySpec, Input, Listener},
+    objects::{Family, GatewayInput, GatewaySpec, Listener},
     permissions::{admits, with_wildcards},
 };
 
@@ -24,7 +24,7 @@ const TAKEN: &str = "_gateway-set-takings";
 const OWN_HOSTS: &str = "_gateway-own-hosts";
 
 /// Offers the listeners of a Gateway, or of a ListenerSet in its namespace, for the claims of routes.
-pub(crate) fn offer(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (metadata, spec) = (input.metadata()?, input.spec::<GatewaySpec>().unwrap_or_default());
     let (gateway, owner) = if input.kind.as_deref() == Some("ListenerSet") {
         let gateway = parent(translation, &metadata, &spec).filter(|it| !is_tenant(it, &metadata.namespace));
@@ -50,7 +50,7 @@ pub(crate) fn offer(translation: &mut Translation, input: Input) -> Result<()> {
 }
 
 /// Claims the names of a tenant's ListenerSet, or those of a route on the offered listeners.
-pub(crate) fn claim(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn claim(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     if input.kind.as_deref() != Some("ListenerSet") {
         return Round::EARLY
@@ -76,7 +76,7 @@ pub(crate) fn claim(translation: &mut Translation, input: Input) -> Result<()> {
 }
 
 /// Rejects the wildcards of ListenerSets that would take a name from its namespace.
-pub(crate) fn defend(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn defend(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (gateway, name): (String, String) = parse(&input.item)?;
     let (names, mut rivals) = (Round::EARLY.of(&gateway), Vec::new());
     for wildcard in wider(&name) {

@@ -9,7 +9,7 @@ use translation::{Finding, Query, Reason, Result, Translation, parse};
 use super::{Round, is_tenant, owner, wider};
 use crate::{
     listeners::Section,
-    objects::{Input, Mode, or_default},
+    objects::{GatewayInput, Mode, or_default},
 };
 
 /// The keys are a Gateway, a wildcard or the empty name, a namespace, a listener, its mode, and 1 if it is shared.
@@ -29,7 +29,7 @@ pub(super) fn offer(translation: &mut Translation, gateway: &str, listener: &Sec
 }
 
 /// Returns a candidate for each listener on which the next wider routes of a name are those of another tenant.
-pub(crate) fn guard(translation: &mut Translation, input: Input) -> Result<Vec<LastCandidate>> {
+pub(crate) fn guard(translation: &mut Translation, input: GatewayInput) -> Result<Vec<LastCandidate>> {
     let (gateway, name): (String, String) = parse(&input.item)?;
     let (mut seen, mut candidates) = (BTreeSet::new(), Vec::new());
     for wildcard in wider(&name).chain((!name.is_empty()).then(String::new)) {

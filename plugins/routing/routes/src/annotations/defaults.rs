@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::json;
 use translation::{Query, Result, Stop, Translation};
 
-use super::{Input, Origin, Settings, Table};
+use super::{AnnotationInput, AnnotationSettings, Origin, Table};
 use crate::{
     checks::Family,
     ingress::{access, references::References},
@@ -18,7 +18,7 @@ pub(crate) struct Defaults {
     annotations: OptionMap,
     tables: Vec<Table>,
     namespace: String,
-    settings: Settings,
+    settings: AnnotationSettings,
 }
 
 #[derive(Deserialize)]
@@ -31,7 +31,7 @@ pub(crate) struct AccessInput {
 
 /// Emits the options of the defaults.
 pub(crate) fn read(translation: &mut Translation, defaults: Defaults) -> Result<()> {
-    let mut input = Input::new(defaults.annotations, defaults.tables, &defaults.namespace, defaults.settings);
+    let mut input = AnnotationInput::new(defaults.annotations, defaults.tables, &defaults.namespace, defaults.settings);
     input.origin = Origin::Defaults;
     let reading = super::read(translation, &mut input)?;
     if !reading.rejected.is_empty() {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use translation::{distinct, pair};
 use values::Multiples;
 
-use super::{Input, check_forms, claims, haproxy_forms as haproxy, ingress_nginx};
+use super::{AnnotationInput, check_forms, claims, haproxy_forms as haproxy, ingress_nginx};
 use crate::options::Rate;
 
 /// HAProxy's limit for a period is lower, but a shared limit may be this long.
@@ -22,7 +22,7 @@ const VARIABLES: &str = "host best_host best_http_host server_name server_port s
     ssl_client_s_dn_cn ssl_client_serial ssl_client_fingerprint ssl_client_escaped_cert ssl_client_der";
 
 /// Returns the value, or null if the text is invalid.
-pub(super) fn parse(form: &str, untrimmed: &str, input: &Input) -> Result<Value, String> {
+pub(super) fn parse(form: &str, untrimmed: &str, input: &AnnotationInput) -> Result<Value, String> {
     let text = untrimmed.trim();
     let text_if = |is_valid: bool| Value::from(is_valid.then_some(text));
     let known = || without_variables(text, &input.resolved.variables);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use translation::{distinct, pair};
 
 use super::{
-    Input,
+    AnnotationInput,
     forms::{self, is_in, items, lines},
 };
 
@@ -88,7 +88,7 @@ pub(super) fn check_request(text: &str) -> Option<[String; 2]> {
 }
 
 /// Replaces `%[namespace]`, and in an Ingress with one Service also `%[service]`.
-pub(super) fn with_names(text: &str, input: &Input) -> String {
+pub(super) fn with_names(text: &str, input: &AnnotationInput) -> String {
     let text = text.replace("%[namespace]", &input.namespace);
     match &distinct(input.spec.services().map(|service| service.name).collect())[..] {
         [only] => text.replace("%[service]", only),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use translation::{Query, Result, Translation, parse};
 
-use super::{Input, nginx_snippets::Snippet};
+use super::{AnnotationInput, nginx_snippets::Snippet};
 use crate::ingress::{Path, ServiceRef, Spec};
 
 /// The lookups that the first pass over the annotations has found to be necessary.
@@ -36,7 +36,7 @@ pub(super) struct Resolved {
 }
 
 impl Pending {
-    pub(super) fn resolve(self, translation: &mut Translation, input: &Input) -> Result<Resolved> {
+    pub(super) fn resolve(self, translation: &mut Translation, input: &AnnotationInput) -> Result<Resolved> {
         let form = |name: String| (name.clone(), translation.value(Query::setting("annotation_forms").field(&[&name])));
         let mut resolved = Resolved {
             forms: self.forms.into_iter().map(form).collect(),

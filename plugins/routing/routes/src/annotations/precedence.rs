@@ -12,7 +12,7 @@ use crate::options::OptionMap;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct PrecedenceInput {
     annotations: OptionMap,
     /// The tables by rank.
     tables: Vec<Table>,
@@ -27,7 +27,7 @@ pub(crate) struct Resolution {
 }
 
 /// Returns the resolution of each key that a table reads, or that yields to another.
-pub(crate) fn resolve(Input { annotations, tables }: Input) -> BTreeMap<String, Resolution> {
+pub(crate) fn resolve(PrecedenceInput { annotations, tables }: PrecedenceInput) -> BTreeMap<String, Resolution> {
     let (annotations, shadowed) = candidates(&annotations, &tables);
     let fallback = fallback_rank(&annotations, &tables);
     let shadowed = shadowed.into_iter().map(|(key, twin)| (key, Resolution { rank: None, winner: Some(twin) }));

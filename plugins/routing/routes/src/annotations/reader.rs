@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use translation::{FIX_ANNOTATION, Finding, Reason};
 
 use super::{
-    Input, Origin, Progress, check_forms, fields, forms, haproxy_ingress, haproxytech, ingress_nginx, spellings,
+    AnnotationInput, Origin, Progress, check_forms, fields, forms, haproxy_ingress, haproxytech, ingress_nginx,
+    spellings,
     table::{Annotation, Class, Finish, Key, Table},
 };
 use crate::options::{Fields, Options, positive};
@@ -15,7 +16,7 @@ use crate::options::{Fields, Options, positive};
 const MAX_CHARACTERS: usize = 32_768;
 
 pub(super) struct TableReader<'a> {
-    pub(super) input: &'a Input,
+    pub(super) input: &'a AnnotationInput,
     pub(super) table: &'a Table,
     pub(super) progress: &'a mut Progress,
     pub(super) options: Options,
@@ -23,7 +24,7 @@ pub(super) struct TableReader<'a> {
 }
 
 impl<'a> TableReader<'a> {
-    pub(super) fn new(input: &'a Input, table: &'a Table, progress: &'a mut Progress) -> Self {
+    pub(super) fn new(input: &'a AnnotationInput, table: &'a Table, progress: &'a mut Progress) -> Self {
         Self { input, table, progress, options: Options::default(), is_closed: false }
     }
 

@@ -14,7 +14,7 @@ use crate::options::{OptionMap, restricts};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct RestrictionInput {
     annotations: OptionMap,
     /// The tables with which the libraries read an Ingress. `None` for an object whose annotations they do not read.
     tables: Option<Vec<Table>>,
@@ -22,7 +22,10 @@ pub(crate) struct Input {
 
 /// Returns the keys that restrict access and have no effect. It needs no lookups, so that every edition can call it.
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn unenforced(_: &mut Translation, Input { annotations, tables }: Input) -> Result<Vec<String>> {
+pub(crate) fn unenforced(
+    _: &mut Translation,
+    RestrictionInput { annotations, tables }: RestrictionInput,
+) -> Result<Vec<String>> {
     let is_unenforced = |key: &str, value: &Value| {
         let Some(tables) = &tables else { return suggests_restriction(key, value) };
         let native = key.strip_prefix(PREFIX);

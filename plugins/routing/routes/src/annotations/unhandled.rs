@@ -30,7 +30,7 @@ const FOREIGN_ACCESS: [&str; 10] = [
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct UnhandledInput {
     pub(crate) annotations: OptionMap,
     /// The keys that no library has handled.
     pub(crate) keys: Vec<String>,
@@ -48,7 +48,7 @@ struct Unhandled {
 }
 
 /// Reports the keys, and returns whether the routes must be closed.
-pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<bool> {
+pub(crate) fn report(translation: &mut Translation, input: UnhandledInput) -> Result<bool> {
     let mut found = Unhandled::default();
     for key in &input.keys {
         let text = input.annotations.get(key).map(text_of).unwrap_or_default();

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Finding, Query, Reason, Result, Translation, decode, text_of};
 
-use super::{BackendKind, Input, Outage, ResolvedBackend, ServiceSpec, rules::Version, shortened};
+use super::{BackendInput, BackendKind, Outage, ResolvedBackend, ServiceSpec, rules::Version, shortened};
 use crate::{
     ingress::backend::nearby::{self, NearbyInput},
     options::OptionMap,
@@ -131,7 +131,7 @@ impl Endpoint {
     }
 }
 
-impl Input {
+impl BackendInput {
     pub(super) fn add_endpoints(
         &self,
         translation: &mut Translation,

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use translation::{Finding, Query, Reason, Result, Translation, text_of};
 
-use super::{Backend, BackendKind, GatewayUse, Input, Outage, ServicePort, into_map};
+use super::{Backend, BackendInput, BackendKind, GatewayUse, Outage, ServicePort, into_map};
 use crate::{
     ingress::backend::{self, ProtocolInput, SecretFile},
     options::OptionMap,
@@ -23,7 +23,7 @@ struct Connection<'a> {
 
 pub(super) fn keywords(
     translation: &mut Translation,
-    input: &Input,
+    input: &BackendInput,
     port: &ServicePort,
     external: Option<&str>,
 ) -> Result<Keywords> {

@@ -12,7 +12,7 @@ use translation::{
 
 use super::{Declared, Family, Owner};
 use crate::{
-    ingress::{target::Settings, wildcard_of},
+    ingress::{target::TargetSettings, wildcard_of},
     options::Options,
     policies::{self, filters::ReservedHeaders, outer},
 };
@@ -46,7 +46,7 @@ impl IngressChecks {
         let mut default_filters = Filters::default();
         if options.default_checks.is_some() {
             let applies = |name: &str| name.ends_with("response-headers");
-            let settings = Settings { https_redirect: false, public_https_port: 443, hsts: String::new() };
+            let settings = TargetSettings { https_redirect: false, public_https_port: 443, hsts: String::new() };
             default_filters = outer::filters(&outer::default_options(translation)?, applies, &settings)?;
             defaults = super::of_defaults(translation)?;
         }

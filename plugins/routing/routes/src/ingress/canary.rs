@@ -18,7 +18,7 @@ pub(super) const BALANCE_OPTIONS: [&str; 2] = ["load-balance", "hash-by"];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct CanaryInput {
     metadata: Metadata,
     spec: Option<Spec>,
     summary: Summary,
@@ -36,7 +36,7 @@ pub(super) struct Offer {
 
 /// Offers the paths of a canary to the main Ingresses of its namespace.
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn offer(translation: &mut Translation, Input { metadata, spec, summary }: Input) -> Result<()> {
+pub(crate) fn offer(translation: &mut Translation, CanaryInput { metadata, spec, summary }: CanaryInput) -> Result<()> {
     for (host, path) in spec.iter().flat_map(Spec::host_paths) {
         let Some(service) = ServiceRef::of(&path.backend) else { continue };
         if summary.services.get(&service.name).is_some_and(|service| service.restricts) {

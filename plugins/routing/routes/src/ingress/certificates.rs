@@ -13,7 +13,7 @@ const MAX_EXCLUSIONS: usize = 100;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct CertificateInput {
     metadata: Metadata,
     /// The names that the certificate is for.
     names: Vec<String>,
@@ -46,7 +46,7 @@ struct CaHost {
 
 pub(crate) fn entries(
     translation: &mut Translation,
-    Input { metadata, mut names, subjects, spec, extra_hosts }: Input,
+    CertificateInput { metadata, mut names, subjects, spec, extra_hosts }: CertificateInput,
 ) -> Result<Vec<CrtListEntry>> {
     let hosts = Hosts::of_namespace(&metadata.namespace);
     let covered: Vec<_> =

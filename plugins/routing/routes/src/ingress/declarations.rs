@@ -26,7 +26,7 @@ use crate::{backends::rules::Rules, entries::Encoder, is_default, options::Optio
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
-pub(crate) struct Input {
+pub(crate) struct DeclarationInput {
     metadata: Metadata,
     spec: Option<Spec>,
     /// The facts about the host of each rule. `None` without the library `annotations`.
@@ -58,8 +58,8 @@ pub(crate) struct Declarations {
     outline: Option<serde_json::Value>,
 }
 
-pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Declarations> {
-    let Input { ref metadata, normalize_paths, untrusted_tenants, tls_passthrough, .. } = input;
+pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) -> Result<Declarations> {
+    let DeclarationInput { ref metadata, normalize_paths, untrusted_tenants, tls_passthrough, .. } = input;
     let (spec, has_facts) = (&input.spec.unwrap_or_default(), input.facts.is_some());
     let hosts = &Hosts::new(&metadata.namespace, spec, input.facts.unwrap_or_default());
     let mut given = input.annotations;

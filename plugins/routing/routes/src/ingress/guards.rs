@@ -15,7 +15,7 @@ const MAX_PATHS: usize = 20_000;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct ClosingInput {
     namespace: String,
     spec: Option<Spec>,
     annotations: OptionMap,
@@ -56,8 +56,8 @@ pub(crate) struct FailedPath {
 }
 
 /// Returns whether it has declared anything.
-pub(crate) fn close(translation: &mut Translation, input: Input) -> Result<bool> {
-    let Input { ref annotations, ref default_annotations, normalize_paths, when, .. } = input;
+pub(crate) fn close(translation: &mut Translation, input: ClosingInput) -> Result<bool> {
+    let ClosingInput { ref annotations, ref default_annotations, normalize_paths, when, .. } = input;
     let (spec, has_facts) = (&input.spec.unwrap_or_default(), input.facts.is_some());
     let hosts = &Hosts::new(&input.namespace, spec, input.facts.unwrap_or_default());
     Closer { spec, hosts, annotations, default_annotations, has_facts, normalize_paths }.close(translation, when)

@@ -20,13 +20,13 @@ use super::{
     paths::{self, IngressPath},
     sharing,
     summary::Summary,
-    target::Settings,
+    target::TargetSettings,
 };
 use crate::options::{OptionMap, Options};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct PlanInput {
     metadata: Metadata,
     spec: Option<Spec>,
     /// The facts about the host of each rule.
@@ -45,7 +45,7 @@ pub(super) struct Context {
     pub(super) is_closed: bool,
     pub(super) balance: String,
     pub(super) policy: OptionMap,
-    pub(super) settings: Settings,
+    pub(super) settings: TargetSettings,
     #[serde(default)]
     pub(super) marks: Marks,
     /// Whether each [`PathTarget`] gets its options.
@@ -119,8 +119,8 @@ pub(super) struct PathTarget {
     pub(super) options: Option<Options>,
 }
 
-pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Plan> {
-    let Input { metadata, spec, facts, shares_hosts, context } = input;
+pub(crate) fn translate(translation: &mut Translation, input: PlanInput) -> Result<Plan> {
+    let PlanInput { metadata, spec, facts, shares_hosts, context } = input;
     let spec = spec.unwrap_or_default();
     let hosts = Hosts::new(&metadata.namespace, &spec, facts.unwrap_or_default());
     let is_canary = context.as_ref().is_some_and(|context| context.is_canary(&hosts));

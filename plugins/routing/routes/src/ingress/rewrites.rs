@@ -3,10 +3,10 @@
 use route_model::{Header, Lookup, PathType, Policy, Replacement, Rule, pattern, text};
 use translation::pair;
 
-use super::{redirects, target::Input};
+use super::{redirects, target::TargetInput};
 use crate::options::is_on;
 
-impl Input<'_> {
+impl TargetInput<'_> {
     /// Adds the redirect or the rewrite to the policy, and returns the header that goes with it.
     pub(super) fn rewrite(&self, lookup: &Lookup, policy: &mut Policy) -> Option<Header> {
         let (options, text) = (self.options, self.path.text);

@@ -12,7 +12,7 @@ const MAX_SEGMENTS: usize = 8;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct SharingInput {
     metadata: Metadata,
     spec: Option<Spec>,
     extra_hosts: Vec<String>,
@@ -40,7 +40,10 @@ pub(super) fn host_keys<'a>(spec: &'a Spec, extra_hosts: impl Iterator<Item = &'
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn offer(translation: &mut Translation, Input { metadata, spec, extra_hosts }: Input) -> Result<()> {
+pub(crate) fn offer(
+    translation: &mut Translation,
+    SharingInput { metadata, spec, extra_hosts }: SharingInput,
+) -> Result<()> {
     publish(translation, &metadata, &spec.unwrap_or_default(), extra_hosts.iter());
     Ok(())
 }

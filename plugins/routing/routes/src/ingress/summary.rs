@@ -8,7 +8,7 @@ use translation::{Finding, Metadata, Query, Reason, Result, Translation, distinc
 
 use super::{Spec, facts, guards, marks};
 use crate::{
-    annotations::{self, Origin, Settings, Table, basic},
+    annotations::{self, AnnotationSettings, Origin, Table, basic},
     options::{OptionMap, Options, ProxyProtocol, is_on, restricts_access},
 };
 
@@ -18,7 +18,7 @@ const HTTP_CONTROLS: [&str; 5] =
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct SummaryInput {
     metadata: Metadata,
     spec: Option<Spec>,
     annotations: OptionMap,
@@ -28,7 +28,7 @@ pub(crate) struct Input {
     /// The options of the setting `default_annotations`, and the setting itself.
     defaults: Options,
     default_annotations: OptionMap,
-    settings: Settings,
+    settings: AnnotationSettings,
     /// Whether other units can still read what this one emits.
     publishes: bool,
 }
@@ -83,11 +83,11 @@ pub(super) struct BasicSummary {
     pub(super) policy: OptionMap,
 }
 
-pub(crate) fn read(translation: &mut Translation, input: Input) -> Result<Summary> {
-    let Input { metadata, annotations: all, tables, settings, .. } = input;
+pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result<Summary> {
+    let SummaryInput { metadata, annotations: all, tables, settings, .. } = input;
     let mut own = all.clone();
     own.retain(|key, _| !input.claimed.contains(key));
-    let mut reader = annotations::Input::new(own, tables, &metadata.namespace, settings);
+    let mut reader = annotations::AnnotationInput::new(own, tables, &metadata.namespace, settings);
     (reader.spec, reader.defaults) = (input.spec.unwrap_or_default(), input.defaults);
     let services = service_annotations(translation, &reader)?;
     let annotations::Summary { options, own, protected, closed, handled, protection } =
@@ -117,7 +117,10 @@ pub(crate) fn read(translation: &mut Translation, input: Input) -> Result<Summar
 }
 
 /// Returns the annotations of each Service that another controller's table may read.
-fn service_annotations(translation: &mut Translation, reader: &annotations::Input) -> Result<Vec<(String, OptionMap)>> {
+fn service_annotations(
+    translation: &mut Translation,
+    reader: &annotations::AnnotationInput,
+) -> Result<Vec<(String, OptionMap)>> {
     let mut found = Vec::new();
     for name in
         distinct(reader.spec.services().filter(|_| reader.tables.len() > 1).map(|service| service.name).collect())
@@ -143,7 +146,7 @@ impl Summary {
     fn read_services(
         &mut self,
         translation: &mut Translation,
-        reader: &mut annotations::Input,
+        reader: &mut annotations::AnnotationInput,
         services: Vec<(String, OptionMap)>,
     ) -> Result<()> {
         if services.is_empty() {
@@ -187,7 +190,7 @@ impl Summary {
         Ok(())
     }
 
-    fn read_passthrough(&mut self, translation: &mut Translation, settings: &Settings) {
+    fn read_passthrough(&mut self, translation: &mut Translation, settings: &AnnotationSettings) {
         if self.closed || !self.has(|it| it.tls_passthrough) {
             return;
         }

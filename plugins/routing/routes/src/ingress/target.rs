@@ -24,7 +24,7 @@ const FALLBACK_HEADERS: [(&str, &str); 6] = [
     ("X-Service-Port", "$service_port"),
 ];
 
-pub(crate) struct Input<'a> {
+pub(crate) struct TargetInput<'a> {
     pub(crate) options: &'a Options,
     pub(crate) references: &'a Resolved,
     pub(crate) path: Path<'a>,
@@ -37,7 +37,7 @@ pub(crate) struct Input<'a> {
     /// Whether the Service has no ready endpoint, and another one gets its requests.
     pub(crate) uses_fallback: bool,
     pub(crate) host: Host,
-    pub(crate) settings: &'a Settings,
+    pub(crate) settings: &'a TargetSettings,
 }
 
 #[derive(Clone, Copy)]
@@ -56,14 +56,14 @@ pub(crate) struct Host {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Settings {
+pub(crate) struct TargetSettings {
     pub(crate) https_redirect: bool,
     pub(crate) public_https_port: u64,
     pub(crate) hsts: String,
 }
 
 /// Returns a target without the names of its backends, which the templates choose, and its findings.
-pub(crate) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), String> {
+pub(crate) fn of_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Finding>), String> {
     let (options, lookup) = (input.options, input.path.matching.lookup());
     let mut target = Target { filters: input.filters(), policy: input.policy(&lookup)?, ..Target::default() };
     let mut request = access::certificate_headers(options);
@@ -101,7 +101,7 @@ pub(crate) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), Strin
     Ok((target, findings))
 }
 
-impl Input<'_> {
+impl TargetInput<'_> {
     fn filters(&self) -> Filters {
         let Self { options, settings, .. } = *self;
         let https = match options.https_redirect {

@@ -18,7 +18,7 @@ use crate::{
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct IngressPolicyInput {
     namespace: String,
     name: String,
     annotations: OptionMap,
@@ -35,8 +35,8 @@ pub(crate) struct Applied {
     named: Vec<String>,
 }
 
-pub(crate) fn apply(translation: &mut Translation, input: Input) -> Result<Applied> {
-    let Input { namespace, name, mut annotations, reports } = input;
+pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) -> Result<Applied> {
+    let IngressPolicyInput { namespace, name, mut annotations, reports } = input;
     let (claimed, mut findings) = (translation.get::<Vec<String>>(Query::hook("handled-annotations"))?, Vec::new());
     let key = [PREFIX, POLICY_ANNOTATION].concat();
     let given = if claimed.contains(&key) { None } else { annotations.remove(&key) };

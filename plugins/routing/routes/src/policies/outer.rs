@@ -8,7 +8,7 @@ use crate::{
     ingress::{
         access,
         references::Resolved,
-        target::{self, Host, Settings},
+        target::{self, Host, TargetSettings},
     },
     options::Options,
 };
@@ -23,8 +23,8 @@ pub(super) fn is_early(option: &str) -> bool {
 }
 
 /// Returns the filters for the options that apply.
-pub(crate) fn filters(given: &Options, applies: impl Fn(&str) -> bool, settings: &Settings) -> Result<Filters> {
-    let (target, _) = target::of_path(&target::Input {
+pub(crate) fn filters(given: &Options, applies: impl Fn(&str) -> bool, settings: &TargetSettings) -> Result<Filters> {
+    let (target, _) = target::of_path(&target::TargetInput {
         options: &given.only(applies),
         references: &Resolved::default(),
         path: target::Path { text: "/", matching: &Match::default(), is_prefix: true },

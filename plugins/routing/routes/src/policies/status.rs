@@ -12,7 +12,7 @@ use crate::options::Options;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Input {
+pub(crate) struct PolicyStatusInput {
     metadata: Metadata,
     targets: Value,
     controller: String,
@@ -27,7 +27,7 @@ struct Reporter<'a> {
     reading: Reading,
 }
 
-pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> {
+pub(crate) fn report(translation: &mut Translation, input: PolicyStatusInput) -> Result<()> {
     let Metadata { namespace, name, .. } = &input.metadata;
     let mut reporter = Reporter { namespace, name, reading: Reading::find(translation, namespace, name)? };
     let users: Vec<[String; 4]> = translation.get(Query::keys("_route-policy-users", json!([namespace, name])))?;

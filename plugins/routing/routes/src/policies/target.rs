@@ -4,7 +4,7 @@ use route_model::{Block, Guard, Match, Operator, OuterPolicy, PathType, Policy, 
 use serde_json::json;
 use translation::{
     Query, Result, Translation, distinct, pair,
-    policies::{Effect, Request},
+    policies::{Effect, PolicyRequest},
 };
 
 use super::{
@@ -20,7 +20,7 @@ use crate::{
         ServiceRef, access,
         backend::{self, Balance},
         references::has_endpoints,
-        target::{self, Host, Settings},
+        target::{self, Host, TargetSettings},
     },
     options::{CertificateMode, Options, is_on},
 };
@@ -53,9 +53,9 @@ struct Defaults<'a> {
     checks: &'a [Declared],
 }
 
-pub(crate) fn apply(translation: &mut Translation, mut request: Request) -> Result<Effect> {
+pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -> Result<Effect> {
     let hsts = translation.get(Query::setting("hsts"))?;
-    let settings = Settings { https_redirect: false, public_https_port: 443, hsts };
+    let settings = TargetSettings { https_redirect: false, public_https_port: 443, hsts };
     let has_defaults = request.has_default_checks || !request.defaults[0].is_empty();
     let default_options = if has_defaults { outer::default_options(translation)? } else { Options::default() };
     let levels = request.outer.iter().chain([&request.own]).map(|level| Merged::of(translation, level));
@@ -89,7 +89,7 @@ pub(crate) fn apply(translation: &mut Translation, mut request: Request) -> Resu
 }
 
 /// Returns why a restriction of one object's policies cannot be enforced.
-fn problem_of(Merged { reading, invalid, unresolved }: &Merged, request: &Request) -> Option<String> {
+fn problem_of(Merged { reading, invalid, unresolved }: &Merged, request: &PolicyRequest) -> Option<String> {
     let (options, resolved) = (&reading.options, &reading.resolved);
     let has_variable_host = resolved.auth.iter().chain(&resolved.mirror).any(|it| it.name.as_deref() == Some("$host"));
     let problem = if !request.is_http && reading.restricts() {
@@ -121,7 +121,7 @@ fn use_listener_ca(options: &mut Options) {
 }
 
 /// Returns the default access control. It keeps its authentication if any object wants that.
-fn take_default(readings: &[Reading], request: &mut Request) -> Policy {
+fn take_default(readings: &[Reading], request: &mut PolicyRequest) -> Policy {
     let choices = readings.iter().filter_map(|reading| reading.options.default_auth);
     std::mem::take(&mut request.defaults[usize::from(choices.max() == Some(false))])
 }
@@ -137,7 +137,7 @@ fn remove_conflicts(
     readings: &mut [Reading],
     default: &mut Policy,
     default_checks: &[Declared],
-    request: &mut Request,
+    request: &mut PolicyRequest,
 ) -> (Effect, Vec<Vec<String>>) {
     let mut copies = vec![copied_by(default)];
     let (mut effect, mut reserved, mut edits) = (Effect::default(), ReservedHeaders::default(), Vec::new());
@@ -199,7 +199,7 @@ fn remove_conflicts(
 }
 
 /// Returns the policy of the last of these parents.
-fn policy_of_parent(parents: &[Reading], request: &Request, settings: &Settings) -> Result<OuterPolicy> {
+fn policy_of_parent(parents: &[Reading], request: &PolicyRequest, settings: &TargetSettings) -> Result<OuterPolicy> {
     let Some((parent, further)) = parents.split_last() else { return Ok(OuterPolicy::default()) };
     let options = &parent.options;
     let policy = Policy { limits: target::limits(options), ..access::of(options, parent.resolved.auth.as_ref())? };
@@ -252,8 +252,8 @@ impl Layers {
     fn new(
         mut readings: Vec<Reading>,
         defaults: &Defaults<'_>,
-        request: &mut Request,
-        settings: &Settings,
+        request: &mut PolicyRequest,
+        settings: &TargetSettings,
     ) -> Result<Self> {
         let mut default = take_default(&readings, request);
         let (mut effect, copies) = remove_conflicts(&mut readings, &mut default, defaults.checks, request);
@@ -303,7 +303,7 @@ impl Layers {
         Ok(Self { default, outer: levels, outer_checks, own, effect })
     }
 
-    fn add_backend(&mut self, translation: &mut Translation, request: &Request) -> Result<()> {
+    fn add_backend(&mut self, translation: &mut Translation, request: &PolicyRequest) -> Result<()> {
         let Some(service) = &request.service else { return Ok(()) };
         let (mut options, resolved) = (self.own.options.clone(), &self.own.resolved);
         if resolved.fallback.is_some()
@@ -340,7 +340,7 @@ impl Layers {
         Ok(())
     }
 
-    fn add_targets(&mut self, request: &Request, settings: &Settings) -> Result<()> {
+    fn add_targets(&mut self, request: &PolicyRequest, settings: &TargetSettings) -> Result<()> {
         let (options, references) = (&self.own.options, &self.own.resolved);
         let default = &self.default;
         let service = request.service.as_ref();
@@ -348,7 +348,7 @@ impl Layers {
         let denies = |text: &String| regex!(r"\b(?:deny|reject|tarpit|silent-drop|auth)\b").is_match(text);
         for matching in request.matches.iter().map(as_path) {
             let is_prefix = matching.kind == PathType::Prefix;
-            let (mut target, findings): (Target, _) = target::of_path(&target::Input {
+            let (mut target, findings): (Target, _) = target::of_path(&target::TargetInput {
                 options,
                 references,
                 path: target::Path { text: &matching.path, matching: &matching, is_prefix },

@@ -15,7 +15,7 @@ use crate::{
         marks::Marks,
         plan::Context,
         summary::Summary,
-        target::Settings,
+        target::TargetSettings,
     },
     is_default,
     options::{OptionMap, Options},
@@ -38,7 +38,7 @@ pub(super) struct Annotations {
     /// The keys that other libraries implement, separated by white space.
     claimed: String,
     marks: Marks,
-    settings: Settings,
+    settings: TargetSettings,
     unenforced_access_control: String,
     haproxy: Version,
 }
@@ -100,7 +100,7 @@ impl Annotations {
             |key: &String| summary.handled.contains(key) || self.claimed.split_whitespace().any(|it| it == key);
         let keys: Vec<_> = annotations.keys().filter(|key| !is_handled(key)).cloned().collect();
         if !keys.is_empty() {
-            let input = unhandled::Input { annotations: annotations.clone(), keys, unenforced_access_control };
+            let input = unhandled::UnhandledInput { annotations: annotations.clone(), keys, unenforced_access_control };
             is_closed |= unhandled::report(translation, input)?;
         }
         let basic = if is_closed { None } else { read_or_close(translation, annotations, &summary, allowed)? };

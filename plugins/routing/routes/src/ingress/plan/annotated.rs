@@ -21,7 +21,7 @@ use crate::{
         paths::{self, IngressPath},
         references::{References, Resolved, has_endpoints},
         summary::Summary,
-        target::{self, Settings},
+        target::{self, TargetSettings},
     },
     options::{OptionMap, Options, is_on},
 };
@@ -38,7 +38,7 @@ struct Planner<'a> {
     spec: &'a Spec,
     hosts: &'a Hosts<'a>,
     marks: &'a Marks,
-    settings: &'a Settings,
+    settings: &'a TargetSettings,
     balance: Balance<'a>,
     /// The hosts of the rules, and the aliases of the first.
     own_hosts: Vec<String>,
@@ -198,7 +198,7 @@ impl Planner<'_> {
             canary = Some(Options { canary_affinity: Some(false), ..Options::default() });
         }
         let fallback = resolved.fallback.clone().filter(|_| service.as_ref().is_some_and(is_down));
-        let (mut target, findings) = target::of_path(&target::Input {
+        let (mut target, findings) = target::of_path(&target::TargetInput {
             options,
             references: resolved,
             path: target::Path { text: &path.text, matching: &path.matching, is_prefix: path.path_type == "Prefix" },
