@@ -49,10 +49,10 @@ impl Findings {
         }
     }
 
-    /// Runs `check` on a part of the file. If HAProxy does not load that part, its errors become warnings.
-    pub fn within<T>(&mut self, part: Part, check: impl FnOnce(&mut Self) -> T) -> T {
+    /// Runs `validate` on a part of the file. If HAProxy does not load that part, its errors become warnings.
+    pub fn within<T>(&mut self, part: Part, validate: impl FnOnce(&mut Self) -> T) -> T {
         let outer = std::mem::replace(&mut self.unused, part == Part::Unused);
-        let result = check(self);
+        let result = validate(self);
         self.unused = outer;
         result
     }

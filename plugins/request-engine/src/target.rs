@@ -6,7 +6,7 @@ use route_model::{Block, Check, Filters, Header, Policy, Target};
 
 pub(crate) struct ParsedTarget {
     pub(crate) model: Target,
-    /// The objects around the route that run one by one, then the other guards, and last the route itself.
+    /// The objects around the route that run one by one, then the rest of `guards`, and last the route itself.
     pub(crate) levels: Vec<Level>,
     /// The number of the first kind.
     pub(crate) outer_count: usize,
@@ -40,8 +40,8 @@ pub(crate) struct Level {
 impl ParsedTarget {
     pub(crate) fn parse(parameters: &str) -> Option<Self> {
         let model = Target::decode_parameters(parameters)?;
-        let guards = model.policy.guards.iter().cloned().map(Policy::from);
-        let policies = guards.chain([Policy { guards: Vec::new(), ..model.policy.clone() }]);
+        let outer_access = model.policy.guards.iter().cloned().map(Policy::from);
+        let policies = outer_access.chain([Policy { guards: Vec::new(), ..model.policy.clone() }]);
         let mut levels: Vec<_> = policies.map(|policy| Level::new(policy, &model.filters)).collect();
         let (outer_count, route) = (model.levels.len(), levels.len() - 1);
         if outer_count > route {
@@ -59,7 +59,7 @@ impl ParsedTarget {
                 .retain(|check| !checks.iter().any(|it| it.id == check.id && it.is_firewall() == check.is_firewall()));
             level.set_checks(checks);
         }
-        // The first guard lists the headers of all levels, and `copy` only those of its own.
+        // The first access control lists the headers of all levels, and `copy` only those of its own.
         if let Some(own) = levels[0].default_copy.take() {
             levels[route].default_copy = levels[0].policy.auth.as_mut()?.copy.replace(own);
         }

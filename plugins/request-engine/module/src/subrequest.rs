@@ -21,8 +21,8 @@ use crate::{
 };
 
 const ADDRESS_LIFETIME: Duration = Duration::from_secs(10);
-/// A loop of subrequests can pass through a server that drops the loop guards, so a namespace gets only this part of the
-/// connections.
+/// A loop of subrequests can pass through a server that drops the headers that detect loops, so a namespace gets only
+/// this part of the connections.
 const CONNECTION_DIVISOR: u64 = 8;
 
 /// Returns the secret that authenticates the worker to its own frontends.

@@ -67,8 +67,9 @@ impl Evaluation<'_> {
             self.headers.set("connection", if self.headers.has("upgrade") { b"upgrade" } else { b"" });
         }
         let mut denied: Option<Denial> = None;
-        for check in [Self::check_addresses, Self::check_password, Self::check_api_key, Self::check_external_auth] {
-            match check(self)? {
+        for verdict_of in [Self::check_addresses, Self::check_password, Self::check_api_key, Self::check_external_auth]
+        {
+            match verdict_of(self)? {
                 Verdict::Allow if policy.satisfy_any => {
                     denied = None;
                     break;

@@ -26,7 +26,7 @@ impl Evaluation<'_> {
         let Some(body_bytes) = omits_body.then_some(0).or_else(|| self.mirrored_bytes()) else { return Ok(()) };
         let mut headers = self.headers.clone();
         headers.remove_where(|name| HOP_HEADERS.contains(&name));
-        // The loop guards are those from before the route's edits.
+        // The headers that detect loops are those from before the route's edits.
         let original = |name| self.request.headers.last(name).unwrap_or_default();
         headers.set("x-haptic-depth", original("x-haptic-depth"));
         let target = self.forward.target.as_deref().unwrap_or(self.request.target).to_vec();

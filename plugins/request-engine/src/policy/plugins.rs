@@ -72,7 +72,7 @@ impl Evaluation<'_> {
         if target.len() > self.engine.settings.max_target_bytes {
             return Err(self.reply(414));
         }
-        if self.passes_a_guard(&target)? {
+        if self.bypasses_access_control(&target)? {
             self.environment.note(format_args!("the target that a plugin has set has other access control"));
             return Err(self.reply(403));
         }
@@ -81,7 +81,7 @@ impl Evaluation<'_> {
     }
 
     /// Returns whether a client that has sent this target could meet access control which this request has not met.
-    fn passes_a_guard(&mut self, target: &[u8]) -> Step<bool> {
+    fn bypasses_access_control(&mut self, target: &[u8]) -> Step<bool> {
         let (request, (path, query)) = (self.request, paths::split_target(target));
         // Snippets have tested the original path and query.
         if self.target.levels.iter().any(Level::has_blocks) {

@@ -4,7 +4,7 @@ mod locations;
 
 use std::{borrow::Cow, cell::OnceCell, rc::Rc};
 
-use route_model::{Block, Filters, Guard, Policy, Rule};
+use route_model::{AccessControl, Block, Filters, Policy, Rule};
 
 use super::{Evaluation, Step, Stop};
 use crate::{
@@ -316,6 +316,6 @@ impl<'a> Evaluation<'a> {
             && covers(&block.access, &wanted_block.access)
             && covers(&block.locations, &wanted_block.locations)
             && covers(&block.rules, &wanted_block.rules)
-            && Guard::from(own.policy.clone()).has_conditions_of(&wanted.clone().into())
+            && AccessControl::from(own.policy.clone()).has_conditions_of(&wanted.clone().into())
     }
 }

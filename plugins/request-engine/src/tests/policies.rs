@@ -134,9 +134,9 @@ fn with_satisfy_any_one_kind_of_access_control_suffices() {
 fn an_outer_login_decides_first_and_keeps_its_headers() {
     let inner = json!({ "rules": [["rewrite", "^", "/home/$http_x_user", "break"]], "request": [["X-User", "root"]] });
     let mut route = target(json!({ "response_add": [["X-Team", "shop"]] }), inner);
-    let guard =
+    let access =
         serde_json::from_value(json!({ "auth": auth(json!({ "copy": ["X-User"], "signin": "/in" })) })).unwrap();
-    route.enclose(&[OuterPolicy { guard, filters: Filters::default(), ..OuterPolicy::default() }]);
+    route.enclose(&[OuterPolicy { access, filters: Filters::default(), ..OuterPolicy::default() }]);
     let (world, request) = (&mut World::default(), "GET /\nx-user: bob\nx_user: bob");
 
     assert_eq!(world.decide(&route, request).err(), Some(Pending));
@@ -193,8 +193,8 @@ fn limits_respond_with_their_status_unless_the_client_is_exempt() {
 fn a_connection_limit_counts_only_what_an_outer_login_admits_and_reads_its_headers() {
     let mut route =
         target(json!({}), json!({ "address_header": "x-client", "limits": { "status": 503, "connections": 2 } }));
-    let guard = serde_json::from_value(json!({ "auth": auth(json!({ "copy": ["X-Client"] })) })).unwrap();
-    route.enclose(&[OuterPolicy { guard, ..OuterPolicy::default() }]);
+    let access = serde_json::from_value(json!({ "auth": auth(json!({ "copy": ["X-Client"] })) })).unwrap();
+    route.enclose(&[OuterPolicy { access, ..OuterPolicy::default() }]);
     let (world, request) = (&mut World::default(), "GET /\nx-client: 192.0.2.66");
 
     assert_eq!(world.decide(&route, request).err(), Some(Pending));

@@ -162,9 +162,9 @@ fn the_client_address_decides_and_a_forwarding_header_does_not() {
 
 #[test]
 fn the_entry_is_that_of_the_reading_with_access_control() {
-    let guarded = json!({ "backend": "admin", "policy": { "addresses": [["deny", "all"]] } });
+    let restricted = json!({ "backend": "admin", "policy": { "addresses": [["deny", "all"]] } });
     let routes =
-        [route("a/web", "prefix", "/", json!({ "backend": "web" })), route("a/admin", "prefix", "/admin", guarded)];
+        [route("a/web", "prefix", "/", json!({ "backend": "web" })), route("a/admin", "prefix", "/admin", restricted)];
     let mut entries = entries_of(&json!(routes));
     entries.extend(entries_of_lines(&[("decoded-hosts.map", "shop.example", "true")]));
     for path in ["/admin;x/y", "/x/..%2Fadmin/y"] {

@@ -20,9 +20,9 @@ pub(crate) fn of_access(target: &Target) -> Vec<String> {
     let (mut all, mut inner) = (Sentences::default(), target.policy.clone());
     let mut checks =
         checks.into_iter().zip(1..).map(|(check, number): (_, u32)| format!("check {number}: {}", of_check(check)));
-    let guards: Vec<_> = inner.guards.drain(..counts.len().min(inner.guards.len())).collect();
-    for (guard, count) in guards.into_iter().zip(counts) {
-        all.0.extend(of_policy(&Policy { guards: vec![guard], ..Policy::default() }));
+    let outer_access: Vec<_> = inner.guards.drain(..counts.len().min(inner.guards.len())).collect();
+    for (access, count) in outer_access.into_iter().zip(counts) {
+        all.0.extend(of_policy(&Policy { guards: vec![access], ..Policy::default() }));
         all.0.extend(checks.by_ref().take(count));
     }
     let own: Vec<_> = checks.collect();
@@ -83,7 +83,7 @@ fn of_policy(policy: &Policy) -> Vec<String> {
         variables: _,
     } = policy;
     let mut all = Sentences::default();
-    all.add(guards.iter().flat_map(|guard| of_policy(&guard.clone().into())), |words| format!("first {words}"));
+    all.add(guards.iter().flat_map(|access| of_policy(&access.clone().into())), |words| format!("first {words}"));
     all.add(addresses, |(access, list)| {
         let verb = if *access == Access::Allow { "allows" } else { "denies" };
         if list == "all" {

@@ -10,7 +10,7 @@ use crate::{conditions::Problem, objects::Reference, permissions::Referrer};
 pub(crate) struct Source(String, String, String);
 
 /// The result of a reference to a TLS Secret. One with unusable content has both fields.
-pub(crate) struct KeyPairCheck {
+pub(crate) struct KeyPairState {
     pub(crate) exists: bool,
     pub(crate) problem: Option<Problem>,
 }
@@ -31,9 +31,9 @@ pub(crate) fn check_key_pair(
     referrer: Referrer<'_>,
     reference: &Reference,
     reason: Reason,
-) -> Result<KeyPairCheck> {
+) -> Result<KeyPairState> {
     let (namespace, name) = (reference.namespace_or(referrer.namespace), &reference.name);
-    let missing = |problem| Ok(KeyPairCheck { exists: false, problem: Some(problem) });
+    let missing = |problem| Ok(KeyPairState { exists: false, problem: Some(problem) });
     if !reference.is_core() || reference.kind_or("Secret") != "Secret" {
         return missing(Problem(reason, format!("the certificate {name} is not a Secret; refer to a TLS Secret")));
     }
@@ -44,7 +44,7 @@ pub(crate) fn check_key_pair(
         return missing(Problem(reason, format!("Secret {namespace}/{name} does not exist; create it")));
     };
     let problem = error.map(|error| Problem(reason, format!("Secret {namespace}/{name} is not usable: {error}")));
-    Ok(KeyPairCheck { exists: true, problem })
+    Ok(KeyPairState { exists: true, problem })
 }
 
 /// Checks references to CA certificates. `wrong_kind` is the reason for an object that cannot hold any.

@@ -41,7 +41,7 @@ impl TemplateFilters for GatewayApi {
         "haptic_gateway_set_listeners" => translating(listeners::of_set): "Validates those of a ListenerSet.",
         "haptic_gateway_policy" => translating(policies::offer): "Validates a BackendTLSPolicy.",
         "haptic_gateway_host_claims" => translating(tenants::claim_hosts): "Claims the host names of a route.",
-        "haptic_gateway_host_guard" => translating(tenants::wildcards::guard): "Keeps a host from others' wildcards.",
+        "haptic_gateway_host_guard" => translating(tenants::wildcards::isolate): "Keeps a host from others' wildcards.",
         "haptic_gateway_early_offer" => translating(tenants::sets::offer): "Offers listeners for early claims.",
         "haptic_gateway_early_claims" => translating(tenants::sets::claim): "Claims hosts before listeners exist.",
         "haptic_gateway_early_name" => translating(tenants::sets::defend): "Rejects ListenerSets that cover a host.",

@@ -1,9 +1,9 @@
 //! Programs the listeners of a Gateway or a ListenerSet, and emits what routes and statuses need to know of them.
 
 mod certificates;
-mod check;
 #[cfg(test)]
 mod tests;
+mod validation;
 
 use route_model::text;
 use serde::{Deserialize, Serialize};

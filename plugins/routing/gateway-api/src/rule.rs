@@ -11,7 +11,7 @@ mod settings;
 
 use std::collections::BTreeSet;
 
-use route_model::{CLOSED_BACKEND, Filters, Guard, Match, Target};
+use route_model::{AccessControl, CLOSED_BACKEND, Filters, Match, Target};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use translation::{Query, Reason, Result, Translation, parse, policies::Effect};
@@ -60,8 +60,8 @@ pub(crate) struct Filtered {
     pub(crate) policies: Vec<String>,
     /// The options that its other fields stand for.
     pub(crate) options: Map<String, Value>,
-    /// The guards of its `ExternalAuth` filters.
-    pub(crate) guards: Vec<Guard>,
+    /// The access control of each of its `ExternalAuth` filters.
+    pub(crate) access_controls: Vec<AccessControl>,
 }
 
 #[derive(Default)]
@@ -211,8 +211,8 @@ impl Translator<'_, '_> {
         }
         effect.limited.iter().for_each(|setting| self.serve_without(setting));
         for target in &mut effect.targets {
-            target.policy.guards.extend(filtered.guards.iter().cloned());
-            target.filters.plain.take_if(|_| !filtered.guards.is_empty());
+            target.policy.guards.extend(filtered.access_controls.iter().cloned());
+            target.filters.plain.take_if(|_| !filtered.access_controls.is_empty());
         }
         Ok(effect)
     }
@@ -275,7 +275,9 @@ impl Translator<'_, '_> {
                 match (self.usable(resolved), self.has_policy_rules()) {
                     (_, false) => self.fail("the filter ExternalAuth needs the library annotations"),
                     (None, _) => self.output.blocked = Some(format!("{}: ExternalAuth has no backend", self.field)),
-                    (Some(backend), _) => filtered.guards.extend(auth.guard(backend).inspect_err(|it| self.fail(it))),
+                    (Some(backend), _) => {
+                        filtered.access_controls.extend(auth.access_control(backend).inspect_err(|it| self.fail(it)));
+                    }
                 }
             }
             ("RequestMirror", Some(mirror), _) => {

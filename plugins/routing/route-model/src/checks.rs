@@ -82,7 +82,7 @@ impl Target {
         self.filters.plain = self.filters.shortcut().filter(|_| may_skip).map(str::to_owned);
     }
 
-    /// Returns the level of the first check. The guards count from 1, and the route is the last level.
+    /// Returns the level of the first check. The items of `guards` count from 1, and the route is the last level.
     pub fn check_level(&self) -> usize {
         self.checks_after.unwrap_or(self.policy.guards.len() + 1)
     }

@@ -112,7 +112,7 @@ impl Filters {
         let is_one_of = |value: &Option<String>, known: &[&str]| value.as_deref().is_none_or(|it| known.contains(&it));
         let lists = [&self.cors, &self.cors_methods, &self.cors_headers, &self.cors_expose];
         let is_mirror = |mirror: &String| mirror.split_once(':').is_some_and(|(share, _)| share.parse::<u64>().is_ok());
-        let checks = [
+        let requirements = [
             (self.host.iter().all(|host| text::is_word(host, 1..=4096, "._:-")), "`host` must be a host name"),
             (
                 self.path.iter().chain(&self.prefix).all(|it| text::is_path(it, "'")),
@@ -149,7 +149,7 @@ impl Filters {
             ),
             (self.plain.is_none() || self.plain.as_deref() == self.shortcut(), "`plain` would skip other filters"),
         ];
-        if let Some((_, problem)) = checks.iter().find(|(is_valid, _)| !is_valid) {
+        if let Some((_, problem)) = requirements.iter().find(|(is_valid, _)| !is_valid) {
             return Err(format!("the filter {problem}"));
         }
         let added = self.request_add.iter().chain(&self.response_add).flat_map(|headers| &headers.0);

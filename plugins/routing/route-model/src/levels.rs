@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Check, Filters, Guard, Header, Policy, Target, checks, policy::is_default};
+use crate::{AccessControl, Check, Filters, Header, Policy, Target, checks, policy::is_default};
 
 /// What the policy of one object around a route does to a request.
 #[derive(Clone, Default)]
 pub struct OuterPolicy {
-    pub guard: Guard,
+    pub access: AccessControl,
     pub checks: Vec<Check>,
     /// The filters for its own responses.
     pub filters: Filters,
@@ -16,11 +16,11 @@ pub struct OuterPolicy {
     pub response: Vec<Header>,
     /// Whether the blocks of the target's policy are its own.
     pub has_blocks: bool,
-    /// The headers that the service of the first guard has set after this level, if inner objects add to that list.
+    /// The headers that the first authentication service has set after this level, if inner objects add to that list.
     pub copy: Option<Vec<String>>,
 }
 
-/// An item of the parameter `levels`: the rest of the [`OuterPolicy`] whose guard has the same position.
+/// An item of the parameter `levels`: the rest of the [`OuterPolicy`] at the same position in `guards`.
 ///
 /// The target's own filters, policy and checks include those of all levels.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -55,12 +55,12 @@ fn early_filters(filters: &Filters) -> String {
 impl OuterPolicy {
     /// Returns whether it can deny a client.
     pub fn has_access_control(&self) -> bool {
-        self.guard != Guard::default() || !self.checks.is_empty() || self.has_blocks
+        self.access != AccessControl::default() || !self.checks.is_empty() || self.has_blocks
     }
 
     /// Returns whether it may ask for credentials, which a CORS preflight lacks.
     pub fn has_login(&self) -> bool {
-        let Guard { basic, api_key, auth, .. } = &self.guard;
+        let AccessControl { basic, api_key, auth, .. } = &self.access;
         basic.is_some()
             || api_key.is_some()
             || auth.is_some()
@@ -104,11 +104,12 @@ impl Level {
 // === impl Target ===
 
 impl Target {
-    /// Adds the policies of the objects around the route, the outermost first. Each gets a guard, even an empty one.
+    /// Adds the policies of the objects around the route, the outermost first. Each gets an item in `guards`, even an
+    /// empty one.
     pub fn enclose(&mut self, policies: &[OuterPolicy]) {
         let mut checks = Vec::new();
         for outer in policies.iter().filter(|outer| outer.needs_level()) {
-            self.policy.guards.push(outer.guard.clone());
+            self.policy.guards.push(outer.access.clone());
             if !outer.checks.iter().all(Check::is_firewall) {
                 self.checks_after.get_or_insert(self.policy.guards.len());
             }
@@ -133,7 +134,7 @@ impl Target {
 
     /// Returns whether the result could differ if the levels did not run one by one. If not, they are omitted.
     pub(crate) fn needs_levels(&self) -> bool {
-        let ([level], [guard]) = (&self.levels[..], &self.policy.guards[..]) else { return !self.levels.is_empty() };
+        let ([level], [access]) = (&self.levels[..], &self.policy.guards[..]) else { return !self.levels.is_empty() };
         let Filters { request_add, request_remove, response_add, response_remove, .. } = &self.filters;
         let [request, response] =
             [(request_add, request_remove), (response_add, response_remove)].map(|(add, remove)| {
@@ -145,16 +146,17 @@ impl Target {
             (filters.response_add, filters.response_remove) = (None, None);
         }
         let has_checks = !self.checks.is_empty();
-        let may_respond = *guard != Guard::default() || has_checks || !level.filters.is_empty();
+        let may_respond = *access != AccessControl::default() || has_checks || !level.filters.is_empty();
         if level.checks != join(checks::parameters(&self.checks))
             || (may_respond && level.filters != early_filters(&filters))
             || (has_checks && !Level::covers(&level.request, request))
             || level.has_blocks
-            || guard.auth.is_some()
+            || access.auth.is_some()
         {
             return true;
         }
-        let only_lists_addresses = *guard == Guard { addresses: guard.addresses.clone(), ..Guard::default() };
+        let only_lists_addresses =
+            *access == AccessControl { addresses: access.addresses.clone(), ..AccessControl::default() };
         let edits = has_checks || !level.request.is_empty() || !level.response.is_empty();
         let route_has_policy = !Policy { guards: Vec::new(), ..self.policy.clone() }.is_empty();
         route_has_policy && (edits || !only_lists_addresses)

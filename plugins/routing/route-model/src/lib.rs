@@ -28,8 +28,8 @@ pub use headers::{Header, HeaderNames, Headers, read_block, write_block};
 pub use levels::{Level, OuterPolicy};
 pub use matching::{Lookup, Match, Operator, PathType, Pattern, Subject, Test};
 pub use policy::{
-    Access, Affinity, ApiKey, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages, ExternalAuth,
-    FixedResponse, Guard, Limits, Policy, Replacement, Replacements,
+    Access, AccessControl, Affinity, ApiKey, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages,
+    ExternalAuth, FixedResponse, Limits, Policy, Replacement, Replacements,
 };
 pub use prefixes::can_match_path;
 #[doc(hidden)]

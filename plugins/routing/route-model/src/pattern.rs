@@ -1,4 +1,4 @@
-//! Checks of the regular expressions that HAProxy will match with PCRE. None of them compiles the expression.
+//! Validates the regular expressions that HAProxy will match with PCRE, without compiling them.
 
 use regex_syntax::ast::{self, Ast, ClassSetItem, RepetitionKind, RepetitionRange, Span, Visitor, parse::Parser};
 
@@ -85,25 +85,25 @@ pub(crate) fn has_alternatives(pattern: &str) -> bool {
 
 fn check_syntax(pattern: &str) -> Result<(), String> {
     let parsed = Parser::new().parse(pattern).map_err(|error| error.kind().to_string())?;
-    ast::visit(&parsed, SizeCheck { pattern, items: 0, outer: Vec::new() })
+    ast::visit(&parsed, SizeCounter { pattern, items: 0, outer: Vec::new() })
 }
 
 /// A visitor that counts the items of an expression as PCRE expands it.
-struct SizeCheck<'a> {
+struct SizeCounter<'a> {
     pattern: &'a str,
     items: u32,
     /// The counts before each open repetition.
     outer: Vec<u32>,
 }
 
-impl SizeCheck<'_> {
+impl SizeCounter<'_> {
     fn check_property(&self, span: Span) -> Result<(), String> {
         let name = &self.pattern[span.start.offset..span.end.offset];
         if regex_syntax::parse(name).is_ok() { Ok(()) } else { Err(format!("{name} is not a Unicode property")) }
     }
 }
 
-impl Visitor for SizeCheck<'_> {
+impl Visitor for SizeCounter<'_> {
     type Output = ();
     type Err = String;
 

@@ -21,14 +21,14 @@ macro_rules! sparse {
     )*};
 }
 
-/// Defines [`Policy`] and [`Guard`] from the fields that both have and those of a policy alone. A [`Condition`] after
-/// the type marks a field that can deny a client.
+/// Defines [`Policy`] and [`AccessControl`] from the fields that both have and those of a policy alone. A
+/// [`Condition`] after the type marks a field that can deny a client.
 macro_rules! levels {
     (both { $($field:ident: $type:ty $(=> $condition:ident)?,)* } policy { $($own:tt)* }) => {
         sparse! {
-            Policy { ; guards: Vec<Guard>, $($field: $type,)* $($own)* }
+            Policy { ; guards: Vec<AccessControl>, $($field: $type,)* $($own)* }
             /// Access control and limits that a request must pass first, and that the rest of its policy cannot weaken.
-            Guard { ; $($field: $type,)* }
+            AccessControl { ; $($field: $type,)* }
         }
 
         impl Policy {
@@ -37,7 +37,7 @@ macro_rules! levels {
             }
         }
 
-        impl Guard {
+        impl AccessControl {
             /// Returns the marked fields that are set, with their names.
             pub(crate) fn conditions(&self) -> impl Iterator<Item = (Condition, &'static str, Value)> {
                 [$($((!is_default(&self.$field)).then(|| (Condition::$condition, stringify!($field), json!(self.$field))),)?)*]
@@ -46,13 +46,13 @@ macro_rules! levels {
             }
         }
 
-        impl From<Guard> for Policy {
-            fn from(Guard { $($field),* }: Guard) -> Self {
+        impl From<AccessControl> for Policy {
+            fn from(AccessControl { $($field),* }: AccessControl) -> Self {
                 Self { $($field,)* ..Self::default() }
             }
         }
 
-        impl From<Policy> for Guard {
+        impl From<Policy> for AccessControl {
             fn from(Policy { $($field,)* .. }: Policy) -> Self {
                 Self { $($field),* }
             }
@@ -161,26 +161,26 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 // === impl Policy ===
 
 impl Policy {
-    /// Returns whether the policy has no effect. An empty guard only marks the place of the checks.
+    /// Returns whether the policy has no effect. An empty item of `guards` only marks the place of the checks.
     pub fn is_empty(&self) -> bool {
-        *self == Self { guards: vec![Guard::default(); self.guards.len()], ..Self::default() }
+        *self == Self { guards: vec![AccessControl::default(); self.guards.len()], ..Self::default() }
     }
 
     /// Returns whether the policy can deny a client. Any rule of a block might.
     pub fn restricts_access(&self) -> bool {
         self.has_condition()
             || !(is_default(&self.server) && is_default(&self.location))
-            || self.guards.iter().any(|guard| Self::from(guard.clone()).restricts_access())
+            || self.guards.iter().any(|access| Self::from(access.clone()).restricts_access())
     }
 
     pub(crate) fn backends(&self) -> impl Iterator<Item = &str> {
-        let auth = self.guards.iter().flat_map(|guard| &guard.auth).chain(&self.auth).map(|auth| &auth.destination);
+        let auth = self.guards.iter().flat_map(|access| &access.auth).chain(&self.auth).map(|auth| &auth.destination);
         let destinations = auth.chain(self.errors.iter().map(|errors| &errors.destination)).chain(&self.mirror);
         destinations.map(|it| it.backend.as_str()).chain(self.canary.iter().map(|it| it.backend.as_str()))
     }
 
     pub(crate) fn validate(&self) -> Result<(), String> {
-        self.guards.iter().try_for_each(|guard| Self::from(guard.clone()).validate())?;
+        self.guards.iter().try_for_each(|access| Self::from(access.clone()).validate())?;
         let lists = self.addresses.iter().map(|(_, list)| list).chain(self.limits.iter().flat_map(|it| &it.exempt));
         let mut networks =
             lists.chain(&self.trusted_proxies).filter(|list| *list != "all").flat_map(|list| list.split(','));

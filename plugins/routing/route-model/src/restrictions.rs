@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{
-    Guard, Target,
+    AccessControl, Target,
     policy::{Condition, is_default},
     text,
 };
@@ -49,21 +49,21 @@ impl Restrictions {
     }
 }
 
-impl Guard {
+impl AccessControl {
     /// Returns whether each field with which `other` can deny a client has the same value here.
     pub fn has_conditions_of(&self, other: &Self) -> bool {
         other.conditions().all(|wanted| self.conditions().any(|own| own == wanted))
     }
 }
 
-fn of_level(guard: &Guard) -> Vec<Value> {
+fn of_level(access: &AccessControl) -> Vec<Value> {
     let (mut alternatives, mut required) = (Vec::new(), Vec::new());
-    for (condition, field, value) in guard.conditions() {
+    for (condition, field, value) in access.conditions() {
         let value =
-            if field == "addresses" { json!([value, guard.address_header, guard.trusted_proxies]) } else { value };
+            if field == "addresses" { json!([value, access.address_header, access.trusted_proxies]) } else { value };
         if condition == Condition::Alternative { &mut alternatives } else { &mut required }.push(value);
     }
-    if guard.satisfy_any && alternatives.len() > 1 {
+    if access.satisfy_any && alternatives.len() > 1 {
         alternatives = vec![alternatives.into()];
     }
     [alternatives, required].concat()

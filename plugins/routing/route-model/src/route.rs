@@ -201,7 +201,7 @@ impl Route {
             _ if self.name.is_empty() => "a route with filters, a policy, tests or a pattern needs a name",
             Some(_) if !is_plain => "a route on a listener needs the type exact or prefix; use a test for a regex",
             None if self.name.matches('/').count() != 1 => "a route's name must be NAMESPACE/NAME",
-            // The check of a path's other readings does not evaluate tests and weights in these maps.
+            // The lookup of a path's other readings does not evaluate tests and weights in these maps.
             None if is_conditional && self.targets.iter().any(Target::restricts_access) => {
                 "a route with access control needs a listener for tests or several targets"
             }

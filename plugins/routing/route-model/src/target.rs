@@ -20,10 +20,10 @@ pub struct Target {
     /// The checks of the request host, the outermost first.
     #[serde(default, skip_serializing_if = "is_default")]
     pub checks: Vec<Check>,
-    /// The number of the guard that the first check belongs to. `None` if it belongs to the route itself.
+    /// The number of the item of `guards` that the first check belongs to. `None` if it belongs to the route itself.
     #[serde(default, skip_serializing_if = "is_default")]
     pub checks_after: Option<usize>,
-    /// What the objects of the first guards do besides them.
+    /// What the objects of the first items of `guards` do besides their access control.
     #[serde(default, skip_serializing_if = "is_default")]
     pub levels: Vec<Level>,
     /// Whether access is restricted by something other than the policy, such as a rule in the backend.

@@ -51,7 +51,7 @@ fn any_text_survives_encoding_and_adds_no_separator() {
 }
 
 #[test]
-fn a_restriction_guards_every_spelling_of_its_path() {
+fn a_restriction_covers_every_spelling_of_its_path() {
     let target = json!({ "backend": "web", "policy": { "addresses": [["deny", "10.0.0.0/8"]] } });
     let route = entries(json!({ "match": { "type": "exact", "path": "/x/../%40a" }, "targets": [target] })).unwrap();
     assert!(route.guard && route.value.ends_with("&guard=1"));

@@ -1,4 +1,4 @@
-//! Checks and encodings of the texts in a route.
+//! Validates and encodes the texts in a route.
 
 use std::{net::IpAddr, ops::RangeInclusive};
 

@@ -17,7 +17,7 @@ use crate::{
     annotations::basic::DEFAULT_BALANCE,
     ingress::backend::{
         HASHED,
-        resilience::{self, Checked, Resilience},
+        resilience::{self, Resilience, ResilienceOutcome},
     },
     is_default,
     options::{BackendProtocol, OptionMap, Options},
@@ -229,8 +229,10 @@ impl Backend {
             return Err(Stop::invalid(message, "use http, https, h2c, h2, grpc or grpcs"));
         }
         match resilience::check(options) {
-            Checked::Keywords(keywords) => self.keywords = into_map(keywords),
-            Checked::Error(message) => return Err(Stop::invalid(message, "fix the options of declare_backend")),
+            ResilienceOutcome::Keywords(keywords) => self.keywords = into_map(keywords),
+            ResilienceOutcome::Error(message) => {
+                return Err(Stop::invalid(message, "fix the options of declare_backend"));
+            }
         }
         Ok(())
     }

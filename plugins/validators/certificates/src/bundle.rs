@@ -1,4 +1,4 @@
-//! Checks for CA bundles (`ca-file`, `ca-verify-file`).
+//! Validates CA bundles (`ca-file`, `ca-verify-file`).
 
 use std::collections::HashSet;
 

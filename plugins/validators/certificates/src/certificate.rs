@@ -1,4 +1,4 @@
-//! Checks that apply to a single certificate.
+//! Validates a single certificate.
 
 use common::Findings;
 use haptic_plugin_sdk::{File, Position};

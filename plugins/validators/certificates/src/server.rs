@@ -1,4 +1,4 @@
-//! Checks for server certificates, with their keys and chains.
+//! Validates server certificates, with their keys and chains.
 
 use std::collections::HashMap;
 
@@ -56,7 +56,7 @@ pub(crate) fn check(config: &Config, request: &AuxiliaryFile, pem: &Pem, finding
         certificate.check_dates(now, config.warn_days, expired, findings);
         certificate.check_strength(findings);
     }
-    // If a block is unreadable, it is unclear which certificate HAProxy would serve, so skip the chain checks.
+    // If a block is unreadable, it is unclear which certificate HAProxy would serve, so do not check the chain.
     let known = if unreadable || pem.damaged { &[] } else { certificates.as_slice() };
     let Order::Correct = check_key(request, pem, known, findings) else { return };
     if config.is_client(file.path()) {

@@ -84,14 +84,14 @@ impl AuxiliaryFileValidator for Lua {
         let source = file.read_all();
         match parser::parse(&source, self.config.lua_version) {
             Err(error) => findings.error(error.place.position(file), error.message),
-            Ok(analysis) => self.run_checks(request, &analysis, &mut findings),
+            Ok(analysis) => self.check_analysis(request, &analysis, &mut findings),
         }
         Ok(findings.finish(|| file.whole()))
     }
 }
 
 impl Lua {
-    fn run_checks(&self, request: &AuxiliaryFile, analysis: &Analysis<'_>, findings: &mut Findings) {
+    fn check_analysis(&self, request: &AuxiliaryFile, analysis: &Analysis<'_>, findings: &mut Findings) {
         api::check(&self.config, &request.file, analysis, findings);
         globals::check(&self.config, &request.file, analysis, || self.defined_elsewhere(&request.data_files), findings);
     }

@@ -1,4 +1,4 @@
-//! A single-pass statement parser. It builds no syntax tree and records only what later checks need, so memory use
+//! A single-pass statement parser. It builds no syntax tree and records only what the rules need, so memory use
 //! stays a small multiple of the file size. Nesting depth is limited, as in Lua itself.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +42,7 @@ pub(crate) struct Path<'a> {
     pub(crate) member: Option<&'a [u8]>,
 }
 
-/// A call that later checks inspect.
+/// A call that the rules inspect.
 pub(crate) struct Call<'a> {
     pub(crate) path: Path<'a>,
     pub(crate) place: Place,

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use crate::{
-    Check,
+    Inspection,
     config::{Kind, Severity},
     duplicates,
     entries::Entry,
@@ -27,14 +27,14 @@ enum Pattern {
 type Ordered<N> = (N, Entry);
 
 /// Reports invalid addresses, and duplicate or redundant networks.
-pub(crate) fn check(check: &mut Check<'_>) {
+pub(crate) fn check(inspection: &mut Inspection<'_>) {
     let mut v4: Vec<Ordered<Ipv4Net>> = Vec::new();
     let mut v6: Vec<Ordered<Ipv6Net>> = Vec::new();
-    for entry in check.entries.list() {
-        match pattern(check.entries.key(*entry)) {
+    for entry in inspection.entries.list() {
+        match pattern(inspection.entries.key(*entry)) {
             Ok(Pattern::Network(network)) => {
                 if network.trunc() != network {
-                    host_bits(check, *entry, network);
+                    host_bits(inspection, *entry, network);
                 }
                 match network {
                     IpNet::V4(network) => v4.push((network.trunc(), *entry)),
@@ -42,47 +42,51 @@ pub(crate) fn check(check: &mut Check<'_>) {
                 }
             }
             Ok(Pattern::NonContiguous) => {
-                check.warn(*entry, "this netmask is not contiguous; write the network as `ADDRESS/BITS`");
+                inspection.warn(*entry, "this netmask is not contiguous; write the network as `ADDRESS/BITS`");
             }
-            Ok(Pattern::Name) if check.usage.kind == Kind::List => {
-                let name = check.key_text(*entry);
+            Ok(Pattern::Name) if inspection.usage.kind == Kind::List => {
+                let name = inspection.key_text(*entry);
                 let advice = "resolves it only once and fails to start if it cannot; use its addresses instead";
-                check.warn(*entry, format!("`{name}` is a host name: HAProxy {advice}"));
+                inspection.warn(*entry, format!("`{name}` is a host name: HAProxy {advice}"));
             }
-            Ok(Pattern::Legacy) if check.usage.kind == Kind::List => {
-                let key = check.key_text(*entry);
+            Ok(Pattern::Legacy) if inspection.usage.kind == Kind::List => {
+                let key = inspection.key_text(*entry);
                 let effect = "HAProxy fills in missing numbers and reads leading zeros as octal";
-                check.warn(*entry, format!("`{key}` is ambiguous: {effect}; write four decimal numbers"));
+                inspection.warn(*entry, format!("`{key}` is ambiguous: {effect}; write four decimal numbers"));
             }
             Ok(Pattern::Name | Pattern::Legacy) => {
-                let name = check.key_text(*entry);
-                check.error(
+                let name = inspection.key_text(*entry);
+                inspection.error(
                     *entry,
                     format!("`{name}` is not an IP address or network; use e.g. 192.0.2.1 or 2001:db8::/32"),
                 );
             }
             Err(error) => {
-                let message = format!("`{}` {error}", check.key_text(*entry));
-                check.error(*entry, message);
+                let message = format!("`{}` {error}", inspection.key_text(*entry));
+                inspection.error(*entry, message);
             }
         }
     }
     v4.sort_by_key(|(network, entry)| (network.network(), network.prefix_len(), entry.line()));
-    nested(check, &v4, |outer, inner| outer.contains(inner));
+    nested(inspection, &v4, |outer, inner| outer.contains(inner));
     v6.sort_by_key(|(network, entry)| (network.network(), network.prefix_len(), entry.line()));
-    nested(check, &v6, |outer, inner| outer.contains(inner));
+    nested(inspection, &v6, |outer, inner| outer.contains(inner));
 }
 
-fn host_bits(check: &mut Check<'_>, entry: Entry, network: IpNet) {
-    let (key, network) = (check.key_text(entry), network.trunc());
-    check.warn(
+fn host_bits(inspection: &mut Inspection<'_>, entry: Entry, network: IpNet) {
+    let (key, network) = (inspection.key_text(entry), network.trunc());
+    inspection.warn(
         entry,
         format!("`{key}` matches the whole network {network}; write that instead, or remove the prefix length"),
     );
 }
 
 /// Compares each network with the networks that contain it.
-fn nested<N: PartialEq + Copy>(check: &mut Check<'_>, sorted: &[Ordered<N>], contains: impl Fn(&N, &N) -> bool) {
+fn nested<N: PartialEq + Copy>(
+    inspection: &mut Inspection<'_>,
+    sorted: &[Ordered<N>],
+    contains: impl Fn(&N, &N) -> bool,
+) {
     let mut enclosing: Vec<Ordered<N>> = Vec::new();
     for (network, entry) in sorted {
         while enclosing.last().is_some_and(|(outer, _)| !contains(outer, network)) {
@@ -90,10 +94,10 @@ fn nested<N: PartialEq + Copy>(check: &mut Check<'_>, sorted: &[Ordered<N>], con
         }
         match enclosing.last() {
             Some((outer, first)) if outer == network => {
-                duplicates::report(check, *entry, *first);
+                duplicates::report(inspection, *entry, *first);
                 continue;
             }
-            Some((_, outer)) => redundant(check, *entry, *outer),
+            Some((_, outer)) => redundant(inspection, *entry, *outer),
             None => {}
         }
         enclosing.push((*network, *entry));
@@ -101,11 +105,12 @@ fn nested<N: PartialEq + Copy>(check: &mut Check<'_>, sorted: &[Ordered<N>], con
 }
 
 /// Reports a subnet that has the same value as its enclosing network. One with a different value is a valid override.
-fn redundant(check: &mut Check<'_>, entry: Entry, outer: Entry) {
-    let same_value = check.usage.kind == Kind::List || check.entries.value(entry) == check.entries.value(outer);
-    if same_value && check.config.unreachable != Severity::Ignore {
-        let (key, line, other) = (check.key_text(entry), outer.line(), check.key_text(outer));
-        check.warn(entry, format!("`{key}` is redundant because `{other}` on line {line} contains it; remove it"));
+fn redundant(inspection: &mut Inspection<'_>, entry: Entry, outer: Entry) {
+    let same_value =
+        inspection.usage.kind == Kind::List || inspection.entries.value(entry) == inspection.entries.value(outer);
+    if same_value && inspection.config.unreachable != Severity::Ignore {
+        let (key, line, other) = (inspection.key_text(entry), outer.line(), inspection.key_text(outer));
+        inspection.warn(entry, format!("`{key}` is redundant because `{other}` on line {line} contains it; remove it"));
     }
 }
 

@@ -25,7 +25,7 @@ struct Rule {
     files: Vec<String>,
     /// Defaults to a list for `.acl`, `.list` and `.lst` files, and to a map otherwise.
     kind: Option<Kind>,
-    /// The match method. If unset, only checks that apply to every method run.
+    /// The match method. If unset, only the rules for every method apply.
     #[serde(rename = "match")]
     matching: Option<Match>,
     /// The value type. Defaults to string.

@@ -3,14 +3,14 @@
 use hashbrown::{HashTable, hash_table};
 
 use crate::{
-    Check,
+    Inspection,
     config::{Kind, Severity},
     entries::{Entries, Entry},
 };
 
 /// Reports every key that repeats an earlier one.
-pub(crate) fn check(check: &mut Check<'_>) {
-    let entries = check.entries;
+pub(crate) fn check(inspection: &mut Inspection<'_>) {
+    let entries = inspection.entries;
     if is_strictly_ascending(entries) {
         return;
     }
@@ -20,7 +20,7 @@ pub(crate) fn check(check: &mut Check<'_>) {
     for (index, entry) in (0..).zip(entries.list()) {
         let this = key(&index);
         match seen.entry(hash(this), |known| key(known) == this, |known| hash(key(known))) {
-            hash_table::Entry::Occupied(first) => report(check, *entry, entries.list()[*first.get() as usize]),
+            hash_table::Entry::Occupied(first) => report(inspection, *entry, entries.list()[*first.get() as usize]),
             hash_table::Entry::Vacant(place) => _ = place.insert(index),
         }
     }
@@ -64,15 +64,15 @@ fn hash(key: &[u8]) -> u64 {
 }
 
 /// Reports a duplicate key. If both values are equal, the severity is at most a warning.
-pub(crate) fn report(check: &mut Check<'_>, second: Entry, first: Entry) {
-    let list = check.usage.kind == Kind::List;
-    let same = list || check.entries.value(second) == check.entries.value(first);
-    let severity = match check.config.unreachable {
+pub(crate) fn report(inspection: &mut Inspection<'_>, second: Entry, first: Entry) {
+    let list = inspection.usage.kind == Kind::List;
+    let same = list || inspection.entries.value(second) == inspection.entries.value(first);
+    let severity = match inspection.config.unreachable {
         Severity::Error if same => Severity::Warning,
         severity => severity,
     };
-    check.report(severity, second, |check| {
-        let (key, line) = (check.key_text(second), first.line());
+    inspection.report(severity, second, |inspection| {
+        let (key, line) = (inspection.key_text(second), first.line());
         if same {
             return format!("`{key}` duplicates line {line}; remove one of them");
         }

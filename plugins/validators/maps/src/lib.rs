@@ -28,7 +28,7 @@ pub struct Maps {
 }
 
 /// The shared state for checking one use of a file.
-pub(crate) struct Check<'a> {
+pub(crate) struct Inspection<'a> {
     pub(crate) file: &'a File,
     pub(crate) entries: &'a Entries<'a>,
     pub(crate) usage: Use,
@@ -57,7 +57,7 @@ impl AuxiliaryFileValidator for Maps {
             let mut discarded = Findings::default();
             let lines = if index == 0 { &mut findings } else { &mut discarded };
             let entries = Entries::read(file, &content, usage, &limit, lines);
-            Check { file, entries: &entries, usage, config: &self.config, findings: &mut findings }.run();
+            Inspection { file, entries: &entries, usage, config: &self.config, findings: &mut findings }.run();
         }
         Ok(findings.finish(|| file.whole()))
     }
@@ -74,9 +74,9 @@ impl Maps {
     }
 }
 
-// === impl Check ===
+// === impl Inspection ===
 
-impl Check<'_> {
+impl Inspection<'_> {
     fn run(mut self) {
         match self.usage.matching {
             Some(Match::Ip) => addresses::check(&mut self),
@@ -127,8 +127,8 @@ impl Check<'_> {
 
     /// Reports that `shadowed` can never match because `first` matches before it.
     pub(crate) fn unreachable(&mut self, shadowed: Entry, first: Entry, reason: &str) {
-        self.report(self.config.unreachable, shadowed, |check| {
-            let (key, line, other) = (check.key_text(shadowed), first.line(), check.key_text(first));
+        self.report(self.config.unreachable, shadowed, |inspection| {
+            let (key, line, other) = (inspection.key_text(shadowed), first.line(), inspection.key_text(first));
             format!(
                 "`{key}` is unreachable because `{other}` on line {line} {reason}; remove one of them, or move this \
                  one up"

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Check, entries::Entry};
+use crate::{Inspection, entries::Entry};
 
 /// The numbers that earlier entries cover, as a map from the start to the inclusive end of each range.
 #[derive(Default)]
@@ -11,25 +11,25 @@ struct CoveredRanges {
 }
 
 /// Reports invalid numbers, and entries that earlier ones cover completely.
-pub(crate) fn check(check: &mut Check<'_>) {
+pub(crate) fn check(inspection: &mut Inspection<'_>) {
     let mut covered = CoveredRanges::default();
-    for entry in check.entries.list() {
-        let key = check.entries.key(*entry);
+    for entry in inspection.entries.list() {
+        let key = inspection.entries.key(*entry);
         match range(key) {
             Err(invalid) => {
                 let message = format!(
                     "`{}` {invalid}; use a number such as `5` or a range such as `5:9`",
-                    check.key_text(*entry)
+                    inspection.key_text(*entry)
                 );
-                check.error(*entry, message);
+                inspection.error(*entry, message);
             }
             Ok((first, last)) => {
                 if key.first() == Some(&b'-') {
-                    warn_leading_minus(check, *entry, last);
+                    warn_leading_minus(inspection, *entry, last);
                 }
                 if !covered.add(first, last) {
-                    check.report(check.config.unreachable, *entry, |check| {
-                        let key = check.key_text(*entry);
+                    inspection.report(inspection.config.unreachable, *entry, |inspection| {
+                        let key = inspection.key_text(*entry);
                         format!(
                             "`{key}` is unreachable because earlier entries cover all its numbers; remove it, or \
                              move it up"
@@ -42,8 +42,8 @@ pub(crate) fn check(check: &mut Check<'_>) {
 }
 
 /// Warns that HAProxy reads `-5` as a range, not as a negative number.
-fn warn_leading_minus(check: &mut Check<'_>, entry: Entry, last: i64) {
-    check.warn(
+fn warn_leading_minus(inspection: &mut Inspection<'_>, entry: Entry, last: i64) {
+    inspection.warn(
         entry,
         format!("HAProxy reads `-{last}` as all numbers up to {last}, not as a negative number; write `:{last}`"),
     );

@@ -2,30 +2,30 @@
 
 use regex_syntax::ast::{Error, ErrorKind, parse::ParserBuilder};
 
-use crate::{Check, config::Match, entries::Entry};
+use crate::{Inspection, config::Match, entries::Entry};
 
 /// Expressions with more deeply nested groups are left for HAProxy to check.
 const MAX_DEPTH: u32 = 200;
 
 /// Reports patterns that HAProxy rejects.
-pub(crate) fn check(check: &mut Check<'_>, matching: Match) {
+pub(crate) fn check(inspection: &mut Inspection<'_>, matching: Match) {
     let find_error: fn(&[u8]) -> Option<(usize, &'static str)> = match matching {
         Match::Reg => regex,
         Match::Regm => regex_with_groups,
         Match::Bin => binary,
         _ => return,
     };
-    for entry in check.entries.list() {
-        if let Some((offset, message)) = find_error(check.entries.key(*entry)) {
-            report(check, *entry, offset, message);
+    for entry in inspection.entries.list() {
+        if let Some((offset, message)) = find_error(inspection.entries.key(*entry)) {
+            report(inspection, *entry, offset, message);
         }
     }
 }
 
-fn report(check: &mut Check<'_>, entry: Entry, offset: usize, message: &str) {
-    let column = check.entries.column(entry) + u32::try_from(offset).unwrap_or(0);
-    let position = haptic_plugin_sdk::Position::at(check.file.path(), entry.line(), column);
-    check.findings.error(position, format!("`{}`: {message}", check.key_text(entry)));
+fn report(inspection: &mut Inspection<'_>, entry: Entry, offset: usize, message: &str) {
+    let column = inspection.entries.column(entry) + u32::try_from(offset).unwrap_or(0);
+    let position = haptic_plugin_sdk::Position::at(inspection.file.path(), entry.line(), column);
+    inspection.findings.error(position, format!("`{}`: {message}", inspection.key_text(entry)));
 }
 
 fn binary(key: &[u8]) -> Option<(usize, &'static str)> {

@@ -6,7 +6,7 @@
 use hashbrown::HashTable;
 
 use crate::{
-    Check,
+    Inspection,
     config::{Kind, Match},
     entries::{Entries, Entry},
 };
@@ -15,7 +15,7 @@ use crate::{
 /// a million patterns would take seconds.
 const MAX_LOOKUPS: u32 = 30_000_000;
 
-/// Bits per entry in the Bloom filter that guards the hash table.
+/// Bits per entry in the Bloom filter in front of the hash table.
 const FILTER_BITS: usize = 8;
 
 /// Longer keys are not checked.
@@ -42,25 +42,25 @@ struct SeenKeys<'a> {
 struct IncrementalHash(u64);
 
 /// Reports entries that an earlier entry shadows. Of identical keys, only the first is considered.
-pub(crate) fn check(check: &mut Check<'_>, matching: Match) {
+pub(crate) fn check(inspection: &mut Inspection<'_>, matching: Match) {
     match matching {
-        Match::Reg | Match::Regm => match_all(check),
-        Match::Dir | Match::Dom | Match::End | Match::Sub => pieces(check, matching),
+        Match::Reg | Match::Regm => match_all(inspection),
+        Match::Dir | Match::Dom | Match::End | Match::Sub => pieces(inspection, matching),
         _ => {}
     }
 }
 
-fn match_all(check: &mut Check<'_>) {
-    let entries = check.entries;
+fn match_all(inspection: &mut Inspection<'_>) {
+    let entries = inspection.entries;
     let Some(index) = entries.list().iter().position(|entry| MATCH_ALL.contains(&entries.key(*entry))) else { return };
     let first = entries.list()[index];
     if let Some(next) = entries.list().get(index + 1) {
-        check.unreachable(*next, first, "matches any input");
+        inspection.unreachable(*next, first, "matches any input");
     }
 }
 
-fn pieces(check: &mut Check<'_>, matching: Match) {
-    let entries = check.entries;
+fn pieces(inspection: &mut Inspection<'_>, matching: Match) {
+    let entries = inspection.entries;
     let mut seen = SeenKeys {
         entries,
         matching,
@@ -75,8 +75,8 @@ fn pieces(check: &mut Check<'_>, matching: Match) {
         match seen.find_shadowing(*entry) {
             // Identical keys are reported as duplicates.
             Some(first) if entries.key(first) == entries.key(*entry) => {}
-            Some(first) if check.usage.kind == Kind::List || has_different_value(check, *entry, first) => {
-                check.unreachable(*entry, first, "matches the same input");
+            Some(first) if inspection.usage.kind == Kind::List || has_different_value(inspection, *entry, first) => {
+                inspection.unreachable(*entry, first, "matches the same input");
             }
             Some(_) => {}
             None => seen.add(index),
@@ -84,8 +84,8 @@ fn pieces(check: &mut Check<'_>, matching: Match) {
     }
 }
 
-fn has_different_value(check: &Check<'_>, entry: Entry, first: Entry) -> bool {
-    check.entries.value(entry) != check.entries.value(first)
+fn has_different_value(inspection: &Inspection<'_>, entry: Entry, first: Entry) -> bool {
+    inspection.entries.value(entry) != inspection.entries.value(first)
 }
 
 // === impl SeenKeys ===

@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 use haptic_plugin_sdk::Position;
 
 use crate::{
-    Check,
+    Inspection,
     config::{Severity, Value},
     entries::Entry,
 };
@@ -14,45 +14,48 @@ use crate::{
 type Problem = Option<(Severity, String)>;
 
 /// Reports values that are missing or have the wrong type.
-pub(crate) fn check(check: &mut Check<'_>) {
-    let entries = check.entries;
+pub(crate) fn check(inspection: &mut Inspection<'_>) {
+    let entries = inspection.entries;
     // A string value can only be missing or contain a comment.
-    let any = check.usage.value == Value::Str && !entries.has_hash();
+    let any = inspection.usage.value == Value::Str && !entries.has_hash();
     for entry in entries.list() {
         if any && entries.has_value(*entry) {
             continue;
         }
         let value = entries.value(*entry);
-        let problem = if value.is_empty() { empty(check, *entry) } else { of_type(check, value) };
+        let problem = if value.is_empty() { empty(inspection, *entry) } else { of_type(inspection, value) };
         let Some((severity, message)) = problem else { continue };
-        let position = Position::at(check.file.path(), entry.line(), entries.value_column(*entry));
+        let position = Position::at(inspection.file.path(), entry.line(), entries.value_column(*entry));
         match severity {
             Severity::Ignore => {}
-            Severity::Warning => check.findings.warn(position, message),
-            Severity::Error => check.findings.error(position, message),
+            Severity::Warning => inspection.findings.warn(position, message),
+            Severity::Error => inspection.findings.error(position, message),
         }
     }
 }
 
-fn empty(check: &Check<'_>, entry: Entry) -> Problem {
-    if check.config.empty_values == Severity::Ignore && check.usage.value != Value::Ip {
+fn empty(inspection: &Inspection<'_>, entry: Entry) -> Problem {
+    if inspection.config.empty_values == Severity::Ignore && inspection.usage.value != Value::Ip {
         return None;
     }
-    let key = check.key_text(entry);
-    Some(match check.usage.value {
-        Value::Str => {
-            (check.config.empty_values, format!("`{key}` has no value, so it maps to an empty string; add a value"))
+    let key = inspection.key_text(entry);
+    Some(match inspection.usage.value {
+        Value::Str => (
+            inspection.config.empty_values,
+            format!("`{key}` has no value, so it maps to an empty string; add a value"),
+        ),
+        Value::Int => {
+            (inspection.config.empty_values, format!("`{key}` has no value, so HAProxy uses 0; add a number"))
         }
-        Value::Int => (check.config.empty_values, format!("`{key}` has no value, so HAProxy uses 0; add a number")),
         Value::Ip => (Severity::Error, format!("`{key}` has no value; add an IP address")),
     })
 }
 
-fn of_type(check: &Check<'_>, value: &[u8]) -> Problem {
+fn of_type(inspection: &Inspection<'_>, value: &[u8]) -> Problem {
     // Limit the length of the value quoted in messages.
     let text = || String::from_utf8_lossy(&value[..value.len().min(100)]).into_owned();
-    match check.usage.value {
-        Value::Str => (check.entries.has_hash() && has_comment(value)).then(|| {
+    match inspection.usage.value {
+        Value::Str => (inspection.entries.has_hash() && has_comment(value)).then(|| {
             let message = "HAProxy treats this trailing `#` comment as part of the value; move it to its own line";
             (Severity::Warning, message.to_owned())
         }),

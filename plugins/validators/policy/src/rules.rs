@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use crate::{section::Section, tls::TlsVersion};
 
-/// The plugin's configuration. Every check is disabled by default.
+/// The plugin's configuration. Every rule is disabled by default.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
 pub struct Config {

@@ -33,7 +33,7 @@ pub(crate) struct TlsRule {
 
 /// The state of the rule while a file is read. Listeners without an explicit minimum are checked at the end, when the
 /// global default is known.
-pub(crate) struct TlsCheck<'a> {
+pub(crate) struct TlsInspection<'a> {
     minimum: TlsVersion,
     file: &'a File,
     default: Versions,
@@ -61,8 +61,8 @@ impl TlsRule {
         Self { minimum }
     }
 
-    pub(crate) fn check(self, file: &File) -> TlsCheck<'_> {
-        TlsCheck {
+    pub(crate) fn check(self, file: &File) -> TlsInspection<'_> {
+        TlsInspection {
             minimum: self.minimum,
             file,
             default: Versions::default(),
@@ -72,9 +72,9 @@ impl TlsRule {
     }
 }
 
-// === impl TlsCheck ===
+// === impl TlsInspection ===
 
-impl TlsCheck<'_> {
+impl TlsInspection<'_> {
     pub(crate) fn observe(&mut self, section: Section, words: &Words, findings: &mut Findings) {
         match words.get(0) {
             Some(b"ssl-default-bind-options") if section == Section::Global => {

@@ -1,4 +1,4 @@
-//! Syntax checks for sample expressions: `fetch(arguments),converter(arguments),…`.
+//! Checks the syntax of sample expressions: `fetch(arguments),converter(arguments),…`.
 
 use crate::model::Event;
 

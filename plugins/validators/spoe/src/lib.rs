@@ -38,7 +38,7 @@ pub struct Config {
     backends: Vec<String>,
 }
 
-/// Settings shared by all checks of a file.
+/// The settings that apply to a whole file.
 pub(crate) struct Rules {
     /// HAProxy's `tune.bufsize`, if known.
     pub(crate) buffer_bytes: Option<u64>,

@@ -40,18 +40,18 @@ pub(crate) fn check(file: &File, scopes: &[Scope], rules: &Rules, report: &mut F
         // Without haproxy.cfg, an engine without an agent is presumably unused if the file has another one.
         let is_spare = rules.usage.is_none() && has_agent && scope.agent.is_none();
         let part = if is_spare { Part::Unused } else { rules.part(scope.engine()) };
-        report.within(part, |report| Check { file, scope, rules, report }.run());
+        report.within(part, |report| ScopeInspection { file, scope, rules, report }.run());
     }
 }
 
-struct Check<'a> {
+struct ScopeInspection<'a> {
     file: &'a File,
     scope: &'a Scope,
     rules: &'a Rules,
     report: &'a mut Findings,
 }
 
-impl<'a> Check<'a> {
+impl<'a> ScopeInspection<'a> {
     fn run(mut self) {
         let scope = self.scope;
         let Some(agent) = &scope.agent else {
@@ -145,7 +145,11 @@ impl<'a> Check<'a> {
                     // HAProxy resolves the messages only of the groups that the agent lists.
                     let (file, rules) = (self.file, self.rules);
                     let undeclared = |report: &mut Findings| {
-                        Check { file, scope, rules, report }.undeclared(name, "spoe-message", &scope.message_names);
+                        ScopeInspection { file, scope, rules, report }.undeclared(
+                            name,
+                            "spoe-message",
+                            &scope.message_names,
+                        );
                     };
                     if used {
                         undeclared(self.report);

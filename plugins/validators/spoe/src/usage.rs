@@ -251,7 +251,7 @@ impl Filter {
     }
 }
 
-/// Returns whether a line that starts with `word` is relevant to these checks.
+/// Returns whether a line that starts with `word` is relevant to this module.
 fn is_relevant(word: &[u8]) -> bool {
     matches!(
         word,

@@ -1,13 +1,14 @@
 //! Names the policies and filters of a target in a word or two. A label never has a value, which may be a credential.
 
-use route_model::{Block, Guard, Target};
+use route_model::{AccessControl, Block, Target};
 
 use crate::words::printable;
 
 pub(super) fn of(target: &Target) -> Vec<String> {
     let (policy, filters) = (&target.policy, &target.filters);
-    let own = Guard::from(policy.clone());
-    let mut labels: Vec<_> = policy.guards.iter().chain([&own]).flat_map(of_guard).map(str::to_owned).collect();
+    let own = AccessControl::from(policy.clone());
+    let mut labels: Vec<_> =
+        policy.guards.iter().chain([&own]).flat_map(of_access_control).map(str::to_owned).collect();
     labels.extend(target.checks.iter().map(|check| match check.name.as_str() {
         "jwt" => "JWT".to_owned(),
         "oidc" => "OIDC".to_owned(),
@@ -50,14 +51,14 @@ pub(super) fn responds(target: &Target) -> bool {
     !policy.rules.is_empty() || [&policy.server, &policy.location].iter().any(|block| **block != Block::default())
 }
 
-fn of_guard(guard: &Guard) -> impl Iterator<Item = &'static str> + use<> {
+fn of_access_control(access: &AccessControl) -> impl Iterator<Item = &'static str> + use<> {
     applying([
-        (!guard.addresses.is_empty(), "address list"),
-        (guard.certificate.is_some(), "client certificate"),
-        (guard.basic.is_some(), "password"),
-        (guard.api_key.is_some(), "API key"),
-        (guard.auth.is_some(), "external auth"),
-        (guard.limits.is_some(), "rate limit"),
+        (!access.addresses.is_empty(), "address list"),
+        (access.certificate.is_some(), "client certificate"),
+        (access.basic.is_some(), "password"),
+        (access.api_key.is_some(), "API key"),
+        (access.auth.is_some(), "external auth"),
+        (access.limits.is_some(), "rate limit"),
     ])
 }
 

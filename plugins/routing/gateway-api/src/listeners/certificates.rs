@@ -67,12 +67,12 @@ impl Listeners<'_> {
             };
             let mut secrets = Vec::new();
             for reference in &listener.tls.certificate_refs {
-                let check = check_key_pair(translation, referrer, reference, Reason::InvalidCertificateRef)?;
-                report.unresolved = check.problem.or(report.unresolved.take());
+                let key_pair = check_key_pair(translation, referrer, reference, Reason::InvalidCertificateRef)?;
+                report.unresolved = key_pair.problem.or(report.unresolved.take());
                 let (namespace, name) = (reference.namespace_or(referrer.namespace), &reference.name);
                 let field = format!("listener {}: Secret {namespace}/{name}", listener.name);
                 // The last valid version replaces an unusable one.
-                secrets.extend(check.exists.then(|| [field, namespace.to_owned(), name.clone()]));
+                secrets.extend(key_pair.exists.then(|| [field, namespace.to_owned(), name.clone()]));
             }
             wanted.push((*listener, port, report, secrets));
         }

@@ -86,9 +86,9 @@ impl Route<'_> {
                 hint,
             ));
         }
-        let is_guard = |filter: &Value| filter["type"] == "ExtensionRef" || filter["type"] == "ExternalAuth";
+        let restricts_access = |filter: &Value| filter["type"] == "ExtensionRef" || filter["type"] == "ExternalAuth";
         let has_policies = access.has_default_checks || !self.policies.is_empty();
-        if access.is_closed || has_policies || self.filters().any(is_guard) {
+        if access.is_closed || has_policies || self.filters().any(restricts_access) {
             translation.on_failure(|translation| self.close_hosts(translation, attachments));
         }
         Ok(access)

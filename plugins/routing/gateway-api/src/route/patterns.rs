@@ -132,7 +132,7 @@ impl Protection {
 
 impl Limits {
     fn of(Target { policy, checks, filters, .. }: &Target) -> Self {
-        let local = policy.guards.iter().flat_map(|guard| &guard.limits).chain(&policy.limits);
+        let local = policy.guards.iter().flat_map(|access| &access.limits).chain(&policy.limits);
         let local = local.map(|limits| text::digest(&json!(limits).to_string(), 16));
         let shared = checks.iter().filter(|check| check.name == "rate-limit").map(|check| check.id.clone());
         Self { counters: local.chain(shared).collect(), sizes: [filters.body.unwrap_or(0), policy.bandwidth] }

@@ -77,7 +77,7 @@ impl Scope<'_> {
         let mut effect = Effect { targets: vec![Target { filters, policy, ..Target::default() }], ..Effect::default() };
         let has_defaults = self.access.has_default_checks || !self.access.defaults[0].is_empty();
         let has_policies = has_defaults || !outer.is_empty() || !own.is_empty();
-        if has_policies || !filtered.options.is_empty() || !filtered.guards.is_empty() {
+        if has_policies || !filtered.options.is_empty() || !filtered.access_controls.is_empty() {
             let backend = backend.map(|it| read::<Reference>("a reference to a backend", it)).transpose()?;
             let request = PolicyRequest {
                 outer,

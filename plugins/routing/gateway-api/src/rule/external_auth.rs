@@ -1,6 +1,6 @@
 //! The filter `ExternalAuth`.
 
-use route_model::{Destination, ExternalAuth, Guard, text};
+use route_model::{AccessControl, Destination, ExternalAuth, text};
 use serde::Deserialize;
 use serde_json::Value;
 use translation::{distinct, non_empty};
@@ -29,7 +29,7 @@ struct ForwardBody {
 }
 
 impl AuthFilter {
-    pub(super) fn guard(&self, backend: String) -> Result<Guard, String> {
+    pub(super) fn access_control(&self, backend: String) -> Result<AccessControl, String> {
         let Http { path, allowed_headers, allowed_response_headers } = &self.http;
         if self.protocol != "HTTP" {
             return Err("ExternalAuth supports only the protocol HTTP".to_owned());
@@ -52,6 +52,6 @@ impl AuthFilter {
             relay: true,
             ..ExternalAuth::default()
         };
-        Ok(Guard { auth: Some(auth), ..Guard::default() })
+        Ok(AccessControl { auth: Some(auth), ..AccessControl::default() })
     }
 }

@@ -12,7 +12,7 @@ const DEFAULT_RETRIES: u64 = 2;
 const MAX_BACKOFF_MILLISECONDS: u64 = 30_000;
 const RETRY_MARGIN_MILLISECONDS: u64 = 1000;
 /// The statuses that `retry-on` accepts in every supported version of HAProxy.
-const NATIVE_STATUSES: [u16; 10] = [401, 403, 404, 408, 425, 500, 501, 502, 503, 504];
+const RETRY_ON_STATUSES: [u16; 10] = [401, 403, 404, 408, 425, 500, 501, 502, 503, 504];
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -83,7 +83,7 @@ impl RuleSettings {
         self.limitation = missing.into_iter().flatten().reduce(|first, second| format!("{first} and {second}"));
         if retries == 0 {
             "0".clone_into(&mut self.retry);
-        } else if backoff.is_none() && codes.iter().all(|code| NATIVE_STATUSES.contains(code)) {
+        } else if backoff.is_none() && codes.iter().all(|code| RETRY_ON_STATUSES.contains(code)) {
             let on_timeout = self.filters.attempt.map(|_| "response-timeout".to_owned());
             let words = [retries.to_string()].into_iter().chain(on_timeout).chain(codes.iter().map(u16::to_string));
             self.retry = words.collect::<Vec<_>>().join(" ");

@@ -29,7 +29,7 @@ pub(super) fn offer(translation: &mut Translation, gateway: &str, listener: &Sec
 }
 
 /// Returns a candidate for each listener on which the next wider routes of a name are those of another tenant.
-pub(crate) fn guard(translation: &mut Translation, input: GatewayInput) -> Result<Vec<LastCandidate>> {
+pub(crate) fn isolate(translation: &mut Translation, input: GatewayInput) -> Result<Vec<LastCandidate>> {
     let (gateway, name): (String, String) = parse(&input.item)?;
     let (mut seen, mut candidates) = (BTreeSet::new(), Vec::new());
     for wildcard in wider(&name).chain((!name.is_empty()).then(String::new)) {

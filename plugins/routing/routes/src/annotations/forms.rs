@@ -69,7 +69,7 @@ pub(super) fn parse(form: &str, untrimmed: &str, input: &AnnotationInput) -> Res
         "haproxytech-rewrite" => json!(haproxy::rewrites(text)),
         "haproxytech-origin" if text == "*" => json!({ "cors-origins": ["*"] }),
         "haproxytech-origin" => json!(haproxy::alternatives(text).map(|it| json!({ "cors-origin-pattern": it }))),
-        "haproxytech-check" => json!(haproxy::check_request(text)),
+        "haproxytech-check" => json!(haproxy::health_check_request(text)),
         "haproxy-ingress-headers" => json!(haproxy::headers(&haproxy::with_names(text, input))),
         "haproxy-ingress-allowlist" => json!(haproxy::allow_list(text)),
         "haproxy-ingress-size" => json!(size(if text == "unlimited" { "0" } else { text })),

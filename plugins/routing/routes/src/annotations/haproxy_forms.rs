@@ -80,7 +80,7 @@ pub(super) fn rewrites(text: &str) -> Option<Vec<Replacement>> {
 }
 
 /// Returns the method and the path of a health check.
-pub(super) fn check_request(text: &str) -> Option<[String; 2]> {
+pub(super) fn health_check_request(text: &str) -> Option<[String; 2]> {
     let mut words = text.split_whitespace();
     let (method, path) = if text.starts_with('/') { ("OPTIONS", text) } else { (words.next()?, words.next()?) };
     let is_path = path.starts_with('/') && is_word(path, 1..=256, "._~/?=&+,:@-");

@@ -113,7 +113,7 @@ fn add_spares(resolved: &mut ResolvedBackend) {
     }
     let keywords = &mut resolved.spare_keywords;
     keywords.clone_from(&resolved.keywords);
-    // `downinter` marks checks that only end ejections.
+    // `downinter` marks health checks that only end ejections.
     keywords.insert("check".to_owned(), (!resolved.keywords.contains_key("downinter")).into());
     keywords.insert("backup".to_owned(), true.into());
     keywords.retain(|keyword, _| !OUTLIER_KEYWORDS.contains(&keyword.as_str()));

@@ -18,7 +18,7 @@ struct Connection<'a> {
     backend: &'a Backend,
     port: &'a ServicePort,
     server_name: String,
-    has_check: bool,
+    has_health_check: bool,
 }
 
 pub(super) fn keywords(
@@ -32,7 +32,7 @@ pub(super) fn keywords(
         backend,
         port,
         server_name: external.map_or_else(|| format!("{}.{}.svc", backend.service, backend.namespace), str::to_owned),
-        has_check: backend.keywords.get("check").is_some_and(|check| check == true),
+        has_health_check: backend.keywords.get("check").is_some_and(|check| check == true),
     };
     match &backend.gateway {
         Some(gateway) => connection().of_gateway(translation, gateway),
@@ -51,7 +51,7 @@ impl Connection<'_> {
             namespace: self.backend.namespace.clone(),
             service: self.backend.service.clone(),
             server_name: self.server_name.clone(),
-            has_check: self.has_check,
+            has_check: self.has_health_check,
         });
         if let Some(finding) = protocol.problem {
             translation.warn(&finding);
@@ -137,7 +137,7 @@ impl Connection<'_> {
         };
         let name = text_of(&policy["hostname"]);
         into_map(json!({
-            "sni": format!("str({name})"), "check_sni": self.has_check.then_some(&name),
+            "sni": format!("str({name})"), "check_sni": self.has_health_check.then_some(&name),
             "verify": "required", "verifyhost": name, "ca_file": authorities,
         }))
     }

@@ -8,8 +8,8 @@ use super::{Backend, BackendKind};
 use crate::{is_default, options::Options};
 
 const DEFAULT_RETRIES: u64 = 3;
-/// With outlier detection, a check would otherwise last as long as its interval.
-const OUTLIER_CHECK_TIMEOUT: u64 = 5000;
+/// With outlier detection, a health check would otherwise last as long as its interval.
+const OUTLIER_HEALTH_CHECK_TIMEOUT: u64 = 5000;
 /// The directives that work the same in a copy of a backend.
 const COPYABLE: [&str; 7] =
     ["http-request", "http-response", "http-after-response", "option", "retries", "retry-on", "timeout"];
@@ -97,8 +97,9 @@ impl Rules {
         let by_path = options.check_path.map(|path| vec!["GET".to_owned(), path]);
         self.check_request =
             options.check_request.and_then(non_empty).or(by_path).filter(|_| options.check != Some(false));
-        let of_outliers =
-            self.detects_outliers.then(|| options.check_timeout.filter(|it| *it > 0).unwrap_or(OUTLIER_CHECK_TIMEOUT));
+        let of_outliers = self
+            .detects_outliers
+            .then(|| options.check_timeout.filter(|it| *it > 0).unwrap_or(OUTLIER_HEALTH_CHECK_TIMEOUT));
         // From 3.4 on, a rule sets the first two for each request.
         let fixed = |time: Option<u64>| time.filter(|_| haproxy < Version(3, 4));
         let timeouts = [

@@ -1,6 +1,6 @@
 //! The settings that have no effect on checks, because of the order in which a target's access control runs.
 
-use route_model::{Guard, Target};
+use route_model::{AccessControl, Target};
 
 use super::Declared;
 use crate::policies::filters::normalized;
@@ -10,7 +10,8 @@ pub(crate) fn list(target: &Target, outer: &[Declared], own: &[Declared]) -> Vec
     if target.checks.is_empty() {
         return Vec::new();
     }
-    let levels: Vec<Guard> = target.policy.guards.iter().cloned().chain([target.policy.clone().into()]).collect();
+    let levels: Vec<AccessControl> =
+        target.policy.guards.iter().cloned().chain([target.policy.clone().into()]).collect();
     let last_outer = target.levels.iter().rposition(|level| level.check_count() > 0);
     let later = last_outer.map_or(&levels[..0], |index| &levels[index + 1..]);
     let mut found = Vec::new();
@@ -35,7 +36,7 @@ pub(crate) fn list(target: &Target, outer: &[Declared], own: &[Declared]) -> Vec
 }
 
 /// Returns whether a level's login sets a request header.
-fn sets(level: &Guard, header: &str) -> bool {
+fn sets(level: &AccessControl, header: &str) -> bool {
     let copied = level.auth.iter().flat_map(|auth| auth.copy.iter().flatten());
     let mut names = copied.chain(level.api_key.iter().flat_map(|key| &key.consumer)).map(|name| normalized(name));
     names.any(|name| name.strip_suffix('*').map_or(name == header, |start| header.starts_with(start)))

@@ -81,13 +81,13 @@ pub(crate) struct SecretFile {
 
 /// Returns the variant for some options, or `None` if a plain backend will do.
 pub(crate) fn variant(options: &Options, directives: Option<&str>, balance: Balance<'_>) -> Option<Variant> {
-    let checks =
+    let health_check =
         [options.check_interval, options.check_timeout, options.check_port, options.check_rise, options.check_fall];
-    let has_check = checks != [None; 5] || options.check_path.is_some() || options.check_request.is_some();
+    let has_health_check = health_check != [None; 5] || options.check_path.is_some() || options.check_request.is_some();
     let mut keywords = json!({
         "maxconn": positive(options.server_max_connections),
         "maxqueue": positive(options.server_max_queue),
-        "check": options.check.unwrap_or(has_check).then_some(true),
+        "check": options.check.unwrap_or(has_health_check).then_some(true),
         "inter": positive(options.check_interval),
         "port": positive(options.check_port),
         "rise": positive(options.check_rise),

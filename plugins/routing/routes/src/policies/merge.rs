@@ -96,7 +96,7 @@ pub(super) fn lost_fields(options: &Options, winner: &Options) -> Vec<String> {
     options.differences(winner).iter().filter(is_lost).map(|option| path_of(option)).collect()
 }
 
-/// Applies the options of a parent's policies, apart from its guard. Returns the options that `inner` has lost.
+/// Applies the options of a parent's policies, apart from its access control. Returns those that `inner` has lost.
 pub(super) fn inherit(inner: &mut Reading, outer: &Reading) -> Vec<String> {
     let mut defaults = outer.clone();
     defaults.options.retain(|name| Role::of(name).is_none());

@@ -1,6 +1,6 @@
 //! Applies policies to one backend of a rule of Gateway API.
 
-use route_model::{Block, Guard, Match, Operator, OuterPolicy, PathType, Policy, Subject, Target, Test, regex};
+use route_model::{AccessControl, Block, Match, Operator, OuterPolicy, PathType, Policy, Subject, Target, Test, regex};
 use serde_json::json;
 use translation::{
     Query, Result, Translation, distinct, pair,
@@ -36,7 +36,7 @@ const INGRESS_OPTIONS: [(&str, &str); 7] = [
     ("tls-passthrough", "a TLSRoute"),
 ];
 
-/// The options of a rule, and the guards around them.
+/// The options of a rule, and the access control around them.
 struct Layers {
     /// The access control of the setting `default_annotations`.
     default: Policy,
@@ -204,7 +204,7 @@ fn policy_of_parent(parents: &[Reading], request: &PolicyRequest, settings: &Tar
     let options = &parent.options;
     let policy = Policy { limits: target::limits(options), ..access::of(options, parent.resolved.auth.as_ref())? };
     let mut policy = OuterPolicy {
-        guard: Guard::from(policy),
+        access: AccessControl::from(policy),
         checks: checks::without_details(&parent.resolved.checks),
         request: outer::request_edits(options, request.filters.redirect.is_none()),
         response: outer::response_edits(options),
@@ -283,7 +283,7 @@ impl Layers {
         filters::remove_overridden(&mut own.options, &request.filters);
         own.resolved.mirror.take_if(|_| request.filters.mirror.is_some());
         let mut first = OuterPolicy {
-            guard: Guard::from(default.clone()),
+            access: AccessControl::from(default.clone()),
             checks: checks::without_details(defaults.checks),
             has_blocks: [&default.server, &default.location] != [&Block::default(); 2],
             copy: copies.first().filter(|own| **own != copied_by(&default)).cloned(),

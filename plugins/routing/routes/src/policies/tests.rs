@@ -72,13 +72,13 @@ fn a_field_has_one_spelling() {
 }
 
 #[test]
-fn a_route_cannot_weaken_the_guard_of_its_gateway() {
+fn a_route_cannot_weaken_the_access_control_of_its_gateway() {
     let gateway =
         json!({ "deny-list": ["::1"], "basic-auth-secret": "edge/users", "max-body-size": 5, "response-timeout": 1 });
     let route = json!({ "satisfy": "any", "client-address-header": "X-A", "max-body-size": 0, "response-timeout": 2 });
     let effect = effect(&gateway, &route, &json!({}));
-    let guard = json!({ "addresses": [["deny", "::1"]], "basic": { "secret": "edge/users:htpasswd", "realm": "" } });
-    assert_eq!(effect["targets"][0]["policy"]["guards"], json!([guard]));
+    let access = json!({ "addresses": [["deny", "::1"]], "basic": { "secret": "edge/users:htpasswd", "realm": "" } });
+    assert_eq!(effect["targets"][0]["policy"]["guards"], json!([access]));
     assert_eq!(effect["targets"][0]["filters"], json!({ "body": 5, "timeout": 2 }));
     assert_eq!(effect["limited"].as_array().unwrap().len(), 1);
 }

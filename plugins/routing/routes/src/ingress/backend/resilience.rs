@@ -11,8 +11,8 @@ use crate::options::{Options, is_on, positive};
 const HOUR: u64 = 3_600_000;
 const DEFAULT_EJECTION_TIME: u64 = 30_000;
 /// HAProxy's defaults for `inter` and `rise`.
-const DEFAULT_CHECK_INTERVAL: u64 = 2000;
-const DEFAULT_CHECK_RISE: u64 = 2;
+const DEFAULT_HEALTH_CHECK_INTERVAL: u64 = 2000;
+const DEFAULT_HEALTH_CHECK_RISE: u64 = 2;
 
 /// The options of `declare_backend`, with times in milliseconds.
 #[derive(Clone, Copy, Default, Deserialize)]
@@ -25,13 +25,13 @@ pub(crate) struct Resilience {
 
 #[derive(Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Checked {
+pub(crate) enum ResilienceOutcome {
     Keywords(Value),
     Error(String),
 }
 
 /// Validates the options of `declare_backend`, and returns their server keywords.
-pub(crate) fn check(given: Resilience) -> Checked {
+pub(crate) fn check(given: Resilience) -> ResilienceOutcome {
     let limits: [(&str, Option<u64>, RangeInclusive<u64>, &str); 3] = [
         ("slow-start", given.slow_start, 0..=HOUR, "at most 1h"),
         ("outlier-errors", given.outlier_errors, 0..=1000, "at most 1000"),
@@ -40,12 +40,12 @@ pub(crate) fn check(given: Resilience) -> Checked {
     if let Some((name, .., expected)) =
         limits.iter().find(|(_, it, range, _)| it.is_some_and(|it| !range.contains(&it)))
     {
-        return Checked::Error(format!("the option {name} must be {expected}"));
+        return ResilienceOutcome::Error(format!("the option {name} must be {expected}"));
     }
     let Resilience { slow_start, outlier_errors, outlier_ejection_time } = given;
     let mut keywords = json!({});
     add_keywords(&Options { slow_start, outlier_errors, outlier_ejection_time, ..Options::default() }, &mut keywords);
-    Checked::Keywords(without_nulls(keywords))
+    ResilienceOutcome::Keywords(without_nulls(keywords))
 }
 
 /// Adds to the keywords of a server, which already have those of its health checks.
@@ -60,11 +60,12 @@ pub(super) fn add_keywords(options: &Options, keywords: &mut Value) {
     // Only health checks end an ejection.
     if keywords["check"] == true {
         // The first of them may follow at once.
-        let checks = time.div_ceil(positive(options.check_interval).unwrap_or(DEFAULT_CHECK_INTERVAL)) + 1;
-        keywords["rise"] = checks.max(options.check_rise.unwrap_or(DEFAULT_CHECK_RISE)).into();
+        let health_checks =
+            time.div_ceil(positive(options.check_interval).unwrap_or(DEFAULT_HEALTH_CHECK_INTERVAL)) + 1;
+        keywords["rise"] = health_checks.max(options.check_rise.unwrap_or(DEFAULT_HEALTH_CHECK_RISE)).into();
     } else {
-        // A passed check resets the count of errors, so a server that is up gets almost none. With `fastinter`, an ejection
-        // reschedules the next one.
+        // A passed health check resets the count of errors, so a server that is up gets almost none. With `fastinter`,
+        // an ejection reschedules the next one.
         keywords["check"] = true.into();
         for (keyword, value) in [("inter", 24 * HOUR), ("downinter", time), ("fastinter", time), ("rise", 1)] {
             keywords[keyword] = value.into();
@@ -95,6 +96,6 @@ mod tests {
     #[test]
     fn rejects_an_ejection_time_below_a_second() {
         let given = Resilience { outlier_ejection_time: Some(30), ..Resilience::default() };
-        assert!(matches!(check(given), Checked::Error(_)));
+        assert!(matches!(check(given), ResilienceOutcome::Error(_)));
     }
 }

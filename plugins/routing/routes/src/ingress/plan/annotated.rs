@@ -44,7 +44,7 @@ struct Planner<'a> {
     own_hosts: Vec<String>,
     aliases: Vec<String>,
     /// Whether access to the Ingress is restricted, or must be.
-    is_guarded: bool,
+    is_protected: bool,
     checks: &'a IngressChecks,
     keeps_options: bool,
     annotated: Annotated,
@@ -95,7 +95,7 @@ pub(super) fn translate(
         balance: if is_fixed { Balance::Fixed(&context.balance) } else { Balance::Default(&context.balance) },
         own_hosts,
         aliases,
-        is_guarded: summary.protected || main.resolved.is_none(),
+        is_protected: summary.protected || main.resolved.is_none(),
         checks: &checks,
         keeps_options: context.keeps_options,
         annotated: Annotated::default(),
@@ -166,7 +166,8 @@ impl Planner<'_> {
             let route = implicit::slash_redirect(&self.metadata.id(), &names, &stem, &self.annotated.targets[index]);
             self.annotated.routes.push(route);
         }
-        target.is_guarded = self.is_guarded || scope.resolved.is_none() || self.marks.has_snippet(path.host.as_deref());
+        target.is_guarded =
+            self.is_protected || scope.resolved.is_none() || self.marks.has_snippet(path.host.as_deref());
         let mut planned = PlannedPath { target: Some(target), ..PlannedPath::new(translation, path) };
         (planned.route.name, planned.route.hosts) = (self.metadata.id(), names);
         Ok(planned)
@@ -204,7 +205,7 @@ impl Planner<'_> {
             path: target::Path { text: &path.text, matching: &path.matching, is_prefix: path.path_type == "Prefix" },
             service: service.as_ref(),
             canary: canary.as_ref(),
-            is_protected: self.is_guarded,
+            is_protected: self.is_protected,
             uses_fallback: fallback.is_some(),
             host: target::Host {
                 has_tls: self.has_tls(translation, host, options)?,

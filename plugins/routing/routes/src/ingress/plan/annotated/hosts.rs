@@ -18,7 +18,7 @@ impl Planner<'_> {
             names.extend(self.aliases.iter().cloned());
         }
         // Another Ingress's alias for this host would otherwise serve the protected paths by its own routes.
-        if self.is_guarded || is_on(scope.options.like_nginx) {
+        if self.is_protected || is_on(scope.options.like_nginx) {
             let others = self.hosts.facts(translation, host)?.aliases().into_iter().filter(|it| !names.contains(it));
             let others = self.hosts.free(translation, others)?;
             names.extend(others);
@@ -101,7 +101,7 @@ impl Planner<'_> {
                 certificates::borrow(translation, self.hosts.namespace, self.spec, &self.own_hosts)?;
         }
         let hosts = self.own_hosts.iter().chain(&self.aliases).filter(|host| host.is_empty() || text::is_host(host));
-        hosts.filter(|_| self.is_guarded).for_each(|host| guards::check_readings(translation, host));
+        hosts.filter(|_| self.is_protected).for_each(|host| guards::check_readings(translation, host));
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! The checks of one listener, apart from its certificates.
+//! The validation of one listener, apart from its certificates.
 
 use serde_json::json;
 use translation::{Finding, Query, Reason, Result, Translation};
