@@ -1,6 +1,6 @@
 //! A size-limited collection of findings.
 
-use haptic_plugin_sdk::{Position, Report};
+use haptic_plugin_sdk::{File, Position, Report};
 
 /// The maximum number of findings listed per severity, so that a report stays readable and within the output limit.
 const MAX_FINDINGS: usize = 100;
@@ -24,6 +24,16 @@ pub enum Part {
     Loaded,
     /// HAProxy skips the part.
     Unused,
+}
+
+/// Returns a report with one warning, for a file that a validator skips because it has more than `limit` bytes.
+pub fn oversized(file: &File, limit: u64) -> Report {
+    let (size, mut report) = (file.size(), Report::default());
+    let message = format!(
+        "the file is not checked, because its {size} bytes exceed the limit of {limit}; exclude it from `files`"
+    );
+    report.warn(file.whole(), message);
+    report
 }
 
 // === impl Findings ===

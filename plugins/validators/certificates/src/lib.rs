@@ -119,13 +119,7 @@ impl AuxiliaryFileValidator for Certificates {
             return Ok(findings.finish(|| file.whole()));
         }
         if file.size() > MAX_FILE_BYTES {
-            let size = file.size();
-            let message = format!(
-                "the file is not checked, because its {size} bytes exceed the limit of {MAX_FILE_BYTES}; exclude it from \
-                 `files`"
-            );
-            findings.warn(file.whole(), message);
-            return Ok(findings.finish(|| file.whole()));
+            return Ok(common::oversized(file, MAX_FILE_BYTES));
         }
         let content = file.read_all();
         let pem = pem::read(file, &content, &mut findings);

@@ -73,13 +73,7 @@ impl AuxiliaryFileValidator for Lua {
         let file = &request.file;
         let mut findings = Findings::default();
         if file.size() > MAX_FILE_BYTES {
-            let size = file.size();
-            let message = format!(
-                "the file is not checked, because its {size} bytes exceed the limit of {MAX_FILE_BYTES}; exclude it from \
-                 `files`"
-            );
-            findings.warn(file.whole(), message);
-            return Ok(findings.finish(|| file.whole()));
+            return Ok(common::oversized(file, MAX_FILE_BYTES));
         }
         let source = file.read_all();
         match parser::parse(&source, self.config.lua_version) {
