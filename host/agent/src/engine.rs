@@ -45,7 +45,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{Instrument as _, error, info, info_span, warn};
 
 use crate::{
-    AgentConfig, AgentError, ApplyRejection, ApplyStep, PlanStored, Request,
+    AgentConfig, AgentError, AgentRequest, ApplyRejection, ApplyStep, PlanStored,
     engine::{checks::CheckSync, fallback::Restarts, late_write::LateWrite, old_workers::Check},
     history::History,
     listing::Listing,
@@ -75,7 +75,7 @@ pub struct AgentTask {
     /// The HAProxy processes that the watchdog probes.
     watched: watch::Sender<Option<Running>>,
     health: Arc<WorkerHealth>,
-    inbox: mpsc::Receiver<Request>,
+    inbox: mpsc::Receiver<AgentRequest>,
     serving_tx: watch::Sender<Serving>,
     tree: Tree,
     listing: Listing,
@@ -126,7 +126,7 @@ pub struct AgentTask {
 
 /// The event that woke the task.
 enum Wake {
-    Request(Option<Request>),
+    Request(Option<AgentRequest>),
     MasterExited,
     WorkerReplaced,
     Load,
@@ -142,7 +142,7 @@ enum Wake {
 impl AgentTask {
     pub(crate) async fn open(
         config: AgentConfig,
-        inbox: mpsc::Receiver<Request>,
+        inbox: mpsc::Receiver<AgentRequest>,
         serving_tx: watch::Sender<Serving>,
         health: Arc<WorkerHealth>,
     ) -> Result<Self, AgentError> {
@@ -308,20 +308,20 @@ impl AgentTask {
     }
 
     /// Handles one request. It is not an error if the caller has stopped waiting for the response.
-    async fn handle_request(&mut self, request: Request) -> Result<(), AgentError> {
+    async fn handle_request(&mut self, request: AgentRequest) -> Result<(), AgentError> {
         match request {
-            Request::State { with_plan, verify, reply } => {
+            AgentRequest::State { with_plan, verify, reply } => {
                 let audit = if verify { self.verify().await? } else { None };
                 self.repair_if_unknown();
                 let _ = reply.send(AgentState { audit, ..self.state(with_plan) });
             }
-            Request::Serving { reply } => {
+            AgentRequest::Serving { reply } => {
                 let pending_deletes = Some(self.deletions.len());
                 let failed_checks = FailedCheck::digest(&self.failed_checks());
                 let running_plan = self.running_plan();
                 let _ = reply.send(Serving { running_plan, pending_deletes, failed_checks, ..self.serving() });
             }
-            Request::Apply { body, reply } => {
+            AgentRequest::Apply { body, reply } => {
                 let summary = apply::ApplySummary::of(&body);
                 let is_delta = body.manifest.delta.is_some();
                 let span = info_span!("apply", correlation = summary.correlation());
@@ -347,17 +347,17 @@ impl AgentTask {
                 // The woken connection waits for this thread, so it goes first.
                 tokio::task::yield_now().await;
             }
-            Request::PutPlan { plan_id, document, reply } => {
+            AgentRequest::PutPlan { plan_id, document, reply } => {
                 let _ = reply.send(self.put_plan(plan_id, &document));
             }
-            Request::MarkDraining { reply } => {
+            AgentRequest::MarkDraining { reply } => {
                 self.mark_draining().await;
                 let _ = reply.send(());
             }
-            Request::StopListening { reply } => {
+            AgentRequest::StopListening { reply } => {
                 let _ = reply.send(self.stop_listening().await?);
             }
-            Request::StopHaproxy { drain, reply } => {
+            AgentRequest::StopHaproxy { drain, reply } => {
                 self.end_supervision();
                 let outcome = self.launch.stop(drain).await;
                 self.set_running(None);

@@ -133,7 +133,7 @@ pub struct AgentConfig {
 /// A handle to a running agent. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Agent {
-    requests: mpsc::Sender<Request>,
+    requests: mpsc::Sender<AgentRequest>,
     serving: watch::Receiver<Serving>,
     health: Arc<WorkerHealth>,
     modules: Arc<ModuleStore>,
@@ -189,7 +189,7 @@ pub enum PlanStored {
 }
 
 #[derive(Debug)]
-enum Request {
+enum AgentRequest {
     State { with_plan: bool, verify: bool, reply: oneshot::Sender<AgentState> },
     Serving { reply: oneshot::Sender<Serving> },
     Apply { body: Box<ApplyBody>, reply: oneshot::Sender<Result<ApplyResult, ApplyRejection>> },
@@ -264,17 +264,17 @@ impl Agent {
     }
 
     pub async fn state(&self, with_plan: bool, verify: bool) -> Result<AgentState, AgentError> {
-        self.call(|reply| Request::State { with_plan, verify, reply }).await
+        self.call(|reply| AgentRequest::State { with_plan, verify, reply }).await
     }
 
     /// Returns a short summary of the applied and running plans.
     pub async fn serving(&self) -> Result<Serving, AgentError> {
-        self.call(|reply| Request::Serving { reply }).await
+        self.call(|reply| AgentRequest::Serving { reply }).await
     }
 
     pub async fn apply(&self, body: ApplyBody) -> Result<ApplyResult, ApplyRejection> {
         let body = Box::new(body);
-        match self.call(|reply| Request::Apply { body, reply }).await {
+        match self.call(|reply| AgentRequest::Apply { body, reply }).await {
             Ok(result) => result,
             Err(error) => Err(ApplyRejection::Unavailable(error.to_string())),
         }
@@ -282,7 +282,7 @@ impl Agent {
 
     /// Stores the document of the applied plan, so that a restarted controller can use it as its baseline.
     pub async fn put_plan(&self, plan_id: PlanId, document: bytes::Bytes) -> Result<PlanStored, AgentError> {
-        self.call(|reply| Request::PutPlan { plan_id, document, reply }).await?
+        self.call(|reply| AgentRequest::PutPlan { plan_id, document, reply }).await?
     }
 
     /// Stores the controller's machine code for a module.
@@ -306,12 +306,12 @@ impl Agent {
     /// accepting connections, and applies continue.
     pub async fn start_draining(&self) -> Result<(), AgentError> {
         self.health.set_draining();
-        self.call(|reply| Request::MarkDraining { reply }).await
+        self.call(|reply| AgentRequest::MarkDraining { reply }).await
     }
 
     /// Drains HAProxy for at most `drain`, then stops it. HAProxy stays stopped until the next apply.
     pub async fn stop_haproxy(&self, drain: Duration) -> Result<(), AgentError> {
-        Ok(self.call(|reply| Request::StopHaproxy { drain, reply }).await??)
+        Ok(self.call(|reply| AgentRequest::StopHaproxy { drain, reply }).await??)
     }
 
     /// Returns whether the pod should receive traffic. Never blocks, even during a reload.
@@ -337,7 +337,7 @@ impl Agent {
         self.metrics.text()
     }
 
-    async fn call<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Result<T, AgentError> {
+    async fn call<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> AgentRequest) -> Result<T, AgentError> {
         let (reply, response) = oneshot::channel();
         self.requests.send(request(reply)).await.map_err(|_| AgentError::Stopped)?;
         response.await.map_err(|_| AgentError::Stopped)

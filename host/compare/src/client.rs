@@ -17,7 +17,7 @@ use tokio::{
 
 use crate::{
     Address, certificate,
-    request::{Protocol, Request, Scheme},
+    request::{ComparisonRequest, Protocol, Scheme},
     response::{Failure, Response},
     tls,
 };
@@ -64,7 +64,7 @@ impl Client {
     }
 
     /// Sends a request when the rate limit allows. The outer error means that the controller is unreachable.
-    pub(crate) async fn send(&self, request: &Request) -> Result<Result<Response, Failure>, ConnectError> {
+    pub(crate) async fn send(&self, request: &ComparisonRequest) -> Result<Result<Response, Failure>, ConnectError> {
         let stream = self.connect(request.scheme).await?;
         Ok(timeout(self.timeout, exchange(stream, request)).await.unwrap_or(Err(Failure::Timeout)))
     }
@@ -103,7 +103,7 @@ async fn within<T>(limit: Duration, operation: impl Future<Output = io::Result<T
     timeout(limit, operation).await?
 }
 
-async fn exchange(stream: TcpStream, request: &Request) -> Result<Response, Failure> {
+async fn exchange(stream: TcpStream, request: &ComparisonRequest) -> Result<Response, Failure> {
     let _ = stream.set_nodelay(true);
     if request.scheme == Scheme::Http {
         let head = send_http1(stream, request).await.ok_or(Failure::Closed)?;
@@ -122,7 +122,7 @@ async fn exchange(stream: TcpStream, request: &Request) -> Result<Response, Fail
     Ok(Response { head: head.ok_or(Failure::Closed)?, protocol, certificate })
 }
 
-async fn send_http1(stream: impl AsyncRead + AsyncWrite + Unpin, request: &Request) -> Option<Parts> {
+async fn send_http1(stream: impl AsyncRead + AsyncWrite + Unpin, request: &ComparisonRequest) -> Option<Parts> {
     let outgoing = outgoing(request).uri(&request.path).header(header::HOST, &request.host);
     let outgoing = outgoing.body(Empty::<Bytes>::new()).ok()?;
     let mut builder = http1::Builder::new();
@@ -131,7 +131,7 @@ async fn send_http1(stream: impl AsyncRead + AsyncWrite + Unpin, request: &Reque
     Some(drive(connection, sender.send_request(outgoing)).await.ok()?.into_parts().0)
 }
 
-async fn send_http2(stream: impl AsyncRead + AsyncWrite + Unpin, request: &Request) -> Option<Parts> {
+async fn send_http2(stream: impl AsyncRead + AsyncWrite + Unpin, request: &ComparisonRequest) -> Option<Parts> {
     let outgoing = outgoing(request).uri(request.url()).body(()).ok()?;
     let mut builder = h2::client::Builder::new();
     builder.enable_push(false).max_header_list_size(MAX_HEAD_BYTES);
@@ -140,7 +140,7 @@ async fn send_http2(stream: impl AsyncRead + AsyncWrite + Unpin, request: &Reque
     Some(drive(connection, response).await.ok()?.into_parts().0)
 }
 
-fn outgoing(request: &Request) -> http::request::Builder {
+fn outgoing(request: &ComparisonRequest) -> http::request::Builder {
     let builder = http::Request::builder().method(request.method.name());
     let builder = builder.header(header::USER_AGENT, USER_AGENT).header(header::ACCEPT, "*/*");
     request.origin.iter().fold(builder, |builder, origin| builder.header(header::ORIGIN, origin))

@@ -20,5 +20,5 @@ pub use self::{
     plan::{Plan, sample_paths},
     report::Report,
     response::Aspect,
-    run::{CompareError, Settings, compare},
+    run::{CompareError, ComparisonSettings, compare},
 };

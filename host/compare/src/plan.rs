@@ -10,7 +10,7 @@ use serde_json::Value;
 
 pub use self::paths::sample_paths;
 use self::paths::{Reading, Samples};
-use crate::request::{Method, Protocol, Request, Scheme};
+use crate::request::{ComparisonRequest, Method, Protocol, Scheme};
 
 /// The requests for a set of Ingresses.
 #[derive(Debug, Default)]
@@ -97,13 +97,13 @@ impl Plan {
 
     /// Returns each request and the Ingresses that it concerns. Every path gets GET, and a declared one also gets HEAD
     /// with an Origin.
-    pub(crate) fn requests(&self) -> impl Iterator<Item = (Request, &BTreeSet<String>)> {
+    pub(crate) fn requests(&self) -> impl Iterator<Item = (ComparisonRequest, &BTreeSet<String>)> {
         self.targets.iter().flat_map(|(Location { host, path }, target)| {
             let heads = target.origins.iter().map(|origin| (Method::Head, Some(origin)));
             [(Method::Get, None)].into_iter().chain(heads).flat_map(move |(method, origin)| {
                 TRANSPORTS.map(|(scheme, protocol)| {
                     let (host, path, origin) = (host.clone(), path.clone(), origin.cloned());
-                    (Request { host, path, method, scheme, protocol, origin }, &target.ingresses)
+                    (ComparisonRequest { host, path, method, scheme, protocol, origin }, &target.ingresses)
                 })
             })
         })

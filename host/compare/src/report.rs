@@ -8,10 +8,10 @@ use haptic_util::join;
 use serde::Serialize;
 
 use crate::{
-    Aspect, Plan, Settings,
+    Aspect, ComparisonSettings, Plan,
     difference::{Difference, Rounds, values},
     plan::Skipped,
-    request::{Request, Scheme},
+    request::{ComparisonRequest, Scheme},
 };
 
 #[derive(Debug, Default, Serialize)]
@@ -58,7 +58,7 @@ struct Group {
 #[derive(Debug, Serialize)]
 struct ReportedRequest {
     #[serde(flatten)]
-    request: Request,
+    request: ComparisonRequest,
     ingresses: BTreeSet<String>,
 }
 
@@ -80,7 +80,7 @@ impl Report {
         self.notes.push(note);
     }
 
-    pub(crate) fn new(plan: &Plan, settings: &Settings, excluded: &[Scheme]) -> Self {
+    pub(crate) fn new(plan: &Plan, settings: &ComparisonSettings, excluded: &[Scheme]) -> Self {
         let mut notes: Vec<_> = excluded.iter().map(|it| format!("No {} requests were sent.", it.name())).collect();
         if settings.old == settings.new {
             notes.push("The two addresses are the same.".to_owned());
@@ -100,7 +100,7 @@ impl Report {
 
     pub(crate) fn add(
         &mut self,
-        request: &Request,
+        request: &ComparisonRequest,
         ingresses: &BTreeSet<String>,
         rounds: &Rounds,
         differences: Vec<Difference>,
@@ -165,7 +165,7 @@ impl Group {
 
 /// Reduces a difference to what all requests with its cause share. Redirect targets tend to repeat parts of the
 /// request, so only the part in which they differ remains.
-fn cause(difference: &Difference, request: &Request) -> Difference {
+fn cause(difference: &Difference, request: &ComparisonRequest) -> Difference {
     let mut cause = difference.clone();
     if let (Aspect::Location, Some(old), Some(new)) =
         (&cause.aspect, alternatives(&cause.old), alternatives(&cause.new))

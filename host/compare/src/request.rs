@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(crate) struct Request {
+pub(crate) struct ComparisonRequest {
     pub(crate) host: String,
     /// Percent-encoded, and without a query.
     pub(crate) path: String,
@@ -38,15 +38,15 @@ pub(crate) enum Protocol {
     Http2,
 }
 
-// === impl Request ===
+// === impl ComparisonRequest ===
 
-impl Request {
+impl ComparisonRequest {
     pub(crate) fn url(&self) -> String {
         format!("{}://{}{}", self.scheme.name(), self.host, self.path)
     }
 }
 
-impl fmt::Display for Request {
+impl fmt::Display for ComparisonRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} {}", self.method.name(), self.url(), self.protocol.name())?;
         self.origin.iter().try_for_each(|origin| write!(f, " with Origin {origin}"))

@@ -10,7 +10,7 @@ use haptic_util::join;
 use http::{HeaderName, header, response::Parts};
 use serde::{Serialize, Serializer};
 
-use crate::request::{Protocol, Request};
+use crate::request::{ComparisonRequest, Protocol};
 
 pub(crate) struct Response {
     pub(crate) head: Parts,
@@ -76,7 +76,7 @@ const ONLY_ON_SUCCESS: [&str; 2] = ["cache-control", "content-type"];
 
 impl Observation {
     /// Reads the standard aspects and the `extra` headers.
-    pub(crate) fn new(request: &Request, result: Result<Response, Failure>, extra: &[Aspect]) -> Self {
+    pub(crate) fn new(request: &ComparisonRequest, result: Result<Response, Failure>, extra: &[Aspect]) -> Self {
         let Response { head, protocol, certificate } = match result {
             Ok(response) => response,
             Err(failure) => return Self { status: None, values: [(Aspect::Status, failure.to_string())].into() },
@@ -152,7 +152,7 @@ impl Serialize for Aspect {
 }
 
 /// Returns the URL that a client would request next, without a default port.
-fn absolute(location: &str, request: &Request) -> String {
+fn absolute(location: &str, request: &ComparisonRequest) -> String {
     let (scheme, host, path) = (request.scheme.name(), &request.host, &request.path);
     let url = match location.find([':', '/', '?', '#']).map(|index| location.split_at(index)) {
         Some((_, rest)) if rest.starts_with(':') => location.to_owned(),
@@ -197,8 +197,14 @@ mod tests {
     #[test]
     fn spellings_of_one_redirect_target_are_equal() {
         let (host, path) = ("a.example".to_owned(), "/app/x".to_owned());
-        let request =
-            Request { host, path, method: Method::Get, scheme: Scheme::Https, protocol: Protocol::Http1, origin: None };
+        let request = ComparisonRequest {
+            host,
+            path,
+            method: Method::Get,
+            scheme: Scheme::Https,
+            protocol: Protocol::Http1,
+            origin: None,
+        };
         for location in ["y?a=:", "/app/y?a=:", "//a.example/app/y?a=:", "HTTPS://A.example:443/app/y?a=:"] {
             assert_eq!(absolute(location, &request), "https://a.example/app/y?a=:", "{location}");
         }

@@ -9,12 +9,12 @@ use crate::{
     Address, Aspect, ConnectError, Plan, Report,
     client::Client,
     difference::{Difference, Rounds},
-    request::{Request, Scheme},
+    request::{ComparisonRequest, Scheme},
     response::Observation,
 };
 
 #[derive(Debug)]
-pub struct Settings {
+pub struct ComparisonSettings {
     pub old: Address,
     pub new: Address,
     /// The most requests per second to each controller.
@@ -46,7 +46,7 @@ pub enum CompareError {
 }
 
 struct Comparison<'a> {
-    settings: &'a Settings,
+    settings: &'a ComparisonSettings,
     old: Client,
     new: Client,
     /// The differences that have lasted for `MAX_ROUNDS`. Other requests need only one repetition to confirm them.
@@ -60,7 +60,7 @@ const MAX_ROUNDS: usize = 6;
 /// Sends the requests of `plan` to both controllers. Calls `progress` with the finished and the total number.
 pub async fn compare(
     plan: &Plan,
-    settings: &Settings,
+    settings: &ComparisonSettings,
     progress: impl Fn(usize, usize),
 ) -> Result<Report, CompareError> {
     let is_compared = |aspect: &Aspect| aspect.is_standard() || settings.headers.contains(aspect);
@@ -101,7 +101,7 @@ pub async fn compare(
 // === impl Comparison ===
 
 impl<'a> Comparison<'a> {
-    async fn open(settings: &'a Settings, schemes: &[Scheme]) -> Result<Self, CompareError> {
+    async fn open(settings: &'a ComparisonSettings, schemes: &[Scheme]) -> Result<Self, CompareError> {
         let spacing = (Duration::from_secs(1) / settings.rate.get()).max(Duration::from_nanos(1));
         let open = async |side, address| {
             let client = Client::open(address, schemes, spacing, settings.timeout).await;
@@ -112,7 +112,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Sends a request to both controllers until they agree or their differences are confirmed.
-    async fn repeat(&self, request: &Request) -> Result<Rounds, CompareError> {
+    async fn repeat(&self, request: &ComparisonRequest) -> Result<Rounds, CompareError> {
         let observe = async |side, client: &Client| {
             let result = client.send(request).await.map_err(|error| CompareError::Unreachable(side, error))?;
             Ok::<_, CompareError>(Observation::new(request, result, &self.settings.headers))

@@ -37,7 +37,7 @@ pub use crate::check::{
     starter::{Starter, start_for_parent},
 };
 use crate::{
-    check::{jail::CheckRequest, output::Redaction, tree::Tree, watch::CheckExit},
+    check::{jail::JailRequest, output::Redaction, tree::Tree, watch::CheckExit},
     engine::EngineModule,
     version::parse_version,
 };
@@ -255,7 +255,7 @@ impl Checker {
         let engine = self.engine.and_then(|engine| {
             engine.descriptor().inspect_err(|error| tracing::debug!(%error, "cannot share the request engine")).ok()
         });
-        let request = CheckRequest { binary: self.binary.clone(), tree: tree.path().to_owned(), mode, limits, engine };
+        let request = JailRequest { binary: self.binary.clone(), tree: tree.path().to_owned(), mode, limits, engine };
         let started_check = self.starter.start(&request).map_err(failed)?;
         let watched = watch::until_exit(started_check.child, limits.wall, limits.output_bytes, cancellation)
             .map_err(CheckError::Watch)?;

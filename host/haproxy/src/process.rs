@@ -6,10 +6,10 @@
 //! through `SO_REUSEPORT` silently split the traffic.
 //!
 //! The command line is `haproxy -W -S RUN/master.sock,… -f RUN/agent.cfg -f BASE/haproxy.cfg -f BASE/.agent.cfg`.
-//! The agent owns `agent.cfg`, which declares the worker's stats socket and the [`Settings`]. `.agent.cfg` loads its
-//! command for old workers, and comes last because the Lua settings of `haproxy.cfg` must precede every script.
-//! With `default-path config` in `haproxy.cfg`, every path is
-//! relative to the file that contains it, so the two directories do not interfere, even after a reload.
+//! The agent owns `agent.cfg`, which declares the worker's stats socket and the [`ProcessSettings`]. `.agent.cfg` loads
+//! its command for old workers, and comes last because the Lua settings of `haproxy.cfg` must precede every script.
+//! With `default-path config` in `haproxy.cfg`, every path is relative to the file that contains it, so the two
+//! directories do not interfere, even after a reload.
 
 mod bind;
 mod master;
@@ -37,7 +37,7 @@ pub use pipes::{OutputPipes, PIPE_BYTES};
 pub use ports::listening_addresses;
 pub use scan::{Memory, start_ticks};
 pub use settings::{
-    DRAINING_VARIABLE, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, REQUEST_SOCKET_VARIABLE, Settings,
+    DRAINING_VARIABLE, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, ProcessSettings, REQUEST_SOCKET_VARIABLE,
     UPLOAD_SOCKET_NAME,
 };
 
@@ -156,7 +156,7 @@ impl Launch {
     }
 
     /// Writes the agent's files for the `haproxy.cfg` on disk. They take effect at the next start or reload.
-    pub fn configure(&self, settings: &Settings) -> Result<(), StartError> {
+    pub fn configure(&self, settings: &ProcessSettings) -> Result<(), StartError> {
         // HAProxy reports a missing or unreadable configuration itself.
         let config = std::fs::read(&self.config).unwrap_or_default();
         let (config, script) = (String::from_utf8_lossy(&config), self.run_dir.join("agent.lua"));

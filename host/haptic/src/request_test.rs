@@ -51,7 +51,7 @@ pub(crate) enum SandboxCommand {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Input {
+struct HelperInput {
     sandbox: SandboxSpec,
     scenario: Scenario,
 }
@@ -65,7 +65,10 @@ impl RequestRunner for SandboxRunner {
         let run = || -> anyhow::Result<Output> {
             let sandbox = Sandbox::new(&self.0.clone().with_limits(budget.limits()), &rendered.files)?;
             let directory = std::path::absolute(sandbox.exchange_directory())?;
-            write(&directory.join(INPUT), &Input { sandbox: sandbox.spec().clone(), scenario: scenario.clone() })?;
+            write(
+                &directory.join(INPUT),
+                &HelperInput { sandbox: sandbox.spec().clone(), scenario: scenario.clone() },
+            )?;
             let time = REQUEST_TIMEOUT.saturating_mul(u32::try_from(scenario.requests.len())?);
             let send = || sandbox.run(&mut command("helper", &directory), time, cancelled);
             let (messages, mut check_errors) = host::with_host(rendered, &sandbox.request_socket(), send)?;
@@ -91,7 +94,7 @@ impl SandboxCommand {
         let (Self::Helper { directory } | Self::Haproxy { directory }) = &self else {
             return Err(host::exec()).context("starting the request host");
         };
-        let input: Input = read(&directory.join(INPUT))?;
+        let input: HelperInput = read(&directory.join(INPUT))?;
         if let Self::Haproxy { .. } = self {
             haptic_command::output::print_error(&format!("[ALERT] (1) : {}\n", input.sandbox.exec_haproxy()));
             return Ok(ExitCode::from(EXEC_FAILED));

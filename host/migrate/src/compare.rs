@@ -10,11 +10,11 @@ use haptic_command::{
     offline,
     output::{self, OutputOption},
 };
-use haptic_compare::{Address, Aspect, Plan, Settings, compare};
+use haptic_compare::{Address, Aspect, ComparisonSettings, Plan, compare};
 use haptic_kubernetes::Access;
 use serde_json::Value;
 
-use super::input::Input;
+use super::input::MigrationInput;
 
 #[derive(Args, Debug)]
 #[command(
@@ -70,7 +70,8 @@ impl CompareOptions {
     pub async fn run(self) -> anyhow::Result<ExitCode> {
         let (plan, note) = self.plan(&self.read().await?)?;
         let Self { old, new, rate, headers, ignored, .. } = self;
-        let settings = Settings { old, new, rate, timeout: Duration::from_secs(self.timeout), headers, ignored };
+        let settings =
+            ComparisonSettings { old, new, rate, timeout: Duration::from_secs(self.timeout), headers, ignored };
         let progress = output::progress("comparing");
         let show = |finished, total| progress.set_message(format!("compared {finished} of {total} requests"));
         let mut report = compare(&plan, &settings, show).await?;
@@ -82,14 +83,14 @@ impl CompareOptions {
         Ok(if report.has_differences() { ExitCode::from(exit::CHECK_FAILED) } else { ExitCode::SUCCESS })
     }
 
-    async fn read(&self) -> anyhow::Result<Input> {
+    async fn read(&self) -> anyhow::Result<MigrationInput> {
         let _progress = output::progress("reading the objects");
         let input = match self.kubeconfig.clone() {
             Some(path) => {
                 let access = Access::Kubeconfig { path, context: self.context.clone() };
-                Input::from_cluster(&access, API_TIMEOUT, None).await?
+                MigrationInput::from_cluster(&access, API_TIMEOUT, None).await?
             }
-            None => Input::from_dump(&[&self.paths[..], &self.resources].concat())?,
+            None => MigrationInput::from_dump(&[&self.paths[..], &self.resources].concat())?,
         };
         // An Ingress that could not be read would pass without a request.
         ensure!(!failure::has_errors(&input.findings), UnusableInput(input.findings));
@@ -98,7 +99,7 @@ impl CompareOptions {
     }
 
     /// Derives the requests for the selected Ingresses, and a note if that excludes some without a class.
-    fn plan(&self, input: &Input) -> anyhow::Result<(Plan, Option<String>)> {
+    fn plan(&self, input: &MigrationInput) -> anyhow::Result<(Plan, Option<String>)> {
         ensure!(input.of_kind("Ingress").next().is_some(), "found no Ingress; check the path or --context");
         let is_wanted = |class: &str| self.classes.iter().any(|wanted| wanted == class);
         let classes = || input.of_kind("IngressClass").filter(|class| is_wanted(&class.name));

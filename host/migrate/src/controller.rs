@@ -6,7 +6,7 @@ use anyhow::{Context as _, bail};
 use haptic_store::RawObject;
 use serde_json::Value;
 
-use super::input::{Input, boolean, items, qualified_name};
+use super::input::{MigrationInput, boolean, items, qualified_name};
 
 /// The default of `--controller-class`.
 pub(crate) const DEFAULT_CONTROLLER_CLASS: &str = "k8s.io/ingress-nginx";
@@ -33,7 +33,7 @@ pub(crate) struct Controller {
 
 impl Controller {
     /// Finds the installation that uses `config_map`, or else the one that serves `classes`.
-    pub(crate) fn find(input: &Input, classes: &[String], config_map: Option<&str>) -> anyhow::Result<Self> {
+    pub(crate) fn find(input: &MigrationInput, classes: &[String], config_map: Option<&str>) -> anyhow::Result<Self> {
         let workloads = input.of_kind("Deployment").chain(input.of_kind("DaemonSet"));
         let mut found: Vec<Self> = workloads.filter_map(|workload| Self::of_workload(workload)).collect();
         let has_workloads = !found.is_empty();
@@ -104,7 +104,7 @@ impl Controller {
         self.get("--ingress-class").unwrap_or("nginx")
     }
 
-    fn serves(&self, input: &Input, class: &str) -> bool {
+    fn serves(&self, input: &MigrationInput, class: &str) -> bool {
         match input.of_kind("IngressClass").find(|object| *object.name == *class) {
             Some(object) => object.value()["spec"]["controller"] == self.controller_class(),
             None => self.class_name() == class,

@@ -27,7 +27,7 @@ use serde_json::{Value, json};
 use self::{cluster::Cluster, document::Document, effects::Inspector};
 use super::{
     Current, ObjectSource, Replacement, Scope,
-    input::{Input, items, object, split_name},
+    input::{MigrationInput, items, object, split_name},
     namespaced_name,
     render::{Preview, Rendering},
     report, selection,
@@ -165,7 +165,7 @@ impl ConvertOptions {
 
 /// Returns the configuration that serves the Ingresses, its settings, and the findings that no render has.
 fn configuration(current: &mut Current<'_>, notes: &mut Vec<String>) -> anyhow::Result<(Preview, Value, Vec<Finding>)> {
-    let Input { configuration, .. } = current.input;
+    let MigrationInput { configuration, .. } = current.input;
     let Some(config) = configuration.configs.first() else {
         let Replacement { preview, settings, mut findings, vocabularies, .. } = current.replace()?;
         vocabularies.check()?;

@@ -15,14 +15,14 @@ use haptic_store::RawObject;
 use serde_json::Value;
 
 use super::{
-    input::Input,
+    input::MigrationInput,
     report::{LESS_PROTECTED, finding},
     selection::{Ingress, Selection},
 };
 
 /// The selected GatewayClasses, Gateways, ListenerSets and routes.
 pub(crate) struct Gateways<'a> {
-    input: &'a Input,
+    input: &'a MigrationInput,
     objects: Vec<&'a RawObject>,
     /// The names of the selected classes that have a Gateway.
     pub(crate) classes: BTreeSet<String>,
@@ -43,7 +43,7 @@ const MIDDLEWARES_ANNOTATION: &str = "traefik.ingress.kubernetes.io/router.middl
 
 impl<'a> Gateways<'a> {
     /// Selects the Gateways of the `wanted` classes with their routes, or all if there are none.
-    pub(crate) fn select(input: &'a Input, wanted: &[String]) -> Self {
+    pub(crate) fn select(input: &'a MigrationInput, wanted: &[String]) -> Self {
         let is_wanted = |class: &str| wanted.is_empty() || wanted.iter().any(|name| name == class);
         let own = || input.custom().filter(|object| object.group() == GROUP);
         let (mut objects, mut classes) = (Vec::new(), BTreeSet::new());

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{
     controller::flags,
-    input::{Input, items, qualified_name},
+    input::{MigrationInput, items, qualified_name},
     selection::DEFAULT_CLASS_ANNOTATION,
     vocabulary::{HAPROXY_INGRESS, HAPROXYTECH},
 };
@@ -89,7 +89,7 @@ impl Product {
 impl Installations {
     /// Finds the installations by their images, or else by the names of their ConfigMaps. If `config_map` belongs to
     /// one of the products, it replaces that product's other installations.
-    pub(crate) fn find(input: &Input, classes: &[String], config_map: Option<&str>) -> Self {
+    pub(crate) fn find(input: &MigrationInput, classes: &[String], config_map: Option<&str>) -> Self {
         let workloads = input.of_kind("Deployment").chain(input.of_kind("DaemonSet"));
         let mut found: Vec<_> = workloads.filter_map(|workload| Installation::of_workload(workload)).collect();
         let with_workload: Vec<_> = found.iter().map(|installation| installation.product).collect();
@@ -120,7 +120,7 @@ impl Installations {
     }
 
     /// Returns the global keys for the Ingresses of a class, or `None` if neither controller serves them.
-    pub(crate) fn globals(&self, input: &Input, name: Option<&str>) -> anyhow::Result<Option<Globals>> {
+    pub(crate) fn globals(&self, input: &MigrationInput, name: Option<&str>) -> anyhow::Result<Option<Globals>> {
         let mut classes = input.of_kind("IngressClass").map(|class| class.value());
         let class = classes.find(|class| match name {
             Some(name) => class["metadata"]["name"] == name,
@@ -160,7 +160,7 @@ impl Installations {
 
 impl Globals {
     /// Lays a ConfigMap over the keys. Returns whether it was found.
-    fn add(&mut self, input: &Input, config_map: &str) -> bool {
+    fn add(&mut self, input: &MigrationInput, config_map: &str) -> bool {
         let Some(data) = input.config_map(config_map) else { return false };
         for (name, text) in data {
             self.keys.insert(name, GlobalKey { text: text.trim().to_owned(), config_map: config_map.to_owned() });
@@ -170,7 +170,7 @@ impl Globals {
     }
 
     /// Adds the ConfigMap of a class, which HAProxy Ingress reads from its own namespace.
-    fn add_parameters(&mut self, input: &Input, parameters: &Value, namespace: Option<&str>) {
+    fn add_parameters(&mut self, input: &MigrationInput, parameters: &Value, namespace: Option<&str>) {
         let is_config_map = parameters["kind"].as_str().is_some_and(|kind| kind.eq_ignore_ascii_case("ConfigMap"));
         let Some(name) = parameters["name"].as_str().filter(|_| is_config_map) else { return };
         let named = input.of_kind("ConfigMap").filter(|object| *object.name == *name);

@@ -14,7 +14,7 @@ use super::custom_resources::CustomResources;
 
 /// The objects that the report is based on.
 #[derive(Default)]
-pub(crate) struct Input {
+pub(crate) struct MigrationInput {
     objects: Vec<Arc<RawObject>>,
     /// The kinds about which nothing is known, because the dump has none or the user may not list them.
     unread: Vec<&'static str>,
@@ -47,9 +47,9 @@ const CONFIGURATION: [Resource; 3] = [
     Resource { api_version: "haptic.rs/v1alpha1", kind: "HAProxyPlugin", plural: "haproxyplugins" },
 ];
 
-// === impl Input ===
+// === impl MigrationInput ===
 
-impl Input {
+impl MigrationInput {
     pub(crate) fn from_dump(paths: &[PathBuf]) -> anyhow::Result<Self> {
         let scan = haptic_command::input::scan(paths)?;
         let is_wanted = |object: &&Arc<RawObject>| {

@@ -38,13 +38,13 @@ use self::{
     controller::Controller,
     gateways::Gateways,
     haproxy::Installations,
-    input::Input,
+    input::MigrationInput,
     protection::Protection,
     render::Preview,
     report::{IngressReport, Report},
     selection::Selection,
     served::Served,
-    settings::Settings,
+    settings::GlobalSettings,
     vocabulary::Vocabularies,
 };
 
@@ -94,7 +94,7 @@ struct ObjectSource {
 
 /// The selected objects, and the controllers that serve them now.
 struct Current<'a> {
-    input: &'a Input,
+    input: &'a MigrationInput,
     installations: Installations,
     controller: Controller,
     gateways: Gateways<'a>,
@@ -105,7 +105,7 @@ struct Current<'a> {
 struct Replacement {
     protection: Protection,
     vocabularies: Vocabularies,
-    settings: Settings,
+    settings: GlobalSettings,
     preview: Preview,
     findings: Vec<Finding>,
     notes: Vec<String>,
@@ -165,15 +165,15 @@ impl MigrateOptions {
 // === impl ObjectSource ===
 
 impl ObjectSource {
-    fn read(&self, scope: Scope) -> anyhow::Result<Input> {
+    fn read(&self, scope: Scope) -> anyhow::Result<MigrationInput> {
         let _progress = output::progress("reading the objects");
         let Some(path) = self.kubeconfig.clone() else {
-            return Input::from_dump(&[&self.paths[..], &self.resources].concat());
+            return MigrationInput::from_dump(&[&self.paths[..], &self.resources].concat());
         };
         let access = Access::Kubeconfig { path, context: self.context.clone() };
         let namespace = self.configmap.as_deref().and_then(|name| name.split('/').next());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let mut input = runtime.block_on(Input::from_cluster(&access, CONNECT_TIMEOUT, namespace))?;
+        let mut input = runtime.block_on(MigrationInput::from_cluster(&access, CONNECT_TIMEOUT, namespace))?;
         runtime.block_on(input.list_custom(&access, CONNECT_TIMEOUT))?;
         if scope == Scope::WithConfiguration {
             runtime.block_on(input.list_configuration(&access, CONNECT_TIMEOUT))?;
@@ -181,7 +181,7 @@ impl ObjectSource {
         Ok(input)
     }
 
-    fn select<'a>(&self, input: &'a Input) -> anyhow::Result<Current<'a>> {
+    fn select<'a>(&self, input: &'a MigrationInput) -> anyhow::Result<Current<'a>> {
         let installations = Installations::find(input, &self.classes, self.configmap.as_deref());
         let config_map = self.configmap.as_deref().filter(|name| !installations.has_config_map(name));
         let controller = Controller::find(input, &self.classes, config_map)?;
@@ -235,7 +235,7 @@ impl Current<'_> {
             *controller = Controller::default();
         }
         let mut notes = report::missing_input(input, controller, &vocabularies);
-        let mut settings = Settings::translate(input, controller, &vocabularies);
+        let mut settings = GlobalSettings::translate(input, controller, &vocabularies);
         protection.carry(input, &mut settings, &vocabularies, &mut notes);
         let mut preview = Preview::new(input, selection, render::configuration(&vocabularies), loader)?;
 

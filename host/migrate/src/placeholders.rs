@@ -12,7 +12,7 @@ use haptic_store::RawObject;
 use serde_json::{Value, json};
 
 use super::{
-    input::{Input, object, split_name},
+    input::{MigrationInput, object, split_name},
     report::{CLOSED, referenced},
 };
 
@@ -29,7 +29,7 @@ pub(crate) struct Placeholders {
 // === impl Placeholders ===
 
 impl Placeholders {
-    pub(crate) fn new(input: &Input) -> anyhow::Result<Self> {
+    pub(crate) fn new(input: &MigrationInput) -> anyhow::Result<Self> {
         let issued = rcgen::generate_simple_self_signed(["placeholder.invalid".to_owned()])
             .context("generating a placeholder certificate")?;
         let (certificate, key) = (issued.cert.pem(), issued.signing_key.serialize_pem());

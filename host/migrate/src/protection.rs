@@ -7,10 +7,10 @@ use haptic_model::{Finding, Severity};
 use super::{
     controller::{Controller, DEFAULT_CONTROLLER_CLASS},
     haproxy::{GlobalKey, Globals, Installations, Product},
-    input::Input,
+    input::MigrationInput,
     report::{LESS_PROTECTED, finding},
     selection::{Ingress, Selection},
-    settings::{Settings, Table},
+    settings::{GlobalSettings, Table},
     text::is_control,
     vocabulary::{Class, KeyReport, NGINX, Vocabularies},
 };
@@ -45,7 +45,11 @@ const SEPARATE: &str = "move the key from default_annotations to the Ingresses o
 // === impl Protection ===
 
 impl Protection {
-    pub(crate) fn new(input: &Input, installations: &Installations, selection: &Selection) -> anyhow::Result<Self> {
+    pub(crate) fn new(
+        input: &MigrationInput,
+        installations: &Installations,
+        selection: &Selection,
+    ) -> anyhow::Result<Self> {
         let mut by_class = BTreeMap::new();
         for ingress in selection.ingresses.iter().chain(&selection.also_served) {
             if let Entry::Vacant(entry) = by_class.entry(ingress.class.clone()) {
@@ -81,8 +85,8 @@ impl Protection {
     /// Adds the main class's keys to the settings and the default annotations.
     pub(crate) fn carry(
         &self,
-        input: &Input,
-        settings: &mut Settings,
+        input: &MigrationInput,
+        settings: &mut GlobalSettings,
         vocabularies: &Vocabularies,
         notes: &mut Vec<String>,
     ) {
@@ -127,7 +131,7 @@ impl Protection {
     pub(crate) fn findings(
         &self,
         selection: &Selection,
-        settings: &Settings,
+        settings: &GlobalSettings,
         vocabularies: &Vocabularies,
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
@@ -171,7 +175,12 @@ impl Protection {
     }
 }
 
-fn lost_by(ingress: &Ingress, globals: &Globals, settings: &Settings, vocabularies: &Vocabularies) -> Vec<Finding> {
+fn lost_by(
+    ingress: &Ingress,
+    globals: &Globals,
+    settings: &GlobalSettings,
+    vocabularies: &Vocabularies,
+) -> Vec<Finding> {
     let library = globals.product.library();
     let lost = |message: String, hint: &str| finding(ingress, Severity::Error, LESS_PROTECTED, message).hint(hint);
     let mut findings = Vec::new();

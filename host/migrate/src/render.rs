@@ -15,7 +15,7 @@ use haptic_store::{RawChange, RawObject};
 use serde_json::{Value, json};
 
 use super::{
-    input::{Input, is_route_policy, items, object},
+    input::{MigrationInput, is_route_policy, items, object},
     placeholders::Placeholders,
     selection::{DEFAULT_CLASS_ANNOTATION, Selection},
     text::printable,
@@ -59,7 +59,7 @@ pub(crate) fn configuration(vocabularies: &Vocabularies) -> ConfigObjects {
 
 impl Preview {
     pub(crate) fn new(
-        input: &Input,
+        input: &MigrationInput,
         selection: &Selection,
         configuration: ConfigObjects,
         loader: PluginLoader,
@@ -131,7 +131,7 @@ impl Preview {
 }
 
 /// Returns the RoutePolicies of the selected Ingresses, without the targets that the preview lacks.
-fn route_policies<'a>(input: &'a Input, selection: &'a Selection) -> impl Iterator<Item = Arc<RawObject>> {
+fn route_policies<'a>(input: &'a MigrationInput, selection: &'a Selection) -> impl Iterator<Item = Arc<RawObject>> {
     input.custom().filter(|object| is_route_policy(object)).filter_map(|policy| {
         let is_selected = |target: &&Value| {
             let mut ingresses = selection.ingresses.iter().map(|ingress| &ingress.object);

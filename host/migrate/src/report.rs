@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{
     controller::Controller,
     difference::{Difference, Harm},
-    input::{Input, is_name_character, split_name},
+    input::{MigrationInput, is_name_character, split_name},
     selection::{Ingress, Selection},
     vocabulary::{Class, KeyReport, Vocabularies, name_of},
 };
@@ -211,7 +211,11 @@ impl IngressReport {
 }
 
 /// Returns notes about the objects that could not be read.
-pub(crate) fn missing_input(input: &Input, controller: &Controller, vocabularies: &Vocabularies) -> Vec<String> {
+pub(crate) fn missing_input(
+    input: &MigrationInput,
+    controller: &Controller,
+    vocabularies: &Vocabularies,
+) -> Vec<String> {
     let mut notes = Vec::new();
     let unread: Vec<_> = ["Service", "Secret"].into_iter().filter(|kind| input.is_unread(kind)).collect();
     if !unread.is_empty() {

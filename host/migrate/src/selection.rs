@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{
     controller::{Controller, DEFAULT_CONTROLLER_CLASS},
     gateways::Gateways,
-    input::{Input, is_name_character, items, texts},
+    input::{MigrationInput, is_name_character, items, texts},
 };
 
 pub(crate) struct Selection {
@@ -45,7 +45,7 @@ impl Selection {
     /// Selects the Ingresses of the `wanted` classes, or all if there are none. The selection is empty only if
     /// `gateways` is not.
     pub(crate) fn new(
-        input: &Input,
+        input: &MigrationInput,
         wanted: &[String],
         controller: &Controller,
         gateways: &Gateways<'_>,
@@ -99,7 +99,12 @@ impl Selection {
 
     /// Returns the chart values that serve the most used class while its controller still runs. Adds a note about the
     /// selected Ingresses that they do not cover.
-    pub(crate) fn chart_values(&self, input: &Input, controller: &Controller, notes: &mut Vec<String>) -> Value {
+    pub(crate) fn chart_values(
+        &self,
+        input: &MigrationInput,
+        controller: &Controller,
+        notes: &mut Vec<String>,
+    ) -> Value {
         let count = |name: Option<&str>| self.ingresses.iter().filter(|it| it.class.as_deref() == name).count();
         let controller_of =
             |name: &str| self.classes.get(name).map_or(controller.controller_class(), |it| it.controller.as_str());

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{
     controller::Controller,
-    input::{Input, boolean, items, qualified_name, texts},
+    input::{MigrationInput, boolean, items, qualified_name, texts},
     pattern,
     protection::Protection,
     selection::{Ingress, Selection},
@@ -36,7 +36,7 @@ pub(crate) struct Target {
 impl<'a> Served<'a> {
     /// Returns each Ingress once for every library that applies to it, oldest first.
     pub(crate) fn all(
-        input: &Input,
+        input: &MigrationInput,
         selection: &'a Selection,
         controller: &Controller,
         protection: &Protection,

@@ -16,14 +16,14 @@ use serde_json::{Map, Value, json};
 use self::form::Form;
 use super::{
     controller::Controller,
-    input::{Input, boolean, items, object, table},
+    input::{MigrationInput, boolean, items, object, table},
     report::{NOT_PERMITTED, is_rejection, key_of, referenced},
     selection::Selection,
     vocabulary::{Class, KeyReport, Vocabularies},
 };
 
 /// The global settings for haptic, and the class of each original one.
-pub(crate) struct Settings {
+pub(crate) struct GlobalSettings {
     pub(crate) reports: Vec<KeyReport>,
     /// `extraContext`, without `default_annotations`.
     context: Value,
@@ -62,10 +62,10 @@ struct Row {
     same: Vec<String>,
 }
 
-// === impl Settings ===
+// === impl GlobalSettings ===
 
-impl Settings {
-    pub(crate) fn translate(input: &Input, controller: &Controller, vocabularies: &Vocabularies) -> Self {
+impl GlobalSettings {
+    pub(crate) fn translate(input: &MigrationInput, controller: &Controller, vocabularies: &Vocabularies) -> Self {
         let table = Table::nginx();
         let mut settings =
             Self { reports: Vec::new(), context: json!({}), annotations: BTreeMap::new(), blocking: BTreeMap::new() };
@@ -88,7 +88,7 @@ impl Settings {
         key: &str,
         text: &str,
         controller: &Controller,
-        input: &Input,
+        input: &MigrationInput,
         vocabularies: &Vocabularies,
     ) -> bool {
         let Some(row) = table.rows.iter().find(|row| row.has(key)) else { return false };

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::{
     controller::Controller,
-    input::{Input, texts},
+    input::{MigrationInput, texts},
     selection::{Ingress, Selection},
 };
 
@@ -104,7 +104,7 @@ impl Vocabularies {
     /// Selects the vocabularies of the controllers. `known` has the library for each Ingress whose controller is known.
     /// For the others, their keys decide.
     pub(crate) fn used_by(
-        input: &Input,
+        input: &MigrationInput,
         selection: &Selection,
         controller: &Controller,
         known: &[Option<&str>],

@@ -17,7 +17,7 @@ pub struct CancelOnDrop(Cancellation);
 /// A checker that runs `haproxy -c` in a fresh jail on every call. It blocks, so call it on a blocking thread.
 pub trait ConfigCheck: Send + Sync {
     /// Checks a file set. A cancelled check returns [`CheckResult::Unfinished`] and never passes.
-    fn check(&self, files: &FileSet, request: CheckRequest, cancelled: &Cancellation) -> CheckResult;
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult;
 
     /// Returns why a check cannot load the request engine, with the name of the binary. Only the first call blocks.
     fn engine_failure(&self) -> Option<String> {
@@ -27,7 +27,7 @@ pub trait ConfigCheck: Send + Sync {
 
 /// The parameters of one check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CheckRequest {
+pub struct ConfigCheckRequest {
     /// The major and minor version of HAProxy to run.
     pub haproxy: MinorVersion,
     pub names: NameResolution,
@@ -102,7 +102,7 @@ impl Checkers {
 }
 
 impl ConfigCheck for Checkers {
-    fn check(&self, files: &FileSet, request: CheckRequest, cancelled: &Cancellation) -> CheckResult {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
         let Some(checker) = self.by_version.get(&request.haproxy) else {
             let version = request.haproxy;
             let message =

@@ -10,7 +10,7 @@ use haptic_store::{Object, Snapshot, Store};
 use parking_lot::{Mutex, RwLock};
 
 use crate::{
-    config::{Reporting, Settings, TemplateSources},
+    config::{PipelineSettings, Reporting, TemplateSources},
     execute::Pipeline,
     http::{FirstFetches, HttpSources},
     quarantine::Fingerprint,
@@ -26,7 +26,7 @@ pub struct CompiledConfig {
     pub store: Mutex<Store>,
     pub http_sources: Arc<HttpSources>,
     pub first_fetches: FirstFetches,
-    pub settings: Settings,
+    pub settings: PipelineSettings,
     pub reporting: Arc<Reporting>,
     pub sources: TemplateSources,
 }

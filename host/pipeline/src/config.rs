@@ -33,7 +33,7 @@ use haptic_store::{RawChange, RawKey, RawObject};
 pub use locate::TemplateSources;
 pub(crate) use merge::merge_values;
 pub(crate) use requirements::builtin_plugin;
-pub use settings::{AddressList, Pacing, Reporting, Settings};
+pub use settings::{AddressList, Pacing, PipelineSettings, Reporting};
 
 use crate::http::HttpSources;
 
@@ -69,7 +69,7 @@ pub struct Candidate {
     /// ConfigMaps and Secrets that plugins reference.
     pub attached: Vec<Arc<RawObject>>,
     pub validators: Vec<Validator>,
-    pub settings: Settings,
+    pub settings: PipelineSettings,
     pub reporting: Arc<Reporting>,
     /// Plugins may import `haptic:plugin/*` only.
     pub pure_plugins: bool,

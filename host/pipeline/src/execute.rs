@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::{
     attribution::{HAProxyRejection, from_haproxy, rejection, units::rejected_by_validators, validator_findings},
-    check::{Cancellation, CheckBudget, CheckRequest, CheckResult, ConfigCheck, NameResolution},
+    check::{Cancellation, CheckBudget, CheckResult, ConfigCheck, ConfigCheckRequest, NameResolution},
     quarantine::{Exclusions, RejectedUnit},
     request_checks::without_checks,
 };
@@ -120,7 +120,7 @@ impl Pipeline {
         memo: &mut Memo,
         cancelled: &Cancellation,
     ) -> Result<Output, PipelineError> {
-        let request = CheckRequest { haproxy, names: NameResolution::Required, budget: self.check };
+        let request = ConfigCheckRequest { haproxy, names: NameResolution::Required, budget: self.check };
         let mut semantic = Duration::ZERO;
         let mut output = self.run(snapshot, haproxy, Exclusions::default(), memo, now, |rendered| {
             let started = Instant::now();

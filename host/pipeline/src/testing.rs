@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::{
-    check::{Cancellation, CheckMessage, CheckRequest, CheckResult, ConfigCheck},
+    check::{Cancellation, CheckMessage, CheckResult, ConfigCheck, ConfigCheckRequest},
     clock::WallClock,
     compiled::CompiledConfig,
     config::{Candidate, ConfigObjects},
@@ -85,7 +85,7 @@ impl ScriptedCheck {
 }
 
 impl ConfigCheck for ScriptedCheck {
-    fn check(&self, _: &FileSet, _: CheckRequest, _: &Cancellation) -> CheckResult {
+    fn check(&self, _: &FileSet, _: ConfigCheckRequest, _: &Cancellation) -> CheckResult {
         let mut results = self.0.lock();
         if results.len() > 1 { results.pop_front().unwrap() } else { results[0].clone() }
     }

@@ -13,7 +13,7 @@ use crate::{
     cosign::{Base64, SignedManifest, digest_mismatch, gather},
     file::{ReadError, read_at_most},
     registry::{Access, Manifest, Repository, success},
-    transport::{Request, Transport, redact},
+    transport::{FetchRequest, Transport, redact},
 };
 
 /// The location of a module.
@@ -346,7 +346,7 @@ impl Fetcher {
         if !matches!(url.scheme(), "http" | "https") || url.host_str().is_none() {
             return Err(invalid());
         }
-        let mut request = Request::get(url.clone());
+        let mut request = FetchRequest::get(url.clone());
         if !url.username().is_empty() {
             let decode = |text: &str| percent_decode_str(text).decode_utf8().map(String::from).map_err(|_| invalid());
             let credentials = Credentials::new(decode(url.username())?, decode(url.password().unwrap_or_default())?);

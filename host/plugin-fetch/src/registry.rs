@@ -13,7 +13,7 @@ use reqwest::Url;
 
 use crate::{
     Credentials, FetchError, ImageReference, Reason,
-    transport::{HttpResponse, Request, Transport},
+    transport::{FetchRequest, HttpResponse, Transport},
 };
 
 pub(crate) use manifest::{Descriptor, Index, Manifest};
@@ -60,7 +60,7 @@ impl<'a> Repository<'a> {
 
     /// Fetches a manifest by tag or digest. Returns `None` if it does not exist.
     pub(crate) async fn manifest(&self, name: &str) -> Result<Option<RawManifest>, FetchError> {
-        let request = Request::get(self.url(&format!("manifests/{name}"))?).header(header::ACCEPT, MANIFEST_TYPES);
+        let request = FetchRequest::get(self.url(&format!("manifests/{name}"))?).header(header::ACCEPT, MANIFEST_TYPES);
         let response = self.send(request).await?;
         if response.status == StatusCode::NOT_FOUND {
             return Ok(None);
@@ -81,7 +81,7 @@ impl<'a> Repository<'a> {
 
     /// Fetches a blob and verifies its digest.
     pub(crate) async fn blob(&self, digest: Digest, limit: u64) -> Result<Bytes, FetchError> {
-        let response = self.send(Request::get(self.url(&format!("blobs/sha256:{digest}"))?)).await?;
+        let response = self.send(FetchRequest::get(self.url(&format!("blobs/sha256:{digest}"))?)).await?;
         let redacted = response.redacted().to_owned();
         let bytes = success(response)?.read(limit).await?;
         let actual = Digest::of(&bytes);
@@ -98,7 +98,7 @@ impl<'a> Repository<'a> {
 
     /// Lists a manifest's referrers. Uses the fallback tag if the registry has no referrers API.
     pub(crate) async fn referrers(&self, of: Digest) -> Result<Index, FetchError> {
-        let request = Request::get(self.url(&format!("referrers/sha256:{of}"))?)
+        let request = FetchRequest::get(self.url(&format!("referrers/sha256:{of}"))?)
             .header(header::ACCEPT, "application/vnd.oci.image.index.v1+json");
         let response = self.send(request).await?;
         let found = if response.status.is_success() {
@@ -118,7 +118,7 @@ impl<'a> Repository<'a> {
     }
 
     /// Sends a request. On a 401 response, authenticates and retries once.
-    pub(crate) async fn send(&self, request: Request) -> Result<HttpResponse, FetchError> {
+    pub(crate) async fn send(&self, request: FetchRequest) -> Result<HttpResponse, FetchError> {
         let cached = self.authorization.lock().clone();
         let response = self.transport.send(with_authorization(&request, cached)).await?;
         if response.status != StatusCode::UNAUTHORIZED {
@@ -149,8 +149,8 @@ impl<'a> Repository<'a> {
     }
 }
 
-fn with_authorization(request: &Request, authorization: Option<HeaderValue>) -> Request {
-    Request {
+fn with_authorization(request: &FetchRequest, authorization: Option<HeaderValue>) -> FetchRequest {
+    FetchRequest {
         method: request.method.clone(),
         url: request.url.clone(),
         headers: request.headers.clone(),

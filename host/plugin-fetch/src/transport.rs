@@ -43,7 +43,7 @@ pub enum TransportError {
     Authority(#[source] reqwest::Error),
 }
 
-pub(crate) struct Request {
+pub(crate) struct FetchRequest {
     pub(crate) method: Method,
     pub(crate) url: Url,
     pub(crate) headers: HeaderMap,
@@ -111,7 +111,7 @@ impl Transport {
     }
 
     /// Sends a request and follows redirects. Error statuses are returned as responses.
-    pub(crate) async fn send(&self, mut request: Request) -> Result<HttpResponse, FetchError> {
+    pub(crate) async fn send(&self, mut request: FetchRequest) -> Result<HttpResponse, FetchError> {
         let first = request.url.clone();
         for _ in 0..=MAX_REDIRECTS {
             let redacted: Arc<str> = redact(&request.url).into();
@@ -134,7 +134,7 @@ impl Transport {
         Err(FetchError::new(Reason::RedirectRefused, message, "use the final URL of the redirects"))
     }
 
-    async fn exchange(&self, request: &Request, redacted: &str) -> Result<reqwest::Response, FetchError> {
+    async fn exchange(&self, request: &FetchRequest, redacted: &str) -> Result<reqwest::Response, FetchError> {
         let mut outgoing = self
             .client()?
             .request(request.method.clone(), request.url.clone())
@@ -153,9 +153,9 @@ impl Default for Limits {
     }
 }
 
-// === impl Request ===
+// === impl FetchRequest ===
 
-impl Request {
+impl FetchRequest {
     pub(crate) fn get(url: Url) -> Self {
         Self::new(Method::GET, url)
     }

@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_request_api::{Request, ResponseHead};
+use haptic_request_api::{CheckRequest, ResponseHead};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -79,7 +79,7 @@ pub struct HeaderLine {
 
 impl RequestText {
     /// Returns the request as a plugin gets it. The URL is not normalized, because HAProxy passes it as it was sent.
-    pub fn to_request(&self) -> Result<Request, String> {
+    pub fn to_request(&self) -> Result<CheckRequest, String> {
         let invalid = || format!("`{}` is not a URL such as https://shop.example/cart", self.url);
         let (scheme, rest) = self.url.split_once("://").ok_or_else(invalid)?;
         let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
@@ -90,7 +90,7 @@ impl RequestText {
             return Err("the header `host` comes from the URL; remove it".to_owned());
         }
         let host = ("host".to_owned(), authority.as_bytes().to_vec());
-        Ok(Request {
+        Ok(CheckRequest {
             method: self.method.clone().unwrap_or_else(|| "GET".to_owned()),
             scheme: scheme.to_owned(),
             authority: authority.to_owned(),

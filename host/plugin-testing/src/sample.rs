@@ -8,7 +8,7 @@ use haptic_model::{
     traits::{Contract, Now},
 };
 use haptic_plugin_host::{LoadedPlugin, ValidatorRequest, request::StartError};
-use haptic_protocol_v1::{Request, Subject};
+use haptic_protocol_v1::{Subject, ValidationRequest};
 use serde_json::Value;
 
 use crate::{
@@ -40,7 +40,7 @@ pub(crate) struct RequestSample {
     pub(crate) name: String,
     pub(crate) environment: Environment,
     /// Never empty.
-    pub(crate) requests: Vec<haptic_request_api::Request>,
+    pub(crate) requests: Vec<haptic_request_api::CheckRequest>,
 }
 
 /// Collects the validator requests of all cases whose config the plugin accepts.
@@ -66,7 +66,8 @@ pub(crate) fn samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<Sample> {
             CaseKind::Transcript(transcript) => {
                 for exchange in &transcript.exchanges {
                     let body = exchange.request.to_string();
-                    let subject = Request::decode(body.as_bytes()).and_then(|request| request.subject(contract));
+                    let subject =
+                        ValidationRequest::decode(body.as_bytes()).and_then(|request| request.subject(contract));
                     if let Ok(subject) = subject {
                         add(&exchange.config, Now(exchange.now), subject);
                     }

@@ -8,7 +8,7 @@ use haptic_command::{
     exit,
     output::{self, OutputOption},
 };
-use haptic_plugin_testing::{BenchOptions as Settings, bench};
+use haptic_plugin_testing::bench;
 
 use crate::{module, test::Target};
 
@@ -33,8 +33,9 @@ impl BenchOptions {
             output::print_error(&format!("error: {}; the case is skipped", case.error));
         }
         let scratch = tempfile::tempdir().context("creating a temporary compilation cache")?;
-        let settings = Settings { input: self.input, scratch: scratch.path().to_owned(), cache_dir };
-        let costs = bench(&project, &settings)?;
+        let options =
+            haptic_plugin_testing::BenchOptions { input: self.input, scratch: scratch.path().to_owned(), cache_dir };
+        let costs = bench(&project, &options)?;
         self.output.print(&costs, || costs.text())?;
         Ok(if project.unreadable_cases.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(exit::FAILED) })
     }

@@ -9,7 +9,7 @@ use tokio::{
     net::UnixStream,
 };
 
-use crate::{FrameTooLarge, Frames, Request, Response, ResponseVerdict, VERSION, frame};
+use crate::{FrameTooLarge, Frames, Response, ResponseVerdict, VERSION, ValidationRequest, frame};
 
 /// A persistent connection to a validator.
 ///
@@ -54,13 +54,13 @@ impl Client {
     }
 
     /// Sends a request and waits for its response.
-    pub async fn call(&mut self, request: &Request) -> Result<Response, ClientError> {
+    pub async fn call(&mut self, request: &ValidationRequest) -> Result<Response, ClientError> {
         self.send(request).await?;
         self.receive().await
     }
 
     /// Sends a request. Responses arrive in request order.
-    pub async fn send(&mut self, request: &Request) -> Result<(), ClientError> {
+    pub async fn send(&mut self, request: &ValidationRequest) -> Result<(), ClientError> {
         let body = serde_json::to_vec(request).expect("strings and numbers serialize to JSON");
         let frame = frame(&body).map_err(ClientError::RequestTooLarge)?;
         self.send_bytes(&frame).await

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, de::IgnoredAny};
 
-use crate::{Request, RequestError, RequestFile, VERSION};
+use crate::{RequestError, RequestFile, VERSION, ValidationRequest};
 
 /// A request whose version has not been checked yet. Unknown fields are ignored for forward compatibility.
 #[derive(Deserialize)]
@@ -14,9 +14,9 @@ struct RawRequest<F> {
     staged_root: Option<String>,
 }
 
-// === impl Request ===
+// === impl ValidationRequest ===
 
-impl Request {
+impl ValidationRequest {
     /// Decodes a request body. An unsupported version is reported as such, even if the other fields do not parse.
     pub fn decode(body: &[u8]) -> Result<Self, RequestError> {
         let text = std::str::from_utf8(body).map_err(|error| RequestError::NotUtf8 { at: error.valid_up_to() })?;
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     fn decode_error(body: &[u8]) -> (String, Connection) {
-        let decode_error = Request::decode(body).unwrap_err();
+        let decode_error = ValidationRequest::decode(body).unwrap_err();
         (decode_error.to_string(), decode_error.connection())
     }
 
@@ -60,7 +60,7 @@ mod tests {
     fn decodes_all_request_fields() {
         let body = br#"{"protocol_version":1,"staged_root":"/tmp/x","files":[{"path":"a","content":"\u00e4"},
             {"path":"b","content":"","kind":"data"},{"path":"c","content":"","kind":null}]}"#;
-        let request = Request::decode(body).unwrap();
+        let request = ValidationRequest::decode(body).unwrap();
         assert_eq!(request.staged_root.as_deref(), Some("/tmp/x"));
         assert_eq!(request.files.iter().map(|file| file.kind.is_some()).collect::<Vec<_>>(), [false, true, false]);
         assert_eq!(request.files[0].content, "ä");
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn ignores_unknown_fields() {
         let body = br#"{"protocol_version":1,"later":{"x":[1]},"files":[{"path":"a","content":"","mode":420}]}"#;
-        assert_eq!(Request::decode(body).unwrap().files.len(), 1);
+        assert_eq!(ValidationRequest::decode(body).unwrap().files.len(), 1);
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! Protocol v1, which validators outside the controller speak over a Unix socket.
 //!
-//! This crate defines the messages ([`Request`], [`Response`]), the framing ([`Frames`], [`frame()`]), the mapping to
-//! the `haptic:plugin` contracts ([`Subject`]) and a client. The server is in [`serve`], and the specification
-//! is `docs/plugins/protocol-v1.md`.
+//! This crate defines the messages ([`ValidationRequest`], [`Response`]), the framing ([`Frames`], [`frame()`]), the
+//! mapping to the `haptic:plugin` contracts ([`Subject`]) and a client. The server is in [`serve`], and the
+//! specification is `docs/plugins/protocol-v1.md`.
 //!
 //! ```text
-//! bytes ─ Frames ─▶ body ─ Request::decode ─▶ Request ─ Request::subject ─▶ Subject ─ call ▶ Response ─ frame ─▶ bytes
-//!            └────────────────┴────── RequestError ───────────┘
+//! bytes ─ Frames ─▶ body ─ decode ─▶ ValidationRequest ─ subject ─▶ Subject ─ call ─▶ Response ─ frame ─▶ bytes
+//!            └───────────────┴────── RequestError ──────────┘
 //! ```
 
 pub mod serve;
@@ -32,7 +32,7 @@ pub const VERSION: i64 = 1;
 
 /// A validation request: one file to validate and its data files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Request {
+pub struct ValidationRequest {
     pub protocol_version: i64,
     pub files: Vec<RequestFile>,
     /// The directory where the client staged the files, for validators that read from disk. Plugins ignore it.

@@ -9,7 +9,7 @@ use haptic_model::{
 };
 use haptic_plugin_host::ValidatorRequest;
 
-use crate::{Request, RequestError, RequestFile, RequestFileKind};
+use crate::{RequestError, RequestFile, RequestFileKind, ValidationRequest};
 
 /// The files of a request, arranged for one contract.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,9 +23,9 @@ pub enum Subject {
     RenderedOutput { files: FileSet },
 }
 
-// === impl Request ===
+// === impl ValidationRequest ===
 
-impl Request {
+impl ValidationRequest {
     /// Splits the files into the one to validate and its data files.
     ///
     /// An auxiliary-file validator checks the only file that is not marked as data. A rendered-output validator checks
@@ -150,13 +150,13 @@ mod tests {
 
     use super::*;
 
-    fn request(files: &[(&str, bool)]) -> Request {
+    fn request(files: &[(&str, bool)]) -> ValidationRequest {
         let file = |&(path, is_data): &(&str, bool)| RequestFile {
             path: path.to_owned(),
             content: path.to_uppercase(),
             kind: is_data.then_some(RequestFileKind::Data),
         };
-        Request { protocol_version: 1, files: files.iter().map(file).collect(), staged_root: None }
+        ValidationRequest { protocol_version: 1, files: files.iter().map(file).collect(), staged_root: None }
     }
 
     #[test]

@@ -11,12 +11,12 @@ pub type Headers = Vec<(String, Vec<u8>)>;
 /// One policy's decision on requests. The host enforces the deadline by dropping the future.
 #[async_trait]
 pub trait Check: Send + Sync {
-    async fn check(&self, request: &Request) -> Result<Decision, CheckError>;
+    async fn check(&self, request: &CheckRequest) -> Result<Decision, CheckError>;
 }
 
 /// A request as the client sent it, with the header edits of the earlier checks.
 #[derive(Clone, Debug)]
-pub struct Request {
+pub struct CheckRequest {
     pub method: String,
     /// `http` or `https`, as the client used it.
     pub scheme: String,
@@ -86,9 +86,9 @@ pub enum CheckError {
     WithPage { reason: String, page: Response },
 }
 
-// === impl Request ===
+// === impl CheckRequest ===
 
-impl Request {
+impl CheckRequest {
     /// Returns the values of a header. `name` is in lower case.
     pub fn header_values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
         self.headers.iter().filter(move |(it, _)| it == name).map(|(_, value)| value.as_slice())

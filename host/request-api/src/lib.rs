@@ -9,7 +9,7 @@ mod spec;
 pub mod state;
 
 pub use budget::{FairBudget, Reservation};
-pub use check::{Check, CheckError, Decision, HeaderEdit, Headers, Request, Response, ResponseHead};
+pub use check::{Check, CheckError, CheckRequest, Decision, HeaderEdit, Headers, Response, ResponseHead};
 pub use effects::{Count, Effects};
 pub use keys::{FetchedKeys, KeyReport, KeySource, MissingKeys, SourceId};
 pub use spec::{CHECKS_DIRECTORY, CheckKind, CheckSpec, FailureMode, Grants, PluginSpec};

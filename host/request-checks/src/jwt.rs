@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use async_trait::async_trait;
-use haptic_request_api::{Check, CheckError, CheckSpec, Decision, HeaderEdit, Request};
+use haptic_request_api::{Check, CheckError, CheckRequest, CheckSpec, Decision, HeaderEdit};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, get_current_timestamp};
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -34,7 +34,7 @@ pub struct Jwt {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Settings {
+struct JwtSettings {
     issuer: String,
     #[serde(default)]
     other_issuers: Vec<String>,
@@ -76,7 +76,7 @@ impl Jwt {
 
     pub(crate) fn with_settings(spec: &CheckSpec, json: &Value, providers: &mut Providers) -> Result<Self, CheckError> {
         let invalid = |reason: &str| CheckError::Settings(reason.to_owned());
-        let settings = Settings::deserialize(json).map_err(|error| invalid(&error.to_string()))?;
+        let settings = JwtSettings::deserialize(json).map_err(|error| invalid(&error.to_string()))?;
         let issuers = [vec![settings.issuer], settings.other_issuers].concat();
         if settings.audiences.is_empty() || issuers.iter().chain(&settings.audiences).any(String::is_empty) {
             return Err(invalid("the issuer and the audiences must not be empty"));
@@ -146,7 +146,7 @@ impl Jwt {
 
 #[async_trait]
 impl Check for Jwt {
-    async fn check(&self, request: &Request) -> Result<Decision, CheckError> {
+    async fn check(&self, request: &CheckRequest) -> Result<Decision, CheckError> {
         let mut values = request.header_values("authorization");
         let value = values.next();
         // The backend could read another one than this check.

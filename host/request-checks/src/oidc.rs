@@ -15,7 +15,7 @@ mod visit;
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use haptic_request_api::{Check, CheckError, CheckSpec, Decision, Request};
+use haptic_request_api::{Check, CheckError, CheckRequest, CheckSpec, Decision};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -57,7 +57,7 @@ pub struct Oidc {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Settings {
+struct OidcSettings {
     issuer: String,
     #[expect(dead_code, reason = "`CheckSpec::login_key_source` reads it")]
     discovery_url: Option<String>,
@@ -107,7 +107,7 @@ impl Oidc {
     /// Validates the settings. It does no I/O.
     pub fn new(spec: &CheckSpec, providers: &mut Providers, store: Store) -> Result<Self, CheckError> {
         let invalid = |reason: &str| CheckError::Settings(reason.to_owned());
-        let mut settings = Settings::deserialize(&spec.settings).map_err(|error| invalid(&error.to_string()))?;
+        let mut settings = OidcSettings::deserialize(&spec.settings).map_err(|error| invalid(&error.to_string()))?;
         settings.validate().map_err(invalid)?;
         let secret = |key: &str| spec.secrets.get(key).map(|value| value.trim_ascii());
         let client_secret = secret("client-secret").filter(|it| !it.is_empty());
@@ -148,7 +148,7 @@ impl Oidc {
 
 #[async_trait]
 impl Check for Oidc {
-    async fn check(&self, request: &Request) -> Result<Decision, CheckError> {
+    async fn check(&self, request: &CheckRequest) -> Result<Decision, CheckError> {
         let is_authority = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte);
         let callback = Url::parse(&format!("{}://{}{}", request.scheme, request.authority, self.redirect_path)).ok();
         let is_valid = !request.authority.is_empty() && request.authority.bytes().all(is_authority);
@@ -161,9 +161,9 @@ impl Check for Oidc {
     }
 }
 
-// === impl Settings ===
+// === impl OidcSettings ===
 
-impl Settings {
+impl OidcSettings {
     fn validate(&self) -> Result<(), &'static str> {
         let is_domain = |name: &String| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte));
         if self.client_id.is_empty() || self.session_seconds == 0 {

@@ -9,14 +9,14 @@ mod settings;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use haptic_request_api::{Check, CheckError, CheckSpec, Decision, Request, Response};
+use haptic_request_api::{Check, CheckError, CheckRequest, CheckSpec, Decision, Response};
 use parking_lot::Mutex;
 use ring::digest::{Context, SHA256};
 
 pub(crate) use self::{local::Budgets, settings::Rate};
 use self::{
     local::LocalLimit,
-    settings::{Key, Settings},
+    settings::{Key, RateLimitSettings},
 };
 use crate::store::Store;
 
@@ -36,7 +36,8 @@ pub struct RateLimit {
 
 impl RateLimit {
     pub fn new(spec: &CheckSpec, store: Store) -> Result<Self, CheckError> {
-        let Settings { rates, key, status } = Settings::parse(&spec.settings).map_err(CheckError::Settings)?;
+        let RateLimitSettings { rates, key, status } =
+            RateLimitSettings::parse(&spec.settings).map_err(CheckError::Settings)?;
         store.start();
         Ok(Self {
             tenant: spec.tenant.clone(),
@@ -51,7 +52,7 @@ impl RateLimit {
     }
 
     /// Identifies the client by a digest, because a header may be a credential and may be long.
-    fn client(&self, request: &Request) -> u128 {
+    fn client(&self, request: &CheckRequest) -> u128 {
         let mut context = Context::new(&SHA256);
         let (source, value) = self.key.of(request);
         for part in [self.owner.as_bytes(), source.as_bytes(), &value] {
@@ -83,7 +84,7 @@ impl RateLimit {
 
 #[async_trait]
 impl Check for RateLimit {
-    async fn check(&self, request: &Request) -> Result<Decision, CheckError> {
+    async fn check(&self, request: &CheckRequest) -> Result<Decision, CheckError> {
         let Err(wait) = self.admit(self.client(request)).await else { return Ok(Decision::UNCHANGED) };
         let headers = vec![
             ("retry-after".to_owned(), wait.div_ceil(1_000_000).to_string().into_bytes()),

@@ -1,6 +1,6 @@
 //! The decisions that `jwt` and `oidc` have in common.
 
-use haptic_request_api::{Decision, HeaderEdit, Headers, Request, Response};
+use haptic_request_api::{CheckRequest, Decision, HeaderEdit, Headers, Response};
 
 /// Returns a plain text that no cache keeps.
 pub(crate) fn respond(status: u16, text: &str, mut headers: Headers) -> Decision {
@@ -14,7 +14,7 @@ pub(crate) fn header(name: &str, value: impl Into<Vec<u8>>) -> (String, Vec<u8>)
 }
 
 /// Returns whether the request is a CORS preflight as browsers send it: without credentials or a body.
-pub(crate) fn is_preflight(request: &Request) -> bool {
+pub(crate) fn is_preflight(request: &CheckRequest) -> bool {
     let has = |name| request.header_values(name).next().is_some();
     request.method == "OPTIONS"
         && has("origin")

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use haptic_request_api::{Check as _, CheckError, CheckKind, CheckSpec, Decision, FailureMode, Request};
+use haptic_request_api::{Check as _, CheckError, CheckKind, CheckRequest, CheckSpec, Decision, FailureMode};
 use haptic_request_checks::{
     rate_limit::RateLimit,
     store::{Store, StoreSettings},
@@ -39,8 +39,8 @@ fn once_per_hour(key: Value) -> RateLimit {
     limit(json!({ "rates": [rate(1, HOUR_MS, 1)], "key": key })).unwrap()
 }
 
-fn request(client: &str, keys: &[&str]) -> Request {
-    Request {
+fn request(client: &str, keys: &[&str]) -> CheckRequest {
+    CheckRequest {
         method: "GET".to_owned(),
         scheme: "http".to_owned(),
         authority: "shop.example".to_owned(),
@@ -55,7 +55,7 @@ fn request(client: &str, keys: &[&str]) -> Request {
     }
 }
 
-async fn admits(limit: &RateLimit, request: &Request) -> bool {
+async fn admits(limit: &RateLimit, request: &CheckRequest) -> bool {
     limit.check(request).await.unwrap() == Decision::UNCHANGED
 }
 
@@ -116,7 +116,7 @@ async fn a_claim_may_be_nested_or_have_dots_in_its_name() {
         (json!({ "org": { "id": null } }), true),
         (json!({}), false),
     ] {
-        let request = Request { claims: claims.as_object().cloned().map(Arc::new), ..request("192.0.2.1", &[]) };
+        let request = CheckRequest { claims: claims.as_object().cloned().map(Arc::new), ..request("192.0.2.1", &[]) };
         assert_eq!(admits(&limit, &request).await, is_new, "{claims}");
     }
 }

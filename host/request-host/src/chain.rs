@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_request_api::{Decision, FailureMode, HeaderEdit, Request, Response, ResponseHead};
+use haptic_request_api::{CheckRequest, Decision, FailureMode, HeaderEdit, Response, ResponseHead};
 use serde_json::{Map, Value};
 
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
 pub(crate) struct Call {
     /// Separated by commas.
     pub(crate) check_ids: String,
-    pub(crate) request: Request,
+    pub(crate) request: CheckRequest,
     pub(crate) bytes: usize,
     /// Whether an inner object may have checks, which need the body and the claims that these verify.
     pub(crate) has_more: bool,
@@ -136,7 +136,7 @@ impl Checks {
                 Some(check) => {
                     let context = record.contexts.iter().find(|(own, _)| own == id).map(|(_, context)| context.clone());
                     let response = Some(ResponseHead { context: context.unwrap_or_default(), ..head.clone() });
-                    let request = Arc::new(Request { response, ..call.request.clone() });
+                    let request = Arc::new(CheckRequest { response, ..call.request.clone() });
                     let result = record.run(&check, &request, call.bytes).await;
                     result.map_or_else(|failure| Decision::Respond(response_of(failure)), |decided| decided.decision)
                 }
@@ -173,7 +173,12 @@ fn apply(headers: haptic_request_api::Headers, edits: Vec<HeaderEdit>) -> haptic
 
 impl Record {
     /// Runs one check, and applies its failure mode.
-    async fn run(&mut self, check: &LoadedCheck, request: &Arc<Request>, bytes: usize) -> Result<Decided, Failure> {
+    async fn run(
+        &mut self,
+        check: &LoadedCheck,
+        request: &Arc<CheckRequest>,
+        bytes: usize,
+    ) -> Result<Decided, Failure> {
         let started = Instant::now();
         let mut result = check.decide(request, bytes, started).await;
         let outcome = check.report.record(&check.spec, &result, started.elapsed());

@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::FutureExt as _;
 use haptic_plugin_host::request::validate_decision;
-use haptic_request_api::{Check, CheckKind, CheckSpec, Decision, Effects, Request};
+use haptic_request_api::{Check, CheckKind, CheckRequest, CheckSpec, Decision, Effects};
 use tokio::{sync::Semaphore, time::timeout_at};
 
 use crate::{
@@ -55,7 +55,12 @@ impl LoadedCheck {
         matches!(&self.spec.kind, CheckKind::Plugin(plugin) if plugin.grants.responses)
     }
 
-    pub(crate) async fn decide(&self, request: &Arc<Request>, bytes: usize, now: Instant) -> Result<Decided, Failure> {
+    pub(crate) async fn decide(
+        &self,
+        request: &Arc<CheckRequest>,
+        bytes: usize,
+        now: Instant,
+    ) -> Result<Decided, Failure> {
         let runner = self.runner.as_ref().map_err(Failure::clone)?;
         let tenant_queue = match runner {
             Runner::Native(_) => &self.tenant.native.queue,
@@ -79,7 +84,7 @@ impl LoadedCheck {
         }
     }
 
-    async fn run_native(&self, check: &Arc<dyn Check>, request: &Arc<Request>) -> Result<Decision, Failure> {
+    async fn run_native(&self, check: &Arc<dyn Check>, request: &Arc<CheckRequest>) -> Result<Decision, Failure> {
         // A limit is always cheap, and must not wait behind the flood that it stops.
         if self.spec.kind == CheckKind::RateLimit {
             return check.check(request).await.map_err(Failure::of);

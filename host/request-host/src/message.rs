@@ -2,7 +2,7 @@
 
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
-use haptic_request_api::{Request, Response, ResponseHead};
+use haptic_request_api::{CheckRequest, Response, ResponseHead};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::{
@@ -31,7 +31,7 @@ pub(crate) fn read_call(arguments: &[(&[u8], Value<'_>)], frame_bytes: usize) ->
         context: Vec::new(),
     });
     let host = headers.iter().find(|(name, _)| name == "host").map(|(_, host)| host.as_slice());
-    let request = Request {
+    let request = CheckRequest {
         method: text(bytes("method")),
         scheme: text(bytes("scheme")),
         authority: text(host.unwrap_or_else(|| bytes("authority"))),

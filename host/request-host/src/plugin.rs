@@ -11,7 +11,7 @@ use std::{
 };
 
 use haptic_plugin_host::request::{DataFiles, InstanceOptions, RequestModule};
-use haptic_request_api::{CheckSpec, FairBudget, PluginSpec, Request};
+use haptic_request_api::{CheckRequest, CheckSpec, FairBudget, PluginSpec};
 use haptic_request_checks::{http::HttpClient, store::Store};
 use parking_lot::Mutex;
 use tokio::{task::spawn_blocking, time::timeout_at};
@@ -106,7 +106,7 @@ impl PluginCheck {
 
     pub(crate) async fn decide(
         self: &Arc<Self>,
-        request: &Arc<Request>,
+        request: &Arc<CheckRequest>,
         deadline: Instant,
     ) -> Result<Decided, Failure> {
         let request = self.cut_body(request)?;
@@ -131,7 +131,7 @@ impl PluginCheck {
     }
 
     /// Returns the request with as much of the body as the plugin reads.
-    fn cut_body(&self, request: &Arc<Request>) -> Result<Arc<Request>, Failure> {
+    fn cut_body(&self, request: &Arc<CheckRequest>) -> Result<Arc<CheckRequest>, Failure> {
         let is_complete = self.body_bytes > 0 && request.is_body_complete && request.body.len() <= self.body_bytes;
         if self.body_bytes > 0 && !is_complete && !self.accepts_partial_body && request.response.is_none() {
             return Err(Failure::BodyTooLarge);
@@ -145,7 +145,7 @@ impl PluginCheck {
     }
 
     /// Without a lease, the job takes an instance only when it runs, so that a batch of requests needs just one.
-    async fn try_inline(self: &Arc<Self>, request: &Arc<Request>, lease: Option<Lease>) -> InlineAttempt {
+    async fn try_inline(self: &Arc<Self>, request: &Arc<CheckRequest>, lease: Option<Lease>) -> InlineAttempt {
         if !self.is_quick() {
             return InlineAttempt::Declined(lease);
         }
@@ -164,7 +164,7 @@ impl PluginCheck {
 
     /// Calls the plugin, which gets the whole timeout even after a wait. Stopping it earlier would destroy a healthy
     /// instance, which can take seconds to replace.
-    fn call(&self, mut lease: Lease, request: &Request) -> (Result<Decided, Failure>, Duration) {
+    fn call(&self, mut lease: Lease, request: &CheckRequest) -> (Result<Decided, Failure>, Duration) {
         let started = Instant::now();
         let result = catch_unwind(AssertUnwindSafe(|| lease.handle(request, started + self.timeout)));
         let time = started.elapsed();

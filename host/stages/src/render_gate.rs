@@ -22,7 +22,7 @@ use haptic_model::{FileSet, Finding, MinorVersion, Reason, ReasonCode};
 use haptic_pipeline::{
     admission::scope,
     attribution::{HAProxyRejection, rejection},
-    check::{Cancellation, CheckRequest, CheckResult, ConfigCheck, NameResolution},
+    check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest, NameResolution},
     clock::sleep_until_due,
     compiled::{ActiveConfig, CompiledConfig, fingerprint},
     quarantine::Quarantine,
@@ -272,7 +272,7 @@ impl RenderGate {
         let (check, cancelled) = (self.check.clone(), cancellation.clone());
         let budget = self.compiled.get().settings.check;
         let mut task = tokio::task::spawn_blocking(move || {
-            let request = |haproxy| CheckRequest { haproxy, names: NameResolution::Tolerated, budget };
+            let request = |haproxy| ConfigCheckRequest { haproxy, names: NameResolution::Tolerated, budget };
             let result = |version| run(&|files| check.check(files, request(version), &cancelled));
             versions.into_iter().map(|version| (version, result(version))).collect()
         });

@@ -9,7 +9,7 @@ use haptic_model::{
     traits::{Contract, Diagnostic, FailurePolicy, Now, OutputValidators, PluginReport},
 };
 use haptic_pipeline::{
-    check::{Cancellation, CheckRequest, CheckResult, Checkers, ConfigCheck},
+    check::{Cancellation, CheckResult, Checkers, ConfigCheck, ConfigCheckRequest},
     clock::WallClock,
     compiled::{ActiveConfig, CompiledConfig},
     execute::{Output, Phase, PipelineError},
@@ -96,7 +96,7 @@ impl OutputValidators for Recorder {
 }
 
 impl ConfigCheck for Recorder {
-    fn check(&self, files: &FileSet, request: CheckRequest, cancelled: &Cancellation) -> CheckResult {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
         self.calls.lock().push((Phase::Semantic, files[CONFIG_PATH].digest));
         let result = self.haproxy.check(files, request, cancelled);
         if self.cancels_after_exit {

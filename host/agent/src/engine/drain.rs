@@ -7,7 +7,7 @@ use haptic_haproxy::process::{Exit, ProcessIdentity};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
-use crate::{Agent, AgentError, Request, engine::AgentTask};
+use crate::{Agent, AgentError, AgentRequest, engine::AgentTask};
 
 // === impl Agent ===
 
@@ -15,7 +15,7 @@ impl Agent {
     /// Makes HAProxy stop listening, and waits at most `limit` for its connections to close. Applies continue, but none
     /// reloads or starts HAProxy. Call it after [`Self::start_draining`] and before [`Self::stop_haproxy`].
     pub async fn drain_connections(&self, limit: Duration) -> Result<(), AgentError> {
-        if let Some(master) = self.call(|reply| Request::StopListening { reply }).await? {
+        if let Some(master) = self.call(|reply| AgentRequest::StopListening { reply }).await? {
             let _ = timeout(limit, Exit::watch(master).wait()).await;
         }
         Ok(())

@@ -11,7 +11,7 @@ use std::{
 use haptic_haproxy::{
     engine,
     engine_probe::InstalledEngine,
-    process::{DRAINING_VARIABLE, Launch, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, Running, Settings},
+    process::{DRAINING_VARIABLE, Launch, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, ProcessSettings, Running},
 };
 use haptic_util::ErrorChain;
 use tokio::net::TcpSocket;
@@ -61,7 +61,7 @@ impl AgentTask {
 
     /// Writes `agent.cfg` for the next worker.
     pub(crate) fn write_settings(&self) -> Result<(), AgentError> {
-        let settings = Settings {
+        let settings = ProcessSettings {
             // A file would grow with every request while no agent runs.
             access_log: self.log_file.is_none(),
             ipv6: TcpSocket::new_v6().and_then(|socket| socket.bind((Ipv6Addr::UNSPECIFIED, 0).into())).is_ok(),

@@ -58,7 +58,7 @@ pub enum Enforcement {
 
 /// The inputs of one check.
 #[derive(Serialize, Deserialize)]
-pub(super) struct CheckRequest {
+pub(super) struct JailRequest {
     pub(super) binary: PathBuf,
     /// The directory of the file set.
     pub(super) tree: PathBuf,
@@ -88,8 +88,8 @@ pub(super) enum Parent {
 const GATE: &str = "/proc/self/fd/0";
 
 /// Spawns a confined check.
-pub(super) fn spawn(request: &CheckRequest, parent: Parent) -> io::Result<Jailed> {
-    let CheckRequest { binary, tree, limits, .. } = request;
+pub(super) fn spawn(request: &JailRequest, parent: Parent) -> io::Result<Jailed> {
+    let JailRequest { binary, tree, limits, .. } = request;
     let command = command(request, parent);
     let readable = readable_paths(binary, tree);
     let executable = executable_paths(binary);
@@ -103,8 +103,8 @@ pub(super) fn spawn(request: &CheckRequest, parent: Parent) -> io::Result<Jailed
     Ok(Jailed { child, report: JailReport { namespaces, landlock, seccomp, rlimits } })
 }
 
-fn command(request: &CheckRequest, parent: Parent) -> Command {
-    let CheckRequest { binary, tree, mode, engine, .. } = request;
+fn command(request: &JailRequest, parent: Parent) -> Command {
+    let JailRequest { binary, tree, mode, engine, .. } = request;
     let mut command = Command::new(binary);
     command.arg("-c");
     if *mode == CheckMode::TolerateUnresolved {

@@ -33,7 +33,7 @@ use crate::{
         watch::{self, CheckExit},
     },
     engine,
-    process::Settings,
+    process::ProcessSettings,
 };
 
 /// The names of files in the root directory.
@@ -81,7 +81,7 @@ impl<'a> Sandbox<'a> {
             .map_err(|source| CheckError::Spawn { binary: checker.binary.clone(), source })?;
         let tree = Tree::write_in(&root, files)?;
         let inside = Path::new("/").join(tree.path().file_name().unwrap_or_default());
-        let settings = Settings {
+        let settings = ProcessSettings {
             access_log: true,
             ipv6: std::net::UdpSocket::bind((std::net::Ipv6Addr::UNSPECIFIED, 0)).is_ok(),
             has_resolv_conf: true,

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::check::{
     JailReport,
-    jail::{self, CheckRequest, Parent},
+    jail::{self, JailRequest, Parent},
 };
 
 /// The way a check is started. By default, the current process spawns it.
@@ -86,7 +86,7 @@ pub(super) fn split_report(output: &[u8]) -> io::Result<(JailReport, &[u8])> {
 // === impl Starter ===
 
 impl Starter {
-    pub(super) fn start(&self, request: &CheckRequest) -> io::Result<Started> {
+    pub(super) fn start(&self, request: &JailRequest) -> io::Result<Started> {
         match self {
             Self::InProcess => {
                 let jailed = jail::spawn(request, Parent::Watcher)?;

@@ -54,7 +54,7 @@ const SECTIONS: [&str; 20] = [
 /// The facts about the pod that the next worker starts with.
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
-pub struct Settings {
+pub struct ProcessSettings {
     /// Whether standard output can take access log records.
     pub access_log: bool,
     /// Whether the kernel can bind `[::]`.
@@ -80,9 +80,9 @@ pub struct Settings {
     pub threads: u64,
 }
 
-// === impl Settings ===
+// === impl ProcessSettings ===
 
-impl Settings {
+impl ProcessSettings {
     /// Returns the content of `agent.cfg` for use with `config`, the content of `haproxy.cfg`.
     pub(crate) fn render(&self, socket: &Path, config: &str) -> String {
         let keywords = global_keywords(config);

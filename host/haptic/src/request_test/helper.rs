@@ -9,12 +9,12 @@ use anyhow::Context as _;
 use haptic_pipeline::validation_tests::request::{Exchange, PreparedRequest, RunError};
 use tokio::time::{interval, timeout};
 
-use crate::request_test::{EXEC_FAILED, Input, Output, REQUEST_TIMEOUT, client, mock::Mocks, stats};
+use crate::request_test::{EXEC_FAILED, HelperInput, Output, REQUEST_TIMEOUT, client, mock::Mocks, stats};
 
 /// The interval at which the stats socket is polled while HAProxy starts. The parent process limits the total time.
 const START_POLL: Duration = Duration::from_millis(5);
 
-pub(super) fn run(input: &Input, haproxy: Command) -> Output {
+pub(super) fn run(input: &HelperInput, haproxy: Command) -> Output {
     input.sandbox.enter(input.scenario.addresses.iter().copied()).map_err(|error| {
         RunError::Unsupported(format!("this machine does not allow user and network namespaces ({error})"))
     })?;
@@ -23,7 +23,7 @@ pub(super) fn run(input: &Input, haproxy: Command) -> Output {
     output.unwrap_or_else(|error| Err(RunError::Failed(format!("{error:#}"))))
 }
 
-async fn send_all(input: &Input, haproxy: Command) -> anyhow::Result<Output> {
+async fn send_all(input: &HelperInput, haproxy: Command) -> anyhow::Result<Output> {
     let mocks = Mocks::start(&input.scenario.servers)?;
     let mut haproxy = tokio::process::Command::from(haproxy);
     let mut haproxy = haproxy.stdout(Stdio::null()).kill_on_drop(true).spawn().context("starting HAProxy")?;

@@ -15,7 +15,7 @@ use haptic_store::RawObject;
 use serde_json::{Value, json};
 
 use crate::{
-    input::{Input, items, object},
+    input::{MigrationInput, items, object},
     selection::Ingress,
 };
 
@@ -33,7 +33,12 @@ const GUESSED_PORT: u16 = 80;
 
 impl Cluster {
     /// Also adds the settings that serve these objects to `context`.
-    pub(super) fn new(input: &Input, ingresses: &[Ingress], installation: &Installation, context: &mut Value) -> Self {
+    pub(super) fn new(
+        input: &MigrationInput,
+        ingresses: &[Ingress],
+        installation: &Installation,
+        context: &mut Value,
+    ) -> Self {
         context["gateway_controller"] = GATEWAY_CONTROLLER.into();
         // Without Services, the Gateways for client certificates would compete for the same ports.
         context["gateway_services"] = json!({ "enabled": true, "selector": { "app": "haptic" } });

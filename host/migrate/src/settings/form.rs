@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     controller::Controller,
-    input::{Input, boolean, split_name},
+    input::{MigrationInput, boolean, split_name},
     text::is_control,
 };
 
@@ -61,7 +61,7 @@ const POD_PORTS: [u16; 5] = [5555, 5557, 8080, 8404, 8443];
 
 impl Form {
     /// Returns the value, `Null` if nothing needs to be set, or the reason why the text cannot be translated.
-    pub(super) fn convert(self, text: &str, controller: &Controller, input: &Input) -> Result<Value, String> {
+    pub(super) fn convert(self, text: &str, controller: &Controller, input: &MigrationInput) -> Result<Value, String> {
         let switch = || boolean(text).ok_or_else(|| expected("true or false"));
         let words = || text.split([' ', '\t', '\n', ',']).filter(|word| !word.is_empty());
         let config_map = || input.config_map(text).ok_or_else(|| format!("The ConfigMap {text} was not found."));

@@ -17,7 +17,7 @@ use crate::{
         verdict::ReviewOutcome,
     },
     attribution::{self, from_haproxy, from_report, rejection, relevant_messages, without_line_numbers},
-    check::{Cancellation, CheckMessage, CheckRequest, CheckResult, NameResolution},
+    check::{Cancellation, CheckMessage, CheckResult, ConfigCheckRequest, NameResolution},
     compiled::CompiledConfig,
     quarantine::RejectedUnit,
     request_checks::without_checks,
@@ -216,7 +216,7 @@ impl Admission {
     ) -> Result<CheckOutcome, EarlyExit> {
         let cancelled = context.cancelled;
         let budget = review.compiled.pipeline.check;
-        let request = CheckRequest { haproxy: review.haproxy, names: NameResolution::Required, budget };
+        let request = ConfigCheckRequest { haproxy: review.haproxy, names: NameResolution::Required, budget };
         let check = |files: &FileSet| self.check.check(files, request, cancelled);
         if let Some(before) = before.filter(|_| scope::exceeds(after, self.full_check_limit)) {
             if let Some(outcome) = check_scope(review, before, after, check, cancelled)? {

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    check::{CheckRequest, CheckResult, Checkers},
+    check::{CheckResult, Checkers, ConfigCheckRequest},
     compiled::CompiledConfig,
     config::ConfigObjects,
     quarantine::RejectedUnit,
@@ -110,7 +110,7 @@ impl Fixture {
 }
 
 impl ConfigCheck for CountingChecker {
-    fn check(&self, files: &FileSet, request: CheckRequest, cancelled: &Cancellation) -> CheckResult {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
         self.calls.fetch_add(1, Ordering::SeqCst);
         self.check.check(files, request, cancelled)
     }

@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use crate::{
     check::CheckBudget,
     config::{
-        AddressList, Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, Reporting, Settings,
+        AddressList, Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, PipelineSettings, Reporting,
         TemplateSources, edition,
         layers::{Layers, setting_path, value_at},
         own_keys::OwnKeys,
@@ -193,7 +193,7 @@ pub(super) fn candidate(
         required_plugins: Vec::new(),
         attached: Vec::new(),
         validators: spec.validators,
-        settings: Settings {
+        settings: PipelineSettings {
             pacing: Pacing {
                 reload_interval: spec.deployment.min_deployment_interval.get(),
                 timeout: spec.deployment.deployment_timeout.get(),
@@ -202,7 +202,7 @@ pub(super) fn candidate(
             drift_prevention_interval: spec.deployment.drift_prevention_interval.get(),
             gate_enabled: spec.render_gate.enabled,
             check: CheckBudget { time: spec.render_gate.timeout.get(), memory: spec.render_gate.memory.get() },
-            ..Settings::default()
+            ..PipelineSettings::default()
         },
         reporting: Arc::new(Reporting {
             compression_threshold: spec.controller.compression_threshold.map(Bytes::get),

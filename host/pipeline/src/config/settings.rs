@@ -7,7 +7,7 @@ use haptic_api::WatchedResource;
 use crate::{check::CheckBudget, config::BUNDLED_LIBRARIES};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Settings {
+pub struct PipelineSettings {
     /// Applies per pod, after the diff. Every apply carries the reload interval, and the agent enforces it.
     pub pacing: Pacing,
     /// Default: 60 s.
@@ -53,7 +53,7 @@ pub struct AddressList {
     pub fields: Vec<String>,
 }
 
-impl Default for Settings {
+impl Default for PipelineSettings {
     fn default() -> Self {
         Self {
             pacing: Pacing::default(),

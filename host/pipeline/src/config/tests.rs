@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::{
     check::CheckBudget,
-    config::{ConfigObjects, Pacing, Settings},
+    config::{ConfigObjects, Pacing, PipelineSettings},
     testing::raw,
 };
 
@@ -67,7 +67,7 @@ fn reads_check_and_deployment_limits_from_spec() {
         }
         select(&[one]).candidate().unwrap().settings
     };
-    assert_eq!(settings(&[]), Settings::default(), "the CRD defaults match the default settings");
+    assert_eq!(settings(&[]), PipelineSettings::default(), "the CRD defaults match the default settings");
     let changed = settings(&[
         ("deployment", json!({ "maxParallel": 2, "deploymentTimeout": "5s", "minDeploymentInterval": "3s" })),
         ("renderGate", json!({ "timeout": "4s", "memory": "512Mi" })),

@@ -15,7 +15,7 @@ use crate::{
         manifest::{Descriptor, MANIFEST_TYPE, Manifest, WASM_CONFIG_TYPE, WASM_LAYER_TYPE},
         success, with_authorization,
     },
-    transport::{HttpResponse, Request, Transport},
+    transport::{FetchRequest, HttpResponse, Transport},
 };
 
 /// What the image records about a component.
@@ -91,7 +91,7 @@ async fn push_all(
     repository.put_blob(module).await?;
     repository.put_blob(config).await?;
     let digest = Digest::of(&manifest);
-    let mut request = Request::new(Method::PUT, repository.url(&format!("manifests/{}", image.tag()))?)
+    let mut request = FetchRequest::new(Method::PUT, repository.url(&format!("manifests/{}", image.tag()))?)
         .header(header::CONTENT_TYPE, MANIFEST_TYPE);
     request.body = manifest;
     check_push_response(repository.send(request).await?)?;
@@ -101,16 +101,16 @@ async fn push_all(
 impl Repository<'_> {
     async fn put_blob(&self, blob: Bytes) -> Result<(), FetchError> {
         let digest = Digest::of(&blob);
-        let existing = self.send(Request::new(Method::HEAD, self.url(&format!("blobs/sha256:{digest}"))?)).await?;
+        let existing = self.send(FetchRequest::new(Method::HEAD, self.url(&format!("blobs/sha256:{digest}"))?)).await?;
         if existing.status == StatusCode::OK {
             return Ok(());
         }
         // The HTTP client omits the length of an empty body, which Google Artifact Registry rejects with status 411.
-        let start = Request::new(Method::POST, self.url("blobs/uploads/")?).header(header::CONTENT_LENGTH, "0");
+        let start = FetchRequest::new(Method::POST, self.url("blobs/uploads/")?).header(header::CONTENT_LENGTH, "0");
         let upload = check_push_response(self.send(start).await?)?;
         let mut url = self.upload_url(&upload)?;
         url.query_pairs_mut().append_pair("digest", &format!("sha256:{digest}"));
-        let mut request = Request::new(Method::PUT, url).header(header::CONTENT_TYPE, "application/octet-stream");
+        let mut request = FetchRequest::new(Method::PUT, url).header(header::CONTENT_TYPE, "application/octet-stream");
         request.headers.insert(header::CONTENT_LENGTH, HeaderValue::from(blob.len()));
         request.body = blob;
         // The upload URL may be on another host, which must not receive the credentials.

@@ -9,7 +9,7 @@ use crate::{
     credentials::sensitive,
     reference::{host_of, is_loopback},
     registry::success,
-    transport::{Request, Transport, redact},
+    transport::{FetchRequest, Transport, redact},
 };
 
 const MAX_TOKEN_BYTES: u64 = 64 << 10;
@@ -90,20 +90,24 @@ impl Challenge {
         image: &ImageReference,
         credentials: Option<&Credentials>,
         scope: &str,
-    ) -> Result<Request, FetchError> {
+    ) -> Result<FetchRequest, FetchError> {
         let mut url = self.url(image, credentials)?;
         let service = self.service.as_deref().map(|service| ("service", service));
         let parameters = [("scope", scope)].into_iter().chain(service);
         let Some(token) = credentials.and_then(Credentials::refresh_token) else {
             url.query_pairs_mut().extend_pairs(parameters);
-            return Ok(Request { authorization: credentials.and_then(Credentials::basic), ..Request::get(url) });
+            return Ok(FetchRequest {
+                authorization: credentials.and_then(Credentials::basic),
+                ..FetchRequest::get(url)
+            });
         };
         // A form has the same encoding as a query.
         let mut form = url.clone();
         let grant = [("grant_type", "refresh_token"), ("client_id", "haptic"), ("refresh_token", token)];
         form.query_pairs_mut().clear().extend_pairs(parameters).extend_pairs(grant);
-        let request = Request::new(Method::POST, url).header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
-        Ok(Request { body: form.query().unwrap_or_default().to_owned().into(), ..request })
+        let request =
+            FetchRequest::new(Method::POST, url).header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
+        Ok(FetchRequest { body: form.query().unwrap_or_default().to_owned().into(), ..request })
     }
 
     /// Validates the realm. Credentials stay in the registry's domain, so that they cannot be redirected to a third

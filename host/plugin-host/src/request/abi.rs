@@ -13,7 +13,7 @@ const RESPONSE_INTERFACE: &str = "haptic:plugin/response-handler@1.2.0";
 
 // The lifetime only names the types. Each call shortens it, because `TypedFunc` is covariant.
 pub(super) type Configure<'a> = TypedFunc<(&'a str, &'a str), (Result<(), String>,)>;
-pub(super) type Handle<'a> = TypedFunc<(Request<'a>,), (Result<Decision, PluginError>,)>;
+pub(super) type Handle<'a> = TypedFunc<(AbiRequest<'a>,), (Result<Decision, PluginError>,)>;
 pub(super) type HandleResponse<'a> = TypedFunc<(ResponseHead<'a>,), (Result<Decision, PluginError>,)>;
 
 /// The functions of one instance.
@@ -53,7 +53,7 @@ pub(super) struct ResponseHead<'a> {
 
 #[derive(ComponentType, Lower)]
 #[component(record)]
-pub(super) struct Request<'a> {
+pub(super) struct AbiRequest<'a> {
     pub(super) method: &'a str,
     pub(super) scheme: &'a str,
     pub(super) authority: &'a str,

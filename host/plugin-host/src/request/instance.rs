@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc, time::Instant};
 
 use haptic_model::traits::PluginFailureKind;
-use haptic_request_api::{Decision, Effects, Grants, Request, ResponseHead};
+use haptic_request_api::{CheckRequest, Decision, Effects, Grants, ResponseHead};
 use thiserror::Error;
 use wasmtime::Store;
 
@@ -139,7 +139,7 @@ impl RequestInstance {
     ///
     /// A guest that is still running after `deadline` is stopped, once it has had its share of CPU time. See
     /// [`crate::GUARANTEED_CPU_DIVISOR`].
-    pub fn handle(&mut self, request: &Request, deadline: Instant) -> Result<Decision, PluginFailureKind> {
+    pub fn handle(&mut self, request: &CheckRequest, deadline: Instant) -> Result<Decision, PluginFailureKind> {
         if !self.is_usable {
             return Err(PluginFailureKind::NotLoaded { message: "an earlier call stopped the instance".to_owned() });
         }
@@ -179,7 +179,7 @@ impl RequestInstance {
         self.store.data().limiter.held()
     }
 
-    fn call_guest(&mut self, request: &Request) -> Result<Decision, PluginFailureKind> {
+    fn call_guest(&mut self, request: &CheckRequest) -> Result<Decision, PluginFailureKind> {
         self.client.clear();
         write!(self.client, "{}", request.client).expect("writing to a String cannot fail");
         let _in_flight = self.ticker.enter();
@@ -217,11 +217,11 @@ type GuestResult = wasmtime::Result<(Result<abi::Decision, PluginError>,)>;
 fn call_with_request(
     handle: abi::Handle<'static>,
     store: &mut Store<Call>,
-    request: &Request,
+    request: &CheckRequest,
     client: &str,
 ) -> GuestResult {
     let claims = request.claims.as_deref().map(|it| serde_json::to_string(it).expect("claims are JSON values"));
-    let request = abi::Request {
+    let request = abi::AbiRequest {
         method: &request.method,
         scheme: &request.scheme,
         authority: &request.authority,
@@ -240,7 +240,7 @@ fn call_with_request(
 fn call_with_response(
     handle: abi::HandleResponse<'static>,
     store: &mut Store<Call>,
-    request: &Request,
+    request: &CheckRequest,
     response: &ResponseHead,
     client: &str,
 ) -> GuestResult {

@@ -18,7 +18,7 @@ use haptic_plugin_host::{
         StartError,
     },
 };
-use haptic_request_api::{CheckError, Decision, Grants, HeaderEdit, Headers, Request, Response};
+use haptic_request_api::{CheckError, CheckRequest, Decision, Grants, HeaderEdit, Headers, Response};
 use serde_json::{Value, json};
 
 use crate::{
@@ -87,8 +87,8 @@ fn start(options: InstanceOptions) -> RequestInstance {
     MODULE.instantiate(options, far()).unwrap()
 }
 
-fn get(target: &str) -> Request {
-    Request {
+fn get(target: &str) -> CheckRequest {
+    CheckRequest {
         method: "GET".to_owned(),
         scheme: "https".to_owned(),
         authority: "shop.example:8443".to_owned(),
@@ -119,7 +119,7 @@ fn observe(instance: &mut RequestInstance) -> Vec<String> {
 fn passes_the_whole_request_and_the_config() {
     let mut instance = start(InstanceOptions { config: r#"{"a":1}"#.to_owned(), ..options(json!({ "echo": true })) });
     let claims = json!({ "sub": "ann" }).as_object().cloned().map(Arc::new);
-    let request = Request { body: b"start".into(), is_body_complete: false, claims, ..get("/a%20b?c") };
+    let request = CheckRequest { body: b"start".into(), is_body_complete: false, claims, ..get("/a%20b?c") };
     let Ok(Decision::Respond(response)) = instance.handle(&request, far()) else { panic!("the guest should respond") };
     let expected = json!({
         "method": "GET", "scheme": "https", "authority": "shop.example:8443", "target": "/a%20b?c",

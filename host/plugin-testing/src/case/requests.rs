@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use haptic_request_api::Request;
+use haptic_request_api::CheckRequest;
 use haptic_request_checks::http::is_allowed;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -63,7 +63,7 @@ impl RequestDocument {
     }
 
     /// Returns what the plugin gets. Fails if the project's `request` would not let it have that in production.
-    pub(crate) fn inputs(&self, project: &ManifestRequest) -> Result<(Environment, Vec<Request>), String> {
+    pub(crate) fn inputs(&self, project: &ManifestRequest) -> Result<(Environment, Vec<CheckRequest>), String> {
         let grants = self.grants.as_ref().unwrap_or(&project.grants);
         let place =
             if self.grants.is_some() { "of the case".to_owned() } else { format!("under `request` in {MANIFEST}") };
@@ -82,7 +82,8 @@ impl RequestDocument {
         for request in &mut requests {
             request.is_body_complete &= project.body_bytes > 0;
         }
-        if let Some(Request { body, .. }) = requests.iter().find(|it| it.body.len() > project.body_bytes as usize) {
+        if let Some(CheckRequest { body, .. }) = requests.iter().find(|it| it.body.len() > project.body_bytes as usize)
+        {
             return Err(format!(
                 "a body has {} bytes, but the plugin reads {}; raise `request.bodyBytes` in {MANIFEST}",
                 body.len(),
@@ -115,7 +116,7 @@ impl RequestDocument {
         Ok(times)
     }
 
-    fn plugin_requests(&self) -> Result<Vec<Request>, String> {
+    fn plugin_requests(&self) -> Result<Vec<CheckRequest>, String> {
         let requests = self.requests.iter().zip(1..);
         requests.map(|(text, number)| text.to_request().map_err(|error| format!("request {number}: {error}"))).collect()
     }

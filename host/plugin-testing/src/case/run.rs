@@ -2,7 +2,7 @@
 
 use haptic_model::traits::{Contract, FilterCall, Now, PluginFailureKind};
 use haptic_plugin_host::{LoadErrorReason, LoadedPlugin, request::StartError};
-use haptic_protocol_v1::{Request, Response, Subject};
+use haptic_protocol_v1::{Response, Subject, ValidationRequest};
 use serde_json::Value;
 
 use crate::{
@@ -191,7 +191,7 @@ fn exchanges(
     for (index, exchange) in transcript.exchanges.iter_mut().enumerate() {
         let place = if count == 1 { String::new() } else { format!("exchange {}: ", index + 1) };
         let body = exchange.request.to_string();
-        let subject = Request::decode(body.as_bytes()).and_then(|request| request.subject(contract));
+        let subject = ValidationRequest::decode(body.as_bytes()).and_then(|request| request.subject(contract));
         let response = match subject {
             Err(rejection) => Ok(Response::from_error(rejection.to_string())),
             Ok(subject) => probe

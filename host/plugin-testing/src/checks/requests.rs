@@ -5,7 +5,7 @@ mod variants;
 use std::net::Ipv4Addr;
 
 use haptic_plugin_host::request::StartError;
-use haptic_request_api::{Grants, Request};
+use haptic_request_api::{CheckRequest, Grants};
 use serde_json::{Map, Value};
 
 use crate::{
@@ -205,7 +205,7 @@ fn lasting_growth(ctx: &Context<'_>, sample: &RequestSample) -> Result<Option<u6
     let mut requests = sample.requests.iter().cycle().zip(1_u32..);
     let mut size_after = |count| -> Result<u64, String> {
         for (request, number) in requests.by_ref().take(count) {
-            let request = Request { client: Ipv4Addr::from((10 << 24) + number).into(), ..request.clone() };
+            let request = CheckRequest { client: Ipv4Addr::from((10 << 24) + number).into(), ..request.clone() };
             let handled = handler.handle(&request, ctx.probe.project.request.timeout());
             handled.result.map_err(|kind| format!("after {number} requests: the plugin {kind}"))?;
         }
@@ -224,7 +224,7 @@ fn lasting_growth(ctx: &Context<'_>, sample: &RequestSample) -> Result<Option<u6
 }
 
 /// Sends the variants of each case's requests to one instance, as a client could.
-fn handle_variants(ctx: &Context<'_>, variants: impl Fn(&Request) -> Vec<(String, Request)>) -> CheckOutcome {
+fn handle_variants(ctx: &Context<'_>, variants: impl Fn(&CheckRequest) -> Vec<(String, CheckRequest)>) -> CheckOutcome {
     let timeout = ctx.probe.project.request.timeout();
     let (mut problems, mut errors, mut count) = (Vec::new(), Vec::new(), 0);
     for RequestSample { name, environment, requests } in samples(ctx) {
@@ -261,7 +261,7 @@ fn handle_variants(ctx: &Context<'_>, variants: impl Fn(&Request) -> Vec<(String
 fn in_order<'r>(
     ctx: &Context<'_>,
     environment: &Environment,
-    requests: impl IntoIterator<Item = &'r Request>,
+    requests: impl IntoIterator<Item = &'r CheckRequest>,
 ) -> Result<Vec<DecisionText>, String> {
     let mut handler = start(ctx, environment).map_err(|error| error.to_string())?;
     let timeout = ctx.probe.project.request.timeout();

@@ -13,7 +13,7 @@ use haptic_plugin_host::{
     request::{DataFiles, InstanceOptions, ManualState, RequestInstance, StartError},
     thread_cpu_time,
 };
-use haptic_request_api::{Grants, Request};
+use haptic_request_api::{CheckRequest, Grants};
 use serde_json::Value;
 
 use crate::request::{CannedCall, DecisionText, canned::CannedHttp};
@@ -82,7 +82,7 @@ impl Handler {
     }
 
     /// Handles a request. Only CPU time counts against `timeout`, so a busy machine does not change the result.
-    pub(crate) fn handle(&mut self, request: &Request, timeout: Duration) -> Handled {
+    pub(crate) fn handle(&mut self, request: &CheckRequest, timeout: Duration) -> Handled {
         self.times.next().inspect(|time| self.clock.set(*time));
         let ((result, wall_time), cpu_time) =
             with_cpu_time(timeout, |deadline| crate::probe::time(|| self.instance.handle(request, deadline)));

@@ -17,7 +17,7 @@ use haptic_plugin_testing::{
     manifest::ManifestRequest,
     request::{DecisionText, HeadText, HeaderLine, RequestText},
 };
-use haptic_request_api::{CheckError, Headers, Request, Response, ResponseHead};
+use haptic_request_api::{CheckError, CheckRequest, Headers, Response, ResponseHead};
 use haptic_request_checks::http::HttpClient;
 use serde_json::{Map, Value};
 use tokio::runtime::Handle;
@@ -115,10 +115,10 @@ impl RequestOptions {
     fn exchange(
         &self,
         instance: &mut RequestInstance,
-        request: Request,
+        request: CheckRequest,
         manifest: &ManifestRequest,
     ) -> Result<CallOutcome, PluginFailureKind> {
-        let mut call = |request: &Request| {
+        let mut call = |request: &CheckRequest| {
             let decision = instance.handle(request, Instant::now() + manifest.timeout())?;
             Ok::<_, PluginFailureKind>((DecisionText::from(&decision), instance.take_effects()))
         };
@@ -127,14 +127,14 @@ impl RequestOptions {
         if let Some(status) = self.response_status.filter(|_| matches!(decision, DecisionText::Continue(_))) {
             let head = HeadText { status, headers: self.response_header.clone(), context: String::new() }.to_head();
             let response = Some(ResponseHead { context: effects.context, ..head });
-            let (second, effects) = call(&Request { response, ..request })?;
+            let (second, effects) = call(&CheckRequest { response, ..request })?;
             lines.extend([vec![format!("after the response {status}:")], second.lines(), effects.lines()].concat());
             decision = second;
         }
         Ok(CallOutcome { decision: Some(decision), summary: lines.join("\n") + "\n", ..CallOutcome::default() })
     }
 
-    fn request(&self, url: &str, manifest: &ManifestRequest) -> anyhow::Result<Request> {
+    fn request(&self, url: &str, manifest: &ManifestRequest) -> anyhow::Result<CheckRequest> {
         let text = RequestText {
             method: self.method.clone(),
             url: url.to_owned(),

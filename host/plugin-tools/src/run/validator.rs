@@ -34,7 +34,7 @@ pub(super) struct Inputs<'a> {
 
 /// A file as the plugin receives it, with the path that the user typed.
 #[derive(Clone)]
-struct Input {
+struct InputFile {
     file: File,
     typed: String,
 }
@@ -51,7 +51,7 @@ impl Inputs<'_> {
     ) -> anyhow::Result<CallOutcome> {
         let from_stdin = self.files.iter().chain(self.data).filter(|path| *path == Path::new(STDIN));
         ensure!(from_stdin.count() <= 1, "standard input can be read only once; specify `-` once");
-        let data = self.data.iter().map(|path| Input::read(path, &self.rendered_path(path)?));
+        let data = self.data.iter().map(|path| InputFile::read(path, &self.rendered_path(path)?));
         let data = data.collect::<anyhow::Result<Vec<_>>>()?;
         // A conflict among the data files would otherwise be reported once for each validated file.
         by_path(&data)?;
@@ -72,12 +72,12 @@ impl Inputs<'_> {
         plugin: &LoadedPlugin,
         contract: Contract,
         path: &Path,
-        data: &[Input],
+        data: &[InputFile],
         now: Now,
         outcome: &mut CallOutcome,
     ) -> anyhow::Result<()> {
         let is_config = contract == Contract::RenderedOutput;
-        let input = Input::read(path, &if is_config { CONFIG_PATH.to_owned() } else { self.rendered_path(path)? })?;
+        let input = InputFile::read(path, &if is_config { CONFIG_PATH.to_owned() } else { self.rendered_path(path)? })?;
         let inputs = by_path(data.iter().chain([&input]))?;
         let files = inputs.values().map(|input| input.file.clone());
         let subject = if is_config {
@@ -119,9 +119,9 @@ impl Inputs<'_> {
     }
 }
 
-// === impl Input ===
+// === impl InputFile ===
 
-impl Input {
+impl InputFile {
     fn read(source: &Path, rendered_path: &str) -> anyhow::Result<Self> {
         let (typed, content) = if source == Path::new(STDIN) {
             let mut content = Vec::new();
@@ -140,7 +140,7 @@ impl Input {
 }
 
 /// Indexes the files of one call by the path that the plugin receives.
-fn by_path<'a>(files: impl IntoIterator<Item = &'a Input>) -> anyhow::Result<BTreeMap<&'a str, &'a Input>> {
+fn by_path<'a>(files: impl IntoIterator<Item = &'a InputFile>) -> anyhow::Result<BTreeMap<&'a str, &'a InputFile>> {
     let mut inputs = BTreeMap::new();
     for input in files {
         if let Some(other) = inputs.insert(input.file.path.as_str(), input).filter(|other| other.typed != input.typed) {

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use haptic_model::traits::{Contract, Now, PluginReport};
 use haptic_plugin_host::LoadedPlugin;
 
-use crate::{Connection, FrameTooLarge, MAX_FRAME_BYTES, Request, RequestError, Response, frame, serve::stats::Stats};
+use crate::{
+    Connection, FrameTooLarge, MAX_FRAME_BYTES, RequestError, Response, ValidationRequest, frame, serve::stats::Stats,
+};
 
 /// The source of the plugin's `now`, which the protocol does not carry.
 pub type Clock = Arc<dyn Fn() -> Now + Send + Sync>;
@@ -38,7 +40,7 @@ impl Service {
 
     /// Handles one request. Blocks until the plugin returns or exceeds a limit.
     pub(super) fn handle(&self, body: Bytes, stats: &Stats) -> EncodedResponse {
-        let decoded = Request::decode(&body);
+        let decoded = ValidationRequest::decode(&body);
         // Free the body early. The decoded request owns its data.
         drop(body);
         match decoded.and_then(|request| request.subject(self.contract)) {

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use url::{Url, form_urlencoded};
 
 use super::{
-    LoginError, Settings,
+    LoginError, OidcSettings,
     login::Login,
     session::{Session, now_ms},
 };
@@ -70,7 +70,7 @@ struct Tokens(Value);
 impl Client {
     pub(super) fn new(
         spec: &CheckSpec,
-        settings: &Settings,
+        settings: &OidcSettings,
         secret: &str,
         claim_rules: ClaimRules,
         provider: Arc<Provider>,

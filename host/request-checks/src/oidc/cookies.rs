@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use haptic_request_api::{CheckError, HeaderEdit, Headers, Request};
+use haptic_request_api::{CheckError, CheckRequest, HeaderEdit, Headers};
 use ring::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
     hkdf::{HKDF_SHA256, Prk, Salt},
@@ -81,7 +81,7 @@ impl CookieKey {
 // === impl Cookies ===
 
 impl<'a> Cookies<'a> {
-    pub(super) fn new(key: &'a CookieKey, request: &'a Request, host: &str) -> Self {
+    pub(super) fn new(key: &'a CookieKey, request: &'a CheckRequest, host: &str) -> Self {
         let is_secure = request.scheme == "https";
         let covers_host =
             |domain: &&str| host.strip_suffix(domain).is_some_and(|it| it.is_empty() || it.ends_with('.'));

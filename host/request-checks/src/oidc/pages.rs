@@ -1,6 +1,6 @@
 //! The responses of a login that a browser shows or follows.
 
-use haptic_request_api::{Decision, Headers, Request, Response};
+use haptic_request_api::{CheckRequest, Decision, Headers, Response};
 use haptic_util::html_escape;
 use url::Url;
 
@@ -19,7 +19,7 @@ pub(super) struct Page {
     links: Vec<(&'static str, String)>,
 }
 
-pub(super) fn accepts_html(request: &Request) -> bool {
+pub(super) fn accepts_html(request: &CheckRequest) -> bool {
     request.header_values("accept").any(|value| value.windows(9).any(|part| part == b"text/html"))
 }
 
@@ -58,7 +58,7 @@ fn html(status: u16, body: &str, mut headers: Headers) -> Response {
 // === impl Page ===
 
 impl Page {
-    pub(super) fn new(request: &Request, status: u16, text: &str) -> Self {
+    pub(super) fn new(request: &CheckRequest, status: u16, text: &str) -> Self {
         Self { status, is_html: accepts_html(request), text: text.replace(char::is_control, " "), links: Vec::new() }
     }
 

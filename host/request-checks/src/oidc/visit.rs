@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use haptic_request_api::{Check as _, CheckError, Decision, HeaderEdit, Headers, Request};
+use haptic_request_api::{Check as _, CheckError, CheckRequest, Decision, HeaderEdit, Headers};
 use tokio::time::timeout;
 use url::Url;
 
@@ -28,7 +28,7 @@ const MAX_IDENTITY_BYTES: usize = 12 << 10;
 /// One request to a check.
 pub(super) struct Visit<'a> {
     pub(super) oidc: &'a Oidc,
-    pub(super) request: &'a Request,
+    pub(super) request: &'a CheckRequest,
     /// The redirect URI on the request's host.
     pub(super) callback: Url,
     pub(super) cookies: Cookies<'a>,
@@ -37,7 +37,7 @@ pub(super) struct Visit<'a> {
 // === impl Visit ===
 
 impl<'a> Visit<'a> {
-    pub(super) fn new(oidc: &'a Oidc, request: &'a Request, callback: Url) -> Self {
+    pub(super) fn new(oidc: &'a Oidc, request: &'a CheckRequest, callback: Url) -> Self {
         let cookies = Cookies::new(&oidc.cookie_key, request, callback.host_str().unwrap_or_default());
         Self { oidc, request, callback, cookies }
     }

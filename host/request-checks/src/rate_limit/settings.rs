@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, net::IpAddr};
 
-use haptic_request_api::Request;
+use haptic_request_api::CheckRequest;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -16,7 +16,7 @@ const MAX_MICROSECONDS: u64 = 1 << 50;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Settings {
+pub(super) struct RateLimitSettings {
     pub(super) rates: Vec<Rate>,
     #[serde(default)]
     pub(super) key: Key,
@@ -57,9 +57,9 @@ fn default_status() -> u16 {
     429
 }
 
-// === impl Settings ===
+// === impl RateLimitSettings ===
 
-impl Settings {
+impl RateLimitSettings {
     pub(super) fn parse(value: &Value) -> Result<Self, String> {
         let mut settings = Self::deserialize(value).map_err(|error| error.to_string())?;
         if !(1..=MAX_RATES).contains(&settings.rates.len()) {
@@ -81,7 +81,7 @@ impl Settings {
 
 impl Key {
     /// Returns the source and the value of a request's key. Without a usable header or claim, that is its address.
-    pub(super) fn of<'a>(&'a self, request: &'a Request) -> (&'static str, Cow<'a, [u8]>) {
+    pub(super) fn of<'a>(&'a self, request: &'a CheckRequest) -> (&'static str, Cow<'a, [u8]>) {
         let named = match self {
             Self::Address => None,
             Self::Header(name) => only_header(request, name).map(|value| ("header", value.into())),
@@ -92,13 +92,13 @@ impl Key {
 }
 
 /// Ignores a repeated header, because the backend may read another of its values than the one that was counted.
-fn only_header<'a>(request: &'a Request, name: &'a str) -> Option<&'a [u8]> {
+fn only_header<'a>(request: &'a CheckRequest, name: &'a str) -> Option<&'a [u8]> {
     let mut values = request.header_values(name);
     values.next().filter(|value| !value.is_empty() && values.next().is_none())
 }
 
 /// The quotes are part of the keys that released versions have in the store.
-fn claim(request: &Request, name: &str) -> Option<Vec<u8>> {
+fn claim(request: &CheckRequest, name: &str) -> Option<Vec<u8>> {
     let text = claims::text(claims::find(request.claims.as_deref()?, name)?);
     (!text.is_empty()).then(|| Value::from(text).to_string().into_bytes())
 }

@@ -1,6 +1,6 @@
 //! A browser's cookies, and the policy at which it logs in.
 
-use haptic_request_api::{Check as _, CheckError, CheckKind, CheckSpec, Decision, Request};
+use haptic_request_api::{Check as _, CheckError, CheckKind, CheckRequest, CheckSpec, Decision};
 use haptic_request_checks::{Providers, oidc::Oidc, store::Store};
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
@@ -40,7 +40,7 @@ pub(crate) fn location(decision: &Decision) -> &str {
 }
 
 /// Returns what the client gets. A login has a page for every failure.
-pub(crate) async fn decide(oidc: &Oidc, request: &Request) -> Decision {
+pub(crate) async fn decide(oidc: &Oidc, request: &CheckRequest) -> Decision {
     oidc.check(request).await.unwrap_or_else(|error| match error {
         CheckError::WithPage { page, .. } => Decision::Respond(page),
         other => panic!("{other}"),
@@ -74,7 +74,7 @@ pub(crate) fn group_ids(count: usize) -> Vec<String> {
 }
 
 impl Browser {
-    pub(crate) fn request(&self, target: &str) -> Request {
+    pub(crate) fn request(&self, target: &str) -> CheckRequest {
         let cookies: Vec<_> = self.0.iter().map(|(name, value)| format!("{name}={value}")).collect();
         request(target, &[("accept", "text/html"), ("cookie", &cookies.join("; "))])
     }

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::http::StatusCode;
-use haptic_request_api::{CheckSpec, Decision, Request};
+use haptic_request_api::{CheckRequest, CheckSpec, Decision};
 use serde_json::json;
 
 use crate::{
@@ -66,7 +66,7 @@ async fn a_service_worker_and_a_form_get_a_way_to_log_in() {
     let from_worker = |accept| request("/", &[("accept", accept), ("sec-fetch-mode", "same-origin")]);
     assert_eq!(status(&decide(&oidc, &from_worker("text/html,*/*")).await), 303);
     assert_eq!(status(&decide(&oidc, &from_worker("*/*")).await), 401);
-    let page = decide(&oidc, &Request { method: "POST".to_owned(), ..browser.request("/form") }).await;
+    let page = decide(&oidc, &CheckRequest { method: "POST".to_owned(), ..browser.request("/form") }).await;
     assert_eq!((status(&page), browser.status(&oidc, &link(&page)).await), (401, 303));
 }
 
@@ -145,11 +145,11 @@ async fn nested_logins_share_a_redirect_path_and_their_user() {
     let Decision::Continue { claims, .. } = browser.open(&outer, &callback).await else {
         panic!("the outer login responded")
     };
-    let finished = decide(&inner, &Request { claims: claims.clone(), ..browser.request(&callback) }).await;
+    let finished = decide(&inner, &CheckRequest { claims: claims.clone(), ..browser.request(&callback) }).await;
     let cookie = response_headers(&finished, "set-cookie").into_iter().find(|line| line.contains("-0=")).unwrap();
     let request = request("/admin", &[("accept", "text/html"), ("cookie", cookie.split(';').next().unwrap())]);
     let other_user = json!({ "sub": "eve" }).as_object().cloned().map(Arc::new);
     for (claims, expected) in [(claims, 0), (other_user, 303)] {
-        assert_eq!(status(&decide(&inner, &Request { claims, ..request.clone() }).await), expected);
+        assert_eq!(status(&decide(&inner, &CheckRequest { claims, ..request.clone() }).await), expected);
     }
 }

@@ -1,6 +1,6 @@
 //! Logins at providers that differ from the specifications' examples, and the options for them.
 
-use haptic_request_api::{Decision, Request};
+use haptic_request_api::{CheckRequest, Decision};
 use serde_json::json;
 
 use crate::{
@@ -114,7 +114,7 @@ async fn the_hosts_of_a_cookie_domain_share_a_session() {
     let finished =
         decide(&oidc, &request(&provider.authorize(location(&begun)), &[("cookie", &cookies(&begun))])).await;
     for (host, expected) in [("admin.shop.example", 0), ("shop.example", 0), ("workshop.example", 401)] {
-        let request = Request { authority: host.to_owned(), ..request("/", &[("cookie", &cookies(&finished))]) };
+        let request = CheckRequest { authority: host.to_owned(), ..request("/", &[("cookie", &cookies(&finished))]) };
         assert_eq!(status(&decide(&oidc, &request).await), expected, "{host}");
     }
 }
@@ -151,7 +151,7 @@ async fn a_token_or_a_session_is_enough_and_neither_carries_the_other_identity()
     let preflight = request("/", &[("origin", "https://a.example"), ("access-control-request-method", "PUT")]);
     assert_eq!(response_headers(&decide(&oidc, &preflight).await, "www-authenticate").len(), 2);
     assert_eq!(
-        backend_header(&decide(&oidc, &Request { method: "OPTIONS".to_owned(), ..preflight }).await, "x-user"),
+        backend_header(&decide(&oidc, &CheckRequest { method: "OPTIONS".to_owned(), ..preflight }).await, "x-user"),
         None
     );
 }

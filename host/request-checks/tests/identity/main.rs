@@ -15,7 +15,7 @@ mod stored_sessions;
 
 use std::time::Duration;
 
-use haptic_request_api::{CheckKind, CheckSpec, Decision, FailureMode, HeaderEdit, Request};
+use haptic_request_api::{CheckKind, CheckRequest, CheckSpec, Decision, FailureMode, HeaderEdit};
 use serde_json::Value;
 use tokio::time;
 
@@ -31,8 +31,8 @@ fn spec(kind: CheckKind, settings: Value, secrets: &[(&str, &str)]) -> CheckSpec
     }
 }
 
-fn request(target: &str, headers: &[(&str, &str)]) -> Request {
-    Request {
+fn request(target: &str, headers: &[(&str, &str)]) -> CheckRequest {
+    CheckRequest {
         method: "GET".to_owned(),
         scheme: "https".to_owned(),
         authority: "shop.example".to_owned(),

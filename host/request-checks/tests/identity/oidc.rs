@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use haptic_request_api::{Check as _, CheckSpec, Decision, Request};
+use haptic_request_api::{Check as _, CheckRequest, CheckSpec, Decision};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -38,7 +38,7 @@ async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host()
         renamed.0 = vec![(format!("{}0", renamed.0[0].0.split("login-").next().unwrap()), browser.0[0].1.clone())];
         assert_eq!(renamed.status(&other, "/").await, 303);
     }
-    let other_host = Request { authority: "blog.example".to_owned(), ..browser.request("/") };
+    let other_host = CheckRequest { authority: "blog.example".to_owned(), ..browser.request("/") };
     assert_eq!(status(&oidc.check(&other_host).await.unwrap()), 303);
     let (name, value) = browser.0[0].clone();
     let changed = format!("{}{}{}", &value[..60], if &value[60..61] == "A" { "B" } else { "A" }, &value[61..]);
@@ -63,13 +63,13 @@ async fn only_navigations_are_redirected_and_they_return_to_their_own_host() {
     for request in [
         request("/", &[("accept", "*/*")]),
         request("/", &[("accept", "text/html"), ("sec-fetch-mode", "cors")]),
-        Request { method: "POST".to_owned(), ..browser.request("/") },
+        CheckRequest { method: "POST".to_owned(), ..browser.request("/") },
     ] {
         let decision = oidc.check(&request).await.unwrap();
         assert_eq!((status(&decision), response_headers(&decision, "set-cookie").len()), (401, 0));
     }
     for authority in ["", "shop.example@other.example", "other.example/a", "shop.example:port"] {
-        let request = Request { authority: authority.to_owned(), ..browser.request("/") };
+        let request = CheckRequest { authority: authority.to_owned(), ..browser.request("/") };
         assert_eq!(status(&oidc.check(&request).await.unwrap()), 400);
     }
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use haptic_plugin_host::request::{InstanceOptions, PluginFailureKind, RequestInstance, RequestModule};
-use haptic_request_api::Request;
+use haptic_request_api::CheckRequest;
 use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,
@@ -200,7 +200,7 @@ impl Lease {
         }
     }
 
-    pub(super) fn handle(&mut self, request: &Request, deadline: Instant) -> Result<Decided, Failure> {
+    pub(super) fn handle(&mut self, request: &CheckRequest, deadline: Instant) -> Result<Decided, Failure> {
         let mut instance = self.instance.take().expect("a lease is for one call");
         let result = instance.guest.handle(request, deadline);
         let result = result.map(|decision| Decided { decision, effects: instance.guest.take_effects() });

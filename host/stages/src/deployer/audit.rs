@@ -37,7 +37,7 @@ pub(super) fn differences(audit: &WorkerAudit, plan: &Plan) -> Vec<String> {
         }
     }
     for backend in plan.backends.values() {
-        let settings = Settings::of(plan, backend);
+        let settings = BackendLines::of(plan, backend);
         match audit.backends.get(&*backend.name) {
             _ if settings.has_directive("disabled") => {}
             Some(live) => compare_backend(backend, &settings, live, &mut found),
@@ -48,11 +48,11 @@ pub(super) fn differences(audit: &WorkerAudit, plan: &Plan) -> Vec<String> {
 }
 
 /// The lines of a backend and its profile that can make its servers differ from their records.
-struct Settings<'a>(Vec<&'a str>);
+struct BackendLines<'a>(Vec<&'a str>);
 
-// === impl Settings ===
+// === impl BackendLines ===
 
-impl<'a> Settings<'a> {
+impl<'a> BackendLines<'a> {
     fn of(plan: &'a Plan, backend: &'a BackendRecord) -> Self {
         let inherited = plan.profiles.get(&backend.profile).into_iter().flat_map(|profile| &profile.server_lines);
         Self(inherited.map(|line| &**line).chain(backend.body.lines()).collect())
@@ -69,7 +69,7 @@ impl<'a> Settings<'a> {
     }
 }
 
-fn compare_backend(backend: &BackendRecord, settings: &Settings<'_>, live: &LiveBackend, found: &mut Vec<String>) {
+fn compare_backend(backend: &BackendRecord, settings: &BackendLines<'_>, live: &LiveBackend, found: &mut Vec<String>) {
     let name = &backend.name;
     if live.unpublished && !settings.has_directive("be-unpublished") {
         found.push(format!("backend {name} is unpublished"));
@@ -90,7 +90,7 @@ fn compare_backend(backend: &BackendRecord, settings: &Settings<'_>, live: &Live
     found.extend(active.map(|(server, _)| format!("server {name}/{server} is not in the plan")));
 }
 
-fn compare_server(server: &ServerRecord, settings: &Settings<'_>, live: &LiveServer) -> Option<String> {
+fn compare_server(server: &ServerRecord, settings: &BackendLines<'_>, live: &LiveServer) -> Option<String> {
     // HAProxy resolves the address of a host name itself, and an SRV record also sets the port and weight.
     if let ServerAddress::Ip(address) = server.address
         && (live.address.map(|live| live.to_canonical()), live.port) != (Some(address.to_canonical()), server.port)

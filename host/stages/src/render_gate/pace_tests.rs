@@ -12,7 +12,7 @@ use std::{
 use haptic_model::{CONFIG_PATH, FileSet, MinorVersion, Mode, Reason, ReasonCode};
 use haptic_pipeline::{
     admission::scope,
-    check::{Cancellation, CheckBudget, CheckRequest, CheckResult, Checkers, ConfigCheck, NameResolution},
+    check::{Cancellation, CheckBudget, CheckResult, Checkers, ConfigCheck, ConfigCheckRequest, NameResolution},
     clock::WallClock,
     compiled::ActiveConfig,
     config::ConfigObjects,
@@ -193,8 +193,11 @@ async fn scoped_check_covers_every_user_of_a_changed_backend() {
     let before = fixture.rendered();
     set("site-9", "server", "two");
     let after = fixture.rendered();
-    let request =
-        CheckRequest { haproxy: fixture.haproxy, names: NameResolution::Tolerated, budget: CheckBudget::default() };
+    let request = ConfigCheckRequest {
+        haproxy: fixture.haproxy,
+        names: NameResolution::Tolerated,
+        budget: CheckBudget::default(),
+    };
     let check = |files: &FileSet| fixture.checker.haproxy.check(files, request, &Cancellation::new());
     let renderer = &fixture.compiled.get().pipeline.renderer;
     let result = scope::check_change(&before.output.rendered, &after.output.rendered, renderer, check);
@@ -252,7 +255,7 @@ async fn new_haproxy_version_ends_the_pause() {
 }
 
 impl ConfigCheck for CountingChecker {
-    fn check(&self, files: &FileSet, request: CheckRequest, cancelled: &Cancellation) -> CheckResult {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
         let is_full = String::from_utf8_lossy(&files[CONFIG_PATH].content).matches("\nbackend ").count() >= SITES;
         let result = self.haproxy.check(files, request, cancelled);
         self.checks.lock().push(if is_full { Check::Full } else { Check::Scoped });

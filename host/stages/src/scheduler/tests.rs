@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use bytes::Bytes;
 use haptic_model::{CONFIG_PATH, FileSet, MinorVersion, Reason, ReasonCode};
 use haptic_pipeline::{
-    check::{Cancellation, CheckRequest, CheckResult, ConfigCheck},
+    check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest},
     compiled::ActiveConfig,
     testing::{ScriptedCheck, compile, passed},
 };
@@ -154,7 +154,7 @@ struct SlowCheck {
 }
 
 impl ConfigCheck for SlowCheck {
-    fn check(&self, files: &FileSet, _: CheckRequest, _: &Cancellation) -> CheckResult {
+    fn check(&self, files: &FileSet, _: ConfigCheckRequest, _: &Cancellation) -> CheckResult {
         // The other end of either channel is dropped when the test finishes.
         let _ = self.requests.try_send(files[CONFIG_PATH].content.bytes().clone());
         self.results.lock().recv().unwrap_or_else(|_| passed())

@@ -11,7 +11,7 @@ use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, FEATUR
 use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another, kinds::POD};
 use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, ModuleCode, PlanId, RequestModules};
 use haptic_pipeline::{
-    check::{CancelOnDrop, CheckBudget, CheckRequest, CheckResult, NameResolution},
+    check::{CancelOnDrop, CheckBudget, CheckResult, ConfigCheckRequest, NameResolution},
     redact::{redacted, redacted_output},
 };
 use haptic_stages::{
@@ -210,7 +210,7 @@ impl Recovery {
         let guard = CancelOnDrop::default();
         for haproxy in versions {
             let (check, files, cancelled) = (self.shared.gate.check.clone(), files.clone(), guard.cancellation());
-            let ask = CheckRequest { haproxy, names: NameResolution::Tolerated, budget: bounds };
+            let ask = ConfigCheckRequest { haproxy, names: NameResolution::Tolerated, budget: bounds };
             let error = match spawn_blocking(move || check.check(&files, ask, &cancelled)).await {
                 // Without a binary of that version the pod's own HAProxy decides, as it does after the render gate.
                 Ok(CheckResult::Passed { .. } | CheckResult::Unavailable { .. }) => continue,

@@ -25,7 +25,7 @@ use crate::cluster::webhook::{
     metrics::{RequestResult, ValidationResult, WebhookMetrics},
     queue::{AdmissionQueue, Effect, QUEUE_CAPACITY},
     registered::{ProposalError, Proposed},
-    review::{AdmissionResponse, Operation, Request, Review},
+    review::{AdmissionRequest, AdmissionResponse, Operation, Review},
 };
 
 /// Maximum body size. It fits both the old and the new version of the largest object that an API server accepts.
@@ -183,7 +183,7 @@ async fn validate(State(handler): State<Handler>, Query(parameters): Query<Param
 async fn allow_on_version_mismatch(
     decision: AdmissionDecision,
     proposed: &Proposed,
-    request: &Request,
+    request: &AdmissionRequest,
     api: &Api,
 ) -> AdmissionDecision {
     if !proposed.other_version
@@ -214,7 +214,7 @@ struct CrdConversionSpec {
 }
 
 /// Returns whether the kind's CRD declares that its versions differ only in name.
-async fn has_no_conversion(request: &Request, api: &Api) -> bool {
+async fn has_no_conversion(request: &AdmissionRequest, api: &Api) -> bool {
     let definitions = Objects::in_cluster(api, "apiextensions.k8s.io/v1", "customresourcedefinitions");
     let name = format!("{}.{}", request.resource.resource, request.resource.group);
     match timeout(MARGIN / 2, definitions.get(&name)).await {
@@ -224,7 +224,7 @@ async fn has_no_conversion(request: &Request, api: &Api) -> bool {
     }
 }
 
-fn log_decision(request: &Request, proposed: &Proposed, decision: &AdmissionDecision) {
+fn log_decision(request: &AdmissionRequest, proposed: &Proposed, decision: &AdmissionDecision) {
     let object = &proposed.proposal.object;
     let (kind, namespace, name, operation) = (&object.kind, &object.namespace, &object.name, request.operation);
     match decision {

@@ -6,7 +6,7 @@ use std::{
 };
 
 use haptic_model::FileSet;
-use haptic_pipeline::check::{Cancellation, CheckRequest, CheckResult, ConfigCheck};
+use haptic_pipeline::check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest};
 use haptic_stages::telemetry::metrics::AlwaysListed;
 use prometheus_client::{
     encoding::EncodeLabelSet,
@@ -135,7 +135,7 @@ impl WebhookMetrics {
 // === impl TimedCheck ===
 
 impl ConfigCheck for TimedCheck {
-    fn check(&self, files: &FileSet, request: CheckRequest, cancelled: &Cancellation) -> CheckResult {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
         let started = Instant::now();
         let result = self.check.check(files, request, cancelled);
         self.seconds.observe(started.elapsed().as_secs_f64());

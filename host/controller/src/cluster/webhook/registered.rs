@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::cluster::webhook::{
     ResolvedResource,
-    review::{Operation, Request},
+    review::{AdmissionRequest, Operation},
 };
 
 /// The watched resources of one configuration.
@@ -42,7 +42,7 @@ impl RegisteredResources {
     }
 
     /// Returns the metric label for the request's kind, or `None` if admission is not enabled for it.
-    pub(super) fn label(&self, request: &Request) -> Option<String> {
+    pub(super) fn label(&self, request: &AdmissionRequest) -> Option<String> {
         let enabled = self.of(request).find(|pinned| pinned.resource.admission)?;
         let (version, kind) = (&enabled.api_version, &request.kind.kind);
         // The kind comes from the request, so accept only the resource's own kind, to bound label cardinality.
@@ -51,7 +51,7 @@ impl RegisteredResources {
     }
 
     /// Returns the request's change for every watched resource of its kind, regardless of selectors and versions.
-    pub(super) fn propose(&self, request: &Request) -> Result<Proposed, ProposalError> {
+    pub(super) fn propose(&self, request: &AdmissionRequest) -> Result<Proposed, ProposalError> {
         let (group, kind) = (&request.resource.group, &request.kind.kind);
         let namespace = if (group.as_str(), kind.as_str()) == ("", "Namespace") { "" } else { &*request.namespace };
         if request.operation == Operation::Delete {
@@ -85,7 +85,7 @@ impl RegisteredResources {
     }
 
     /// Returns the `lenientAdmission` of the request's kind, if every resource that enables admission has one.
-    fn lenient(&self, request: &Request) -> Option<LenientAdmission> {
+    fn lenient(&self, request: &AdmissionRequest) -> Option<LenientAdmission> {
         let mut warn_reasons = Vec::new();
         for pinned in self.of(request).filter(|pinned| pinned.resource.admission) {
             warn_reasons.extend_from_slice(&pinned.resource.lenient_admission.as_ref()?.warn_reasons);
@@ -93,7 +93,7 @@ impl RegisteredResources {
         Some(LenientAdmission { warn_reasons })
     }
 
-    fn of<'a>(&'a self, request: &'a Request) -> impl Iterator<Item = &'a ResolvedResource> {
+    fn of<'a>(&'a self, request: &'a AdmissionRequest) -> impl Iterator<Item = &'a ResolvedResource> {
         let wanted = &request.resource;
         self.0.iter().filter(|pinned| pinned.resource.is_of(&wanted.group, &wanted.resource))
     }
@@ -105,14 +105,14 @@ fn raw(value: &Value, namespace: &str) -> Result<Arc<RawObject>, ProposalError> 
 }
 
 /// Returns the `apiVersion` of the submitted object.
-fn version_of(request: &Request) -> String {
+fn version_of(request: &AdmissionRequest) -> String {
     let kind = &request.kind;
     if kind.group.is_empty() { kind.version.clone() } else { format!("{}/{}", kind.group, kind.version) }
 }
 
 /// Gives a unique name to an object that the API server has yet to name. It edits the JSON in place, so that all
 /// other fields reach the templates unchanged.
-fn name(value: &mut Value, request: &Request) {
+fn name(value: &mut Value, request: &AdmissionRequest) {
     let text = |value: &Value, field: &str| value["metadata"][field].as_str().unwrap_or_default().to_owned();
     if !text(value, "name").is_empty() || !value["metadata"].is_object() {
         return;

@@ -15,13 +15,13 @@ pub(super) struct Review {
     #[serde(rename = "apiVersion")]
     api_version: String,
     kind: String,
-    request: Option<Request>,
+    request: Option<AdmissionRequest>,
 }
 
 /// The write under review.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Request {
+pub(super) struct AdmissionRequest {
     pub(super) uid: String,
     pub(super) kind: GroupVersionKind,
     pub(super) resource: GroupVersionResource,
@@ -114,7 +114,7 @@ const CAUSE_LENGTH: usize = 1_000;
 // === impl Review ===
 
 impl Review {
-    pub(super) fn parse(body: &[u8]) -> Result<Request, Malformed> {
+    pub(super) fn parse(body: &[u8]) -> Result<AdmissionRequest, Malformed> {
         let review: Self = serde_json::from_slice(body)?;
         if review.api_version != API_VERSION || review.kind != KIND {
             return Err(Malformed::Version { api_version: review.api_version, kind: review.kind });

@@ -61,7 +61,7 @@ struct Sites {
 }
 
 impl ConfigCheck for MeasuringChecker {
-    fn check(&self, files: &FileSet, request: CheckRequest, cancelled: &Cancellation) -> CheckResult {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
         self.sizes.lock().push((files.len(), files.values().map(|file| file.content.len()).sum()));
         self.check.check(files, request, cancelled)
     }

@@ -2,7 +2,7 @@
 
 use std::{net::Ipv6Addr, sync::Arc};
 
-use haptic_request_api::{Request, ResponseHead};
+use haptic_request_api::{CheckRequest, ResponseHead};
 use serde_json::{Map, json};
 
 use crate::{
@@ -22,7 +22,7 @@ struct Variants<'a, T> {
     list: Vec<(String, T)>,
 }
 
-pub(super) fn targets(request: &Request) -> Vec<(String, Request)> {
+pub(super) fn targets(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
     let mut variants = Variants::of(request);
     for method in ["HEAD", "OPTIONS", "PROPFIND"] {
         variants.add(format!("with the method {method}"), |it| method.clone_into(&mut it.method));
@@ -45,7 +45,7 @@ pub(super) fn targets(request: &Request) -> Vec<(String, Request)> {
     variants.list
 }
 
-pub(super) fn headers(request: &Request) -> Vec<(String, Request)> {
+pub(super) fn headers(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
     let values: [(&str, &[u8]); 7] = [
         ("empty", b""),
         ("not UTF-8", b"\xff\xfe"),
@@ -76,7 +76,7 @@ pub(super) fn headers(request: &Request) -> Vec<(String, Request)> {
     variants.list
 }
 
-pub(super) fn bodies(request: &Request, limit: usize) -> Vec<(String, Request)> {
+pub(super) fn bodies(request: &CheckRequest, limit: usize) -> Vec<(String, CheckRequest)> {
     let mut variants = Variants::of(request);
     let bodies = [
         ("an empty body", Vec::new()),
@@ -95,7 +95,7 @@ pub(super) fn bodies(request: &Request, limit: usize) -> Vec<(String, Request)> 
     variants.list
 }
 
-pub(super) fn claims(request: &Request) -> Vec<(String, Request)> {
+pub(super) fn claims(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
     let mut variants = Variants::of(request);
     variants.add("without claims", |it| it.claims = None);
     variants.add("with empty claims", |it| it.claims = Some(Arc::default()));
@@ -112,7 +112,7 @@ pub(super) fn claims(request: &Request) -> Vec<(String, Request)> {
     variants.list
 }
 
-pub(super) fn responses(request: &Request) -> Vec<(String, Request)> {
+pub(super) fn responses(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
     let mut variants = Variants::of(request);
     let usual =
         request.response.clone().unwrap_or(ResponseHead { status: 200, headers: Vec::new(), context: Vec::new() });

@@ -33,7 +33,7 @@ pub(super) struct CrtListClaims {
 
 /// The parts of a crt-list line other than the claimed names.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Settings<'a> {
+struct LineSettings<'a> {
     certificate: &'a FilePath,
     options: &'a Arc<str>,
     exclusions: &'a [Arc<str>],
@@ -48,14 +48,14 @@ struct Group<'a> {
 
 /// The owner of a host name.
 struct Holder<'a> {
-    settings: Settings<'a>,
+    settings: LineSettings<'a>,
     algorithm: Option<KeyAlgorithm>,
     claimant: &'a Rank,
     /// The owner's second certificate, for clients that support only the other key algorithm.
-    companion: Option<Settings<'a>>,
+    companion: Option<LineSettings<'a>>,
 }
 
-type Groups<'a> = BTreeMap<Settings<'a>, Group<'a>>;
+type Groups<'a> = BTreeMap<LineSettings<'a>, Group<'a>>;
 
 /// The outcome of a list of claims.
 #[derive(Default)]
@@ -196,7 +196,7 @@ impl<'a> Resolution<'a> {
     /// Adds a claim, which loses the names that earlier claims have.
     fn add(&mut self, claim: &'a CrtListClaim, claimant: &'a Rank) {
         let settings =
-            Settings { certificate: &claim.certificate, options: &claim.options, exclusions: &claim.exclusions };
+            LineSettings { certificate: &claim.certificate, options: &claim.options, exclusions: &claim.exclusions };
         let new_group = Group { names: Vec::new(), unnamed: false, oldest: claimant };
         let group = self.lists.entry(&claim.list).or_default().entry(settings).or_insert(new_group);
         group.oldest = group.oldest.min(claimant);

@@ -16,7 +16,7 @@ use haptic_model::{
     traits::{Contract, Now},
 };
 use haptic_plugin_host::{Limits, LoadErrorReason, LoadedPlugin, PluginHost, PluginSettings, ValidatorRequest};
-use haptic_protocol_v1::{Request, RequestFile, RequestFileKind, Response, VERSION};
+use haptic_protocol_v1::{RequestFile, RequestFileKind, Response, VERSION, ValidationRequest};
 use serde_json::{Value, json};
 
 use super::server::{LIMITS, Server, cache, first_path, guest, plugin, request, run_to_failure};
@@ -133,13 +133,13 @@ fn in_process(plugin: &LoadedPlugin, options: &ServerOptions, case: &Case) -> Re
 }
 
 impl Case {
-    fn request(&self) -> Request {
+    fn request(&self) -> ValidationRequest {
         let file = |(path, content): (&String, &String)| RequestFile {
             path: path.clone(),
             content: content.clone(),
             kind: (*path != self.file).then_some(RequestFileKind::Data),
         };
-        Request { protocol_version: VERSION, files: self.files.iter().map(file).collect(), staged_root: None }
+        ValidationRequest { protocol_version: VERSION, files: self.files.iter().map(file).collect(), staged_root: None }
     }
 }
 

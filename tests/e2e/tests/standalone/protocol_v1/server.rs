@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use haptic_e2e::{binary, eventually, within};
-use haptic_protocol_v1::{Client, Request, RequestFile, RequestFileKind, Response, VERSION};
+use haptic_protocol_v1::{Client, RequestFile, RequestFileKind, Response, VERSION, ValidationRequest};
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -71,12 +71,12 @@ fn command(module: &Path, socket: &Path, arguments: &[&str]) -> Command {
 }
 
 /// Builds a request for one file and its data files.
-pub(crate) fn request(path: &str, content: &str, data: &[(&str, &str)]) -> Request {
+pub(crate) fn request(path: &str, content: &str, data: &[(&str, &str)]) -> ValidationRequest {
     let file =
         |path: &str, content: &str, kind| RequestFile { path: path.to_owned(), content: content.to_owned(), kind };
     let data = data.iter().map(|(path, content)| file(path, content, Some(RequestFileKind::Data)));
     let files = std::iter::once(file(path, content, None)).chain(data).collect();
-    Request { protocol_version: VERSION, files, staged_root: None }
+    ValidationRequest { protocol_version: VERSION, files, staged_root: None }
 }
 
 /// Returns the path of the first error in `response`, or an empty string.
@@ -136,7 +136,7 @@ impl Server {
     }
 
     /// Sends a request on a new connection and returns the response.
-    pub(crate) async fn validate(&self, request: &Request) -> Result<Response> {
+    pub(crate) async fn validate(&self, request: &ValidationRequest) -> Result<Response> {
         Ok(self.client().await?.call(request).await?)
     }
 

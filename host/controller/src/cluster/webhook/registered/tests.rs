@@ -34,7 +34,7 @@ fn widgets() -> RegisteredResources {
     ])
 }
 
-fn request(change: Value) -> Request {
+fn request(change: Value) -> AdmissionRequest {
     let mut request = json!({
         "uid": "u-1", "name": "w", "namespace": "shop", "operation": "CREATE",
         "kind": { "group": "example.com", "version": "v1", "kind": "Widget" },
@@ -49,7 +49,7 @@ fn request(change: Value) -> Request {
     serde_json::from_value(request).unwrap()
 }
 
-fn of_version(version: &str) -> Request {
+fn of_version(version: &str) -> AdmissionRequest {
     request(json!({
         "kind": { "group": "example.com", "version": version, "kind": "Widget" },
         "object": {
@@ -78,7 +78,7 @@ fn every_alias_of_the_kind_gets_the_proposal_in_its_own_version() {
 
 #[test]
 fn metric_labels_come_from_a_fixed_set() {
-    let label = |request: &Request| widgets().label(request);
+    let label = |request: &AdmissionRequest| widgets().label(request);
     assert_eq!(label(&request(json!({}))).as_deref(), Some("example.com/v1/Widget"));
     assert_eq!(
         label(&of_version("v9")).as_deref(),
