@@ -15,13 +15,13 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use clap::Args;
 use haptic_haproxy::{
-    check::{CheckLimits, Checker, Starter},
+    config_check::{CheckLimits, Checker, Starter},
     version::{HaproxyBinary, Search, VersionError},
 };
 use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity, traits::Now};
 use haptic_pipeline::{
-    check::{Cancellation, CheckBudget, Checkers, ConfigCheck},
     config::{self, Candidate, ConfigObjects},
+    config_check::{Cancellation, CheckBudget, Checkers, ConfigCheck},
     execute::Pipeline,
     http::{ContentReview, HttpSources},
     plugin_loader::PluginLoader,

@@ -40,12 +40,12 @@ pub use discovery::{Discovery, DiscoveryError, DiscoveryMetrics, DiscoverySettin
 pub use fault::{HandOverFault, InvalidHandOverFault};
 use haptic_admin::{DebugState, Health, SharedRegistry, overview::ProcessInfo};
 use haptic_certificates::{CertificateIssuer, CertificateMetrics, CertificateSettings, Keys};
-use haptic_haproxy::check::Checker;
+use haptic_haproxy::config_check::Checker;
 use haptic_kubernetes::{Api, Jitter, SourceSettings, WatchTaskFailed};
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
-    check::Checkers,
     clock::WallClock,
+    config_check::Checkers,
     explain::RouteTracer,
     load_gate::LoadContext,
     plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher},

@@ -20,12 +20,12 @@ use haptic_admin::{
     DebugState, Health, SharedRegistry,
     overview::{IterationInfo, ProcessInfo},
 };
-use haptic_haproxy::check::Checker;
+use haptic_haproxy::config_check::Checker;
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
-    check::Checkers,
     clock::WallClock,
     compiled::ActiveConfig,
+    config_check::Checkers,
     explain::RouteTracer,
     load_gate::LoadContext,
     plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher},

@@ -3,7 +3,7 @@
 //! The crate reads no annotation. The plugin `routes` has turned those into options and routes, which a render returns
 //! as the outline of each Ingress. The caller renders the result too, and [`Converter::check`] compares the two renders.
 
-mod check;
+mod comparison;
 pub mod envoy;
 mod fields;
 mod gateways;
@@ -20,7 +20,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 pub use self::{
-    check::{Difference, Effects, Form},
+    comparison::{Difference, Effects, Form},
     objects::ObjectName,
 };
 use self::{fields::FieldTable, gateways::Gateways, objects::Names, outline::Outline, rules::Rule};

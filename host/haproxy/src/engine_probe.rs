@@ -10,7 +10,7 @@ use std::{
 use haptic_model::{CONFIG_PATH, Digest, File, FileKind, FilePath, FileSet};
 
 use crate::{
-    check::{Cancellation, CheckError, CheckMessage, CheckMode, CheckSeverity, Checker, load_messages},
+    config_check::{Cancellation, CheckError, CheckMessage, CheckMode, CheckSeverity, Checker, load_messages},
     engine::{EngineModule, FILE_NAME, INTERFACE, PATH_VARIABLE},
 };
 

@@ -4,7 +4,7 @@
 
 use std::{fmt, fs, net::TcpListener, path::PathBuf, sync::LazyLock, thread, time::Duration};
 
-use haptic_haproxy::check::{
+use haptic_haproxy::config_check::{
     Cancellation, CheckError, CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, Enforcement, Starter,
     TimeoutCause,
 };

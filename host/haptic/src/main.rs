@@ -91,7 +91,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Command::CheckJail { order } => {
-            haptic_haproxy::check::start_for_parent(&order).context("reporting the check to the parent process")
+            haptic_haproxy::config_check::start_for_parent(&order).context("reporting the check to the parent process")
         }
         Command::RequestHost(options) => options.run(),
         Command::TestSandbox(command) => command.run(),

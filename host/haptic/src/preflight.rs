@@ -13,7 +13,7 @@ use haptic_command::{
     output::{self, OutputOption},
 };
 use haptic_model::{CONFIG_PATH, Finding};
-use haptic_pipeline::{check::Cancellation, execute::Output};
+use haptic_pipeline::{config_check::Cancellation, execute::Output};
 use haptic_store::Scan;
 use serde::Serialize;
 

@@ -18,10 +18,10 @@ use std::{
 
 use anyhow::Context as _;
 use clap::Subcommand;
-use haptic_haproxy::check::{CheckSeverity, Checker, Sandbox, SandboxSpec};
+use haptic_haproxy::config_check::{CheckSeverity, Checker, Sandbox, SandboxSpec};
 use haptic_model::Rendered;
 use haptic_pipeline::{
-    check::{Cancellation, CheckBudget},
+    config_check::{Cancellation, CheckBudget},
     validation_tests::request::{Exchange, RequestRunner, RunError, Scenario},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};

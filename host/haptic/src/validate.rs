@@ -15,7 +15,7 @@ use haptic_command::{
 };
 use haptic_model::{Finding, FindingCode, Severity};
 use haptic_pipeline::{
-    check::Cancellation,
+    config_check::Cancellation,
     explain::{RouteList, RouteTracer},
     validation_tests::{TestResults, TestRun, TestSelection, request::Requests},
 };

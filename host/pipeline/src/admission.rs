@@ -29,9 +29,9 @@ use haptic_store::{RawChange, Read};
 use parking_lot::Mutex;
 
 use crate::{
-    check::{Cancellation, ConfigCheck},
     clock::WallClock,
     compiled::ActiveConfig,
+    config_check::{Cancellation, ConfigCheck},
     quarantine::Quarantine,
 };
 

@@ -13,7 +13,7 @@ use haptic_render::Renderer;
 use haptic_util::truncate;
 
 use crate::{
-    check::CheckMessage,
+    config_check::CheckMessage,
     quarantine::RejectedUnit,
     redact::{display_line, is_displayable, redacted, withheld},
 };

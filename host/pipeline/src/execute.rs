@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::{
     attribution::{HAProxyRejection, from_haproxy, rejection, units::rejected_by_validators, validator_findings},
-    check::{Cancellation, CheckBudget, CheckResult, ConfigCheck, ConfigCheckRequest, NameResolution},
+    config_check::{Cancellation, CheckBudget, CheckResult, ConfigCheck, ConfigCheckRequest, NameResolution},
     quarantine::{Exclusions, RejectedUnit},
     request_checks::without_checks,
 };

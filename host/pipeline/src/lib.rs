@@ -10,10 +10,10 @@
 
 pub mod admission;
 pub mod attribution;
-pub mod check;
 pub mod clock;
 pub mod compiled;
 pub mod config;
+pub mod config_check;
 pub mod declared;
 pub mod deferral;
 pub mod execute;

@@ -22,9 +22,9 @@ use parking_lot::Mutex;
 pub use validators::ConfigValidator;
 
 use crate::{
-    check::{Cancellation, ConfigCheck},
     compiled::{CompiledConfig, fingerprint},
     config::Candidate,
+    config_check::{Cancellation, ConfigCheck},
     execute::{Output, Pipeline},
     http::{ContentReview, FirstFetches},
     quarantine::{Exclusions, Quarantine, RejectedUnit},

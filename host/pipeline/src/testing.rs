@@ -19,10 +19,10 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::{
-    check::{Cancellation, CheckMessage, CheckResult, ConfigCheck, ConfigCheckRequest},
     clock::WallClock,
     compiled::CompiledConfig,
     config::{Candidate, ConfigObjects},
+    config_check::{Cancellation, CheckMessage, CheckResult, ConfigCheck, ConfigCheckRequest},
     execute::Pipeline,
     http::FirstFetches,
     load_gate::LoadContext,

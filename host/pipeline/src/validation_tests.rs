@@ -30,8 +30,8 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::{
-    check::{Cancellation, ConfigCheck},
     config::{Candidate, GLOBAL_TEST},
+    config_check::{Cancellation, ConfigCheck},
     validation_tests::{assertion::Subject, fixtures::merge_global, request::Requests},
 };
 

@@ -138,7 +138,7 @@ pub fn bench(project: &Project, options: &BenchOptions) -> Result<Costs, BenchEr
         match &input {
             Some(content) => rows.push(call(&format!("{name}, {} B", content.len()), sample, content.clone())),
             None => rows.extend(SIZES.iter().map(|(size, length)| {
-                let content = crate::checks::filled(sample.subject.content(), *length);
+                let content = crate::conformance::filled(sample.subject.content(), *length);
                 call(&format!("{name}, {size}"), sample, content)
             })),
         }

@@ -16,7 +16,7 @@ pub mod request;
 
 mod bench;
 mod case;
-mod checks;
+mod conformance;
 mod output;
 mod probe;
 mod project;
@@ -27,7 +27,7 @@ mod sample;
 
 pub use bench::{BenchError, BenchOptions, Cost, Costs, bench};
 pub use case::{Case, CaseError, UnreadableCase};
-pub use checks::{CHECKS, Check};
+pub use conformance::{CHECKS, Check};
 pub use output::{OutputError, junit, text};
 pub use project::{Project, ProjectError};
 pub use report::{CaseCost, CheckResult, Group, ModuleFacts, Report, Status, Summary};

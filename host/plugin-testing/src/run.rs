@@ -9,7 +9,7 @@ use thiserror::Error;
 use crate::{
     CHECKS, Project,
     case::{Expectations, UnreadableCase},
-    checks::Context,
+    conformance::Context,
     probe::{self, Probe},
     report::{CheckOutcome, CheckResult, Group, ModuleFacts, Report, Summary},
 };

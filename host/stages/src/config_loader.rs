@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use haptic_model::Finding;
 use haptic_pipeline::{
-    check::Cancellation,
     config::{Candidate, ConfigObjects},
+    config_check::Cancellation,
     load_gate::{AcceptedConfig, ActiveState, ConfigValidationRequest, LoadContext, ValidatedConfig},
     plugin_loader::LoadedPlugins,
 };

@@ -12,9 +12,9 @@ use std::{
 
 use haptic_model::MinorVersion;
 use haptic_pipeline::{
-    check::{CancelOnDrop, ConfigCheck},
     clock::{WallClock, sleep_until_due},
     compiled::{ActiveConfig, CompiledConfig},
+    config_check::{CancelOnDrop, ConfigCheck},
     http::{ContentReview, FetchOutcome, MAX_URLS, NewContent, Response, Update},
 };
 use haptic_store::HttpEntry;

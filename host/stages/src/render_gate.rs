@@ -22,9 +22,9 @@ use haptic_model::{FileSet, Finding, MinorVersion, Reason, ReasonCode};
 use haptic_pipeline::{
     admission::scope,
     attribution::{HAProxyRejection, rejection},
-    check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest, NameResolution},
     clock::sleep_until_due,
     compiled::{ActiveConfig, CompiledConfig, fingerprint},
+    config_check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest, NameResolution},
     quarantine::Quarantine,
 };
 use tokio::{task::JoinError, time::Instant};

@@ -3,15 +3,15 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use haptic_haproxy::check::{CheckLimits, Checker};
+use haptic_haproxy::config_check::{CheckLimits, Checker};
 use haptic_model::{
     CONFIG_PATH, Digest, FileSet, FindingCode, MinorVersion,
     traits::{Contract, Diagnostic, FailurePolicy, Now, OutputValidators, PluginReport},
 };
 use haptic_pipeline::{
-    check::{Cancellation, CheckResult, Checkers, ConfigCheck, ConfigCheckRequest},
     clock::WallClock,
     compiled::{ActiveConfig, CompiledConfig},
+    config_check::{Cancellation, CheckResult, Checkers, ConfigCheck, ConfigCheckRequest},
     execute::{Output, Phase, PipelineError},
     testing::compile,
 };

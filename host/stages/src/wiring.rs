@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use haptic_model::MinorVersion;
-use haptic_pipeline::{check::ConfigCheck, clock::WallClock, compiled::ActiveConfig, quarantine::Quarantine};
+use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, config_check::ConfigCheck, quarantine::Quarantine};
 use tokio_util::sync::CancellationToken;
 
 use crate::{

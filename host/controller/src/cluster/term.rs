@@ -7,7 +7,7 @@ use std::{
 
 use haptic_admin::IterationHealth;
 use haptic_model::{FileSet, MinorVersion, Plan, PlanId, RequestModules};
-use haptic_pipeline::check::CheckBudget;
+use haptic_pipeline::config_check::CheckBudget;
 use haptic_stages::{
     bus::{EventBus, Subscription},
     events::{Event, EventKind, GateVerdict},

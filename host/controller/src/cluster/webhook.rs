@@ -29,8 +29,8 @@ use haptic_admin::{Health, ServeError, SharedRegistry};
 use haptic_kubernetes::Api;
 use haptic_pipeline::{
     admission::{Admission, AdmissionDecision},
-    check::{CancelOnDrop, ConfigCheck},
     clock::WallClock,
+    config_check::{CancelOnDrop, ConfigCheck},
 };
 use haptic_store::WatchedResource;
 use tokio::{

@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use haptic_model::{Finding, ObjectRef};
 use haptic_pipeline::{
-    check::Cancellation,
     clock::sleep_until_due,
     compiled::{ActiveConfig, CompiledConfig},
     config::{self, ConfigObjects},
+    config_check::Cancellation,
     load_gate::{AcceptedConfig, ActiveState, LoadContext},
     quarantine::Quarantine,
 };

@@ -6,7 +6,7 @@ use haptic_command::{
     plugin_host,
 };
 use haptic_haproxy::{
-    check::{Cancellation, CheckMode, CheckVerdict, Enforcement},
+    config_check::{Cancellation, CheckMode, CheckVerdict, Enforcement},
     engine, engine_probe,
     version::{DYNAMIC_BACKENDS, HaproxyBinary},
 };

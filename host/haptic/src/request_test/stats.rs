@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, net::SocketAddr};
 
 use anyhow::{Context as _, ensure};
-use haptic_haproxy::check::SandboxSpec;
+use haptic_haproxy::config_check::SandboxSpec;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,

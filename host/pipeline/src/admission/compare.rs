@@ -17,8 +17,8 @@ use crate::{
         verdict::ReviewOutcome,
     },
     attribution::{self, from_haproxy, from_report, rejection, relevant_messages, without_line_numbers},
-    check::{Cancellation, CheckMessage, CheckResult, ConfigCheckRequest, NameResolution},
     compiled::CompiledConfig,
+    config_check::{Cancellation, CheckMessage, CheckResult, ConfigCheckRequest, NameResolution},
     quarantine::RejectedUnit,
     request_checks::without_checks,
 };

@@ -11,16 +11,16 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-use haptic_haproxy::check::{CheckLimits, Checker};
+use haptic_haproxy::config_check::{CheckLimits, Checker};
 use haptic_model::{FileSet, MinorVersion};
 use haptic_store::{RawObject, Read};
 use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    check::{CheckResult, Checkers, ConfigCheckRequest},
     compiled::CompiledConfig,
     config::ConfigObjects,
+    config_check::{CheckResult, Checkers, ConfigCheckRequest},
     quarantine::RejectedUnit,
     testing::{compile_candidate, raw},
 };

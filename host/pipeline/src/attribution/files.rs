@@ -8,7 +8,7 @@ use haptic_model::{Entries, FileKind, Finding, FindingCode, Rendered};
 
 use crate::{
     attribution::{text_at, units::attribute},
-    check::{CheckMessage, NamedFile},
+    config_check::{CheckMessage, NamedFile},
     quarantine::RejectedUnit,
     redact::redacted,
 };

@@ -12,7 +12,6 @@ use haptic_store::RawObject;
 use serde_json::{Map, Value};
 
 use crate::{
-    check::CheckBudget,
     config::{
         AddressList, Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, PipelineSettings, Reporting,
         TemplateSources, edition,
@@ -21,6 +20,7 @@ use crate::{
         unused::Uses,
         write_access::write_access,
     },
+    config_check::CheckBudget,
     http::HttpSources,
 };
 

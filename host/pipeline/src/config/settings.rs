@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use haptic_api::WatchedResource;
 
-use crate::{check::CheckBudget, config::BUNDLED_LIBRARIES};
+use crate::{config::BUNDLED_LIBRARIES, config_check::CheckBudget};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PipelineSettings {

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::{
-    check::CheckBudget,
     config::{ConfigObjects, Pacing, PipelineSettings},
+    config_check::CheckBudget,
     testing::raw,
 };
 

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use haptic_haproxy::check::{CheckLimits, Checker};
+use haptic_haproxy::config_check::{CheckLimits, Checker};
 use haptic_model::{MinorVersion, traits::Now};
 use haptic_render::Memo;
 
 use crate::{
-    check::{Cancellation, Checkers, ConfigCheck},
+    config_check::{Cancellation, Checkers, ConfigCheck},
     execute::{Phase, PipelineError},
     quarantine::Exclusions,
     testing::{ScriptedCheck, compile, passed},

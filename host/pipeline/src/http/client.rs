@@ -12,7 +12,7 @@ use reqwest::{
 use tokio::{task::JoinSet, time::timeout};
 
 use crate::{
-    check::Cancellation,
+    config_check::Cancellation,
     http::{HttpSources, Response, body, retry_after, sources::Source, update::Fetched},
 };
 

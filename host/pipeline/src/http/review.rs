@@ -15,7 +15,7 @@ use haptic_render::{Inputs, Memo, Quarantined};
 use haptic_store::{HttpAccess, HttpContents, HttpEntry, HttpRequest, Snapshot, Store, UrlPolicy as _};
 
 use crate::{
-    check::{Cancellation, ConfigCheck},
+    config_check::{Cancellation, ConfigCheck},
     execute::{Pipeline, PipelineError},
     http::{HttpSources, MAX_URLS, NewContent, Response, Update},
     quarantine::Exclusions,

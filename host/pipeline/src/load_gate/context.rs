@@ -6,8 +6,8 @@ use haptic_model::MinorVersion;
 use parking_lot::Mutex;
 
 use crate::{
-    check::ConfigCheck,
     clock::WallClock,
+    config_check::ConfigCheck,
     plugin_loader::{PluginLoader, PluginState, PluginStates},
 };
 

@@ -14,7 +14,7 @@ use reqwest::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    check::{Cancellation, CheckBudget},
+    config_check::{Cancellation, CheckBudget},
     validation_tests::{AssertionResult, TestRun, assertion::regex},
 };
 

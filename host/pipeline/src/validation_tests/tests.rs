@@ -9,8 +9,8 @@ use haptic_render::Renderer;
 use serde_json::{Value, json};
 
 use crate::{
-    check::{Cancellation, CheckResult},
     config::{Candidate, ConfigObjects, GLOBAL_TEST},
+    config_check::{Cancellation, CheckResult},
     testing::{ScriptedCheck, candidate, passed, raw, rejected_at},
     validation_tests::{TestResults, TestRun, TestSelection, request::Requests},
 };

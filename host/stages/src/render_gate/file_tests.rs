@@ -2,13 +2,13 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use haptic_haproxy::check::{CheckLimits, Checker};
+use haptic_haproxy::config_check::{CheckLimits, Checker};
 use haptic_model::{Finding, MinorVersion, Rendered, traits::Now};
 use haptic_pipeline::{
-    check::{Cancellation, Checkers},
     clock::WallClock,
     compiled::{ActiveConfig, CompiledConfig},
     config::ConfigObjects,
+    config_check::{Cancellation, Checkers},
     quarantine::Quarantine,
     testing::{compile_candidate, raw},
 };

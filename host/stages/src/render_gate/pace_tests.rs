@@ -12,10 +12,10 @@ use std::{
 use haptic_model::{CONFIG_PATH, FileSet, MinorVersion, Mode, Reason, ReasonCode};
 use haptic_pipeline::{
     admission::scope,
-    check::{Cancellation, CheckBudget, CheckResult, Checkers, ConfigCheck, ConfigCheckRequest, NameResolution},
     clock::WallClock,
     compiled::ActiveConfig,
     config::ConfigObjects,
+    config_check::{Cancellation, CheckBudget, CheckResult, Checkers, ConfigCheck, ConfigCheckRequest, NameResolution},
     quarantine::Quarantine,
     testing::{compile_candidate, raw},
 };

@@ -4,8 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use haptic_model::{FilePath, MinorVersion, ObjectRef, Origin, SourceMap, SourceSpans};
 use haptic_pipeline::{
-    check::CheckResult,
     compiled::ActiveConfig,
+    config_check::CheckResult,
     quarantine::Quarantine,
     testing::{ScriptedCheck, compile, passed, rejected_at},
 };

@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use bytes::Bytes;
 use haptic_model::{CONFIG_PATH, FileSet, MinorVersion, Reason, ReasonCode};
 use haptic_pipeline::{
-    check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest},
     compiled::ActiveConfig,
+    config_check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest},
     testing::{ScriptedCheck, compile, passed},
 };
 use parking_lot::Mutex;

@@ -6,9 +6,9 @@ use haptic_admin::Stage;
 use haptic_kubernetes::{ElectionSettings, Jitter, SourceSettings};
 use haptic_model::ObjectRef;
 use haptic_pipeline::{
-    check::CancelOnDrop,
     compiled::ActiveConfig,
     config::{Candidate, EngineUse},
+    config_check::CancelOnDrop,
     load_gate::{AcceptedConfig, ActiveState, LoadContext},
     quarantine::Quarantine,
 };

@@ -11,7 +11,7 @@ use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, FEATUR
 use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another, kinds::POD};
 use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, ModuleCode, PlanId, RequestModules};
 use haptic_pipeline::{
-    check::{CancelOnDrop, CheckBudget, CheckResult, ConfigCheckRequest, NameResolution},
+    config_check::{CancelOnDrop, CheckBudget, CheckResult, ConfigCheckRequest, NameResolution},
     redact::{redacted, redacted_output},
 };
 use haptic_stages::{

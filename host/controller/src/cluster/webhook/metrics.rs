@@ -6,7 +6,7 @@ use std::{
 };
 
 use haptic_model::FileSet;
-use haptic_pipeline::check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest};
+use haptic_pipeline::config_check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest};
 use haptic_stages::telemetry::metrics::AlwaysListed;
 use prometheus_client::{
     encoding::EncodeLabelSet,

@@ -4,8 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use haptic_model::Finding;
 use haptic_pipeline::{
-    check::Cancellation,
     config::ConfigObjects,
+    config_check::Cancellation,
     load_gate::{AcceptedConfig, ActiveState, LoadContext, ValidatedConfig},
 };
 use haptic_stages::{

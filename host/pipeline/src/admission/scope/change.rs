@@ -8,7 +8,7 @@ use haptic_render::Renderer;
 use super::Scope;
 use crate::{
     attribution::{rejection, relevant_messages},
-    check::{CheckMessage, CheckResult},
+    config_check::{CheckMessage, CheckResult},
 };
 
 /// Checks the scope of the change from `before` to `after`. Returns `None` if only a full check can decide.

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use super::{KeptLine, Scope, references::references};
-use crate::check::{CheckMessage, CheckResult};
+use crate::config_check::{CheckMessage, CheckResult};
 
 /// Matches `haproxy.cfg:7`.
 static PATH_AND_LINE: LazyLock<Regex> =

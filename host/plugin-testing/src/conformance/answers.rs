@@ -7,7 +7,7 @@ use haptic_plugin_host::{ProbeResult, ProbeVerdict, RawReport};
 use haptic_protocol_v1::Subject;
 
 use crate::{
-    checks::{Context, fingerprint, first_of, problem},
+    conformance::{Context, fingerprint, first_of, problem},
     probe,
     report::CheckOutcome,
     sample::Sample,

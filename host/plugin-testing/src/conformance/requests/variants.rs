@@ -6,7 +6,7 @@ use haptic_request_api::{CheckRequest, ResponseHead};
 use serde_json::{Map, json};
 
 use crate::{
-    checks::filled,
+    conformance::filled,
     request::{Environment, ResponseText},
 };
 

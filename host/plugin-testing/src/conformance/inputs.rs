@@ -8,7 +8,7 @@ use haptic_protocol_v1::Subject;
 
 use crate::{
     case::file,
-    checks::{Context, first_of, mutate, problem},
+    conformance::{Context, first_of, mutate, problem},
     probe,
     report::CheckOutcome,
     sample::Sample,

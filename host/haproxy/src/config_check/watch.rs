@@ -12,7 +12,7 @@ use rustix::{
     process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open},
 };
 
-use crate::check::{Cancellation, progress::Progress};
+use crate::config_check::{Cancellation, progress::Progress};
 
 /// Multiple of its time limit that a CPU-starved check may take.
 const STARVATION_FACTOR: u32 = 12;

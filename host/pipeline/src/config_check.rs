@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
 
-pub use haptic_haproxy::check::{Cancellation, NamedFile};
+pub use haptic_haproxy::config_check::{Cancellation, NamedFile};
 use haptic_haproxy::{
-    check::{CheckError, CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, load_messages},
+    config_check::{CheckError, CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, load_messages},
     engine_probe,
     process::is_rejection,
 };
@@ -159,8 +159,8 @@ impl CheckResult {
     }
 }
 
-impl From<&haptic_haproxy::check::CheckMessage> for CheckMessage {
-    fn from(message: &haptic_haproxy::check::CheckMessage) -> Self {
+impl From<&haptic_haproxy::config_check::CheckMessage> for CheckMessage {
+    fn from(message: &haptic_haproxy::config_check::CheckMessage) -> Self {
         let file = message.file.clone().unwrap_or_default();
         Self { file, line: message.line, text: message.text.clone(), named: message.named.clone() }
     }

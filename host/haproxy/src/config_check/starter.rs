@@ -10,7 +10,7 @@ use std::{
 use rustix::process::{Signal, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};
 
-use crate::check::{
+use crate::config_check::{
     JailReport,
     jail::{self, JailRequest, Parent},
 };

@@ -7,7 +7,7 @@ use haptic_plugin_host::{Limits, ProbeResult};
 
 use crate::{
     case::CaseKind,
-    checks::{Context, fingerprint, first_of, mutate},
+    conformance::{Context, fingerprint, first_of, mutate},
     probe,
     report::{CaseCost, CheckOutcome},
     sample::{Sample, largest_of_each},

@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
 use crate::{
-    check::{
+    config_check::{
         Cancellation, CheckError, CheckLimits, CheckMessage, Checker, TimeoutCause, fallback, loader,
         output::{self, Redaction},
         tree::Tree,

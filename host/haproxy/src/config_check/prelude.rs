@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use crate::check::fallback;
+use crate::config_check::fallback;
 
 /// The name of the file in the check's directory. It is not a valid `FilePath`, so no file of a set has it.
 pub(super) const FILE_NAME: &str = "@prelude.cfg";

@@ -33,7 +33,7 @@ use seccompiler::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::check::{CheckLimits, CheckMode, fallback, prelude};
+use crate::config_check::{CheckLimits, CheckMode, fallback, prelude};
 
 /// The isolation applied to one check. Landlock, seccomp and resource limits are the baseline and need no privileges.
 /// Namespaces are added where possible.
@@ -212,7 +212,7 @@ fn readable_paths(binary: &Path, tree: &Path) -> Vec<PathBuf> {
 /// Lists the binary and its dynamic loader, both of which the kernel opens for execution.
 fn executable_paths(binary: &Path) -> Vec<PathBuf> {
     let binary = canonical(binary);
-    let loader = crate::check::loader::of(&binary);
+    let loader = crate::config_check::loader::of(&binary);
     let mut paths = vec![binary];
     paths.extend(loader.map(|loader| canonical(&loader)));
     paths

@@ -3,7 +3,7 @@
 use haptic_model::traits::Contract;
 use haptic_plugin_host::{LoadErrorReason, Purity};
 
-use crate::{checks::Context, report::CheckOutcome};
+use crate::{conformance::Context, report::CheckOutcome};
 
 pub(super) fn loads(ctx: &Context<'_>) -> CheckOutcome {
     let project = ctx.probe.project;

@@ -29,7 +29,7 @@ use haptic_model::{CONFIG_PATH, FileKind, FileSet, MinorVersion};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-pub use crate::check::{
+pub use crate::config_check::{
     cancellation::Cancellation,
     jail::{Enforcement, JailReport},
     output::{CheckMessage, CheckSeverity, NamedFile, load_messages},
@@ -37,7 +37,7 @@ pub use crate::check::{
     starter::{Starter, start_for_parent},
 };
 use crate::{
-    check::{jail::JailRequest, output::Redaction, tree::Tree, watch::CheckExit},
+    config_check::{jail::JailRequest, output::Redaction, tree::Tree, watch::CheckExit},
     engine::EngineModule,
     version::parse_version,
 };

@@ -10,7 +10,7 @@ use haptic_model::{CONFIG_PATH, FileSet};
 use rustix::fs::{Access, AtFlags, CWD};
 use tempfile::TempDir;
 
-use crate::check::{CheckError, fallback, prelude, resolvers};
+use crate::config_check::{CheckError, fallback, prelude, resolvers};
 
 /// A temporary directory that is removed recursively on drop.
 pub(super) struct Tree(TempDir);

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::{
     case::Call,
-    checks::{Context, first_of},
+    conformance::{Context, first_of},
     probe,
     report::CheckOutcome,
     sample::FilterSample,

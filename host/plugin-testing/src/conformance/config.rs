@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use haptic_plugin_host::LoadErrorReason;
 use serde_json::{Map, Value, json};
 
-use crate::{checks::Context, report::CheckOutcome};
+use crate::{conformance::Context, report::CheckOutcome};
 
 /// A field name that no plugin uses.
 pub(super) const UNKNOWN: &str = "noSuchFieldInAnyPlugin";

@@ -9,7 +9,7 @@ use haptic_request_api::{CheckRequest, Grants};
 use serde_json::{Map, Value};
 
 use crate::{
-    checks::{Context, config, first_of},
+    conformance::{Context, config, first_of},
     manifest::Language,
     report::CheckOutcome,
     request::{DecisionText, Environment, Handled, Handler},

@@ -8,7 +8,7 @@ use rustix::{
 };
 use seccompiler::{SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompRule};
 
-use crate::check::{
+use crate::config_check::{
     CheckLimits,
     jail::{self, Parent, Rules},
 };
