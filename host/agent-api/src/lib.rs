@@ -78,7 +78,7 @@ pub struct Token {
     pub render_seq: u64,
 }
 
-/// The identity of an HAProxy worker process. The start time guards against PID reuse.
+/// The identity of an HAProxy worker process. The start time protects against PID reuse.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct WorkerIdentity {
     /// Process id of the worker.

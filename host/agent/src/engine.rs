@@ -46,7 +46,7 @@ use tracing::{Instrument as _, error, info, info_span, warn};
 
 use crate::{
     AgentConfig, AgentError, AgentRequest, ApplyRejection, ApplyStep, PlanStored,
-    engine::{checks::CheckSync, fallback::Restarts, late_write::LateWrite, old_workers::Check},
+    engine::{checks::CheckSync, fallback::Restarts, late_write::LateWrite, old_workers::Occasion},
     history::History,
     listing::Listing,
     output::OutputReader,
@@ -265,7 +265,7 @@ impl AgentTask {
                 }
                 Wake::Start => self.restart().await,
                 Wake::CheckOldWorkers => {
-                    self.limit_old_workers(Check::Periodic).await;
+                    self.limit_old_workers(Occasion::Periodic).await;
                     Ok(())
                 }
                 Wake::CleanUpChecks => {

@@ -111,7 +111,7 @@ pub struct AgentConfig {
     pub max_old_workers: NonZeroUsize,
     /// The TCP ports on which this process listens. HAProxy gets them, with its own, in `HAPTIC_OWN_PORTS`.
     pub own_ports: BTreeSet<u16>,
-    /// Without this check, HAProxy shares a port with another process of the same user that also sets `SO_REUSEPORT`.
+    /// Without it, HAProxy shares a port with another process of the same user that also sets `SO_REUSEPORT`.
     pub port_check: Option<PortCheck>,
     /// Whether the agent verifies passwords for HAProxy. Disable it if HAProxy is to keep serving after the agent exits.
     pub verify_passwords: bool,

@@ -252,7 +252,7 @@ impl Tree {
         for path in paths.iter().filter(|path| self.files.contains_key(*path)) {
             let path = self.base.join(path.as_str());
             match fs::set_permissions(&path, fs::Permissions::from_mode(0o600)) {
-                // The next drift check restores a missing file.
+                // The next drift comparison restores a missing file.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 result => result.map_err(file_error("restrict", &path))?,
             }

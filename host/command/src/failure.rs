@@ -7,10 +7,11 @@ use serde_json::json;
 
 use crate::{diagnostics, exit, input, logging, output};
 
-/// A check that failed before the command had a result. Every other error means that the command could not run.
+/// A negative result that stopped the command before it had output. Every other error means that the command could not
+/// run.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub struct CheckFailed {
+pub struct NegativeResult {
     message: String,
     findings: Vec<Finding>,
 }
@@ -22,8 +23,8 @@ pub struct UnusableInput(pub Vec<Finding>);
 
 /// Prints the error and returns its exit code.
 pub fn report(error: &anyhow::Error) -> ExitCode {
-    let (findings, code) = match (error.downcast_ref::<CheckFailed>(), error.downcast_ref::<UnusableInput>()) {
-        (Some(CheckFailed { findings, .. }), _) => (&findings[..], exit_code(findings, false)),
+    let (findings, code) = match (error.downcast_ref::<NegativeResult>(), error.downcast_ref::<UnusableInput>()) {
+        (Some(NegativeResult { findings, .. }), _) => (&findings[..], exit_code(findings, false)),
         (_, Some(UnusableInput(findings))) => (&findings[..], ExitCode::from(exit::FAILED)),
         _ => (&[][..], ExitCode::from(exit::FAILED)),
     };
@@ -59,7 +60,7 @@ pub fn exit_code(findings: &[Finding], has_passed: bool) -> ExitCode {
     } else if has_passed {
         ExitCode::SUCCESS
     } else {
-        ExitCode::from(exit::CHECK_FAILED)
+        ExitCode::from(exit::NEGATIVE_RESULT)
     }
 }
 
@@ -103,15 +104,15 @@ fn first_error(findings: &[Finding]) -> String {
     first.map(ToString::to_string).unwrap_or_default()
 }
 
-// === impl CheckFailed ===
+// === impl NegativeResult ===
 
-impl CheckFailed {
+impl NegativeResult {
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), findings: Vec::new() }
     }
 }
 
-impl From<Vec<Finding>> for CheckFailed {
+impl From<Vec<Finding>> for NegativeResult {
     fn from(findings: Vec<Finding>) -> Self {
         Self { message: first_error(&findings), findings }
     }

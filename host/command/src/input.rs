@@ -7,7 +7,7 @@ use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::config::ConfigObjects;
 use haptic_store::{DirectorySource, Scan};
 
-use crate::failure::{self, CheckFailed, UnusableInput};
+use crate::failure::{self, NegativeResult, UnusableInput};
 
 /// The reason of a finding about a path on the command line.
 const UNOPENED: &str = "PathNotOpened";
@@ -75,7 +75,7 @@ impl ConfigManifests {
     pub fn read(self) -> anyhow::Result<(ConfigObjects, Vec<Finding>)> {
         let scan = scan(&[self.paths, self.files, self.dirs].concat())?;
         if failure::has_errors(&scan.findings) {
-            return Err(CheckFailed::from(scan.findings).into());
+            return Err(NegativeResult::from(scan.findings).into());
         }
         Ok((ConfigObjects::select(scan.objects.values().cloned()), scan.findings))
     }

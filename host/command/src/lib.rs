@@ -19,8 +19,8 @@ use std::process::ExitCode;
 
 /// Exit codes, as documented in `--help`.
 pub mod exit {
-    /// A check failed: a failing test, an invalid manifest, or a diff that cannot be computed.
-    pub const CHECK_FAILED: u8 = 1;
+    /// The command ran, with a negative result: a failing test, an invalid manifest, or a diff that cannot be computed.
+    pub const NEGATIVE_RESULT: u8 = 1;
     /// The command could not run, e.g. because a file, HAProxy or a socket is missing.
     pub const FAILED: u8 = 2;
 }

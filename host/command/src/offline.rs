@@ -15,13 +15,13 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use clap::Args;
 use haptic_haproxy::{
-    config_check::{CheckLimits, Checker, Starter},
+    config_check::{ConfigCheckLimits, ConfigChecker, Starter},
     version::{HaproxyBinary, Search, VersionError},
 };
 use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity, traits::Now};
 use haptic_pipeline::{
     config::{self, Candidate, ConfigObjects},
-    config_check::{Cancellation, CheckBudget, Checkers, ConfigCheck},
+    config_check::{Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckers},
     execute::Pipeline,
     http::{ContentReview, HttpSources},
     plugin_loader::PluginLoader,
@@ -71,7 +71,7 @@ pub struct Prepared {
     pub store: Store,
     /// The findings of the plugins.
     warnings: Vec<Finding>,
-    check: CheckBudget,
+    check_budget: ConfigCheckBudget,
     http_sources: Arc<HttpSources>,
 }
 
@@ -169,8 +169,8 @@ impl Loaded {
         let resources = candidate.resources().map_err(located)?;
         let mut store = Store::new(resources.clone());
         store.sync(&self.objects);
-        let (check, http_sources) = (candidate.settings.check, candidate.http_sources.clone());
-        Ok(Prepared { renderer: Arc::new(renderer), plugins, resources, store, warnings, check, http_sources })
+        let (check_budget, http_sources) = (candidate.settings.check_budget, candidate.http_sources.clone());
+        Ok(Prepared { renderer: Arc::new(renderer), plugins, resources, store, warnings, check_budget, http_sources })
     }
 
     /// Adds the findings of the files and the store to those of a render, and points all of them at manifests.
@@ -222,13 +222,17 @@ impl<'a> Objects<'a> {
 
 impl Prepared {
     pub fn pipeline(&self) -> Pipeline {
-        Pipeline { renderer: Arc::clone(&self.renderer), validators: self.plugins.clone(), check: self.check }
+        Pipeline {
+            renderer: Arc::clone(&self.renderer),
+            validators: self.plugins.clone(),
+            check_budget: self.check_budget,
+        }
     }
 
     /// Fetches and validates the URLs that the templates read. Returns the memo for the render that follows.
-    pub fn fetch_urls(&mut self, haproxy: MinorVersion, check: Option<&dyn ConfigCheck>) -> Memo {
+    pub fn fetch_urls(&mut self, haproxy: MinorVersion, checker: Option<&dyn ConfigCheck>) -> Memo {
         let (pipeline, cancelled, mut memo) = (&self.pipeline(), &Cancellation::default(), Memo::default());
-        let review = ContentReview { pipeline, sources: &self.http_sources, haproxy, check, now: now(), cancelled };
+        let review = ContentReview { pipeline, sources: &self.http_sources, haproxy, checker, now: now(), cancelled };
         review.load(&mut self.store, None, &mut memo);
         memo
     }
@@ -262,10 +266,10 @@ impl HaproxyChoice {
         Ok(found?)
     }
 
-    pub fn checkers(&self) -> anyhow::Result<(HaproxyBinary, Checkers)> {
+    pub fn checkers(&self) -> anyhow::Result<(HaproxyBinary, ConfigCheckers)> {
         let binary = self.find()?;
         let checker = checker(&binary.path)?;
-        Ok((binary, Checkers::new([checker])))
+        Ok((binary, ConfigCheckers::new([checker])))
     }
 
     /// Returns why this HAProxy cannot load the request engine. A command that needs HAProxy reports a missing one.
@@ -276,8 +280,8 @@ impl HaproxyChoice {
 
 /// Creates a checker that starts checks through `/proc/self/exe`, which works even if the binary was replaced or
 /// deleted.
-pub fn checker(binary: &Path) -> anyhow::Result<Checker> {
-    let checker = Checker::new(binary, CheckLimits::STANDARD)
+pub fn checker(binary: &Path) -> anyhow::Result<ConfigChecker> {
+    let checker = ConfigChecker::new(binary, ConfigCheckLimits::STANDARD)
         .with_context(|| format!("setting up configuration checks with {}", binary.display()))?
         .with_engine(&builtin::REQUEST_ENGINE);
     let program = PathBuf::from("/proc/self/exe");

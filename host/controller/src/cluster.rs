@@ -40,12 +40,12 @@ pub use discovery::{Discovery, DiscoveryError, DiscoveryMetrics, DiscoverySettin
 pub use fault::{HandOverFault, InvalidHandOverFault};
 use haptic_admin::{DebugState, Health, SharedRegistry, overview::ProcessInfo};
 use haptic_certificates::{CertificateIssuer, CertificateMetrics, CertificateSettings, Keys};
-use haptic_haproxy::config_check::Checker;
+use haptic_haproxy::config_check::ConfigChecker;
 use haptic_kubernetes::{Api, Jitter, SourceSettings, WatchTaskFailed};
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
     clock::WallClock,
-    config_check::Checkers,
+    config_check::ConfigCheckers,
     explain::RouteTracer,
     load_gate::LoadContext,
     plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher},
@@ -81,7 +81,7 @@ pub struct ClusterOptions {
     pub state_dir: PathBuf,
     /// One checker per HAProxy minor version that renders are validated against. The last one is used until a pod is
     /// discovered.
-    pub checkers: Vec<Checker>,
+    pub checkers: Vec<ConfigChecker>,
     /// The HAProxy version of the last checker.
     pub haproxy: MinorVersion,
     /// The agent's port in the HAProxy pods. The command line defaults to 5555.
@@ -137,7 +137,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
     };
     let modules = create_fetcher(&options.state_dir)?;
     let gate = LoadContext {
-        check: Arc::new(Checkers::new(options.checkers)),
+        checker: Arc::new(ConfigCheckers::new(options.checkers)),
         loader: PluginLoader::new(options.plugin_host, options.builtin_plugins, modules.clone()),
         haproxy: options.haproxy,
         clock: options.clock.clone(),

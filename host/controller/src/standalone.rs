@@ -20,12 +20,12 @@ use haptic_admin::{
     DebugState, Health, SharedRegistry,
     overview::{IterationInfo, ProcessInfo},
 };
-use haptic_haproxy::config_check::Checker;
+use haptic_haproxy::config_check::ConfigChecker;
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
     clock::WallClock,
     compiled::ActiveConfig,
-    config_check::Checkers,
+    config_check::ConfigCheckers,
     explain::RouteTracer,
     load_gate::LoadContext,
     plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher},
@@ -70,7 +70,7 @@ pub struct StandaloneOptions {
     /// Holds `epoch` and `status/`.
     pub state_dir: PathBuf,
     /// One checker for each HAProxy minor version that validates renders.
-    pub checkers: Vec<Checker>,
+    pub checkers: Vec<ConfigChecker>,
     /// The version of the HAProxy that the agent runs.
     pub haproxy: MinorVersion,
     /// The agent's Unix socket.
@@ -144,7 +144,7 @@ pub async fn run_standalone(
     let findings: Arc<SourceFindings> = Arc::new(watch::Sender::default());
     let modules = create_fetcher(&options.state_dir)?;
     let gate = LoadContext {
-        check: Arc::new(Checkers::new(options.checkers)),
+        checker: Arc::new(ConfigCheckers::new(options.checkers)),
         loader: PluginLoader::new(options.plugin_host, options.builtin_plugins, modules.clone()),
         haproxy: options.haproxy,
         clock: options.clock.clone(),
@@ -208,7 +208,7 @@ pub async fn run_standalone(
     let haproxy = gate.haproxy;
     let fetcher = HttpFetcherInputs {
         compiled: compiled.clone(),
-        check: gate.check.clone(),
+        checker: gate.checker.clone(),
         clock: clock.clone(),
         haproxy: Box::new(move || haproxy),
         metrics: metrics.http.clone(),
@@ -217,7 +217,7 @@ pub async fn run_standalone(
     let stages = LeaderStages {
         compiled: compiled.clone(),
         quarantine,
-        check: gate.check,
+        checker: gate.checker,
         haproxy,
         connect,
         clock: clock.clone(),

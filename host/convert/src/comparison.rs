@@ -38,7 +38,7 @@ pub struct Difference {
 }
 
 /// The aspects that show that access control has run.
-const GUARDS: [&str; 4] = ["authentication", "checks", "credentials", "firewall"];
+const ACCESS_CONTROL: [&str; 4] = ["authentication", "checks", "credentials", "firewall"];
 const TIMEOUT: &str = "response timeout";
 /// The number of requests that share their lookups.
 const BATCH: usize = 16;
@@ -47,20 +47,20 @@ impl Converter<'_> {
     /// Records the findings about the rendered `output`, and the requests whose effects differ.
     ///
     /// Returns the number of requests, or `None` if it has closed rules that admit more than their Ingress. The caller
-    /// must then render and check the new output.
-    pub fn check<E>(
+    /// must then render and compare the new output.
+    pub fn compare<E>(
         &mut self,
         output: &Output,
         findings: &[(String, ObjectName, String)],
         mut effects: impl FnMut(Form, Vec<Value>) -> Result<Vec<Effects>, E>,
     ) -> Result<Option<usize>, E> {
-        let mut checked = vec![Remarks::default(); self.sources.len()];
+        let mut compared = vec![Remarks::default(); self.sources.len()];
         for (kind, name, message) in findings {
             let is_object = |object: &Value| text(&object["kind"]) == kind && ObjectName::of(object) == *name;
             let owner = output.by_source.iter().position(|objects| objects.iter().any(is_object));
             let is_shared =
                 || output.shared.iter().any(is_object) || (kind == "Gateway" && *name == self.installation.gateway);
-            if let Some(remarks) = owner.or(is_shared().then_some(0)).and_then(|owner| checked.get_mut(owner)) {
+            if let Some(remarks) = owner.or(is_shared().then_some(0)).and_then(|owner| compared.get_mut(owner)) {
                 remarks.unconverted.insert(format!("{kind} {name} has a finding: {message}"));
             }
         }
@@ -85,20 +85,20 @@ impl Converter<'_> {
                 && !before.details.contains_key(TIMEOUT)
                 && after.details.remove(TIMEOUT).is_some()
             {
-                checked[*index]
+                compared[*index]
                     .notes
                     .insert("a stream of a GRPCRoute may be idle for as long as the setting tunnel_timeout".to_owned());
             }
             let changes = before.changes(&after);
             if !changes.is_empty() {
                 let owner = by_name.get(&before.route).unwrap_or(index);
-                checked[*owner].differences.push(Difference { request: probe.to_string(), changes });
+                compared[*owner].differences.push(Difference { request: probe.to_string(), changes });
             }
             if after.admits_more_than(&before) {
                 opened.extend(output.routes.get(&after.route).into_iter().flatten().map(|source| (*source, probe)));
             }
         }
-        self.sources.iter_mut().zip(checked).for_each(|(source, checked)| source.checked = checked);
+        self.sources.iter_mut().zip(compared).for_each(|(source, compared)| source.compared = compared);
         let closed = opened.into_iter().filter(|(source, probe)| self.close(*source, probe)).count();
         Ok((closed == 0).then_some(all.len()))
     }
@@ -142,9 +142,9 @@ impl Effects {
     fn admits_more_than(&self, before: &Self) -> bool {
         let count = |effects: &Self, aspect: &str| effects.details.get(aspect).map_or(0, |all| all.split("; ").count());
         let is_denied = matches!(before.status, Some(400..=403));
-        let is_guarded = |aspect: &&str| count(before, aspect) > 0;
-        let loses_guard = GUARDS.iter().any(|aspect| count(self, aspect) < count(before, aspect));
+        let has_run = |aspect: &&str| count(before, aspect) > 0;
+        let loses_access_control = ACCESS_CONTROL.iter().any(|aspect| count(self, aspect) < count(before, aspect));
         self.status.is_none()
-            && (is_denied || loses_guard || (before.status.is_some() && GUARDS.iter().any(is_guarded)))
+            && (is_denied || loses_access_control || (before.status.is_some() && ACCESS_CONTROL.iter().any(has_run)))
     }
 }

@@ -1,7 +1,8 @@
 //! Converts Ingresses and the policies of Envoy Gateway to Gateway API objects and RoutePolicies.
 //!
 //! The crate reads no annotation. The plugin `routes` has turned those into options and routes, which a render returns
-//! as the outline of each Ingress. The caller renders the result too, and [`Converter::check`] compares the two renders.
+//! as the outline of each Ingress. The caller renders the result too, and [`Converter::compare`] compares the two
+//! renders.
 
 mod comparison;
 pub mod envoy;
@@ -80,8 +81,8 @@ struct Source {
     ingress: Ingress,
     outline: Outline,
     rules: Vec<Rule>,
-    /// The result of the last check.
-    checked: Remarks,
+    /// The result of the last comparison.
+    compared: Remarks,
 }
 
 /// The converted objects, and which Ingress each one comes from.
@@ -114,7 +115,7 @@ impl<'a> Converter<'a> {
             }
             let outline = outline.unwrap_or_default();
             let rules = rules::of_ingress(&mut ingress, &outline, installation, &table);
-            sources.push(Source { ingress, outline, rules, checked: Remarks::default() });
+            sources.push(Source { ingress, outline, rules, compared: Remarks::default() });
         }
         rules::overlaps::resolve(&mut sources);
         gateways::report_unlisted_hosts(&mut sources);
@@ -132,10 +133,10 @@ impl<'a> Converter<'a> {
     /// Returns the shared objects, and then those of each Ingress by its name.
     pub fn finish(self, output: Output) -> Vec<Converted> {
         let convert = |(source, objects): (Source, Vec<Value>)| {
-            let Source { ingress: Ingress { name, mut remarks, .. }, rules, checked, .. } = source;
-            remarks.unconverted.extend(checked.unconverted);
-            remarks.notes.extend(checked.notes);
-            remarks.differences = checked.differences;
+            let Source { ingress: Ingress { name, mut remarks, .. }, rules, compared, .. } = source;
+            remarks.unconverted.extend(compared.unconverted);
+            remarks.notes.extend(compared.notes);
+            remarks.differences = compared.differences;
             remarks.notes.extend(rules.iter().filter_map(|Rule { host, .. }| {
                 let gateway = output.own_gateways.get(host)?;
                 Some(format!("{host} moves to the address of Gateway {gateway}, which validates its clients; change its DNS record"))

@@ -75,7 +75,8 @@ pub(crate) struct PathTarget {
     pub(crate) variant: Option<usize>,
     /// The canary's Service, and its variant.
     pub(crate) canary: Option<(Value, Option<usize>)>,
-    pub(crate) is_guarded: bool,
+    #[serde(rename = "is_guarded")]
+    pub(crate) restricts_access: bool,
     pub(crate) options: Option<Options>,
 }
 

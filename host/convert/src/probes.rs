@@ -1,4 +1,4 @@
-//! Derives the requests with which the check compares an Ingress and its routes.
+//! Derives the requests with which an Ingress and its routes are compared.
 
 use std::{collections::BTreeSet, fmt};
 

@@ -28,8 +28,7 @@ pub(crate) struct Rule {
     pub(crate) path: String,
     /// The literal start of every path that matches, in lower case.
     stem: String,
-    /// Whether the Ingress restricts access.
-    is_guarded: bool,
+    restricts_access: bool,
     /// Whether its pattern competes with that of another Ingress, so that both must be in one route.
     pub(crate) shares_route: bool,
     pub(crate) origin: Origin,
@@ -108,9 +107,10 @@ fn for_hosts(rules: &[Rule], hosts: &[String]) -> Vec<Rule> {
 impl Reader<'_> {
     fn of_path(&mut self, path: &Path) -> Vec<Rule> {
         let (matching, target) = (&path.route.matching, self.outline.target_of(path));
-        let is_guarded = self.outline.is_closed || path.target.as_ref().is_some_and(|target| target.is_guarded);
+        let restricts_access =
+            self.outline.is_closed || path.target.as_ref().is_some_and(|target| target.restricts_access);
         let stem = matching.lookup().path.to_ascii_lowercase();
-        let rule = Rule { path: matching.path.clone(), stem, is_guarded, ..Rule::default() };
+        let rule = Rule { path: matching.path.clone(), stem, restricts_access, ..Rule::default() };
         if let Some(problem) = &path.problem {
             return self.without_match(path, rule, &format!("{}: {}", path.field, text(&problem["message"])));
         }
@@ -171,7 +171,7 @@ impl Reader<'_> {
 
     /// Reports a path that no match can express. If it is protected, no wider rule may get its requests.
     fn without_match(&mut self, path: &Path, rule: Rule, what: &str) -> Vec<Rule> {
-        if !rule.is_guarded {
+        if !rule.restricts_access {
             self.lose(what.to_owned());
             return Vec::new();
         }

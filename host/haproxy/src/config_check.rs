@@ -1,9 +1,9 @@
 //! Runs `haproxy -c` on an untrusted file set inside a jail.
 //!
 //! The configuration may come from a tenant, and `haproxy -c` executes Lua files, prints lines of any file it is
-//! pointed at, expands environment variables and resolves names. Each check therefore gets a fresh directory, its own
-//! environment, Landlock, seccomp, resource limits and, where the kernel allows them, namespaces. HAProxy's output is
-//! truncated and redacted before it is returned. All calls block, so run them on a blocking thread.
+//! pointed at, expands environment variables and resolves names. Each configuration check therefore gets a fresh
+//! directory, its own environment, Landlock, seccomp, resource limits and, where the kernel allows them, namespaces.
+//! HAProxy's output is truncated and redacted before it is returned. All calls block, so run them on a blocking thread.
 
 mod cancellation;
 mod fallback;
@@ -32,12 +32,12 @@ use thiserror::Error;
 pub use crate::config_check::{
     cancellation::Cancellation,
     jail::{Enforcement, JailReport},
-    output::{CheckMessage, CheckSeverity, NamedFile, load_messages},
+    output::{ConfigCheckMessage, ConfigCheckSeverity, NamedFile, load_messages},
     sandbox::{Sandbox, SandboxSpec},
     starter::{Starter, start_for_parent},
 };
 use crate::{
-    config_check::{jail::JailRequest, output::Redaction, tree::Tree, watch::CheckExit},
+    config_check::{jail::JailRequest, output::Redaction, tree::Tree, watch::ConfigCheckExit},
     engine::EngineModule,
     version::parse_version,
 };
@@ -48,18 +48,18 @@ const MEMORY_PER_CERTIFICATE: u64 = 64 << 10;
 
 /// Validates file sets with one HAProxy binary, within resource limits.
 #[derive(Clone, Debug)]
-pub struct Checker {
+pub struct ConfigChecker {
     binary: PathBuf,
     version: String,
     minor: MinorVersion,
-    limits: CheckLimits,
+    limits: ConfigCheckLimits,
     scratch: PathBuf,
     starter: Starter,
     engine: Option<&'static EngineModule>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CheckLimits {
+pub struct ConfigCheckLimits {
     /// Elapsed time, not counting the wait for a CPU. The whole process group is killed when it expires.
     pub wall: Duration,
     /// CPU time, in whole seconds.
@@ -72,20 +72,20 @@ pub struct CheckLimits {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CheckMode {
+pub enum ConfigCheckMode {
     /// A server name that does not resolve is an error. There is no network in the jail, so no name resolves.
     Strict,
     /// Passes `-dr`, so a server whose name does not resolve starts without an address. The render gate uses this mode.
     TolerateUnresolved,
 }
 
-/// The result of a completed check.
+/// The result of a completed configuration check.
 #[derive(Clone, Debug)]
-pub struct CheckVerdict {
+pub struct ConfigCheckVerdict {
     pub passed: bool,
     /// Full version of the binary, e.g. `3.4.7-1`.
     pub haproxy_version: String,
-    pub messages: Vec<CheckMessage>,
+    pub messages: Vec<ConfigCheckMessage>,
     pub elapsed: Duration,
     /// The isolation that applied to this check, including any that the kernel did not support.
     pub jail: JailReport,
@@ -93,7 +93,7 @@ pub struct CheckVerdict {
 
 /// An error that prevented a verdict. It must never be treated as a pass.
 #[derive(Debug, Error)]
-pub enum CheckError {
+pub enum ConfigCheckError {
     #[error("cannot get the version of {binary}: {source}; specify the path of an HAProxy binary")]
     Binary { binary: PathBuf, source: io::Error },
     #[error("{binary} printed `{banner}` instead of an HAProxy version; specify the path of an HAProxy binary")]
@@ -148,9 +148,9 @@ impl std::fmt::Display for TimeoutCause {
     }
 }
 
-// === impl CheckLimits ===
+// === impl ConfigCheckLimits ===
 
-impl CheckLimits {
+impl ConfigCheckLimits {
     /// Limits that allow 20,000 backends (5,000 take 0.4 s and 140 MB) and are still low enough for admission.
     pub const STANDARD: Self = Self {
         wall: Duration::from_secs(10),
@@ -169,22 +169,22 @@ impl CheckLimits {
     }
 }
 
-// === impl Checker ===
+// === impl ConfigChecker ===
 
-impl Checker {
+impl ConfigChecker {
     /// Creates a checker and queries the version of `binary`. Checks write their files to `/dev/shm` if it is writable,
     /// and to the temporary directory otherwise.
-    pub fn new(binary: impl Into<PathBuf>, limits: CheckLimits) -> Result<Self, CheckError> {
+    pub fn new(binary: impl Into<PathBuf>, limits: ConfigCheckLimits) -> Result<Self, ConfigCheckError> {
         let binary = binary.into();
         let output = Command::new(&binary)
             .arg("-v")
             .env_clear()
             .output()
-            .map_err(|source| CheckError::Binary { binary: binary.clone(), source })?;
+            .map_err(|source| ConfigCheckError::Binary { binary: binary.clone(), source })?;
         let banner = String::from_utf8_lossy(&output.stdout);
         let Some((version, minor)) = parse_version(&banner) else {
             let banner = banner.lines().next().unwrap_or_default().chars().take(200).collect();
-            return Err(CheckError::NotHaproxy { binary, banner });
+            return Err(ConfigCheckError::NotHaproxy { binary, banner });
         };
         let (scratch, starter) = (tree::scratch_directory(), Starter::InProcess);
         Ok(Self { binary, version, minor, limits, scratch, starter, engine: None })
@@ -206,7 +206,7 @@ impl Checker {
 
     /// Replaces the limits.
     #[must_use]
-    pub fn with_limits(mut self, limits: CheckLimits) -> Self {
+    pub fn with_limits(mut self, limits: ConfigCheckLimits) -> Self {
         self.limits = limits;
         self
     }
@@ -229,15 +229,15 @@ impl Checker {
     pub fn check(
         &self,
         files: &FileSet,
-        mode: CheckMode,
+        mode: ConfigCheckMode,
         cancellation: &Cancellation,
-    ) -> Result<CheckVerdict, CheckError> {
+    ) -> Result<ConfigCheckVerdict, ConfigCheckError> {
         let started = Instant::now();
         if cancellation.is_cancelled() {
-            return Err(CheckError::Cancelled);
+            return Err(ConfigCheckError::Cancelled);
         }
         if !files.contains_key(CONFIG_PATH) {
-            return Err(CheckError::NoConfig);
+            return Err(ConfigCheckError::NoConfig);
         }
         let limits = self.limits.for_files(files);
         let tree = Tree::write(&self.scratch, files)?;
@@ -246,9 +246,9 @@ impl Checker {
             let read =
                 std::fs::File::open(&self.binary).and_then(|mut file| io::Read::read_exact(&mut file, &mut start));
             if read.is_ok() && start == *b"#!" {
-                CheckError::Script(self.binary.clone())
+                ConfigCheckError::Script(self.binary.clone())
             } else {
-                CheckError::Spawn { binary: self.binary.clone(), source }
+                ConfigCheckError::Spawn { binary: self.binary.clone(), source }
             }
         };
         // Without the descriptor, only the file sets that need the module fail.
@@ -258,25 +258,27 @@ impl Checker {
         let request = JailRequest { binary: self.binary.clone(), tree: tree.path().to_owned(), mode, limits, engine };
         let started_check = self.starter.start(&request).map_err(failed)?;
         let watched = watch::until_exit(started_check.child, limits.wall, limits.output_bytes, cancellation)
-            .map_err(CheckError::Watch)?;
+            .map_err(ConfigCheckError::Watch)?;
         let status = match watched.outcome {
-            _ if cancellation.is_cancelled() => return Err(CheckError::Cancelled),
-            CheckExit::TimedOut => {
-                return Err(CheckError::TimedOut { limit: limits.wall, cause: TimeoutCause::of(files) });
+            _ if cancellation.is_cancelled() => return Err(ConfigCheckError::Cancelled),
+            ConfigCheckExit::TimedOut => {
+                return Err(ConfigCheckError::TimedOut { limit: limits.wall, cause: TimeoutCause::of(files) });
             }
-            CheckExit::Starved { cpu } => return Err(CheckError::Starved { elapsed: started.elapsed(), cpu }),
-            CheckExit::Cancelled => return Err(CheckError::Cancelled),
-            CheckExit::Exited(status) => status,
+            ConfigCheckExit::Starved { cpu } => {
+                return Err(ConfigCheckError::Starved { elapsed: started.elapsed(), cpu });
+            }
+            ConfigCheckExit::Cancelled => return Err(ConfigCheckError::Cancelled),
+            ConfigCheckExit::Exited(status) => status,
         };
         if let Some(signal) = self.starter.signal(status) {
-            return Err(CheckError::Killed { signal, cpu: limits.cpu, cause: TimeoutCause::of(files) });
+            return Err(ConfigCheckError::Killed { signal, cpu: limits.cpu, cause: TimeoutCause::of(files) });
         }
         let (report, output) = match started_check.report {
             Some(report) => (report, watched.output.as_slice()),
             None => starter::split_report(&watched.output).map_err(failed)?,
         };
         let redaction = Redaction { tree: tree.path(), files, confined: report.landlock.is_enforced() };
-        Ok(CheckVerdict {
+        Ok(ConfigCheckVerdict {
             passed: status.success(),
             haproxy_version: self.version.clone(),
             messages: output::messages(output, &redaction),

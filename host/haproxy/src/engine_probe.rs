@@ -1,4 +1,5 @@
-//! Probes whether HAProxy loads the request engine's module: in the jail of a check, and as an agent runs it.
+//! Probes whether HAProxy loads the request engine's module: in the jail of a configuration check, and as an agent runs
+//! it.
 
 use std::{
     fs, io,
@@ -10,7 +11,10 @@ use std::{
 use haptic_model::{CONFIG_PATH, Digest, File, FileKind, FilePath, FileSet};
 
 use crate::{
-    config_check::{Cancellation, CheckError, CheckMessage, CheckMode, CheckSeverity, Checker, load_messages},
+    config_check::{
+        Cancellation, ConfigCheckError, ConfigCheckMessage, ConfigCheckMode, ConfigCheckSeverity, ConfigChecker,
+        load_messages,
+    },
     engine::{EngineModule, FILE_NAME, INTERFACE, PATH_VARIABLE},
 };
 
@@ -30,8 +34,8 @@ pub struct InstalledEngine {
     pub build: String,
 }
 
-/// Returns why the checks of `checker` cannot load the module, or `None` if they can. This blocks.
-pub fn check_failure(checker: &Checker) -> Result<Option<String>, CheckError> {
+/// Returns why the configuration checks of `checker` cannot load the module, or `None` if they can. This blocks.
+pub fn check_failure(checker: &ConfigChecker) -> Result<Option<String>, ConfigCheckError> {
     // The script compares the interface, because a check's output is withheld without Landlock.
     let script = format!("{PROBE_SCRIPT}assert(interface == {INTERFACE}, 'the module has interface ' .. interface)\n");
     let files =
@@ -40,10 +44,10 @@ pub fn check_failure(checker: &Checker) -> Result<Option<String>, CheckError> {
         let path = FilePath::new(path).expect("the path is valid");
         (path.clone(), File::new(path, kind, text))
     });
-    match checker.check(&FileSet::from_iter(files), CheckMode::Strict, &Cancellation::default()) {
+    match checker.check(&FileSet::from_iter(files), ConfigCheckMode::Strict, &Cancellation::default()) {
         Ok(verdict) if verdict.passed => Ok(None),
         Ok(verdict) => Ok(Some(first_error(&verdict.messages).unwrap_or_else(|| "HAProxy gave no reason".to_owned()))),
-        Err(CheckError::Killed { signal, .. }) => Ok(Some(format!("HAProxy was killed by signal {signal}"))),
+        Err(ConfigCheckError::Killed { signal, .. }) => Ok(Some(format!("HAProxy was killed by signal {signal}"))),
         Err(error) => Err(error),
     }
 }
@@ -64,8 +68,8 @@ async fn probe(binary: &Path, path: &Path, scratch: &Path, timeout: Duration) ->
     })
 }
 
-fn first_error(messages: &[CheckMessage]) -> Option<String> {
-    let error = messages.iter().find(|message| message.severity == CheckSeverity::Error)?;
+fn first_error(messages: &[ConfigCheckMessage]) -> Option<String> {
+    let error = messages.iter().find(|message| message.severity == ConfigCheckSeverity::Error)?;
     Some(error.text.trim_start_matches("Lua runtime error: ").to_owned())
 }
 

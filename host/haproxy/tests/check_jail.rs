@@ -5,8 +5,8 @@
 use std::{fmt, fs, net::TcpListener, path::PathBuf, sync::LazyLock, thread, time::Duration};
 
 use haptic_haproxy::config_check::{
-    Cancellation, CheckError, CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, Enforcement, Starter,
-    TimeoutCause,
+    Cancellation, ConfigCheckError, ConfigCheckLimits, ConfigCheckMode, ConfigCheckSeverity, ConfigCheckVerdict,
+    ConfigChecker, Enforcement, Starter, TimeoutCause,
 };
 use haptic_haproxy::{
     engine::{self, EngineModule},
@@ -76,8 +76,8 @@ fn lua(script: &str) -> FileSet {
 }
 
 impl Case {
-    fn checker(&self, limits: CheckLimits) -> Checker {
-        Checker::new(binary(self.version), limits).unwrap().with_starter(self.starter.clone())
+    fn checker(&self, limits: ConfigCheckLimits) -> ConfigChecker {
+        ConfigChecker::new(binary(self.version), limits).unwrap().with_starter(self.starter.clone())
     }
 }
 
@@ -91,11 +91,11 @@ impl fmt::Display for Case {
     }
 }
 
-fn check(case: &Case, files: &FileSet) -> CheckVerdict {
-    case.checker(CheckLimits::STANDARD).check(files, CheckMode::Strict, &Cancellation::new()).unwrap()
+fn check(case: &Case, files: &FileSet) -> ConfigCheckVerdict {
+    case.checker(ConfigCheckLimits::STANDARD).check(files, ConfigCheckMode::Strict, &Cancellation::new()).unwrap()
 }
 
-fn texts(verdict: &CheckVerdict) -> String {
+fn texts(verdict: &ConfigCheckVerdict) -> String {
     verdict.messages.iter().map(|message| message.text.as_str()).collect::<Vec<_>>().join("\n")
 }
 
@@ -141,7 +141,7 @@ fn reports_file_and_line_of_errors() {
         let verdict = check(case, &files);
         assert!(!verdict.passed);
         let [message] = verdict.messages.as_slice() else { panic!("{case}: {:?}", verdict.messages) };
-        assert_eq!(message.severity, CheckSeverity::Error);
+        assert_eq!(message.severity, ConfigCheckSeverity::Error);
         assert_eq!(message.file.as_deref(), Some("haproxy.cfg"));
         assert_eq!(message.line, 10);
         assert_eq!(message.text, "unknown keyword 'bogus' in 'frontend' section");
@@ -228,8 +228,8 @@ fn names_never_resolve_and_fail_fast() {
         let error = strict.messages.iter().find(|message| message.text.contains("could not resolve")).unwrap();
         assert_eq!((error.file.as_deref(), error.line), (Some("haproxy.cfg"), 12));
         let tolerant = case
-            .checker(CheckLimits::STANDARD)
-            .check(&files, CheckMode::TolerateUnresolved, &Cancellation::new())
+            .checker(ConfigCheckLimits::STANDARD)
+            .check(&files, ConfigCheckMode::TolerateUnresolved, &Cancellation::new())
             .unwrap();
         assert!(tolerant.passed, "{case}: {:?}", tolerant.messages);
     }
@@ -278,11 +278,12 @@ fn identifies_the_files_a_line_loads_even_if_output_is_redacted() {
 
 #[test]
 fn endless_script_hits_the_timeout() {
-    let limits = CheckLimits { wall: Duration::from_millis(700), ..CheckLimits::STANDARD };
+    let limits = ConfigCheckLimits { wall: Duration::from_millis(700), ..ConfigCheckLimits::STANDARD };
     for case in &cases() {
         let checker = case.checker(limits);
-        let error = checker.check(&lua("while true do end"), CheckMode::Strict, &Cancellation::new()).unwrap_err();
-        assert!(matches!(error, CheckError::TimedOut { cause: TimeoutCause::Lua, .. }), "{case}: {error}");
+        let error =
+            checker.check(&lua("while true do end"), ConfigCheckMode::Strict, &Cancellation::new()).unwrap_err();
+        assert!(matches!(error, ConfigCheckError::TimedOut { cause: TimeoutCause::Lua, .. }), "{case}: {error}");
     }
 }
 
@@ -293,7 +294,7 @@ fn waiting_for_a_busy_cpu_does_not_count_against_the_time_limit() {
     core.set(rustix::thread::sched_getcpu());
     // Child threads and processes inherit this CPU affinity.
     rustix::thread::sched_setaffinity(None, &core).unwrap();
-    let limits = CheckLimits { wall: Duration::from_millis(1_500), ..CheckLimits::STANDARD };
+    let limits = ConfigCheckLimits { wall: Duration::from_millis(1_500), ..ConfigCheckLimits::STANDARD };
     let files = lua("while os.clock() < 0.4 do end");
     let done = Cancellation::new();
     let outcomes = thread::scope(|scope| {
@@ -305,8 +306,9 @@ fn waiting_for_a_busy_cpu_does_not_count_against_the_time_limit() {
             });
         }
         let outcomes = std::panic::catch_unwind(|| {
-            cases_of(NEWEST)
-                .map(|case| case.checker(limits).check(&files, CheckMode::TolerateUnresolved, &Cancellation::new()))
+            cases_of(NEWEST).map(|case| {
+                case.checker(limits).check(&files, ConfigCheckMode::TolerateUnresolved, &Cancellation::new())
+            })
         });
         done.cancel();
         outcomes
@@ -321,10 +323,14 @@ fn a_check_without_lua_that_runs_out_of_time_does_not_blame_lua() {
     let map: String = (0..300_000).map(|number| format!("^host{number}$ app\n")).collect();
     let text = config("", "  use_backend %[req.hdr(host),map_reg(maps/large.map)]\n");
     let files = set(&[("haproxy.cfg", FileKind::Config, &text), ("maps/large.map", FileKind::Map, &map)]);
-    let limits = CheckLimits { wall: Duration::from_millis(50), ..CheckLimits::STANDARD };
-    let error = cases_of(NEWEST)[0].checker(limits).check(&files, CheckMode::Strict, &Cancellation::new()).unwrap_err();
+    let limits = ConfigCheckLimits { wall: Duration::from_millis(50), ..ConfigCheckLimits::STANDARD };
+    let error =
+        cases_of(NEWEST)[0].checker(limits).check(&files, ConfigCheckMode::Strict, &Cancellation::new()).unwrap_err();
     assert!(
-        matches!(error, CheckError::TimedOut { cause: TimeoutCause::Size, .. } | CheckError::Starved { .. }),
+        matches!(
+            error,
+            ConfigCheckError::TimedOut { cause: TimeoutCause::Size, .. } | ConfigCheckError::Starved { .. }
+        ),
         "{error}"
     );
     assert!(!error.to_string().contains("Lua"), "{error}");
@@ -332,33 +338,35 @@ fn a_check_without_lua_that_runs_out_of_time_does_not_blame_lua() {
 
 #[test]
 fn cpu_time_is_bounded() {
-    let limits = CheckLimits { wall: Duration::from_secs(30), cpu: Duration::from_secs(1), ..CheckLimits::STANDARD };
+    let limits =
+        ConfigCheckLimits { wall: Duration::from_secs(30), cpu: Duration::from_secs(1), ..ConfigCheckLimits::STANDARD };
     for case in &cases_of(NEWEST) {
         let checker = case.checker(limits);
-        let error = checker.check(&lua("while true do end"), CheckMode::Strict, &Cancellation::new()).unwrap_err();
-        assert!(matches!(error, CheckError::Killed { signal: 9, .. }), "{error}");
+        let error =
+            checker.check(&lua("while true do end"), ConfigCheckMode::Strict, &Cancellation::new()).unwrap_err();
+        assert!(matches!(error, ConfigCheckError::Killed { signal: 9, .. }), "{error}");
     }
 }
 
 #[test]
 fn memory_is_bounded() {
-    let limits = CheckLimits { memory_bytes: 512 << 20, ..CheckLimits::STANDARD };
+    let limits = ConfigCheckLimits { memory_bytes: 512 << 20, ..ConfigCheckLimits::STANDARD };
     for case in &cases() {
         let checker = case.checker(limits);
         let script = "local t = {}\nfor i = 1, 100 do t[i] = string.rep(tostring(i), 32 * 1024 * 1024) end";
-        let outcome = checker.check(&lua(script), CheckMode::Strict, &Cancellation::new());
+        let outcome = checker.check(&lua(script), ConfigCheckMode::Strict, &Cancellation::new());
         assert!(!outcome.as_ref().is_ok_and(|verdict| verdict.passed), "{case}: {outcome:?}");
-        assert!(!matches!(outcome, Err(CheckError::TimedOut { .. })), "{case}: {outcome:?}");
+        assert!(!matches!(outcome, Err(ConfigCheckError::TimedOut { .. })), "{case}: {outcome:?}");
     }
 }
 
 #[test]
 fn output_is_bounded() {
-    let limits = CheckLimits { output_bytes: 4096, ..CheckLimits::STANDARD };
+    let limits = ConfigCheckLimits { output_bytes: 4096, ..ConfigCheckLimits::STANDARD };
     for case in &cases_of(NEWEST) {
         let checker = case.checker(limits);
         let script = "for i = 1, 20000 do io.stderr:write(string.rep('x', 100), '\\n') end";
-        let verdict = checker.check(&lua(script), CheckMode::Strict, &Cancellation::new()).unwrap();
+        let verdict = checker.check(&lua(script), ConfigCheckMode::Strict, &Cancellation::new()).unwrap();
         assert!(verdict.passed);
         assert!(texts(&verdict).len() <= 4096);
     }
@@ -369,19 +377,20 @@ fn cancelled_check_is_killed_and_never_passes() {
     for case in &cases_of(NEWEST) {
         // No limit ends the script within the runner's timeout, so only the cancellation can.
         let hours = Duration::from_hours(2);
-        let checker = case.checker(CheckLimits { wall: hours, cpu: hours, ..CheckLimits::STANDARD });
+        let checker = case.checker(ConfigCheckLimits { wall: hours, cpu: hours, ..ConfigCheckLimits::STANDARD });
         let cancellation = Cancellation::new();
         let canceller = cancellation.clone();
         let error = thread::scope(|scope| {
-            let running = scope.spawn(|| checker.check(&lua("while true do end"), CheckMode::Strict, &cancellation));
+            let running =
+                scope.spawn(|| checker.check(&lua("while true do end"), ConfigCheckMode::Strict, &cancellation));
             canceller.cancel();
             running.join().unwrap().unwrap_err()
         });
-        assert!(matches!(error, CheckError::Cancelled), "{error}");
+        assert!(matches!(error, ConfigCheckError::Cancelled), "{error}");
 
         let good = set(&[("haproxy.cfg", FileKind::Config, &config("", ""))]);
-        let error = checker.check(&good, CheckMode::Strict, &cancellation).unwrap_err();
-        assert!(matches!(error, CheckError::Cancelled), "{error}");
+        let error = checker.check(&good, ConfigCheckMode::Strict, &cancellation).unwrap_err();
+        assert!(matches!(error, ConfigCheckError::Cancelled), "{error}");
     }
 }
 
@@ -394,23 +403,26 @@ fn set_without_listener_or_configuration_does_not_pass() {
         assert!(texts(&verdict).contains("no listener"), "{case}: {:?}", verdict.messages);
     }
     let error = cases_of(NEWEST)[0]
-        .checker(CheckLimits::STANDARD)
-        .check(&set(&[]), CheckMode::Strict, &Cancellation::new())
+        .checker(ConfigCheckLimits::STANDARD)
+        .check(&set(&[]), ConfigCheckMode::Strict, &Cancellation::new())
         .unwrap_err();
-    assert!(matches!(error, CheckError::NoConfig));
+    assert!(matches!(error, ConfigCheckError::NoConfig));
 }
 
 #[test]
 fn missing_or_broken_helper_is_an_error() {
     let good = set(&[("haproxy.cfg", FileKind::Config, &config("", ""))]);
-    let checker = Checker::new(binary(NEWEST), CheckLimits::STANDARD).unwrap();
+    let checker = ConfigChecker::new(binary(NEWEST), ConfigCheckLimits::STANDARD).unwrap();
     for (program, expected) in
         [("/nowhere/haptic", "No such file"), ("/bin/true", "unexpected output from the check helper process: ``")]
     {
         let starter = Starter::Process { program: program.into(), arguments: Vec::new() };
-        let error =
-            checker.clone().with_starter(starter).check(&good, CheckMode::Strict, &Cancellation::new()).unwrap_err();
-        assert!(matches!(error, CheckError::Spawn { .. }) && error.to_string().contains(expected), "{error}");
+        let error = checker
+            .clone()
+            .with_starter(starter)
+            .check(&good, ConfigCheckMode::Strict, &Cancellation::new())
+            .unwrap_err();
+        assert!(matches!(error, ConfigCheckError::Spawn { .. }) && error.to_string().contains(expected), "{error}");
     }
 }
 
@@ -481,9 +493,14 @@ fn checks_work_without_pidfd_open() {
             assert!(check(case, &set(&[("haproxy.cfg", FileKind::Config, &config("", ""))])).passed, "{case}");
             let rejected = check(case, &set(&[("haproxy.cfg", FileKind::Config, &config("", "  bogus\n"))]));
             assert!(!rejected.passed && texts(&rejected).contains("bogus"), "{case}: {:?}", rejected.messages);
-            let checker = case.checker(CheckLimits { wall: Duration::from_millis(100), ..CheckLimits::STANDARD });
-            let error = checker.check(&lua("while true do end"), CheckMode::Strict, &Cancellation::new()).unwrap_err();
-            assert!(matches!(error, CheckError::TimedOut { .. } | CheckError::Starved { .. }), "{case}: {error}");
+            let checker =
+                case.checker(ConfigCheckLimits { wall: Duration::from_millis(100), ..ConfigCheckLimits::STANDARD });
+            let error =
+                checker.check(&lua("while true do end"), ConfigCheckMode::Strict, &Cancellation::new()).unwrap_err();
+            assert!(
+                matches!(error, ConfigCheckError::TimedOut { .. } | ConfigCheckError::Starved { .. }),
+                "{case}: {error}"
+            );
         }
     });
 }
@@ -513,8 +530,8 @@ fn loads_the_request_engine_and_cannot_change_it() {
     let overwrite = lua("local file = io.open(os.getenv('HAPTIC_REQUEST_ENGINE'), 'r+')\n\
          assert(not (file and file:write('broken') and file:flush()), 'the module was changed')\n");
     for case in &cases() {
-        let checker = case.checker(CheckLimits::STANDARD).with_engine(&ENGINE);
-        let verdict = checker.check(&overwrite, CheckMode::Strict, &Cancellation::new()).unwrap();
+        let checker = case.checker(ConfigCheckLimits::STANDARD).with_engine(&ENGINE);
+        let verdict = checker.check(&overwrite, ConfigCheckMode::Strict, &Cancellation::new()).unwrap();
         assert!(verdict.passed && verdict.jail.landlock.is_enforced(), "{case}: {verdict:?}");
         assert_eq!(check_failure(&checker).unwrap(), None, "{case}");
     }
@@ -524,7 +541,7 @@ fn loads_the_request_engine_and_cannot_change_it() {
 fn reports_why_a_corrupt_request_engine_does_not_load() {
     static CORRUPT: EngineModule = EngineModule::new(&[0; 4096]);
     for case in &cases() {
-        let failure = check_failure(&case.checker(CheckLimits::STANDARD).with_engine(&CORRUPT)).unwrap();
+        let failure = check_failure(&case.checker(ConfigCheckLimits::STANDARD).with_engine(&CORRUPT)).unwrap();
         assert!(failure.as_ref().is_some_and(|it| it.contains("invalid ELF header")), "{case}: {failure:?}");
     }
 }

@@ -61,12 +61,12 @@ pub(crate) struct DoctorOptions {
 /// The results of all checks so far.
 #[derive(Default, Serialize)]
 struct Report {
-    checks: Vec<Check>,
+    checks: Vec<DoctorCheck>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Check {
+struct DoctorCheck {
     topic: &'static str,
     status: Status,
     message: String,
@@ -100,7 +100,7 @@ impl DoctorOptions {
         }
         drop(progress);
         if self.json { output::print_json(&report) } else { self.output.print(&report, || report.text()) }?;
-        Ok(if report.count(Status::Failed) == 0 { ExitCode::SUCCESS } else { ExitCode::from(exit::CHECK_FAILED) })
+        Ok(if report.count(Status::Failed) == 0 { ExitCode::SUCCESS } else { ExitCode::from(exit::NEGATIVE_RESULT) })
     }
 }
 
@@ -116,18 +116,18 @@ fn default_kubeconfig() -> Option<PathBuf> {
 
 impl Report {
     fn ok(&mut self, topic: &'static str, message: impl Into<String>) {
-        self.checks.push(Check { topic, status: Status::Ok, message: message.into(), next_step: None });
+        self.checks.push(DoctorCheck { topic, status: Status::Ok, message: message.into(), next_step: None });
     }
 
     fn warn(&mut self, topic: &'static str, message: impl Into<String>, next_step: impl Into<String>) {
         let next_step = Some(next_step.into());
-        self.checks.push(Check { topic, status: Status::Warning, message: message.into(), next_step });
+        self.checks.push(DoctorCheck { topic, status: Status::Warning, message: message.into(), next_step });
     }
 
     fn fail(&mut self, topic: &'static str, message: impl Into<String>, next_step: impl Into<String>) {
         let next_step = Some(next_step.into());
         let message = failure::without_repeats(&message.into());
-        self.checks.push(Check { topic, status: Status::Failed, message, next_step });
+        self.checks.push(DoctorCheck { topic, status: Status::Failed, message, next_step });
     }
 
     fn count(&self, status: Status) -> usize {

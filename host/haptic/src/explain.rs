@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
 use haptic_command::{
-    failure::{self, CheckFailed},
+    failure::{self, NegativeResult},
     offline::{self, HaproxyChoice, Manifests},
     output::{self, OutputOption},
 };
@@ -61,8 +61,8 @@ impl ExplainOptions {
         let request = RouteQuery::new(host, path).with(method, client, self.header.iter().map(String::as_str))?;
         let binary = self.haproxy.find()?;
         let minor = binary.minor;
-        let loaded = self.manifests.load()?.map_err(CheckFailed::from)?;
-        let (rendered, prepared) = loaded.render(minor)?.map_err(CheckFailed::from)?;
+        let loaded = self.manifests.load()?.map_err(NegativeResult::from)?;
+        let (rendered, prepared) = loaded.render(minor)?.map_err(NegativeResult::from)?;
         let snapshot = prepared.store.snapshot();
         let explained = Explainer {
             rendered: &rendered,

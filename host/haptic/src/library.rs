@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context as _, ensure};
 use clap::Subcommand;
-use haptic_command::{failure::CheckFailed, output::OutputOption};
+use haptic_command::{failure::NegativeResult, output::OutputOption};
 use haptic_pipeline::config::{BUNDLED_LIBRARIES, BundledLibrary, snippet_to_override};
 use haptic_plugin_testing::manifest::check_name;
 use haptic_store::{DirectorySource, LIBRARY_MANIFEST, library_manifest};
@@ -130,8 +130,8 @@ fn pack(directory: &Path, output: OutputOption) -> anyhow::Result<()> {
     let scan = DirectorySource::open([manifest])?.scan();
     let findings = [scan.findings, haptic_pipeline::config::decode_errors(scan.objects.values())].concat();
     let Some(library) = scan.objects.values().next().filter(|_| findings.is_empty()) else {
-        ensure!(!findings.is_empty(), CheckFailed::new(format!("{} has no library", directory.display())));
-        return Err(CheckFailed::from(findings).into());
+        ensure!(!findings.is_empty(), NegativeResult::new(format!("{} has no library", directory.display())));
+        return Err(NegativeResult::from(findings).into());
     };
     let mut packed = library.value();
     // Reading has added a default namespace, which would conflict with `kubectl apply --namespace`.

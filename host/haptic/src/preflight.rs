@@ -6,7 +6,7 @@ use std::{fmt, path::PathBuf, process::ExitCode, time::Duration};
 
 use clap::{ArgGroup, Args};
 use haptic_command::{
-    failure::{self, CheckFailed},
+    failure::{self, NegativeResult},
     ignored_class,
     input::{self, ConfigManifests},
     offline::{self, HaproxyChoice, Loaded},
@@ -79,7 +79,7 @@ impl PreflightOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let (objects, warnings) = self.manifests.read()?;
         let mut candidate =
-            objects.candidate().map_err(|errors| CheckFailed::from(offline::merged(warnings.clone(), errors)))?;
+            objects.candidate().map_err(|errors| NegativeResult::from(offline::merged(warnings.clone(), errors)))?;
         candidate.templates.write_access.installation.standalone = false;
         let (binary, checkers) = self.haproxy.checkers()?;
         let haproxy = binary.minor;
@@ -87,7 +87,7 @@ impl PreflightOptions {
         let loaded = Loaded { objects, candidate, findings: offline::merged(warnings, findings) };
         let prepared = loaded.prepare(&offline::plugin_loader()?);
         let mut prepared =
-            prepared.map_err(|errors| CheckFailed::from(offline::merged(loaded.findings.clone(), errors)))?;
+            prepared.map_err(|errors| NegativeResult::from(offline::merged(loaded.findings.clone(), errors)))?;
         let mut missing = Vec::new();
         let lines = match self.kubeconfig {
             Some(kubeconfig) => {

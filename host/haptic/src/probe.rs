@@ -6,7 +6,7 @@ use anyhow::{Context as _, bail};
 use axum::http::{Request, Uri, header};
 use bytes::Bytes;
 use clap::Args;
-use haptic_command::{failure::CheckFailed, output::OutputOption};
+use haptic_command::{failure::NegativeResult, output::OutputOption};
 use http_body_util::Empty;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -60,7 +60,7 @@ impl ProbeOptions {
                 Err(_) => last = format!("no response within {} s", ATTEMPT_TIMEOUT.as_secs()),
             }
         }
-        Err(CheckFailed::new(format!("{} was not ready within {} s: {last}", self.url, self.within)).into())
+        Err(NegativeResult::new(format!("{} was not ready within {} s: {last}", self.url, self.within)).into())
     }
 
     /// Returns the host and port to connect to.

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use haptic_command::{
-    failure::CheckFailed,
+    failure::NegativeResult,
     input::ConfigManifests,
     offline,
     output::{self, OutputOption},
@@ -44,7 +44,7 @@ impl RbacOptions {
             name: self.name,
             certificates: self.certificates.names()?,
         };
-        let access = Access::of(&objects, names).map_err(CheckFailed::from)?;
+        let access = Access::of(&objects, names).map_err(NegativeResult::from)?;
         self.output.print(&output::list_of(&access.manifests()), || access.yaml())?;
         Ok(ExitCode::SUCCESS)
     }

@@ -13,7 +13,7 @@ use anyhow::Context as _;
 use clap::Args;
 use haptic_command::{
     builtin,
-    failure::CheckFailed,
+    failure::NegativeResult,
     offline::{self, HaproxyChoice, Manifests},
     output::OutputOption,
 };
@@ -59,8 +59,10 @@ impl RenderOptions {
         let minor = binary.minor;
         let adjust =
             |candidate: &mut Candidate| candidate.templates.write_access.installation.standalone = !self.cluster;
-        let rendered =
-            self.manifests.render_with(minor, &|| self.haproxy.engine_failure(), adjust)?.map_err(CheckFailed::from)?;
+        let rendered = self
+            .manifests
+            .render_with(minor, &|| self.haproxy.engine_failure(), adjust)?
+            .map_err(NegativeResult::from)?;
         let code = offline::report(&rendered.findings);
         let (mut result, text) = self.select(&rendered)?;
         result["findings"] = json!(rendered.findings);

@@ -18,10 +18,10 @@ use std::{
 
 use anyhow::Context as _;
 use clap::Subcommand;
-use haptic_haproxy::config_check::{CheckSeverity, Checker, Sandbox, SandboxSpec};
+use haptic_haproxy::config_check::{ConfigCheckSeverity, ConfigChecker, Sandbox, SandboxSpec};
 use haptic_model::Rendered;
 use haptic_pipeline::{
-    config_check::{Cancellation, CheckBudget},
+    config_check::{Cancellation, ConfigCheckBudget},
     validation_tests::request::{Exchange, RequestRunner, RunError, Scenario},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -37,7 +37,7 @@ const OUTPUT: &str = "output.json";
 const MAX_ALERTS: usize = 3;
 
 /// Sends requests through the checker's HAProxy.
-pub(crate) struct SandboxRunner(pub(crate) Checker);
+pub(crate) struct SandboxRunner(pub(crate) ConfigChecker);
 
 /// The hidden commands that the processes in the sandbox run. `directory` holds their input.
 #[derive(Subcommand, Debug)]
@@ -61,7 +61,13 @@ type Output = Result<Vec<Result<Exchange, String>>, RunError>;
 // === impl SandboxRunner ===
 
 impl RequestRunner for SandboxRunner {
-    fn run(&self, rendered: &Rendered, scenario: &Scenario, budget: CheckBudget, cancelled: &Cancellation) -> Output {
+    fn run(
+        &self,
+        rendered: &Rendered,
+        scenario: &Scenario,
+        budget: ConfigCheckBudget,
+        cancelled: &Cancellation,
+    ) -> Output {
         let run = || -> anyhow::Result<Output> {
             let sandbox = Sandbox::new(&self.0.clone().with_limits(budget.limits()), &rendered.files)?;
             let directory = std::path::absolute(sandbox.exchange_directory())?;
@@ -74,7 +80,7 @@ impl RequestRunner for SandboxRunner {
             let (messages, mut check_errors) = host::with_host(rendered, &sandbox.request_socket(), send)?;
             let mut messages = messages?;
             check_errors.truncate(MAX_ALERTS);
-            messages.retain(|message| message.severity == CheckSeverity::Error);
+            messages.retain(|message| message.severity == ConfigCheckSeverity::Error);
             let alerts: Vec<_> = messages.into_iter().take(MAX_ALERTS).map(|message| message.text).collect();
             let output: anyhow::Result<Output> = read(&directory.join(OUTPUT));
             let mut output = output.unwrap_or_else(|error| Err(RunError::Failed(format!("{error:#}"))));

@@ -120,7 +120,7 @@ impl ValidateOptions {
             renderer: prepared.renderer.clone(),
             resources: &prepared.resources,
             plugins: prepared.plugins.clone(),
-            check: &checkers,
+            checker: &checkers,
             requests: match self.requests {
                 RequestMode::Auto => Requests::IfPossible(&runner),
                 RequestMode::Always => Requests::Required(&runner),

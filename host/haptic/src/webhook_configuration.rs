@@ -4,7 +4,7 @@ use std::{fs, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
-use haptic_command::{failure::CheckFailed, input::ConfigManifests, offline, output::OutputOption};
+use haptic_command::{failure::NegativeResult, input::ConfigManifests, offline, output::OutputOption};
 use haptic_controller::cluster::{self, WebhookConfiguration, WebhookNames};
 
 #[derive(Args, Debug)]
@@ -58,7 +58,7 @@ impl WebhookConfigurationOptions {
             },
             ca_bundle,
         };
-        let configuration = WebhookConfiguration::of(&objects, names).map_err(CheckFailed::from)?;
+        let configuration = WebhookConfiguration::of(&objects, names).map_err(NegativeResult::from)?;
         self.output.print(&configuration.manifest(), || configuration.yaml())?;
         Ok(ExitCode::SUCCESS)
     }

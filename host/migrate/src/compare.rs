@@ -80,7 +80,7 @@ impl CompareOptions {
             report.add_note(note);
         }
         output::print(&if self.output.is_json() { report.json()? } else { report.text() });
-        Ok(if report.has_differences() { ExitCode::from(exit::CHECK_FAILED) } else { ExitCode::SUCCESS })
+        Ok(if report.has_differences() { ExitCode::from(exit::NEGATIVE_RESULT) } else { ExitCode::SUCCESS })
     }
 
     async fn read(&self) -> anyhow::Result<MigrationInput> {

@@ -152,7 +152,7 @@ impl ConvertOptions {
                 after.findings.iter().filter(|it| !known.contains(&it.message)).filter_map(about).collect();
             let effects =
                 |form, probes| if form == Form::Ingresses { old.effects(probes) } else { new.effects(probes) };
-            if let Some(requests) = converter.check(&output, &findings, effects)? {
+            if let Some(requests) = converter.compare(&output, &findings, effects)? {
                 document.requests = requests;
                 break output;
             }

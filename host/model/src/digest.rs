@@ -32,7 +32,7 @@ thread_local! {
     static HASHED_BYTES: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Runs `work`, and also returns the number of bytes that it hashed on this thread. Tests guard costs with it.
+/// Runs `work`, and also returns the number of bytes that it hashed on this thread. Tests limit costs with it.
 pub fn count_hashed_bytes<T>(work: impl FnOnce() -> T) -> (T, usize) {
     let before = HASHED_BYTES.get();
     (work(), HASHED_BYTES.get().wrapping_sub(before))

@@ -73,7 +73,7 @@ pub enum AdmissionDecision {
 pub struct Admission {
     compiled: ActiveConfig,
     quarantine: Arc<Quarantine>,
-    check: Arc<dyn ConfigCheck>,
+    checker: Arc<dyn ConfigCheck>,
     clock: WallClock,
     /// Returns the lowest HAProxy version in the fleet.
     haproxy: Box<dyn Fn() -> MinorVersion + Send + Sync>,
@@ -105,13 +105,13 @@ impl Admission {
     pub fn new(
         compiled: ActiveConfig,
         quarantine: Arc<Quarantine>,
-        check: Arc<dyn ConfigCheck>,
+        checker: Arc<dyn ConfigCheck>,
         clock: WallClock,
         haproxy: impl Fn() -> MinorVersion + Send + Sync + 'static,
         fresh: Arc<dyn FreshObjects>,
     ) -> Self {
         let (haproxy, full_check_limit) = (Box::new(haproxy), scope::FULL_CHECK_LIMIT);
-        Self { compiled, quarantine, check, clock, haproxy, fresh, memo: Mutex::default(), full_check_limit }
+        Self { compiled, quarantine, checker, clock, haproxy, fresh, memo: Mutex::default(), full_check_limit }
     }
 
     /// Frees the copy of the memo. Call it regularly: a copy keeps its own output of every unit that has changed since

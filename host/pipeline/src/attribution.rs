@@ -13,7 +13,7 @@ use haptic_render::Renderer;
 use haptic_util::truncate;
 
 use crate::{
-    config_check::CheckMessage,
+    config_check::ConfigCheckMessage,
     quarantine::RejectedUnit,
     redact::{display_line, is_displayable, redacted, withheld},
 };
@@ -45,11 +45,11 @@ pub fn validator_findings(
 }
 
 /// Converts HAProxy's warnings about an accepted output into findings.
-pub fn from_haproxy(messages: &[CheckMessage], rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
+pub fn from_haproxy(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
     messages.iter().map(|message| message_finding(message, Severity::Warning, rendered, renderer).0).collect()
 }
 
-pub fn rejection(messages: &[CheckMessage], rendered: &Rendered, renderer: &Renderer) -> HAProxyRejection {
+pub fn rejection(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer: &Renderer) -> HAProxyRejection {
     let mut rejection = HAProxyRejection::default();
     for message in relevant_messages(messages, rendered) {
         let (finding, rejected) = match crate::attribution::files::owner(&message, rendered) {
@@ -65,7 +65,11 @@ pub fn rejection(messages: &[CheckMessage], rendered: &Rendered, renderer: &Rend
     rejection
 }
 
-fn rejected_line(message: &CheckMessage, rendered: &Rendered, renderer: &Renderer) -> (Finding, Option<RejectedUnit>) {
+fn rejected_line(
+    message: &ConfigCheckMessage,
+    rendered: &Rendered,
+    renderer: &Renderer,
+) -> (Finding, Option<RejectedUnit>) {
     let (mut finding, _) = message_finding(message, Severity::Error, rendered, renderer);
     // The rejection discards the render's warnings, although one about the same template line is the likely cause.
     let is_about_line = |it: &&Finding| it.object.is_none() && it.location.is_some() && it.location == finding.location;
@@ -78,7 +82,7 @@ fn rejected_line(message: &CheckMessage, rendered: &Rendered, renderer: &Rendere
 
 /// Returns the messages that locate an error. Summary lines such as `Fatal errors found in configuration.` are dropped
 /// if any message names a file.
-pub(crate) fn relevant_messages(messages: &[CheckMessage], rendered: &Rendered) -> Vec<CheckMessage> {
+pub(crate) fn relevant_messages(messages: &[ConfigCheckMessage], rendered: &Rendered) -> Vec<ConfigCheckMessage> {
     let named = messages.iter().any(|message| !message.file.is_empty());
     let relevant_messages = messages.iter().filter(|message| !message.file.is_empty() || !named);
     relevant_messages.flat_map(|message| crate::attribution::files::implicated(message, rendered)).collect()
@@ -144,7 +148,7 @@ fn diagnostic_finding(
 }
 
 fn message_finding<'a>(
-    message: &'a CheckMessage,
+    message: &'a ConfigCheckMessage,
     severity: Severity,
     rendered: &'a Rendered,
     renderer: &Renderer,

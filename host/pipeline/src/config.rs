@@ -341,7 +341,7 @@ fn invalid_config(raw: &RawObject, message: String) -> Finding {
 // === impl Candidate ===
 
 impl Candidate {
-    /// Runs the checks that need no compilation or execution.
+    /// Runs the validations that need no compilation or execution.
     pub fn check_basics(&self) -> Vec<Finding> {
         basic::check(self)
     }

@@ -4,39 +4,43 @@ use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
 
 pub use haptic_haproxy::config_check::{Cancellation, NamedFile};
 use haptic_haproxy::{
-    config_check::{CheckError, CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, load_messages},
+    config_check::{
+        ConfigCheckError, ConfigCheckLimits, ConfigCheckMode, ConfigCheckSeverity, ConfigCheckVerdict, ConfigChecker,
+        load_messages,
+    },
     engine_probe,
     process::is_rejection,
 };
 use haptic_model::{FileSet, MinorVersion, Reason, ReasonCode};
 
-/// A guard that cancels the running check when dropped.
+/// A guard that cancels the running configuration check when dropped.
 #[derive(Default)]
 pub struct CancelOnDrop(Cancellation);
 
 /// A checker that runs `haproxy -c` in a fresh jail on every call. It blocks, so call it on a blocking thread.
 pub trait ConfigCheck: Send + Sync {
-    /// Checks a file set. A cancelled check returns [`CheckResult::Unfinished`] and never passes.
-    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult;
+    /// Checks a file set. A cancelled check returns [`ConfigCheckResult::Unfinished`] and never passes.
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> ConfigCheckResult;
 
-    /// Returns why a check cannot load the request engine, with the name of the binary. Only the first call blocks.
+    /// Returns why a configuration check cannot load the request engine, with the name of the binary. Only the first
+    /// call blocks.
     fn engine_failure(&self) -> Option<String> {
         None
     }
 }
 
-/// The parameters of one check.
+/// The parameters of one configuration check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConfigCheckRequest {
     /// The major and minor version of HAProxy to run.
     pub haproxy: MinorVersion,
     pub names: NameResolution,
-    pub budget: CheckBudget,
+    pub budget: ConfigCheckBudget,
 }
 
-/// The resource limits of one check, from `spec.renderGate`.
+/// The resource limits of one configuration check, from `spec.renderGate`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CheckBudget {
+pub struct ConfigCheckBudget {
     /// Limit on both elapsed time, excluding time spent waiting for a CPU, and CPU time in whole seconds. Default: 10
     /// s, plus 1 ms per certificate.
     pub time: Duration,
@@ -53,15 +57,15 @@ pub enum NameResolution {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CheckResult {
+pub enum ConfigCheckResult {
     /// `build` identifies the HAProxy version and build that ran.
     Passed {
         build: String,
-        warnings: Vec<CheckMessage>,
+        warnings: Vec<ConfigCheckMessage>,
     },
     Rejected {
         build: String,
-        messages: Vec<CheckMessage>,
+        messages: Vec<ConfigCheckMessage>,
     },
     /// No HAProxy binary is available for this version.
     Unavailable {
@@ -75,7 +79,7 @@ pub enum CheckResult {
 
 /// One line of HAProxy's output.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CheckMessage {
+pub struct ConfigCheckMessage {
     /// The path within the file set, or empty if unknown.
     pub file: String,
     /// The 1-based line number, or 0 if unknown.
@@ -87,44 +91,44 @@ pub struct CheckMessage {
 
 /// The available HAProxy binaries, one per minor version.
 #[derive(Clone, Debug, Default)]
-pub struct Checkers {
-    by_version: BTreeMap<MinorVersion, Checker>,
+pub struct ConfigCheckers {
+    by_version: BTreeMap<MinorVersion, ConfigChecker>,
     engine_failure: OnceLock<Option<String>>,
 }
 
-// === impl Checkers ===
+// === impl ConfigCheckers ===
 
-impl Checkers {
-    pub fn new(checkers: impl IntoIterator<Item = Checker>) -> Self {
+impl ConfigCheckers {
+    pub fn new(checkers: impl IntoIterator<Item = ConfigChecker>) -> Self {
         let by_version = checkers.into_iter().map(|checker| (checker.minor(), checker)).collect();
         Self { by_version, engine_failure: OnceLock::new() }
     }
 }
 
-impl ConfigCheck for Checkers {
-    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
+impl ConfigCheck for ConfigCheckers {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> ConfigCheckResult {
         let Some(checker) = self.by_version.get(&request.haproxy) else {
             let version = request.haproxy;
             let message =
                 format!("NoCheckerForVersion: no HAProxy {version} binary is available to check the configuration");
-            return CheckResult::Unavailable { reason: Reason::new(ReasonCode::Note, message) };
+            return ConfigCheckResult::Unavailable { reason: Reason::new(ReasonCode::Note, message) };
         };
         let mode = match request.names {
-            NameResolution::Tolerated => CheckMode::TolerateUnresolved,
-            NameResolution::Required => CheckMode::Strict,
+            NameResolution::Tolerated => ConfigCheckMode::TolerateUnresolved,
+            NameResolution::Required => ConfigCheckMode::Strict,
         };
         match checker.clone().with_limits(request.budget.limits()).check(files, mode, cancelled) {
             Ok(verdict) => verdict.into(),
-            Err(error @ CheckError::Script(_)) => {
-                CheckResult::Unavailable { reason: Reason::new(ReasonCode::Note, error.to_string()) }
+            Err(error @ ConfigCheckError::Script(_)) => {
+                ConfigCheckResult::Unavailable { reason: Reason::new(ReasonCode::Note, error.to_string()) }
             }
-            Err(error) => CheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, error.to_string()) },
+            Err(error) => ConfigCheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, error.to_string()) },
         }
     }
 
     fn engine_failure(&self) -> Option<String> {
         // A probe that did not finish says nothing about the module. The load gate reports a check that cannot run.
-        let probe = |checker: &Checker| {
+        let probe = |checker: &ConfigChecker| {
             let reason = engine_probe::check_failure(checker).ok()??;
             Some(format!("`{} -c` cannot load it: {reason}", checker.binary().display()))
         };
@@ -132,55 +136,58 @@ impl ConfigCheck for Checkers {
     }
 }
 
-// === impl CheckBudget ===
+// === impl ConfigCheckBudget ===
 
-impl CheckBudget {
-    pub fn limits(self) -> CheckLimits {
-        CheckLimits { wall: self.time, cpu: self.time, memory_bytes: self.memory, ..CheckLimits::STANDARD }
+impl ConfigCheckBudget {
+    pub fn limits(self) -> ConfigCheckLimits {
+        ConfigCheckLimits { wall: self.time, cpu: self.time, memory_bytes: self.memory, ..ConfigCheckLimits::STANDARD }
     }
 }
 
-impl Default for CheckBudget {
+impl Default for ConfigCheckBudget {
     fn default() -> Self {
-        Self { time: CheckLimits::STANDARD.wall, memory: CheckLimits::STANDARD.memory_bytes }
+        Self { time: ConfigCheckLimits::STANDARD.wall, memory: ConfigCheckLimits::STANDARD.memory_bytes }
     }
 }
 
-// === impl CheckResult ===
+// === impl ConfigCheckResult ===
 
-impl CheckResult {
+impl ConfigCheckResult {
     /// Converts the output with which a pod's HAProxy `build` failed to load `files`. Returns `None` unless that is a
     /// verdict on the files, rather than on the pod's ports, resolver or memory.
     pub fn of_failed_load(build: &str, output: &str, files: &FileSet) -> Option<Self> {
         let messages = load_messages(output, files);
-        let errors = messages.iter().filter(|message| message.severity == CheckSeverity::Error);
-        let messages: Vec<_> = errors.map(CheckMessage::from).collect();
+        let errors = messages.iter().filter(|message| message.severity == ConfigCheckSeverity::Error);
+        let messages: Vec<_> = errors.map(ConfigCheckMessage::from).collect();
         (is_rejection(output) && !messages.is_empty()).then(|| Self::Rejected { build: build.to_owned(), messages })
     }
 }
 
-impl From<&haptic_haproxy::config_check::CheckMessage> for CheckMessage {
-    fn from(message: &haptic_haproxy::config_check::CheckMessage) -> Self {
+impl From<&haptic_haproxy::config_check::ConfigCheckMessage> for ConfigCheckMessage {
+    fn from(message: &haptic_haproxy::config_check::ConfigCheckMessage) -> Self {
         let file = message.file.clone().unwrap_or_default();
         Self { file, line: message.line, text: message.text.clone(), named: message.named.clone() }
     }
 }
 
-impl From<CheckVerdict> for CheckResult {
-    fn from(verdict: CheckVerdict) -> Self {
+impl From<ConfigCheckVerdict> for ConfigCheckResult {
+    fn from(verdict: ConfigCheckVerdict) -> Self {
         let build = verdict.haproxy_version;
         let with_severity = |severity| verdict.messages.iter().filter(move |message| message.severity == severity);
-        let convert = CheckMessage::from;
+        let convert = ConfigCheckMessage::from;
         if verdict.passed {
-            return Self::Passed { build, warnings: with_severity(CheckSeverity::Warning).map(convert).collect() };
+            return Self::Passed {
+                build,
+                warnings: with_severity(ConfigCheckSeverity::Warning).map(convert).collect(),
+            };
         }
-        let mut messages: Vec<_> = with_severity(CheckSeverity::Error).map(convert).collect();
+        let mut messages: Vec<_> = with_severity(ConfigCheckSeverity::Error).map(convert).collect();
         if messages.is_empty() {
             messages = verdict.messages.iter().map(convert).collect();
         }
         if messages.is_empty() {
             let text = "HAProxy rejected the configuration without printing a reason".to_owned();
-            messages.push(CheckMessage { file: String::new(), line: 0, text, named: Vec::new() });
+            messages.push(ConfigCheckMessage { file: String::new(), line: 0, text, named: Vec::new() });
         }
         Self::Rejected { build, messages }
     }

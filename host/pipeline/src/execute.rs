@@ -19,7 +19,9 @@ use tokio::time::Instant;
 
 use crate::{
     attribution::{HAProxyRejection, from_haproxy, rejection, units::rejected_by_validators, validator_findings},
-    config_check::{Cancellation, CheckBudget, CheckResult, ConfigCheck, ConfigCheckRequest, NameResolution},
+    config_check::{
+        Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult, NameResolution,
+    },
     quarantine::{Exclusions, RejectedUnit},
     request_checks::without_checks,
 };
@@ -93,7 +95,7 @@ pub struct Pipeline {
     pub renderer: Arc<Renderer>,
     pub validators: Arc<dyn OutputValidators>,
     /// The resource limits for checking its output.
-    pub check: CheckBudget,
+    pub check_budget: ConfigCheckBudget,
 }
 
 // === impl Pipeline ===
@@ -115,16 +117,16 @@ impl Pipeline {
         &self,
         snapshot: &Arc<Snapshot>,
         haproxy: MinorVersion,
-        check: &dyn ConfigCheck,
+        checker: &dyn ConfigCheck,
         now: Now,
         memo: &mut Memo,
         cancelled: &Cancellation,
     ) -> Result<Output, PipelineError> {
-        let request = ConfigCheckRequest { haproxy, names: NameResolution::Required, budget: self.check };
+        let request = ConfigCheckRequest { haproxy, names: NameResolution::Required, budget: self.check_budget };
         let mut semantic = Duration::ZERO;
         let mut output = self.run(snapshot, haproxy, Exclusions::default(), memo, now, |rendered| {
             let started = Instant::now();
-            let result = check.check(&rendered.files, request, cancelled);
+            let result = checker.check(&rendered.files, request, cancelled);
             semantic += started.elapsed();
             self.semantic(unless_cancelled(result, cancelled), rendered)
         })?;
@@ -170,19 +172,19 @@ impl Pipeline {
         }
     }
 
-    fn semantic(&self, result: CheckResult, rendered: &Rendered) -> Result<Vec<Finding>, Rejection> {
+    fn semantic(&self, result: ConfigCheckResult, rendered: &Rendered) -> Result<Vec<Finding>, Rejection> {
         let no_verdict = |message: String, hint| HAProxyRejection {
             findings: vec![Finding::error(FindingCode::ConfigInvalid, message).hint(hint)],
             units: Vec::new(),
         };
         let HAProxyRejection { findings, units } = match result {
-            CheckResult::Passed { warnings, .. } => return Ok(from_haproxy(&warnings, rendered, &self.renderer)),
-            CheckResult::Rejected { messages, .. } => rejection(&messages, rendered, &self.renderer),
-            CheckResult::Unfinished { reason } => no_verdict(
+            ConfigCheckResult::Passed { warnings, .. } => return Ok(from_haproxy(&warnings, rendered, &self.renderer)),
+            ConfigCheckResult::Rejected { messages, .. } => rejection(&messages, rendered, &self.renderer),
+            ConfigCheckResult::Unfinished { reason } => no_verdict(
                 reason.message,
                 "check that renderGate.timeout and renderGate.memory are high enough for this configuration",
             ),
-            CheckResult::Unavailable { reason } => {
+            ConfigCheckResult::Unavailable { reason } => {
                 no_verdict(reason.message, "install that version of HAProxy, or specify its path with --haproxy")
             }
         };
@@ -298,12 +300,12 @@ impl fmt::Display for Phase {
     }
 }
 
-/// Discards the result of a cancelled check, even if `haproxy -c` had already exited successfully.
-fn unless_cancelled(result: CheckResult, cancelled: &Cancellation) -> CheckResult {
+/// Discards the result of a cancelled configuration check, even if `haproxy -c` had already exited successfully.
+fn unless_cancelled(result: ConfigCheckResult, cancelled: &Cancellation) -> ConfigCheckResult {
     if !cancelled.is_cancelled() {
         return result;
     }
-    CheckResult::Unfinished {
+    ConfigCheckResult::Unfinished {
         reason: haptic_model::Reason::new(haptic_model::ReasonCode::Note, "the check was cancelled"),
     }
 }

@@ -1,4 +1,4 @@
-//! The load gate: the checks that a configuration candidate must pass before it becomes active.
+//! The load gate: the validation that a configuration candidate must pass before it becomes active.
 //!
 //! A [`ConfigValidationRequest`] goes to the Basic, Template, JSONPath and validationTests validators by scatter-gather
 //! on the event bus, so one attempt reports every error. A candidate that passes then goes through strict validation
@@ -37,7 +37,7 @@ const MAX_REPORTED: usize = 5;
 pub struct ConfigValidationRequest {
     pub candidate: Candidate,
     plugins: Arc<PluginSet>,
-    check: Arc<dyn ConfigCheck>,
+    checker: Arc<dyn ConfigCheck>,
     haproxy: MinorVersion,
     now: Now,
     cancelled: Cancellation,
@@ -97,15 +97,15 @@ impl ValidatedConfig {
     ) -> Result<AcceptedConfig, Vec<Finding>> {
         let candidate = &request.candidate;
         let located = |findings| candidate.sources.all_in_manifests(findings);
-        let check = candidate.settings.check;
-        let pipeline = Pipeline { renderer: self.renderer, validators: self.plugins.clone(), check };
+        let check_budget = candidate.settings.check_budget;
+        let pipeline = Pipeline { renderer: self.renderer, validators: self.plugins.clone(), check_budget };
         // Keep the memo of this render, so that the first render after activation is warm.
         let mut memo = active.map_or_else(Memo::default, |active| active.compiled.memo.lock().for_successor());
         let review = ContentReview {
             pipeline: &pipeline,
             sources: &candidate.http_sources,
             haproxy: request.haproxy,
-            check: Some(&*request.check),
+            checker: Some(&*request.checker),
             now: request.now,
             cancelled: &request.cancelled,
         };
@@ -113,7 +113,7 @@ impl ValidatedConfig {
         review.load(&mut store, inherited.as_ref(), &mut memo);
         let snapshot = store.snapshot();
         let strict_output = pipeline
-            .execute_strict(&snapshot, request.haproxy, &*request.check, request.now, &mut memo, &request.cancelled)
+            .execute_strict(&snapshot, request.haproxy, &*request.checker, request.now, &mut memo, &request.cancelled)
             .map_err(|error| located(error.findings))?;
         let dropped_objects = dropped_objects(&strict_output, active, request.now);
         if !dropped_objects.is_empty() {
@@ -215,7 +215,7 @@ impl ConfigValidationRequest {
         Arc::new(Self {
             candidate,
             plugins,
-            check: gate.check.clone(),
+            checker: gate.checker.clone(),
             haproxy: gate.haproxy,
             now: gate.clock.now(),
             cancelled,

@@ -27,7 +27,7 @@ const ID_DIGITS: usize = 16;
 /// The size of the settings and Secrets of one check. Every pod stores a copy of them for each check.
 const MAX_INPUT_BYTES: usize = 64 << 10;
 
-/// The checks of one configuration: the native ones and those of its plugins.
+/// The checks of one configuration: the built-in ones and those of its plugins.
 #[derive(Default)]
 pub(crate) struct CheckCatalog {
     plugins: BTreeMap<Arc<str>, Result<RequestPlugin, PluginReason>>,

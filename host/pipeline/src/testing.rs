@@ -22,7 +22,7 @@ use crate::{
     clock::WallClock,
     compiled::CompiledConfig,
     config::{Candidate, ConfigObjects},
-    config_check::{Cancellation, CheckMessage, CheckResult, ConfigCheck, ConfigCheckRequest},
+    config_check::{Cancellation, ConfigCheck, ConfigCheckMessage, ConfigCheckRequest, ConfigCheckResult},
     execute::Pipeline,
     http::FirstFetches,
     load_gate::LoadContext,
@@ -43,7 +43,7 @@ pub fn compile_candidate(candidate: &Candidate) -> CompiledConfig {
         pipeline: Pipeline {
             renderer: Arc::new(renderer),
             validators: plugins.clone(),
-            check: candidate.settings.check,
+            check_budget: candidate.settings.check_budget,
         },
         plugins,
         memo: Mutex::new(Memo::default()),
@@ -76,29 +76,29 @@ pub fn raw(value: &Value) -> Arc<RawObject> {
 }
 
 /// A checker that returns scripted results in order and repeats the last one.
-pub struct ScriptedCheck(Mutex<VecDeque<CheckResult>>);
+pub struct ScriptedChecker(Mutex<VecDeque<ConfigCheckResult>>);
 
-impl ScriptedCheck {
-    pub fn new(results: impl IntoIterator<Item = CheckResult>) -> Arc<Self> {
+impl ScriptedChecker {
+    pub fn new(results: impl IntoIterator<Item = ConfigCheckResult>) -> Arc<Self> {
         Arc::new(Self(Mutex::new(results.into_iter().collect())))
     }
 }
 
-impl ConfigCheck for ScriptedCheck {
-    fn check(&self, _: &FileSet, _: ConfigCheckRequest, _: &Cancellation) -> CheckResult {
+impl ConfigCheck for ScriptedChecker {
+    fn check(&self, _: &FileSet, _: ConfigCheckRequest, _: &Cancellation) -> ConfigCheckResult {
         let mut results = self.0.lock();
         if results.len() > 1 { results.pop_front().unwrap() } else { results[0].clone() }
     }
 }
 
-pub fn passed() -> CheckResult {
-    CheckResult::Passed { build: "3.2.26".to_owned(), warnings: Vec::new() }
+pub fn passed() -> ConfigCheckResult {
+    ConfigCheckResult::Passed { build: "3.2.26".to_owned(), warnings: Vec::new() }
 }
 
-pub fn rejected_at(line: u32) -> CheckResult {
+pub fn rejected_at(line: u32) -> ConfigCheckResult {
     let text = "unknown keyword `bogus`".to_owned();
-    let message = CheckMessage { file: CONFIG_PATH.to_owned(), line, text, named: Vec::new() };
-    CheckResult::Rejected { build: "3.2.26".to_owned(), messages: vec![message] }
+    let message = ConfigCheckMessage { file: CONFIG_PATH.to_owned(), line, text, named: Vec::new() };
+    ConfigCheckResult::Rejected { build: "3.2.26".to_owned(), messages: vec![message] }
 }
 
 /// Returns a render whose only file is a configuration with this text. Equal texts give equal plans.
@@ -168,7 +168,7 @@ pub fn passing_gate() -> LoadContext {
     let fetcher = Fetcher::new(Transport::new(Limits::default()).unwrap(), None);
     let modules = Modules::new(fetcher, FetchBackoff::default());
     LoadContext {
-        check: ScriptedCheck::new([passed()]),
+        checker: ScriptedChecker::new([passed()]),
         loader: PluginLoader::new(Arc::new(PluginHost::new(None).unwrap()), BTreeMap::new(), modules),
         haproxy: MinorVersion::new(3, 2),
         clock: WallClock::fixed(0),

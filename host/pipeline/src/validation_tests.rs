@@ -44,7 +44,7 @@ pub struct TestRun<'a> {
     pub renderer: Arc<Renderer>,
     pub resources: &'a [WatchedResource],
     pub plugins: Arc<PluginSet>,
-    pub check: &'a dyn ConfigCheck,
+    pub checker: &'a dyn ConfigCheck,
     pub requests: Requests<'a>,
     pub haproxy: MinorVersion,
     pub now: Now,

@@ -1,4 +1,4 @@
-//! Compiles a component to a native image.
+//! Compiles a component to an image of machine code.
 //!
 //! The cost of compilation depends on untrusted input, and it cannot be interrupted. The controller therefore compiles
 //! in a child process ([`CompilerProcess`]) that has resource limits and receives only the module. The compiler's

@@ -1,7 +1,7 @@
-//! Test cases written by the plugin author, in the format that the SDK's native tests also use.
+//! Test cases written by the plugin author, in the format that the SDK's unit tests also use.
 //!
 //! Each directory under `cases/` holds a `case.json` (with its rendered files under `files/`), a protocol v1
-//! `transcript.json`, or both. Defaults match the native tests: the config is `{}` and `now` is 0.
+//! `transcript.json`, or both. Defaults match the unit tests: the config is `{}` and `now` is 0.
 
 mod expected;
 mod requests;

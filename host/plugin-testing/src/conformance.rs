@@ -1,6 +1,6 @@
 //! Conformance checks of the plugin contract.
 //!
-//! A check is a named function from a [`Context`] to an outcome with a message. [`CHECKS`] lists them.
+//! A check is a named function from a [`Context`] to an outcome with a message. [`CONFORMANCE_CHECKS`] lists them.
 //! `docs/plugins/testing.md` explains each one, and a test keeps the two in sync.
 
 mod answers;
@@ -23,17 +23,17 @@ pub(crate) use mutate::filled;
 use crate::{
     Thoroughness,
     probe::{self, Base, Probe},
-    report::{CaseCost, CheckOutcome},
+    report::{CaseCost, TestOutcome},
     sample::{self, FilterSample, RequestSample, Sample},
 };
 
-/// A named check.
-pub struct Check {
+/// A named conformance check.
+pub struct ConformanceCheck {
     pub name: &'static str,
     /// The property that the check verifies.
     pub claim: &'static str,
     applies: Applies,
-    run: fn(&Context<'_>) -> CheckOutcome,
+    run: fn(&Context<'_>) -> TestOutcome,
 }
 
 /// The plugins that a check applies to.
@@ -74,207 +74,227 @@ struct Ready {
 }
 
 /// All checks, in the order in which they run.
-pub const CHECKS: &[Check] = &[
-    Check::new(
+pub const CONFORMANCE_CHECKS: &[ConformanceCheck] = &[
+    ConformanceCheck::new(
         "loads",
         "The component compiles, links, starts and accepts its config.",
         Applies::Module,
         module::loads,
     ),
-    Check::new("imports", "The component imports only allowed interfaces.", Applies::Module, module::imports),
-    Check::new(
+    ConformanceCheck::new(
+        "imports",
+        "The component imports only allowed interfaces.",
+        Applies::Module,
+        module::imports,
+    ),
+    ConformanceCheck::new(
         "generation",
         "The component targets a supported generation of `haptic:plugin`.",
         Applies::Module,
         module::generation,
     ),
-    Check::new("cases", "Every exported contract has a test case.", Applies::Plugin, module::cases),
-    Check::new(
+    ConformanceCheck::new("cases", "Every exported contract has a test case.", Applies::Plugin, module::cases),
+    ConformanceCheck::new(
         "config-unknown-field",
         "An unknown config field is rejected.",
         Applies::RenderTime,
         config::unknown_field,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "config-wrong-types",
         "Config values of the wrong type are rejected without a trap.",
         Applies::RenderTime,
         config::wrong_types,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "verdict",
         "The verdict matches the reported errors and warnings.",
         Applies::Validator,
         answers::verdict,
     ),
-    Check::new("positions", "Every finding points into a file of the request.", Applies::Validator, answers::positions),
-    Check::new("messages", "Every message is non-empty, printable text.", Applies::Validator, answers::messages),
-    Check::new(
+    ConformanceCheck::new(
+        "positions",
+        "Every finding points into a file of the request.",
+        Applies::Validator,
+        answers::positions,
+    ),
+    ConformanceCheck::new(
+        "messages",
+        "Every message is non-empty, printable text.",
+        Applies::Validator,
+        answers::messages,
+    ),
+    ConformanceCheck::new(
         "repeat",
         "The same request produces the same report, in this host and in another.",
         Applies::Validator,
         answers::repeat,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "order",
         "Earlier requests and other configs do not affect a report.",
         Applies::Validator,
         answers::order,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "parallel",
         "Concurrent calls produce the same reports as sequential calls.",
         Applies::Validator,
         answers::parallel,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "clock",
         "The request's `now` is the only clock, and any value of it is handled.",
         Applies::Validator,
         answers::clock,
     ),
-    Check::new("empty-input", "An empty file is handled.", Applies::Validator, inputs::empty),
-    Check::new("one-byte", "A one-byte file is handled.", Applies::Validator, inputs::one_byte),
-    Check::new("not-utf8", "A file that is not UTF-8 is handled.", Applies::Validator, inputs::not_utf8),
-    Check::new(
+    ConformanceCheck::new("empty-input", "An empty file is handled.", Applies::Validator, inputs::empty),
+    ConformanceCheck::new("one-byte", "A one-byte file is handled.", Applies::Validator, inputs::one_byte),
+    ConformanceCheck::new("not-utf8", "A file that is not UTF-8 is handled.", Applies::Validator, inputs::not_utf8),
+    ConformanceCheck::new(
         "control-characters",
         "NUL and control characters are handled.",
         Applies::Validator,
         inputs::control_characters,
     ),
-    Check::new("long-line", "A very long line is handled.", Applies::Validator, inputs::long_line),
-    Check::new("truncated", "A truncated file is handled.", Applies::Validator, inputs::truncated),
-    Check::new("bit-flips", "A file with flipped bits is handled.", Applies::Validator, inputs::bit_flips),
-    Check::new("line-ends", "Other line endings are handled.", Applies::Validator, inputs::line_ends),
-    Check::new("duplicated", "Duplicated content is handled.", Applies::Validator, inputs::duplicated),
-    Check::new(
+    ConformanceCheck::new("long-line", "A very long line is handled.", Applies::Validator, inputs::long_line),
+    ConformanceCheck::new("truncated", "A truncated file is handled.", Applies::Validator, inputs::truncated),
+    ConformanceCheck::new("bit-flips", "A file with flipped bits is handled.", Applies::Validator, inputs::bit_flips),
+    ConformanceCheck::new("line-ends", "Other line endings are handled.", Applies::Validator, inputs::line_ends),
+    ConformanceCheck::new("duplicated", "Duplicated content is handled.", Applies::Validator, inputs::duplicated),
+    ConformanceCheck::new(
         "data-files-absent",
         "A request without its data files is handled.",
         Applies::Validator,
         inputs::data_files_absent,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "huge-input",
         "Input at the size limit is handled, or stopped by a named limit.",
         Applies::Validator,
         limits::huge_input,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "over-input-limit",
         "Input over the size limit is never treated as fully read.",
         Applies::Validator,
         limits::over_input_limit,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "cancellation",
         "A call that exceeds its deadline is stopped, and the next call is unaffected.",
         Applies::Validator,
         limits::cancellation,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "filter-declarations",
         "Every filter has a valid name and documentation.",
         Applies::Filters,
         filters::declarations,
     ),
-    Check::new("filter-purity", "A filter's result depends only on its arguments.", Applies::Filters, filters::purity),
-    Check::new(
+    ConformanceCheck::new(
+        "filter-purity",
+        "A filter's result depends only on its arguments.",
+        Applies::Filters,
+        filters::purity,
+    ),
+    ConformanceCheck::new(
         "filter-unknown-name",
         "A call to an undeclared filter is rejected.",
         Applies::Filters,
         filters::unknown_name,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "filter-arguments",
         "Arguments of the wrong type or number are rejected without failing the render.",
         Applies::Filters,
         filters::arguments,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "filter-not-json",
         "An argument that is not JSON never causes a trap.",
         Applies::Filters,
         filters::not_json,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "filter-deep-json",
         "Deeply nested and large arguments never cause a trap.",
         Applies::Filters,
         filters::deep_json,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "request-configure",
         "The handler accepts the settings of a case, also without its grants.",
         Applies::Handler,
         requests::configure,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "request-unknown-field",
         "An unknown field in the config or the settings is rejected.",
         Applies::ConfiguredHandler,
         requests::unknown_field,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "request-wrong-types",
         "Config and settings of the wrong type are rejected without a trap.",
         Applies::ConfiguredHandler,
         requests::wrong_types,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "request-targets",
         "Unusual methods, targets, hosts and clients are handled.",
         Applies::ConfiguredHandler,
         requests::targets,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "request-headers",
         "Missing, repeated and malformed headers are handled.",
         Applies::ConfiguredHandler,
         requests::headers,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "request-bodies",
         "Malformed and incomplete bodies are handled.",
         Applies::ConfiguredHandler,
         requests::bodies,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "request-claims",
         "Missing claims and claims of any type are handled.",
         Applies::ConfiguredHandler,
         requests::claims,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "request-responses",
         "Any status, malformed response headers and a missing context are handled.",
         Applies::ConfiguredHandler,
         requests::responses,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "request-grants",
         "A missing Secret or data file, a full state and a failing HTTP call are handled.",
         Applies::ConfiguredHandler,
         requests::grants,
     ),
-    Check::new(
+    ConformanceCheck::new(
         "request-state",
         "Earlier requests do not affect a decision.",
         Applies::ConfiguredHandler,
         requests::state,
     ),
-    Check::new("request-leak", "An instance stops growing.", Applies::ConfiguredHandler, requests::leak),
-    Check::new("time", "Every case finishes well within the timeout.", Applies::Plugin, limits::time),
-    Check::new("memory", "Every case stays well within the memory limit.", Applies::Plugin, limits::memory),
+    ConformanceCheck::new("request-leak", "An instance stops growing.", Applies::ConfiguredHandler, requests::leak),
+    ConformanceCheck::new("time", "Every case finishes well within the timeout.", Applies::Plugin, limits::time),
+    ConformanceCheck::new("memory", "Every case stays well within the memory limit.", Applies::Plugin, limits::memory),
 ];
 
-// === impl Check ===
+// === impl ConformanceCheck ===
 
-impl Check {
+impl ConformanceCheck {
     const fn new(
         name: &'static str,
         claim: &'static str,
         applies: Applies,
-        run: fn(&Context<'_>) -> CheckOutcome,
+        run: fn(&Context<'_>) -> TestOutcome,
     ) -> Self {
         Self { name, claim, applies, run }
     }
@@ -289,24 +309,24 @@ impl Check {
         }
     }
 
-    pub(crate) fn run(&self, ctx: &Context<'_>) -> CheckOutcome {
+    pub(crate) fn run(&self, ctx: &Context<'_>) -> TestOutcome {
         let contracts = ctx.probe.contracts();
         let filters = contracts.contains(&Contract::TemplateFilter);
         let validator = contracts.iter().any(|contract| contract.is_validator());
         let handler = contracts.contains(&Contract::Request);
         match (self.applies, &ctx.loaded) {
             (Applies::Module, _) => (self.run)(ctx),
-            (_, Err(_)) => CheckOutcome::skip("the plugin failed to load"),
-            (Applies::Validator, _) if !validator => CheckOutcome::skip("the plugin exports no validator"),
-            (Applies::Filters, _) if !filters => CheckOutcome::skip("the plugin exports no filters"),
+            (_, Err(_)) => TestOutcome::skip("the plugin failed to load"),
+            (Applies::Validator, _) if !validator => TestOutcome::skip("the plugin exports no validator"),
+            (Applies::Filters, _) if !filters => TestOutcome::skip("the plugin exports no filters"),
             (Applies::RenderTime, _) if !validator && !filters => {
-                CheckOutcome::skip("the plugin exports no validator and no filters")
+                TestOutcome::skip("the plugin exports no validator and no filters")
             }
             (Applies::Handler | Applies::ConfiguredHandler, _) if !handler => {
-                CheckOutcome::skip("the plugin exports no request handler")
+                TestOutcome::skip("the plugin exports no request handler")
             }
             (Applies::ConfiguredHandler, Ok(Ready { requests: Err(_), .. })) => {
-                CheckOutcome::skip("the plugin accepts the settings of no case")
+                TestOutcome::skip("the plugin accepts the settings of no case")
             }
             _ => (self.run)(ctx),
         }
@@ -386,13 +406,13 @@ fn first_of(problems: &[String]) -> String {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::CHECKS;
+    use super::CONFORMANCE_CHECKS;
 
     #[test]
     fn names_are_unique_and_claims_are_sentences() {
-        let names: BTreeSet<_> = CHECKS.iter().map(|check| check.name).collect();
-        assert_eq!(names.len(), CHECKS.len());
-        for check in CHECKS {
+        let names: BTreeSet<_> = CONFORMANCE_CHECKS.iter().map(|check| check.name).collect();
+        assert_eq!(names.len(), CONFORMANCE_CHECKS.len());
+        for check in CONFORMANCE_CHECKS {
             assert!(
                 check.claim.ends_with('.')
                     && check.name.bytes().all(|b| b.is_ascii_lowercase() || b == b'-' || b == b'8')
@@ -405,9 +425,9 @@ mod tests {
         let text = include_str!("../../../docs/plugins/testing.md");
         let documented: BTreeSet<_> =
             text.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |").map(|(name, _)| name)).collect();
-        let names: BTreeSet<_> = CHECKS.iter().map(|check| check.name).collect();
+        let names: BTreeSet<_> = CONFORMANCE_CHECKS.iter().map(|check| check.name).collect();
         assert_eq!(documented, names);
-        for check in CHECKS {
+        for check in CONFORMANCE_CHECKS {
             assert!(
                 text.contains(check.claim),
                 "docs/plugins/testing.md lacks the claim of `{}`: {}",

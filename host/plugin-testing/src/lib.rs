@@ -1,7 +1,7 @@
 //! Test tools for plugin authors: cases, conformance checks and benchmarks.
 //!
 //! A [`Project`] is a directory with a manifest, a component and cases. [`run()`] runs the author's cases and the
-//! conformance [`CHECKS`] and returns a [`Report`]. [`bench()`] benchmarks the plugin.
+//! conformance [`CONFORMANCE_CHECKS`] and returns a [`Report`]. [`bench()`] benchmarks the plugin.
 //! The `haptic plugin` commands call this crate and handle building and pushing themselves.
 //!
 //! ```text
@@ -27,8 +27,8 @@ mod sample;
 
 pub use bench::{BenchError, BenchOptions, Cost, Costs, bench};
 pub use case::{Case, CaseError, UnreadableCase};
-pub use conformance::{CHECKS, Check};
+pub use conformance::{CONFORMANCE_CHECKS, ConformanceCheck};
 pub use output::{OutputError, junit, text};
 pub use project::{Project, ProjectError};
-pub use report::{CaseCost, CheckResult, Group, ModuleFacts, Report, Status, Summary};
+pub use report::{CaseCost, Group, ModuleFacts, PluginTestResult, Report, Status, Summary};
 pub use run::{Options, RunError, Thoroughness, run};

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use quick_junit::{NonSuccessKind, SerializeError, TestCase, TestCaseStatus, TestSuite};
 use thiserror::Error;
 
-use crate::report::{CaseCost, CheckResult, Group, ModuleFacts, Report, Status, Summary};
+use crate::report::{CaseCost, Group, ModuleFacts, PluginTestResult, Report, Status, Summary};
 
 /// An error serializing a report.
 #[derive(Debug, Error)]
@@ -26,7 +26,7 @@ pub fn text(report: &Report) -> String {
         }
         let _ = writeln!(text, "\n{title}");
         let width = results.iter().map(|result| result.name.chars().count()).max().unwrap_or(0);
-        for CheckResult { name, status, says, .. } in results {
+        for PluginTestResult { name, status, says, .. } in results {
             let mut lines = says.lines();
             let _ = writeln!(text, "  {}  {name:<width$}  {}", mark(*status), lines.next().unwrap_or_default());
             for line in lines {
@@ -89,7 +89,7 @@ fn mark(status: Status) -> &'static str {
     }
 }
 
-fn status(result: &CheckResult) -> TestCaseStatus {
+fn status(result: &PluginTestResult) -> TestCaseStatus {
     let mut status = match result.status {
         Status::Passed | Status::Warned => return TestCaseStatus::success(),
         Status::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     fn report() -> Report {
-        let result = |group, name: &str, status, says: &str| CheckResult {
+        let result = |group, name: &str, status, says: &str| PluginTestResult {
             group,
             name: name.to_owned(),
             status,

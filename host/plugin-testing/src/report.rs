@@ -16,7 +16,7 @@ pub struct Report {
     pub module: Option<ModuleFacts>,
     pub summary: Summary,
     /// The author's cases, then the checks.
-    pub results: Vec<CheckResult>,
+    pub results: Vec<PluginTestResult>,
     /// One row per case. Empty if the plugin fails to load.
     pub costs: Vec<CaseCost>,
     /// Whether a case failed because its file could not be read or written.
@@ -47,7 +47,7 @@ pub struct Summary {
 /// The result of one case or check.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct CheckResult {
+pub struct PluginTestResult {
     pub group: Group,
     pub name: String,
     pub status: Status,
@@ -93,7 +93,7 @@ pub struct CaseCost {
 
 /// The status and message of a case or check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct CheckOutcome {
+pub(crate) struct TestOutcome {
     pub(crate) status: Status,
     pub(crate) says: String,
 }
@@ -124,7 +124,7 @@ impl From<&Inspection> for ModuleFacts {
 // === impl Summary ===
 
 impl Summary {
-    pub(crate) fn of(results: &[CheckResult]) -> Self {
+    pub(crate) fn of(results: &[PluginTestResult]) -> Self {
         let count = |status| results.iter().filter(|result| result.status == status).count();
         Self {
             passed: count(Status::Passed),
@@ -135,9 +135,9 @@ impl Summary {
     }
 }
 
-// === impl CheckOutcome ===
+// === impl TestOutcome ===
 
-impl CheckOutcome {
+impl TestOutcome {
     pub(crate) fn pass(says: impl Into<String>) -> Self {
         Self { status: Status::Passed, says: says.into() }
     }

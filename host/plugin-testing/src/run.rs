@@ -7,11 +7,11 @@ use haptic_util::ErrorChain;
 use thiserror::Error;
 
 use crate::{
-    CHECKS, Project,
+    CONFORMANCE_CHECKS, Project,
     case::{Expectations, UnreadableCase},
     conformance::Context,
     probe::{self, Probe},
-    report::{CheckOutcome, CheckResult, Group, ModuleFacts, Report, Summary},
+    report::{Group, ModuleFacts, PluginTestResult, Report, Summary, TestOutcome},
 };
 
 /// Options for [`run()`].
@@ -51,7 +51,7 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
     let chosen = |name: &str| options.filter.as_ref().is_none_or(|filter| name.contains(filter.as_str()));
     let cases: Vec<_> = project.cases.iter().filter(|case| chosen(&case.name)).collect();
     let unreadable: Vec<_> = project.unreadable_cases.iter().filter(|case| chosen(&case.name)).collect();
-    let mut checks: Vec<_> = CHECKS.iter().filter(|check| !options.bless && chosen(check.name)).collect();
+    let mut checks: Vec<_> = CONFORMANCE_CHECKS.iter().filter(|check| !options.bless && chosen(check.name)).collect();
     if let Some(filter) = &options.filter
         && cases.is_empty()
         && unreadable.is_empty()
@@ -59,7 +59,7 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
     {
         let names = project.cases.iter().map(|case| &case.name);
         let cases = haptic_util::join(names.chain(project.unreadable_cases.iter().map(|case| &case.name)), ", ");
-        let checks = haptic_util::join(CHECKS.iter().map(|check| check.name), ", ");
+        let checks = haptic_util::join(CONFORMANCE_CHECKS.iter().map(|check| check.name), ", ");
         return Err(RunError::NothingToRun { filter: filter.clone(), cases, checks });
     }
     let bytes =
@@ -68,7 +68,7 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
     let mut has_file_errors = !unreadable.is_empty();
     let mut results = Vec::new();
     for UnreadableCase { name, error } in unreadable {
-        results.push(result(Group::Case, name, CheckOutcome::fail(error), Duration::ZERO));
+        results.push(result(Group::Case, name, TestOutcome::fail(error), Duration::ZERO));
     }
     let mut costs = Vec::new();
     let expectations = if options.bless { Expectations::Write } else { Expectations::Compare };
@@ -81,7 +81,7 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
             }
             Err(error) => {
                 has_file_errors = true;
-                CheckOutcome::fail(ErrorChain(&error).to_string())
+                TestOutcome::fail(ErrorChain(&error).to_string())
             }
         };
         results.push(result(Group::Case, &case.name, outcome, elapsed));
@@ -109,6 +109,6 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
     })
 }
 
-fn result(group: Group, name: &str, CheckOutcome { status, says }: CheckOutcome, elapsed: Duration) -> CheckResult {
-    CheckResult { group, name: name.to_owned(), status, says, elapsed }
+fn result(group: Group, name: &str, TestOutcome { status, says }: TestOutcome, elapsed: Duration) -> PluginTestResult {
+    PluginTestResult { group, name: name.to_owned(), status, says, elapsed }
 }

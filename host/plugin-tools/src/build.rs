@@ -17,7 +17,7 @@ use clap::{Args, ValueEnum};
 use haptic_api::PluginModule;
 use haptic_command::{
     exit,
-    failure::{self, CheckFailed},
+    failure::{self, NegativeResult},
     output::{self, OutputOption},
 };
 use haptic_plugin_testing::manifest::{Language, MANIFEST};
@@ -86,11 +86,11 @@ impl BuildOptions {
             Language::JavaScript => javascript::build(&dir, &tools()?, &grants)?,
         };
         let BuildOutcome::Built(bytes) = outcome else {
-            bail!(CheckFailed::new(format!("failed to build {}; see the errors above", manifest.name)));
+            bail!(NegativeResult::new(format!("failed to build {}; see the errors above", manifest.name)));
         };
         let inspection = module::inspect("the built module", &bytes)?;
         if inspection.contracts.is_empty() {
-            bail!(CheckFailed::new("the built component exports no haptic:plugin contract; export at least one"));
+            bail!(NegativeResult::new("the built component exports no haptic:plugin contract; export at least one"));
         }
         let path = dir.join(manifest.module());
         write(&path, &bytes)?;

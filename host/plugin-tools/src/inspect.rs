@@ -26,7 +26,7 @@ impl InspectOptions {
         let inspection = module::inspect(&path.display().to_string(), &module::read(&path)?)?;
         output.print(&inspection, || text(&inspection))?;
         let loads = inspection.refused_imports.is_empty() && inspection.generation.is_some();
-        Ok(if loads { ExitCode::SUCCESS } else { ExitCode::from(exit::CHECK_FAILED) })
+        Ok(if loads { ExitCode::SUCCESS } else { ExitCode::from(exit::NEGATIVE_RESULT) })
     }
 }
 

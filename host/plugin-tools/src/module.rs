@@ -3,7 +3,7 @@
 use std::{fs, io, path::Path};
 
 use anyhow::{Context as _, bail};
-use haptic_command::{failure::CheckFailed, logging, output, plugin_host};
+use haptic_command::{failure::NegativeResult, logging, output, plugin_host};
 use haptic_plugin_host::{Inspection, PluginHost};
 
 use crate::{project::Project, staleness};
@@ -42,7 +42,7 @@ pub(crate) fn warn_if_stale(path: &Path) {
 pub(crate) fn inspect(label: &str, bytes: &[u8]) -> anyhow::Result<Inspection> {
     let host = plugin_host::create()?;
     announce_compilation(&host, bytes);
-    host.inspect(bytes).map_err(|reason| CheckFailed::new(format!("{label} is not a plugin: {reason}")).into())
+    host.inspect(bytes).map_err(|reason| NegativeResult::new(format!("{label} is not a plugin: {reason}")).into())
 }
 
 /// Reports the usual duration if the host is about to compile a large module.

@@ -6,7 +6,7 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 use haptic_api::{FileModule, OciModule, PluginModule};
 use haptic_command::{
-    failure::CheckFailed,
+    failure::NegativeResult,
     output::{self, OutputOption},
 };
 use haptic_plugin_testing::manifest::check_name;
@@ -56,7 +56,7 @@ impl PullOptions {
         };
         let inspection = module::inspect(&plugin, &bytes)?;
         if inspection.contracts.is_empty() {
-            bail!(CheckFailed::new(format!("{plugin} exports no haptic:plugin contract; check the reference")));
+            bail!(NegativeResult::new(format!("{plugin} exports no haptic:plugin contract; check the reference")));
         }
         AtomicFile::new(&path).mode(0o644).write(&bytes).with_context(|| format!("writing {}", path.display()))?;
         let digest = if verification.sha256.is_some() { "matches --sha256" } else { "not pinned (see --sha256)" };

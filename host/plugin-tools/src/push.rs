@@ -11,7 +11,7 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 use haptic_api::{OciModule, PluginModule};
 use haptic_command::{
-    failure::CheckFailed,
+    failure::NegativeResult,
     output::{self, OutputOption},
 };
 use haptic_plugin_fetch::{ComponentNames, Credentials, FetchError, ImageReference, Limits, Transport, push};
@@ -54,7 +54,7 @@ impl PushOptions {
         let path = path.display().to_string();
         let inspection = module::inspect(&path, &bytes)?;
         if inspection.contracts.is_empty() || !inspection.refused_imports.is_empty() {
-            bail!(CheckFailed::new(format!(
+            bail!(NegativeResult::new(format!(
                 "{path} would fail to load; run `haptic plugin inspect {path}` for details"
             )));
         }

@@ -9,7 +9,7 @@ use std::{path::PathBuf, process::ExitCode};
 use clap::Args;
 use haptic_command::{
     exit,
-    failure::CheckFailed,
+    failure::NegativeResult,
     logging::{self, LogFormat},
     offline,
     output::{self, OutputOption},
@@ -112,7 +112,8 @@ impl RunOptions {
         let settings = self.settings(origin);
         let host = plugin_host::create()?;
         module::announce_compilation(&host, &bytes);
-        let plugin = host.load(&name, &bytes, None, &settings).map_err(|error| CheckFailed::new(error.to_string()))?;
+        let plugin =
+            host.load(&name, &bytes, None, &settings).map_err(|error| NegativeResult::new(error.to_string()))?;
         let CallOutcome { findings, value, decision, summary, skipped } = if let Some(filter) = &self.call.filter {
             self.call.run(&plugin, filter)?
         } else if let Some(url) = &self.http.request {
@@ -143,7 +144,7 @@ impl RunOptions {
         if !skipped.is_empty() {
             return Ok(ExitCode::from(exit::FAILED));
         }
-        Ok(if passed { ExitCode::SUCCESS } else { ExitCode::from(exit::CHECK_FAILED) })
+        Ok(if passed { ExitCode::SUCCESS } else { ExitCode::from(exit::NEGATIVE_RESULT) })
     }
 
     /// Returns the project's settings, overridden by the flags.

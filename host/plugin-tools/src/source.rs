@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use clap::Args;
-use haptic_command::{builtin, failure::CheckFailed};
+use haptic_command::{builtin, failure::NegativeResult};
 use haptic_model::Digest;
 use haptic_plugin_fetch::{FetchError, Fetcher, ImageReference, Limits, PublicKey, Reason, Stage, Transport};
 use haptic_plugin_testing::manifest::{MANIFEST, Manifest};
@@ -49,7 +49,7 @@ pub(crate) enum Origin {
 // === impl Module ===
 
 impl Module {
-    /// Reads or fetches the module that `plugin` names. A failed verification is a [`CheckFailed`] error.
+    /// Reads or fetches the module that `plugin` names. A failed verification is a [`NegativeResult`] error.
     pub(crate) async fn open(plugin: &str, verification: &Verification) -> anyhow::Result<Self> {
         let Some(module) = Self::local(plugin)? else {
             return Self::fetch(&plugin.parse()?, verification).await;
@@ -61,7 +61,7 @@ impl Module {
         let actual = Digest::of(&module.bytes);
         match verification.sha256 {
             Some(pin) if pin != actual => {
-                bail!(CheckFailed::new(format!(
+                bail!(NegativeResult::new(format!(
                     "{plugin} has sha256 {actual}, not {pin}; check the module, or --sha256"
                 )))
             }
@@ -136,7 +136,7 @@ fn fetch_error(image: &ImageReference, FetchError { reason, message, next_step }
     };
     let text = format!("pulling {image}: {message}; {next_step}").replace("cosignKey", "--cosign-key");
     match reason.stage() {
-        Stage::Verify => CheckFailed::new(text).into(),
+        Stage::Verify => NegativeResult::new(text).into(),
         Stage::Fetch => anyhow::Error::msg(text),
     }
 }

@@ -50,7 +50,7 @@ fn sources(Project { dir, manifest }: &Project) -> Vec<PathBuf> {
     sources
 }
 
-/// Returns whether editors, version control or native tests write files of this name.
+/// Returns whether editors, version control or unit tests write files of this name.
 fn is_ignored(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     name.starts_with(['.', '#']) || name.ends_with('~') || name.ends_with("_test.go") || name == "__pycache__"

@@ -74,7 +74,7 @@ impl TestOptions {
         if report.has_file_errors {
             return Ok(ExitCode::from(exit::FAILED));
         }
-        Ok(if report.passed() { ExitCode::SUCCESS } else { ExitCode::from(exit::CHECK_FAILED) })
+        Ok(if report.passed() { ExitCode::SUCCESS } else { ExitCode::from(exit::NEGATIVE_RESULT) })
     }
 }
 

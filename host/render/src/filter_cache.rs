@@ -2,7 +2,7 @@
 //!
 //! Filters are pure, and templates call them repeatedly with the same few arguments. The plugin host also caches
 //! results, keyed by canonical JSON. This cache sits in front of it, because serializing the arguments and parsing the
-//! result costs several times as much as a native filter.
+//! result costs several times as much as a built-in filter.
 
 use std::collections::HashMap;
 

@@ -35,7 +35,7 @@ pub(crate) struct Decided {
 }
 
 pub(crate) enum Runner {
-    Native(Arc<dyn Check>),
+    Builtin(Arc<dyn Check>),
     Plugin(Arc<PluginCheck>),
 }
 
@@ -63,7 +63,7 @@ impl LoadedCheck {
     ) -> Result<Decided, Failure> {
         let runner = self.runner.as_ref().map_err(Failure::clone)?;
         let tenant_queue = match runner {
-            Runner::Native(_) => &self.tenant.native.queue,
+            Runner::Builtin(_) => &self.tenant.builtin.queue,
             Runner::Plugin(_) => &self.tenant.plugins.queue,
         };
         let permits = |bytes: usize| u32::try_from(bytes.max(MIN_REQUEST_BYTES)).unwrap_or(u32::MAX);
@@ -74,8 +74,8 @@ impl LoadedCheck {
         let deadline = now + Duration::from_millis(self.spec.timeout_ms);
         match runner {
             Runner::Plugin(plugin) => plugin.decide(request, deadline).await,
-            Runner::Native(check) => {
-                let checking = AssertUnwindSafe(self.run_native(check, request)).catch_unwind();
+            Runner::Builtin(check) => {
+                let checking = AssertUnwindSafe(self.run_builtin(check, request)).catch_unwind();
                 let result = timeout_at(deadline.into(), checking).await.map_err(|_| Failure::Timeout)?;
                 let decision = result.map_err(|_| Failure::Panic)??;
                 validate_decision(&decision).map_err(|error| Failure::Error(error.to_string()))?;
@@ -84,14 +84,14 @@ impl LoadedCheck {
         }
     }
 
-    async fn run_native(&self, check: &Arc<dyn Check>, request: &Arc<CheckRequest>) -> Result<Decision, Failure> {
+    async fn run_builtin(&self, check: &Arc<dyn Check>, request: &Arc<CheckRequest>) -> Result<Decision, Failure> {
         // A limit is always cheap, and must not wait behind the flood that it stops.
         if self.spec.kind == CheckKind::RateLimit {
             return check.check(request).await.map_err(Failure::of);
         }
         let (check, request) = (Arc::clone(check), Arc::clone(request));
         let checking = Box::pin(async move { check.check(&request).await });
-        metered::run(&self.tenant.native, checking).await?.map_err(Failure::from)
+        metered::run(&self.tenant.builtin, checking).await?.map_err(Failure::from)
     }
 }
 

@@ -54,8 +54,8 @@ fn open_store(registry: &mut Registry) -> Store {
     })
 }
 
-fn native(check: Result<impl Check + 'static, CheckError>) -> Result<Runner, Failure> {
-    Ok(Runner::Native(Arc::new(check.map_err(Failure::of)?)))
+fn builtin(check: Result<impl Check + 'static, CheckError>) -> Result<Runner, Failure> {
+    Ok(Runner::Builtin(Arc::new(check.map_err(Failure::of)?)))
 }
 
 fn compile(engine: &RequestEngine, sha256: &str, bytes: &[u8], image: Vec<u8>) -> Result<RequestModule, String> {
@@ -181,9 +181,9 @@ impl Control {
 
     fn runner(&mut self, spec: &CheckSpec, tenant: &Arc<Tenant>) -> Result<Runner, Failure> {
         match &spec.kind {
-            CheckKind::Jwt { .. } => native(Jwt::new(spec, &mut self.providers)),
-            CheckKind::Oidc { .. } => native(Oidc::new(spec, &mut self.providers, self.store.clone())),
-            CheckKind::RateLimit => native(RateLimit::new(spec, self.store.clone())),
+            CheckKind::Jwt { .. } => builtin(Jwt::new(spec, &mut self.providers)),
+            CheckKind::Oidc { .. } => builtin(Oidc::new(spec, &mut self.providers, self.store.clone())),
+            CheckKind::RateLimit => builtin(RateLimit::new(spec, self.store.clone())),
             CheckKind::Plugin(plugin) => {
                 let missing = || Failure::Error(format!("the module of the plugin {} is not loaded", plugin.name));
                 let module = self.modules.get(&plugin.module).ok_or_else(missing)?.clone();

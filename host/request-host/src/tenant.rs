@@ -27,7 +27,7 @@ const INLINE_BURST: Duration = Duration::from_millis(2);
 
 pub(crate) struct Tenant {
     pub(crate) name: String,
-    pub(crate) native: Budget,
+    pub(crate) builtin: Budget,
     pub(crate) plugins: Budget,
     /// One permit for each thread on which a plugin waits for an HTTP response.
     pub(crate) http_requests: Semaphore,
@@ -52,7 +52,7 @@ impl Tenant {
     pub(crate) fn new(name: &str, threads_per_check: usize, state_memory: &Arc<FairBudget>) -> Self {
         Self {
             name: name.to_owned(),
-            native: Budget::new(threads_per_check),
+            builtin: Budget::new(threads_per_check),
             // A looping plugin leaves one thread for the tenant's other plugins.
             plugins: Budget::new(threads_per_check + 1),
             http_requests: Semaphore::new(MAX_HTTP_REQUESTS),

@@ -1,4 +1,4 @@
-//! Deploys file sets that have checks, which the request host of each pod runs.
+//! Deploys file sets that have request checks, which the request host of each pod runs.
 
 pub(crate) mod key_relay;
 

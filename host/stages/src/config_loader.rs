@@ -50,7 +50,8 @@ pub enum GateError {
     Panicked(JoinError),
 }
 
-/// Decodes the objects and merges them into one candidate, in an edition that the checks and the pods can load.
+/// Decodes the objects and merges them into one candidate, in an edition that the configuration checks and the pods can
+/// load.
 pub async fn decode(gate: &LoadContext, objects: ConfigObjects) -> Result<Candidate, GateError> {
     let (is_upgraded, gate) = (gate.is_upgraded, gate.clone());
     let mut candidate = spawn_blocking(move || objects.candidate_for(&|| gate.engine_failure())).await??;
@@ -60,7 +61,7 @@ pub async fn decode(gate: &LoadContext, objects: ConfigObjects) -> Result<Candid
 
 /// Fetches and loads the candidate's plugins, then sends it to the config validators on `bus`.
 ///
-/// `skip_fetch` ends the wait for plugin modules early, and `cancelled` stops running checks.
+/// `skip_fetch` ends the wait for plugin modules early, and `cancelled` stops running configuration checks.
 pub async fn validate(
     bus: &EventBus,
     gate: &LoadContext,

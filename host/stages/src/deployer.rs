@@ -175,7 +175,7 @@ impl Deployer {
         self.actors.values().for_each(|actor| actor.inbox.request_verification());
     }
 
-    /// Starts a drift check of each pod that has not received a render in this term.
+    /// Starts a drift comparison of each pod that has not received a render in this term.
     fn repair_unassigned_pods(&mut self) {
         let Some(leader_epoch) = self.epoch else { return };
         for pod in self.pods.iter().filter(|pod| !self.actors.contains_key(&pod.name)) {

@@ -104,7 +104,7 @@ events! {
     /// Every watched resource has completed its initial list.
     IndexSynchronized {},
     BecameLeader { epoch: u64 },
-    /// The periodic drift check is due. Baselines are read from the agents again.
+    /// The periodic drift comparison is due. Baselines are read from the agents again.
     DriftPreventionTriggered {},
     ReconciliationTriggered { trigger: Trigger },
     ReconciliationStarted {},
@@ -211,7 +211,7 @@ pub enum GateVerdict {
     Rejected { findings: Vec<Finding> },
     /// No checker was available, so nothing is promoted.
     Unknown { reason: Reason },
-    /// A check produced no verdict. Held renders stay held, and the check is retried.
+    /// A configuration check produced no verdict. Held renders stay held, and the check is retried.
     Unfinished { reason: Reason },
 }
 

@@ -34,7 +34,7 @@ const LEADER_MAX_AGE: Duration = Duration::from_secs(5);
 /// The inputs of the HTTPFetcher.
 pub struct HttpFetcherInputs {
     pub compiled: ActiveConfig,
-    pub check: Arc<dyn ConfigCheck>,
+    pub checker: Arc<dyn ConfigCheck>,
     pub clock: WallClock,
     /// Returns the lowest HAProxy version in the fleet.
     pub haproxy: Box<dyn Fn() -> MinorVersion + Send + Sync>,
@@ -147,13 +147,13 @@ impl HttpFetcher {
             return;
         }
         let (compiled, changed) = (compiled.clone(), std::mem::take(&mut work.changed));
-        let (check, cancelled) = (self.inputs.check.clone(), work.cancel.cancellation());
+        let (checker, cancelled) = (self.inputs.checker.clone(), work.cancel.cancellation());
         let (haproxy, now) = ((self.inputs.haproxy)(), self.inputs.clock.now());
         work.review.spawn_blocking(move || {
             let memo = compiled.memo.lock().clone();
             let snapshot = compiled.store.lock().snapshot();
             let (pipeline, sources) = (&compiled.pipeline, &compiled.http_sources);
-            ContentReview { pipeline, sources, haproxy, check: Some(&*check), now, cancelled: &cancelled }
+            ContentReview { pipeline, sources, haproxy, checker: Some(&*checker), now, cancelled: &cancelled }
                 .review(snapshot, memo, &changed)
         });
     }

@@ -24,7 +24,7 @@ use haptic_pipeline::{
     attribution::{HAProxyRejection, rejection},
     clock::sleep_until_due,
     compiled::{ActiveConfig, CompiledConfig, fingerprint},
-    config_check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest, NameResolution},
+    config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult, NameResolution},
     quarantine::Quarantine,
 };
 use tokio::{task::JoinError, time::Instant};
@@ -45,7 +45,7 @@ pub struct RenderGate {
     bus: Arc<EventBus>,
     events: Subscription,
     compiled: ActiveConfig,
-    check: Arc<dyn ConfigCheck>,
+    checker: Arc<dyn ConfigCheck>,
     quarantine: Arc<Quarantine>,
     cancelled: CancellationToken,
     /// The version to check with while no pod's version is known.
@@ -71,7 +71,7 @@ impl RenderGate {
     pub fn new(
         bus: &Arc<EventBus>,
         compiled: ActiveConfig,
-        check: Arc<dyn ConfigCheck>,
+        checker: Arc<dyn ConfigCheck>,
         quarantine: Arc<Quarantine>,
         fallback: MinorVersion,
         cancelled: CancellationToken,
@@ -89,7 +89,7 @@ impl RenderGate {
             bus: bus.clone(),
             events,
             compiled,
-            check,
+            checker,
             quarantine,
             cancelled,
             fallback,
@@ -157,7 +157,9 @@ impl RenderGate {
             return;
         }
         let (build, output) = (report.haproxy.as_deref().unwrap_or_default(), report.load_error().unwrap_or_default());
-        let Some(result) = CheckResult::of_failed_load(build, output, &render.output.rendered.files) else { return };
+        let Some(result) = ConfigCheckResult::of_failed_load(build, output, &render.output.rendered.files) else {
+            return;
+        };
         self.last_check = None;
         if let Some(pause) = &mut self.pause {
             pause.end = Instant::now();
@@ -253,7 +255,7 @@ impl RenderGate {
         if self.compiled.get().settings.gate_enabled {
             results = self.run_checks(move |check| check(&files)).await.unwrap_or_else(|error| {
                 let reason = Reason::new(ReasonCode::Note, format!("the render check stopped unexpectedly: {error}"));
-                BTreeMap::from([(self.fallback, CheckResult::Unfinished { reason })])
+                BTreeMap::from([(self.fallback, ConfigCheckResult::Unfinished { reason })])
             });
         }
         CheckedRender { render, results, duration: started.elapsed() }
@@ -262,18 +264,18 @@ impl RenderGate {
     /// Calls `run` on a blocking thread with the `haproxy -c` of each version in the fleet.
     async fn run_checks<T: Send + 'static>(
         &self,
-        run: impl Fn(&dyn Fn(&FileSet) -> CheckResult) -> T + Send + 'static,
+        run: impl Fn(&dyn Fn(&FileSet) -> ConfigCheckResult) -> T + Send + 'static,
     ) -> Result<BTreeMap<MinorVersion, T>, JoinError> {
         let mut versions = self.versions.clone();
         if versions.is_empty() {
             versions.insert(self.fallback);
         }
         let cancellation = Cancellation::new();
-        let (check, cancelled) = (self.check.clone(), cancellation.clone());
-        let budget = self.compiled.get().settings.check;
+        let (checker, cancelled) = (self.checker.clone(), cancellation.clone());
+        let budget = self.compiled.get().settings.check_budget;
         let mut task = tokio::task::spawn_blocking(move || {
             let request = |haproxy| ConfigCheckRequest { haproxy, names: NameResolution::Tolerated, budget };
-            let result = |version| run(&|files| check.check(files, request(version), &cancelled));
+            let result = |version| run(&|files| checker.check(files, request(version), &cancelled));
             versions.into_iter().map(|version| (version, result(version))).collect()
         });
         tokio::select! {
@@ -328,13 +330,13 @@ impl RenderGate {
 /// A render and the result of each HAProxy version.
 struct CheckedRender {
     render: Arc<Render>,
-    results: BTreeMap<MinorVersion, CheckResult>,
+    results: BTreeMap<MinorVersion, ConfigCheckResult>,
     duration: Duration,
 }
 
 impl CheckedRender {
     fn is_rejected(&self) -> bool {
-        self.results.values().any(|result| matches!(result, CheckResult::Rejected { .. }))
+        self.results.values().any(|result| matches!(result, ConfigCheckResult::Rejected { .. }))
     }
 }
 
@@ -349,7 +351,11 @@ struct CombinedVerdict {
 impl CombinedVerdict {
     /// Combines the results. Any rejection rejects the render. Otherwise, a version that produced no verdict prevents a
     /// pass.
-    fn from_results(results: &BTreeMap<MinorVersion, CheckResult>, render: &Render, compiled: &CompiledConfig) -> Self {
+    fn from_results(
+        results: &BTreeMap<MinorVersion, ConfigCheckResult>,
+        render: &Render,
+        compiled: &CompiledConfig,
+    ) -> Self {
         let mut combined =
             Self { verdict: GateVerdict::Passed, rejection: None, passed_by: BTreeSet::new(), checked_by: Vec::new() };
         let mut unknown = results
@@ -358,11 +364,11 @@ impl CombinedVerdict {
         let mut unfinished = None;
         for (version, result) in results {
             match result {
-                CheckResult::Passed { build, .. } => {
+                ConfigCheckResult::Passed { build, .. } => {
                     combined.passed_by.insert(*version);
                     combined.checked_by.push(build.clone());
                 }
-                CheckResult::Rejected { build, messages } => {
+                ConfigCheckResult::Rejected { build, messages } => {
                     combined.checked_by.push(build.clone());
                     let mut other = rejection(messages, &render.output.rendered, &compiled.pipeline.renderer);
                     other.findings = compiled.sources.all_in_manifests(other.findings);
@@ -373,8 +379,8 @@ impl CombinedVerdict {
                     all.findings.extend(other.findings);
                     all.units.extend(other.units);
                 }
-                CheckResult::Unavailable { reason } => unknown = Some(reason.clone()),
-                CheckResult::Unfinished { reason } => unfinished = Some(reason.clone()),
+                ConfigCheckResult::Unavailable { reason } => unknown = Some(reason.clone()),
+                ConfigCheckResult::Unfinished { reason } => unfinished = Some(reason.clone()),
             }
         }
         combined.verdict = match (&combined.rejection, unfinished, unknown) {

@@ -3,7 +3,7 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use haptic_haproxy::config_check::{CheckLimits, Checker};
+use haptic_haproxy::config_check::{ConfigCheckLimits, ConfigChecker};
 use haptic_model::{
     CONFIG_PATH, Digest, FileSet, FindingCode, MinorVersion,
     traits::{Contract, Diagnostic, FailurePolicy, Now, OutputValidators, PluginReport},
@@ -11,7 +11,7 @@ use haptic_model::{
 use haptic_pipeline::{
     clock::WallClock,
     compiled::{ActiveConfig, CompiledConfig},
-    config_check::{Cancellation, CheckResult, Checkers, ConfigCheck, ConfigCheckRequest},
+    config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult, ConfigCheckers},
     execute::{Output, Phase, PipelineError},
     testing::compile,
 };
@@ -34,7 +34,7 @@ const VALID: &str = "defaults\n  mode http\n  timeout connect 1s\n  timeout clie
 /// A stand-in for both kinds of validator and for `haproxy -c` that records their calls.
 #[derive(Default)]
 struct Recorder {
-    haproxy: Checkers,
+    haproxy: ConfigCheckers,
     /// Each call with the digest of the haproxy.cfg that it received.
     calls: Mutex<Vec<(Phase, Digest)>>,
     rejects: Mutex<Option<Phase>>,
@@ -45,8 +45,8 @@ impl Recorder {
     fn with_haproxy(version: MinorVersion) -> Self {
         let default = || std::env::home_dir().unwrap().join(".cache/haptic/haproxy/bin");
         let directory = std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(default, PathBuf::from);
-        let checker = Checker::new(directory.join(format!("haproxy-{version}")), CheckLimits::STANDARD);
-        Self { haproxy: Checkers::new([checker.expect("run `make haproxies`")]), ..Self::default() }
+        let checker = ConfigChecker::new(directory.join(format!("haproxy-{version}")), ConfigCheckLimits::STANDARD);
+        Self { haproxy: ConfigCheckers::new([checker.expect("run `make haproxies`")]), ..Self::default() }
     }
 
     fn compiled(self: &Arc<Self>, template: &str) -> CompiledConfig {
@@ -96,11 +96,11 @@ impl OutputValidators for Recorder {
 }
 
 impl ConfigCheck for Recorder {
-    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> ConfigCheckResult {
         self.calls.lock().push((Phase::Semantic, files[CONFIG_PATH].digest));
         let result = self.haproxy.check(files, request, cancelled);
         if self.cancels_after_exit {
-            assert!(matches!(result, CheckResult::Passed { .. }), "{result:?}");
+            assert!(matches!(result, ConfigCheckResult::Passed { .. }), "{result:?}");
             cancelled.cancel();
         }
         result

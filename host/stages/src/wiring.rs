@@ -27,12 +27,12 @@ use crate::{
 pub struct LeaderStages {
     pub compiled: ActiveConfig,
     pub quarantine: Arc<Quarantine>,
-    pub check: Arc<dyn ConfigCheck>,
+    pub checker: Arc<dyn ConfigCheck>,
     /// The HAProxy version to render for until the pods report theirs.
     pub haproxy: MinorVersion,
     pub connect: Connect,
     pub clock: WallClock,
-    /// Stops running checks.
+    /// Stops running configuration checks.
     pub stop: CancellationToken,
 }
 
@@ -47,7 +47,7 @@ pub struct Observers {
 
 /// Starts the stages from `ReconciliationTriggered` to `DeploymentCompleted`. They exit when `bus` is closed.
 pub fn spawn_leader_stages(bus: &Arc<EventBus>, supervisor: &mut Supervisor, stages: LeaderStages) {
-    let LeaderStages { compiled, quarantine, check, haproxy, connect, clock, stop } = stages;
+    let LeaderStages { compiled, quarantine, checker, haproxy, connect, clock, stop } = stages;
 
     // Triggers a reconciliation when nothing has been deployed for a while.
     supervisor.spawn("DriftPreventionMonitor", DriftPreventionMonitor::new(bus, compiled.clone()).run());
@@ -56,7 +56,7 @@ pub fn spawn_leader_stages(bus: &Arc<EventBus>, supervisor: &mut Supervisor, sta
     // Pairs the latest render with the discovered pods.
     supervisor.spawn("DeploymentScheduler", DeploymentScheduler::new(bus).run());
     // Runs `haproxy -c` on the latest render, in parallel with its deployment.
-    supervisor.spawn("RenderGate", RenderGate::new(bus, compiled, check, quarantine, haproxy, stop).run());
+    supervisor.spawn("RenderGate", RenderGate::new(bus, compiled, checker, quarantine, haproxy, stop).run());
     // Passes the keys of identity providers between the pods.
     supervisor.spawn("KeyRelay", KeyRelay::new(bus, connect.clone()).run());
     // Sends each pod the difference from its own baseline.

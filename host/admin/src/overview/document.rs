@@ -47,7 +47,7 @@ pub struct StatusDocument {
     pub render_error: Option<RenderError>,
     /// The latest `haproxy -c` result.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub check: Option<Check>,
+    pub check: Option<ConfigCheckSummary>,
     pub pods: TruncatedList<PodEntry>,
     pub rejected_pods: Vec<RejectedEntry>,
     /// Newest first.
@@ -141,11 +141,11 @@ pub struct RenderError {
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Check {
+pub struct ConfigCheckSummary {
     pub verdict: &'static str,
     pub plan: PlanId,
     pub at: Timestamp,
-    /// The HAProxy builds that ran the check.
+    /// The HAProxy builds that ran the configuration check.
     pub checked_by: Vec<String>,
     pub milliseconds: u128,
 }
@@ -217,7 +217,7 @@ impl StatusDocument {
                 at: failure.at,
                 findings: listed(&failure.findings),
             }),
-            check: record.gate.as_ref().map(|(outcome, at)| Check {
+            check: record.gate.as_ref().map(|(outcome, at)| ConfigCheckSummary {
                 verdict: outcome.verdict.label(),
                 plan: outcome.plan,
                 at: *at,

@@ -9,7 +9,7 @@ use tracing::warn;
 
 use crate::{
     AgentError, ApplyStep,
-    engine::{AgentTask, identity, old_workers::Check},
+    engine::{AgentTask, identity, old_workers::Occasion},
     metrics::{Loaded, Stage},
     record::{KnownSet, Step},
 };
@@ -56,7 +56,7 @@ impl AgentTask {
             self.config.metrics.reloaded(Loaded::Rejected);
             return Ok(Err(LoadError::other(ErrorChain(&error).to_string())));
         }
-        self.limit_old_workers(Check::BeforeReload).await;
+        self.limit_old_workers(Occasion::BeforeReload).await;
         // A stopped master cannot reload.
         before.master.signal(Signal::CONT);
         let outcome = match self.master.reload(before.master).await {

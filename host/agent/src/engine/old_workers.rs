@@ -11,7 +11,7 @@ use tracing::warn;
 
 use crate::{engine::AgentTask, metrics::StopReason};
 
-/// Interval between checks while old workers exist.
+/// Interval for checking the limits while old workers exist.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time that a worker gets to exit after each signal.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -21,9 +21,9 @@ const RELOAD_PERCENT: u64 = 80;
 /// Share of the memory limit that all processes may use between reloads.
 const RUNNING_PERCENT: u64 = 90;
 
-/// The occasion of a check.
+/// The occasion on which the limits of old workers are enforced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Check {
+pub(crate) enum Occasion {
     /// The current worker is about to become an old one, next to a new worker of its size.
     BeforeReload,
     Periodic,
@@ -50,11 +50,11 @@ impl AgentTask {
     }
 
     /// Stops the oldest workers until the remaining ones are within the limits.
-    pub(crate) async fn limit_old_workers(&mut self, check: Check) {
+    pub(crate) async fn limit_old_workers(&mut self, occasion: Occasion) {
         self.old_workers.retain(ProcessIdentity::is_alive);
         while let Some(running) = self.running
             && !self.old_workers.is_empty()
-            && let Some(reason) = self.exceeded_limit(running, check)
+            && let Some(reason) = self.exceeded_limit(running, occasion)
         {
             let (oldest, old_workers) = (self.old_workers[0], self.old_workers.len());
             self.old_workers.remove(0);
@@ -66,10 +66,10 @@ impl AgentTask {
         self.schedule_old_worker_check();
     }
 
-    fn exceeded_limit(&self, running: Running, check: Check) -> Option<StopReason> {
-        let (new_workers, percent) = match check {
-            Check::BeforeReload => (1, RELOAD_PERCENT),
-            Check::Periodic => (0, RUNNING_PERCENT),
+    fn exceeded_limit(&self, running: Running, occasion: Occasion) -> Option<StopReason> {
+        let (new_workers, percent) = match occasion {
+            Occasion::BeforeReload => (1, RELOAD_PERCENT),
+            Occasion::Periodic => (0, RUNNING_PERCENT),
         };
         if self.old_workers.len() + new_workers > self.config.max_old_workers.get() {
             return Some(StopReason::Count);

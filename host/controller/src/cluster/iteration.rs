@@ -253,10 +253,10 @@ impl Iteration {
         let fresh = Arc::new(ApiReader::new(self.shared.api.clone(), prepared.pinned.clone()));
         let (compiled, quarantine, gate, clock) =
             (prepared.compiled.clone(), prepared.quarantine.clone(), prepared.gate.clone(), self.shared.clock.clone());
-        let check = webhook.timed(gate.check.clone());
+        let checker = webhook.timed(gate.checker.clone());
         let fleet = prepared.fleet.clone();
         let haproxy = move || lowest_version(&fleet).unwrap_or(gate.haproxy);
-        let admission = Admission::new(compiled, quarantine, check, clock, haproxy, fresh);
+        let admission = Admission::new(compiled, quarantine, checker, clock, haproxy, fresh);
         webhook.install(Reviewer::new(self.number, prepared.pinned.clone(), admission, self.shared.api.clone()));
     }
 

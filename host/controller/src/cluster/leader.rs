@@ -226,7 +226,7 @@ impl LeaderElection {
         let stages = LeaderStages {
             compiled: compiled.clone(),
             quarantine: quarantine.clone(),
-            check: gate.check.clone(),
+            checker: gate.checker.clone(),
             haproxy: lowest_version(fleet).unwrap_or(gate.haproxy),
             connect: delay_shutdown_errors(connect.clone(), fleet),
             clock: clock.clone(),

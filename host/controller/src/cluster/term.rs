@@ -7,7 +7,7 @@ use std::{
 
 use haptic_admin::IterationHealth;
 use haptic_model::{FileSet, MinorVersion, Plan, PlanId, RequestModules};
-use haptic_pipeline::config_check::CheckBudget;
+use haptic_pipeline::config_check::ConfigCheckBudget;
 use haptic_stages::{
     bus::{EventBus, Subscription},
     events::{Event, EventKind, GateVerdict},
@@ -23,7 +23,7 @@ const COMPONENT: &str = "Coordinator";
 pub(crate) struct TermSettings {
     pub lease: String,
     pub pod_labels: BTreeMap<String, String>,
-    pub check: CheckBudget,
+    pub check_budget: ConfigCheckBudget,
 }
 
 /// The state of this replica's latest term. Cheap to clone.

@@ -132,9 +132,9 @@ impl WebhookHandle {
         self.reviewer.send_replace(Some(Arc::new(reviewer)));
     }
 
-    /// Wraps a check so that its duration is recorded in the webhook's metrics.
-    pub(crate) fn timed(&self, check: Arc<dyn ConfigCheck>) -> Arc<dyn ConfigCheck> {
-        self.metrics.timed(check)
+    /// Wraps a checker so that its durations are recorded in the webhook's metrics.
+    pub(crate) fn timed(&self, checker: Arc<dyn ConfigCheck>) -> Arc<dyn ConfigCheck> {
+        self.metrics.timed(checker)
     }
 
     /// Removes the reviewer of `iteration`, unless a successor has already replaced it.
@@ -202,14 +202,14 @@ async fn release_memos(active_reviewer: watch::Receiver<Option<Arc<Reviewer>>>) 
 /// Returns one decision per ticket, or none if the review panicked.
 async fn review_batch(reviewer: Arc<Reviewer>, tickets: &mut [Ticket]) -> Vec<AdmissionDecision> {
     let proposals: Vec<_> = tickets.iter().map(|ticket| ticket.proposal.clone()).collect();
-    let guard = CancelOnDrop::default();
-    let cancelled = guard.cancellation();
+    let cancel_on_drop = CancelOnDrop::default();
+    let cancelled = cancel_on_drop.cancellation();
     let mut reviewing = spawn_blocking(move || reviewer.admission.review(&proposals, &cancelled));
     let decisions = tokio::select! {
         decisions = &mut reviewing => decisions,
         () = all_abandoned(tickets) => {
             // Cancel the review, but keep the worker busy until it has stopped.
-            drop(guard);
+            drop(cancel_on_drop);
             reviewing.await
         }
     };

@@ -401,7 +401,7 @@ pub(crate) fn compiled(object: &Value) -> Result<CompiledConfig> {
         pipeline: Pipeline {
             renderer: Arc::new(renderer),
             validators: plugins.clone(),
-            check: candidate.settings.check,
+            check_budget: candidate.settings.check_budget,
         },
         plugins,
         memo: Memo::default().into(),

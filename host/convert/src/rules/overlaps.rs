@@ -26,13 +26,13 @@ pub(crate) fn resolve(sources: &mut [Source]) {
             if owner == other || !sources[owner].rules[index].may_overlap(rival) {
                 continue;
             }
-            let (is_guarded, Source { ingress, rules, .. }) = (rival.is_guarded, &mut sources[owner]);
+            let (restricts_access, Source { ingress, rules, .. }) = (rival.restricts_access, &mut sources[owner]);
             if ingress.name.namespace == name.namespace {
                 rules[index].shares_route = true;
                 continue;
             }
-            rules[index].action.is_closed |= is_guarded;
-            let effect = if is_guarded { ", which restricts access; the rule is closed" } else { "" };
+            rules[index].action.is_closed |= restricts_access;
+            let effect = if restricts_access { ", which restricts access; the rule is closed" } else { "" };
             ingress
                 .remarks
                 .unconverted

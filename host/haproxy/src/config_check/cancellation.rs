@@ -8,7 +8,8 @@ use std::{
 
 use rustix::event::{EventfdFlags, eventfd};
 
-/// A token that cancels checks from another thread. Clones share their state, and cancellation is permanent.
+/// A token that cancels configuration checks from another thread. Clones share their state, and cancellation is
+/// permanent.
 #[derive(Clone, Debug)]
 pub struct Cancellation(Arc<State>);
 

@@ -1,5 +1,5 @@
-//! A throwaway substitute for the fallback certificate that the agent gives HAProxy, so that the check validates the
-//! same `bind` line as the pod runs.
+//! A throwaway substitute for the fallback certificate that the agent gives HAProxy, so that the configuration check
+//! validates the same `bind` line as the pod runs.
 
 use std::{path::Path, sync::OnceLock};
 

@@ -1,7 +1,7 @@
 //! Confines the `haproxy -c` process.
 //!
 //! The standard library's `fork` copies the page tables of the whole process, and every page written afterwards causes
-//! a page fault. A large process therefore starts checks through a small helper process; see `starter`.
+//! a page fault. A large process therefore starts configuration checks through a small helper process; see `starter`.
 //!
 //! Landlock and seccomp apply to a thread and its children. A dedicated thread therefore restricts itself permanently
 //! and then spawns HAProxy. The rest of the process is unaffected, and no `unsafe` code has to run between fork and
@@ -33,7 +33,7 @@ use seccompiler::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::config_check::{CheckLimits, CheckMode, fallback, prelude};
+use crate::config_check::{ConfigCheckLimits, ConfigCheckMode, fallback, prelude};
 
 /// The isolation applied to one check. Landlock, seccomp and resource limits are the baseline and need no privileges.
 /// Namespaces are added where possible.
@@ -56,14 +56,14 @@ pub enum Enforcement {
     Unavailable(String),
 }
 
-/// The inputs of one check.
+/// The inputs of one configuration check.
 #[derive(Serialize, Deserialize)]
 pub(super) struct JailRequest {
     pub(super) binary: PathBuf,
     /// The directory of the file set.
     pub(super) tree: PathBuf,
-    pub(super) mode: CheckMode,
-    pub(super) limits: CheckLimits,
+    pub(super) mode: ConfigCheckMode,
+    pub(super) limits: ConfigCheckLimits,
     /// The inherited descriptor of the request engine. It is in no file system, so it needs no Landlock rule.
     pub(super) engine: Option<RawFd>,
 }
@@ -107,7 +107,7 @@ fn command(request: &JailRequest, parent: Parent) -> Command {
     let JailRequest { binary, tree, mode, engine, .. } = request;
     let mut command = Command::new(binary);
     command.arg("-c");
-    if *mode == CheckMode::TolerateUnresolved {
+    if *mode == ConfigCheckMode::TolerateUnresolved {
         command.arg("-dr");
     }
     command
@@ -222,7 +222,7 @@ fn canonical(path: &Path) -> PathBuf {
     std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
 }
 
-fn set_limits(child: &Child, limits: &CheckLimits) -> io::Result<()> {
+fn set_limits(child: &Child, limits: &ConfigCheckLimits) -> io::Result<()> {
     let pid = Some(Pid::from_child(child));
     let cpu = limits.cpu.as_secs().max(1);
     for (resource, maximum) in [

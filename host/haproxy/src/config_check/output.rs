@@ -7,8 +7,8 @@ use haptic_model::{FileKind, FilePath, FileSet};
 use crate::sensitive;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CheckMessage {
-    pub severity: CheckSeverity,
+pub struct ConfigCheckMessage {
+    pub severity: ConfigCheckSeverity,
     /// The file of the set that the message refers to, if HAProxy names one.
     pub file: Option<String>,
     /// The 1-based line number, or 0 if unknown.
@@ -27,7 +27,7 @@ pub struct NamedFile {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CheckSeverity {
+pub enum ConfigCheckSeverity {
     Notice,
     Warning,
     Error,
@@ -49,15 +49,15 @@ const WITHHELD: &str = "its output is withheld because this kernel has no Landlo
      files; run `haptic validate` on a kernel with Landlock to see it";
 
 /// Parses the output with which a pod's HAProxy failed to load `files`. Any text before its first alert is skipped.
-pub fn load_messages(output: &str, files: &FileSet) -> Vec<CheckMessage> {
+pub fn load_messages(output: &str, files: &FileSet) -> Vec<ConfigCheckMessage> {
     let alerts = output.find("[ALERT]").map_or("", |start| &output[start..]);
     let base = alerts.split(['[', ' ', '\'']).find_map(|word| Some(word.split_once("/haproxy.cfg")?.0));
     messages(alerts.as_bytes(), &Redaction { tree: Path::new(base.unwrap_or(".")), files, confined: true })
 }
 
-pub(super) fn messages(output: &[u8], redaction: &Redaction<'_>) -> Vec<CheckMessage> {
+pub(super) fn messages(output: &[u8], redaction: &Redaction<'_>) -> Vec<ConfigCheckMessage> {
     let output = String::from_utf8_lossy(output);
-    let mut messages: Vec<CheckMessage> = Vec::new();
+    let mut messages: Vec<ConfigCheckMessage> = Vec::new();
     for line in output.lines() {
         match message(line) {
             Some(message) => messages.push(message),
@@ -73,7 +73,7 @@ pub(super) fn messages(output: &[u8], redaction: &Redaction<'_>) -> Vec<CheckMes
     }
     messages.retain(|message| !is_noise(message));
     let is_specific_error =
-        |message: &CheckMessage| message.severity == CheckSeverity::Error && !is_summary(&message.text);
+        |message: &ConfigCheckMessage| message.severity == ConfigCheckSeverity::Error && !is_summary(&message.text);
     if messages.iter().any(is_specific_error) {
         messages.retain(|message| !is_summary(&message.text));
     }
@@ -116,20 +116,20 @@ fn entry(text: &str, files: &FileSet) -> Option<NamedFile> {
 
 /// Parses `[ALERT]    (4711) : config : parsing [./haproxy.cfg:12] : unknown keyword …`. The `config :` prefix is
 /// optional.
-fn message(line: &str) -> Option<CheckMessage> {
+fn message(line: &str) -> Option<ConfigCheckMessage> {
     let (level, rest) = line.strip_prefix('[')?.split_once(']')?;
     let severity = match level {
-        "ALERT" | "EMERG" | "CRIT" | "ERR" => CheckSeverity::Error,
-        "WARNING" => CheckSeverity::Warning,
-        "NOTICE" | "INFO" | "DEBUG" | "DIAG" => CheckSeverity::Notice,
+        "ALERT" | "EMERG" | "CRIT" | "ERR" => ConfigCheckSeverity::Error,
+        "WARNING" => ConfigCheckSeverity::Warning,
+        "NOTICE" | "INFO" | "DEBUG" | "DIAG" => ConfigCheckSeverity::Notice,
         _ => return None,
     };
     let (_, text) = rest.split_once(" : ")?;
     let text = text.strip_prefix("config : ").unwrap_or(text);
     let Some((file, line, text)) = extract_location(text) else {
-        return Some(CheckMessage { severity, file: None, line: 0, text: text.to_owned(), named: Vec::new() });
+        return Some(ConfigCheckMessage { severity, file: None, line: 0, text: text.to_owned(), named: Vec::new() });
     };
-    Some(CheckMessage { severity, file: Some(file.to_owned()), line, text, named: Vec::new() })
+    Some(ConfigCheckMessage { severity, file: Some(file.to_owned()), line, text, named: Vec::new() })
 }
 
 /// Extracts the first `[FILE:LINE]`, and returns it with the remaining text.
@@ -152,29 +152,29 @@ fn extract_location(text: &str) -> Option<(&str, u32, String)> {
 }
 
 /// Parses a line without a log level: a standalone verdict or a library's output.
-fn parse_unprefixed(line: &str) -> Option<CheckMessage> {
+fn parse_unprefixed(line: &str) -> Option<ConfigCheckMessage> {
     let text = line.trim();
     let ignored = ["", "Warnings were found.", "Configuration file is valid"];
-    let severity = CheckSeverity::Notice;
-    let message = CheckMessage { severity, file: None, line: 0, text: text.to_owned(), named: Vec::new() };
+    let severity = ConfigCheckSeverity::Notice;
+    let message = ConfigCheckMessage { severity, file: None, line: 0, text: text.to_owned(), named: Vec::new() };
     if ignored.contains(&text) {
         None
     } else if text.starts_with("Configuration file has no error but will not start") {
-        Some(CheckMessage { severity: CheckSeverity::Error, ..message })
+        Some(ConfigCheckMessage { severity: ConfigCheckSeverity::Error, ..message })
     } else {
         Some(message)
     }
 }
 
-fn is_noise(message: &CheckMessage) -> bool {
+fn is_noise(message: &ConfigCheckMessage) -> bool {
     let start = ["haproxy version is ", "path to executable is "];
     match message.severity {
-        CheckSeverity::Notice => start.iter().any(|start| message.text.starts_with(start)),
+        ConfigCheckSeverity::Notice => start.iter().any(|start| message.text.starts_with(start)),
         // The jail has no network, so this says nothing about the configuration.
-        CheckSeverity::Warning => {
+        ConfigCheckSeverity::Warning => {
             message.text.starts_with("resolvers '") && message.text.contains("': can't connect socket for nameserver '")
         }
-        CheckSeverity::Error => false,
+        ConfigCheckSeverity::Error => false,
     }
 }
 
@@ -185,7 +185,7 @@ fn is_summary(text: &str) -> bool {
 // === impl Redaction ===
 
 impl Redaction<'_> {
-    fn apply(&self, messages: &mut [CheckMessage]) {
+    fn apply(&self, messages: &mut [ConfigCheckMessage]) {
         if messages.is_empty() {
             return;
         }
@@ -194,9 +194,9 @@ impl Redaction<'_> {
         for message in messages {
             if !self.confined {
                 let event = match message.severity {
-                    CheckSeverity::Error => "rejected the configuration",
-                    CheckSeverity::Warning => "printed a warning",
-                    CheckSeverity::Notice => "printed a notice",
+                    ConfigCheckSeverity::Error => "rejected the configuration",
+                    ConfigCheckSeverity::Warning => "printed a warning",
+                    ConfigCheckSeverity::Notice => "printed a notice",
                 };
                 message.text = format!("HAProxy {event}; {WITHHELD}");
                 continue;

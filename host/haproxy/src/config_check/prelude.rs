@@ -1,4 +1,5 @@
-//! Settings that HAProxy reads before `haproxy.cfg`, so that a check skips work that only a running worker needs.
+//! Settings that HAProxy reads before `haproxy.cfg`, so that a configuration check skips work that only a running
+//! worker needs.
 //!
 //! They replace defaults, and `haproxy.cfg` can override each. Whatever it sets is therefore still validated.
 

@@ -1,5 +1,5 @@
-//! Decides whether a check that has passed its deadline may continue. Time spent waiting for a CPU does not count
-//! against it, so that checks finish on a busy node.
+//! Decides whether a configuration check that has passed its deadline may continue. Time spent waiting for a CPU does
+//! not count against it, so that checks finish on a busy node.
 
 use std::{fs, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Makes the check independent of `/etc/resolv.conf`.
+//! Makes the configuration check independent of `/etc/resolv.conf`.
 //!
 //! `parse-resolv-conf` refers to the file in the HAProxy pod. The file of the checking process says nothing about that
 //! one, and the jail does not expose it.

@@ -27,10 +27,11 @@ use tempfile::TempDir;
 
 use crate::{
     config_check::{
-        Cancellation, CheckError, CheckLimits, CheckMessage, Checker, TimeoutCause, fallback, loader,
+        Cancellation, ConfigCheckError, ConfigCheckLimits, ConfigCheckMessage, ConfigChecker, TimeoutCause, fallback,
+        loader,
         output::{self, Redaction},
         tree::Tree,
-        watch::{self, CheckExit},
+        watch::{self, ConfigCheckExit},
     },
     engine,
     process::ProcessSettings,
@@ -62,23 +63,23 @@ pub struct SandboxSpec {
     /// The directory of the file set, as an absolute path within the root directory.
     tree: PathBuf,
     is_static: bool,
-    limits: CheckLimits,
+    limits: ConfigCheckLimits,
 }
 
 // === impl Sandbox ===
 
 impl<'a> Sandbox<'a> {
     /// Creates a root directory with the checker's HAProxy, its libraries and `files`.
-    pub fn new(checker: &Checker, files: &'a FileSet) -> Result<Self, CheckError> {
-        let config = files.get(CONFIG_PATH).ok_or(CheckError::NoConfig)?;
-        let failed = |source| CheckError::Tree { path: std::env::temp_dir(), source };
+    pub fn new(checker: &ConfigChecker, files: &'a FileSet) -> Result<Self, ConfigCheckError> {
+        let config = files.get(CONFIG_PATH).ok_or(ConfigCheckError::NoConfig)?;
+        let failed = |source| ConfigCheckError::Tree { path: std::env::temp_dir(), source };
         let directory = tempfile::Builder::new().prefix("haptic-test-").tempdir().map_err(failed)?;
         let root = std::path::absolute(directory.path().join("root")).map_err(failed)?;
-        let certificate = fallback::certificate().map_err(CheckError::FallbackCertificate)?;
+        let certificate = fallback::certificate().map_err(ConfigCheckError::FallbackCertificate)?;
         create_directories(&root, certificate).map_err(failed)?;
         let module = checker.engine.map(|module| module.write_to(&root)).transpose().map_err(failed)?;
         let is_static = copy_program(&checker.binary, &root)
-            .map_err(|source| CheckError::Spawn { binary: checker.binary.clone(), source })?;
+            .map_err(|source| ConfigCheckError::Spawn { binary: checker.binary.clone(), source })?;
         let tree = Tree::write_in(&root, files)?;
         let inside = Path::new("/").join(tree.path().file_name().unwrap_or_default());
         let settings = ProcessSettings {
@@ -124,19 +125,19 @@ impl<'a> Sandbox<'a> {
         helper: &mut Command,
         extra_time: Duration,
         cancellation: &Cancellation,
-    ) -> Result<Vec<CheckMessage>, CheckError> {
-        let failed = |source| CheckError::Spawn { binary: self.spec.root.join(BINARY), source };
+    ) -> Result<Vec<ConfigCheckMessage>, ConfigCheckError> {
+        let failed = |source| ConfigCheckError::Spawn { binary: self.spec.root.join(BINARY), source };
         helper.env_clear().stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
         let limit = self.spec.limits.wall + extra_time;
         let child = helper.spawn().map_err(failed)?;
-        let watched =
-            watch::until_exit(child, limit, self.spec.limits.output_bytes, cancellation).map_err(CheckError::Watch)?;
+        let watched = watch::until_exit(child, limit, self.spec.limits.output_bytes, cancellation)
+            .map_err(ConfigCheckError::Watch)?;
         match watched.outcome {
-            CheckExit::Cancelled => Err(CheckError::Cancelled),
-            CheckExit::TimedOut | CheckExit::Starved { .. } => {
-                Err(CheckError::TimedOut { limit, cause: TimeoutCause::of(self.files) })
+            ConfigCheckExit::Cancelled => Err(ConfigCheckError::Cancelled),
+            ConfigCheckExit::TimedOut | ConfigCheckExit::Starved { .. } => {
+                Err(ConfigCheckError::TimedOut { limit, cause: TimeoutCause::of(self.files) })
             }
-            CheckExit::Exited(_) => {
+            ConfigCheckExit::Exited(_) => {
                 let redaction = Redaction { tree: &self.spec.tree, files: self.files, confined: true };
                 Ok(output::messages(&watched.output, &redaction))
             }

@@ -15,7 +15,7 @@ use crate::config_check::{
     jail::{self, JailRequest, Parent},
 };
 
-/// The way a check is started. By default, the current process spawns it.
+/// The way a configuration check is started. By default, the current process spawns it.
 #[derive(Clone, Debug, Default)]
 pub enum Starter {
     /// Forks the current process. The cost grows with the size of the process, and the fork slows down its subsequent

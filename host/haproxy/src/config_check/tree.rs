@@ -10,7 +10,7 @@ use haptic_model::{CONFIG_PATH, FileSet};
 use rustix::fs::{Access, AtFlags, CWD};
 use tempfile::TempDir;
 
-use crate::config_check::{CheckError, fallback, prelude, resolvers};
+use crate::config_check::{ConfigCheckError, fallback, prelude, resolvers};
 
 /// A temporary directory that is removed recursively on drop.
 pub(super) struct Tree(TempDir);
@@ -26,17 +26,17 @@ pub(super) fn scratch_directory() -> PathBuf {
 
 impl Tree {
     /// Falls back to the temporary directory if `scratch` is full: a container's `/dev/shm` holds only 64 MiB.
-    pub(super) fn write(scratch: &Path, files: &FileSet) -> Result<Self, CheckError> {
+    pub(super) fn write(scratch: &Path, files: &FileSet) -> Result<Self, ConfigCheckError> {
         match Self::write_in(scratch, files) {
-            Err(CheckError::Tree { source, .. }) if source.kind() == io::ErrorKind::StorageFull => {
+            Err(ConfigCheckError::Tree { source, .. }) if source.kind() == io::ErrorKind::StorageFull => {
                 Self::write_in(&std::env::temp_dir(), files)
             }
             written => written,
         }
     }
 
-    pub(super) fn write_in(scratch: &Path, files: &FileSet) -> Result<Self, CheckError> {
-        let failed = |path: &Path, source: io::Error| CheckError::Tree { path: path.to_owned(), source };
+    pub(super) fn write_in(scratch: &Path, files: &FileSet) -> Result<Self, ConfigCheckError> {
+        let failed = |path: &Path, source: io::Error| ConfigCheckError::Tree { path: path.to_owned(), source };
         let directory = tempfile::Builder::new()
             .prefix("haptic-check-")
             .tempdir_in(scratch)
@@ -54,7 +54,7 @@ impl Tree {
             let content = replaced.as_deref().unwrap_or(&file.content);
             fs::write(&path, content).map_err(|source| failed(&path, source))?;
         }
-        let certificate = fallback::certificate().map_err(CheckError::FallbackCertificate)?;
+        let certificate = fallback::certificate().map_err(ConfigCheckError::FallbackCertificate)?;
         for (name, content) in [(fallback::FILE_NAME, certificate), (prelude::FILE_NAME, &prelude::text(root))] {
             let path = root.join(name);
             fs::write(&path, content).map_err(|source| failed(&path, source))?;

@@ -1,4 +1,4 @@
-//! Waits for a check's process, with a timeout and cancellation.
+//! Waits for the process of a configuration check, with a timeout and cancellation.
 
 use std::{
     io::{self, Read},
@@ -22,11 +22,11 @@ const MIN_EXTENSION: Duration = Duration::from_millis(100);
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 pub(super) struct Watched {
-    pub(super) outcome: CheckExit,
+    pub(super) outcome: ConfigCheckExit,
     pub(super) output: Vec<u8>,
 }
 
-pub(super) enum CheckExit {
+pub(super) enum ConfigCheckExit {
     Exited(ExitStatus),
     /// The check used up its time, by computing or by blocking.
     TimedOut,
@@ -62,16 +62,16 @@ pub(super) fn until_exit(
     let mut was_blocked = false;
     let outcome = loop {
         if cancellation.is_cancelled() {
-            break CheckExit::Cancelled;
+            break ConfigCheckExit::Cancelled;
         }
         if Instant::now() >= deadline {
             let Progress { cpu, runnable } = Progress::of_group(group.0.id());
             // One sample is not enough: the check may have been waiting for this thread to read its output.
             if cpu >= limit || (was_blocked && !runnable) {
-                break CheckExit::TimedOut;
+                break ConfigCheckExit::TimedOut;
             }
             if started.elapsed() >= limit.saturating_mul(STARVATION_FACTOR) {
-                break CheckExit::Starved { cpu };
+                break ConfigCheckExit::Starved { cpu };
             }
             was_blocked = !runnable;
             let unused = if runnable { limit.saturating_sub(cpu) } else { Duration::ZERO };
@@ -82,7 +82,7 @@ pub(super) fn until_exit(
         if let Some(status) = group.0.try_wait()? {
             drain(&mut stderr, &mut output, output_bytes)?;
             drain(&mut stdout, &mut output, output_bytes)?;
-            break CheckExit::Exited(status);
+            break ConfigCheckExit::Exited(status);
         }
         if !more {
             // Both pipes are closed, so polling them would spin.

@@ -66,7 +66,7 @@ pub struct ProcessSettings {
     pub fallback_certificate: PathBuf,
     /// The socket at which the agent verifies passwords. Without it, HAProxy has to compute the hashes.
     pub password_socket: Option<PathBuf>,
-    /// The socket at which the request host listens while there are checks.
+    /// The socket at which the request host listens while there are request checks.
     pub request_socket: PathBuf,
     /// Absolute path of the request engine's module, if HAProxy can load it.
     pub request_engine: Option<PathBuf>,

@@ -96,8 +96,8 @@ fn spawn(launch: &Launch) -> Result<Child, StartError> {
         Ok(()) => command.env(TOKEN_VARIABLE, hex::encode(token)),
         Err(_) => command.env_remove(TOKEN_VARIABLE),
     };
-    // HAProxy resolves a SPOE filter's file from the working directory, regardless of `default-path`. The check jail
-    // uses the same layout.
+    // HAProxy resolves a SPOE filter's file from the working directory, regardless of `default-path`. The configuration
+    // check's jail uses the same layout.
     if let Some(base) = launch.config.parent().filter(|base| base.is_absolute() && launch.run_dir.is_absolute()) {
         command.current_dir(base);
     }

@@ -24,7 +24,7 @@ use crate::{
 /// Profile lines, and the text that they cause in the output of [`observe`].
 type Case = (&'static str, &'static str);
 
-/// Profiles with which a backend is added at run time. A health check option enables checks on its servers.
+/// Profiles with which a backend is added at run time. A health check option enables health checks on its servers.
 const DYNAMIC: &[Case] = &[
     ("mode http\nbalance first", "picks AAAA"),
     ("balance hdr(x_odd)\nhash-type consistent\nhash-balance-factor 150", "picks one"),
@@ -158,7 +158,7 @@ fn with_profile(lines: &str) -> Build {
     build
 }
 
-/// Returns the name, session limit, state and last check result of a backend and its servers.
+/// Returns the name, session limit, state and last health check result of a backend and its servers.
 fn stats(worker: &Worker, name: &str) -> Vec<String> {
     let text = worker.show(&format!("show stat {name} -1 -1"));
     let mut rows = text.lines().map(|line| line.split(',').collect::<Vec<_>>());

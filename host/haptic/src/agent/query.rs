@@ -49,6 +49,6 @@ impl Query {
             "not ready: HAProxy is draining or is not running the applied configuration; see `haptic agent state`\n"
         };
         options.output.print(&json!({ "ready": is_ready }), || text.to_owned())?;
-        Ok(if is_ready { ExitCode::SUCCESS } else { ExitCode::from(exit::CHECK_FAILED) })
+        Ok(if is_ready { ExitCode::SUCCESS } else { ExitCode::from(exit::NEGATIVE_RESULT) })
     }
 }

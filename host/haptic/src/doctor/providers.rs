@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::Context as _;
 use haptic_command::{
-    failure::CheckFailed,
+    failure::NegativeResult,
     offline::{HaproxyChoice, Manifests},
 };
 use haptic_request_api::{CHECKS_DIRECTORY, CheckKind, CheckSpec};
@@ -65,7 +65,7 @@ pub(super) fn check(
 }
 
 fn render(paths: Vec<PathBuf>, haproxy: &HaproxyChoice, report: &mut Report) -> anyhow::Result<Files> {
-    let rendered = Manifests::new(paths).render(haproxy.find()?.minor, &|| None)?.map_err(CheckFailed::from)?;
+    let rendered = Manifests::new(paths).render(haproxy.find()?.minor, &|| None)?.map_err(NegativeResult::from)?;
     let is_relevant = |text: &str| ["JWT check", "OIDC login"].iter().any(|label| text.contains(label));
     for finding in rendered.findings.iter().filter(|finding| is_relevant(&finding.message)) {
         report.warn(TOPIC, finding.message.clone(), "run `haptic validate` for the object and the remedy");

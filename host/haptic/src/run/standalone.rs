@@ -15,7 +15,7 @@ use haptic_admin::{DebugServer, DebugState, Health, MetricsServer, MetricsText, 
 use haptic_agent::{Agent, AgentConfig, AgentMetrics, AgentTask};
 use haptic_command::{
     builtin,
-    failure::CheckFailed,
+    failure::NegativeResult,
     ignored_class, input,
     logging::{self, LogOptions},
     offline::{self, HaproxyChoice},
@@ -65,7 +65,7 @@ struct LocalAgent {
 
 impl StandaloneArgs {
     /// Fails unless every path can be opened. Without one of them, a route might be served without its policy.
-    pub(super) fn check_paths(&self) -> Result<(), CheckFailed> {
+    pub(super) fn check_paths(&self) -> Result<(), NegativeResult> {
         let (_, findings) = input::open(&self.paths());
         if findings.is_empty() {
             return Ok(());
@@ -194,13 +194,13 @@ impl StandaloneArgs {
     }
 }
 
-fn check_failed(error: StandaloneError) -> CheckFailed {
+fn check_failed(error: StandaloneError) -> NegativeResult {
     match error {
         StandaloneError::ConfigInvalid(findings) | StandaloneError::Once(OnceError::Rejected(findings)) => {
             findings.into()
         }
         StandaloneError::Once(OnceError::Pipeline(error)) => error.findings.clone().into(),
-        error => CheckFailed::new(haptic_util::ErrorChain(&error).to_string()),
+        error => NegativeResult::new(haptic_util::ErrorChain(&error).to_string()),
     }
 }
 

@@ -8,7 +8,7 @@ use crate::text::printable;
 #[derive(Default, Serialize)]
 pub(super) struct Document {
     pub(super) notes: Vec<String>,
-    /// The number of requests that the check has compared.
+    /// The number of requests that were compared.
     pub(super) requests: usize,
     pub(super) converted: Vec<Converted>,
 }

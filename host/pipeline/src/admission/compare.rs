@@ -18,7 +18,7 @@ use crate::{
     },
     attribution::{self, from_haproxy, from_report, rejection, relevant_messages, without_line_numbers},
     compiled::CompiledConfig,
-    config_check::{Cancellation, CheckMessage, CheckResult, ConfigCheckRequest, NameResolution},
+    config_check::{Cancellation, ConfigCheckMessage, ConfigCheckRequest, ConfigCheckResult, NameResolution},
     quarantine::RejectedUnit,
     request_checks::without_checks,
 };
@@ -49,7 +49,7 @@ struct EarlyExit(Box<ReviewOutcome>);
 pub(super) struct ReviewContext<'a> {
     cancelled: &'a Cancellation,
     /// HAProxy's result for the current state. It is cached because splitting a batch does not change that state.
-    before: RefCell<Option<(PlanId, CheckResult)>>,
+    before: RefCell<Option<(PlanId, ConfigCheckResult)>>,
 }
 
 /// The group of validators to run.
@@ -99,7 +99,7 @@ impl Admission {
             self.run_validators(ValidatorPhase::Auxiliary, &review, before, &after, &mut warnings)?;
             check_cancelled(context.cancelled)?;
             match self.check(&review, before, &after, context)? {
-                CheckOutcome::Passed(notices) => {
+                ConfigCheckOutcome::Passed(notices) => {
                     self.run_validators(ValidatorPhase::Output, &review, before, &after, &mut warnings)?;
                     check_cancelled(context.cancelled)?;
                     warnings.extend(notices);
@@ -107,11 +107,11 @@ impl Admission {
                     warnings.dedup();
                     return Ok(warnings);
                 }
-                CheckOutcome::AlreadyRejected(units) if units.is_empty() || round == MAX_ROUNDS => {
+                ConfigCheckOutcome::AlreadyRejected(units) if units.is_empty() || round == MAX_ROUNDS => {
                     self.run_validators(ValidatorPhase::Output, &review, before, &after, &mut warnings)?;
                     break;
                 }
-                CheckOutcome::AlreadyRejected(units) => {
+                ConfigCheckOutcome::AlreadyRejected(units) => {
                     for unit in units {
                         unit.add_to(&mut review.rejected);
                     }
@@ -213,11 +213,11 @@ impl Admission {
         before: Option<&Rendered>,
         after: &Rendered,
         context: &ReviewContext<'_>,
-    ) -> Result<CheckOutcome, EarlyExit> {
+    ) -> Result<ConfigCheckOutcome, EarlyExit> {
         let cancelled = context.cancelled;
-        let budget = review.compiled.pipeline.check;
+        let budget = review.compiled.pipeline.check_budget;
         let request = ConfigCheckRequest { haproxy: review.haproxy, names: NameResolution::Required, budget };
-        let check = |files: &FileSet| self.check.check(files, request, cancelled);
+        let check = |files: &FileSet| self.checker.check(files, request, cancelled);
         if let Some(before) = before.filter(|_| scope::exceeds(after, self.full_check_limit)) {
             if let Some(outcome) = check_scope(review, before, after, check, cancelled)? {
                 return Ok(outcome);
@@ -235,7 +235,7 @@ impl Admission {
         let renderer = &review.compiled.pipeline.renderer;
         let new = new_messages(&messages, after, known);
         if new.is_empty() {
-            return Ok(CheckOutcome::AlreadyRejected(rejection(&messages, after, renderer).units));
+            return Ok(ConfigCheckOutcome::AlreadyRejected(rejection(&messages, after, renderer).units));
         }
         Err(EarlyExit::rejected(rejection(&new, after, renderer).findings))
     }
@@ -246,9 +246,9 @@ fn check_scope(
     review: &ReviewInputs<'_>,
     before: &Rendered,
     after: &Rendered,
-    check: impl Fn(&FileSet) -> CheckResult,
+    check: impl Fn(&FileSet) -> ConfigCheckResult,
     cancelled: &Cancellation,
-) -> Result<Option<CheckOutcome>, EarlyExit> {
+) -> Result<Option<ConfigCheckOutcome>, EarlyExit> {
     let Some(scope) = Scope::of_change(before, after) else { return Ok(None) };
     let messages = match verdict_of(scope.translate(check(&scope.files)), cancelled)? {
         Ok(warnings) => return Ok(Some(review.passed(&warnings, after))),
@@ -264,7 +264,7 @@ fn check_scope(
     if new.is_empty() {
         // An error in both scopes that belongs to no unit may be an effect of the reduction.
         let units = rejection(&messages, after, renderer).units;
-        return Ok((!units.is_empty()).then_some(CheckOutcome::AlreadyRejected(units)));
+        return Ok((!units.is_empty()).then_some(ConfigCheckOutcome::AlreadyRejected(units)));
     }
     let rejection = rejection(&new, after, renderer);
     if rejection.units.is_empty() || new.iter().any(|message| scope.is_about_context(message)) {
@@ -274,27 +274,31 @@ fn check_scope(
 }
 
 /// HAProxy's warnings if it accepts a file set, or its errors.
-type CheckVerdict = Result<Vec<CheckMessage>, Vec<CheckMessage>>;
+type ConfigCheckVerdict = Result<Vec<ConfigCheckMessage>, Vec<ConfigCheckMessage>>;
 
 /// Stops with an undetermined decision if HAProxy produced no verdict.
-fn verdict_of(result: CheckResult, cancelled: &Cancellation) -> Result<CheckVerdict, EarlyExit> {
+fn verdict_of(result: ConfigCheckResult, cancelled: &Cancellation) -> Result<ConfigCheckVerdict, EarlyExit> {
     match result {
-        CheckResult::Passed { warnings, .. } => Ok(Ok(warnings)),
-        CheckResult::Rejected { messages, .. } => Ok(Err(messages)),
-        CheckResult::Unavailable { reason } | CheckResult::Unfinished { reason } => {
+        ConfigCheckResult::Passed { warnings, .. } => Ok(Ok(warnings)),
+        ConfigCheckResult::Rejected { messages, .. } => Ok(Err(messages)),
+        ConfigCheckResult::Unavailable { reason } | ConfigCheckResult::Unfinished { reason } => {
             Err(unavailable(&reason.message, cancelled))
         }
     }
 }
 
 /// Returns the errors in HAProxy's result for the current state.
-fn known_issues(result: CheckResult, before: &Rendered, cancelled: &Cancellation) -> Result<Vec<Issue>, EarlyExit> {
+fn known_issues(
+    result: ConfigCheckResult,
+    before: &Rendered,
+    cancelled: &Cancellation,
+) -> Result<Vec<Issue>, EarlyExit> {
     let messages = verdict_of(result, cancelled)?.err().unwrap_or_default();
     Ok(relevant_messages(&messages, before).iter().map(|message| haproxy_issue(message, before)).collect())
 }
 
 /// Returns HAProxy's errors about the proposed state that are not in `known`.
-fn new_messages(messages: &[CheckMessage], after: &Rendered, known: Vec<Issue>) -> Vec<CheckMessage> {
+fn new_messages(messages: &[ConfigCheckMessage], after: &Rendered, known: Vec<Issue>) -> Vec<ConfigCheckMessage> {
     let issues =
         relevant_messages(messages, after).into_iter().map(|message| (haproxy_issue(&message, after), message));
     new_issues(issues.collect(), known)
@@ -330,7 +334,7 @@ fn attribute_to_proposal(finding: Finding, proposals: &[&Proposal]) -> Finding {
 }
 
 /// A result of `haproxy -c` that does not deny the write.
-enum CheckOutcome {
+enum ConfigCheckOutcome {
     /// HAProxy accepts the output. Holds its warnings about the proposed objects.
     Passed(Vec<Finding>),
     /// HAProxy rejects both states with the same errors, which are located in these units.
@@ -344,7 +348,7 @@ impl<'a> ReviewContext<'a> {
         Self { cancelled, before: RefCell::default() }
     }
 
-    fn before(&self, plan: PlanId, check: impl FnOnce() -> CheckResult) -> CheckResult {
+    fn before(&self, plan: PlanId, check: impl FnOnce() -> ConfigCheckResult) -> ConfigCheckResult {
         let mut known = self.before.borrow_mut();
         match &*known {
             Some((cached_plan, result)) if *cached_plan == plan => result.clone(),
@@ -369,11 +373,11 @@ impl EarlyExit {
 
 impl ReviewInputs<'_> {
     /// Returns the outcome of a passed check, with HAProxy's warnings about the proposed objects.
-    fn passed(&self, warnings: &[CheckMessage], after: &Rendered) -> CheckOutcome {
+    fn passed(&self, warnings: &[ConfigCheckMessage], after: &Rendered) -> ConfigCheckOutcome {
         let notices = from_haproxy(warnings, after, &self.compiled.pipeline.renderer).into_iter();
         let own =
             |finding: &Finding| self.proposals.iter().any(|proposal| finding.object.as_ref() == Some(&proposal.object));
-        CheckOutcome::Passed(notices.filter(own).collect())
+        ConfigCheckOutcome::Passed(notices.filter(own).collect())
     }
 
     /// Records objects fetched from the API server, except those under review.
@@ -427,7 +431,7 @@ fn validator_issues(reports: &[PluginReport], rendered: &Rendered, renderer: &Re
     issues
 }
 
-fn haproxy_issue(message: &CheckMessage, rendered: &Rendered) -> Issue {
+fn haproxy_issue(message: &ConfigCheckMessage, rendered: &Rendered) -> Issue {
     Issue::new("haproxy".into(), Severity::Error, &message.file, message.line, &message.text, rendered)
 }
 

@@ -11,7 +11,7 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-use haptic_haproxy::config_check::{CheckLimits, Checker};
+use haptic_haproxy::config_check::{ConfigCheckLimits, ConfigChecker};
 use haptic_model::{FileSet, MinorVersion};
 use haptic_store::{RawObject, Read};
 use serde_json::{Value, json};
@@ -20,7 +20,7 @@ use super::*;
 use crate::{
     compiled::CompiledConfig,
     config::ConfigObjects,
-    config_check::{CheckResult, Checkers, ConfigCheckRequest},
+    config_check::{ConfigCheckRequest, ConfigCheckResult, ConfigCheckers},
     quarantine::RejectedUnit,
     testing::{compile_candidate, raw},
 };
@@ -47,7 +47,7 @@ listen {{ item.metadata.name }}
 
 /// A real HAProxy checker that counts its calls.
 struct CountingChecker {
-    check: Checkers,
+    checker: ConfigCheckers,
     calls: AtomicUsize,
 }
 
@@ -57,7 +57,7 @@ struct FakeApiServer(Vec<Arc<RawObject>>);
 
 struct Fixture {
     admission: Admission,
-    check: Arc<CountingChecker>,
+    checker: Arc<CountingChecker>,
 }
 
 // === impl Fixture ===
@@ -73,8 +73,8 @@ impl Fixture {
     }
 
     fn from_config(compiled: CompiledConfig, api_server: FakeApiServer, quarantined: &[&str]) -> Self {
-        let (check, haproxy) = real_checker();
-        let check = Arc::new(CountingChecker { check, calls: AtomicUsize::new(0) });
+        let (checker, haproxy) = real_checker();
+        let checker = Arc::new(CountingChecker { checker, calls: AtomicUsize::new(0) });
         let quarantine = Arc::new(Quarantine::default());
         let snapshot = compiled.store.lock().snapshot();
         for name in quarantined {
@@ -88,12 +88,12 @@ impl Fixture {
         let admission = Admission::new(
             active,
             quarantine,
-            check.clone(),
+            checker.clone(),
             WallClock::fixed(0),
             move || haproxy,
             Arc::new(api_server),
         );
-        Self { admission, check }
+        Self { admission, checker }
     }
 
     fn review(&self, proposals: &[Proposal]) -> Vec<AdmissionDecision> {
@@ -105,14 +105,14 @@ impl Fixture {
     }
 
     fn checks(&self) -> usize {
-        self.check.calls.load(Ordering::SeqCst)
+        self.checker.calls.load(Ordering::SeqCst)
     }
 }
 
 impl ConfigCheck for CountingChecker {
-    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> ConfigCheckResult {
         self.calls.fetch_add(1, Ordering::SeqCst);
-        self.check.check(files, request, cancelled)
+        self.checker.check(files, request, cancelled)
     }
 }
 
@@ -159,13 +159,13 @@ fn compiled_from(main: &str, unit: &str, objects: &[Value]) -> CompiledConfig {
     compiled
 }
 
-fn real_checker() -> (Checkers, MinorVersion) {
+fn real_checker() -> (ConfigCheckers, MinorVersion) {
     let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
     let directory =
         std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(|| home.join(".cache/haptic/haproxy/bin"), PathBuf::from);
-    let checker = Checker::new(directory.join("haproxy-3.2"), CheckLimits::STANDARD).unwrap();
+    let checker = ConfigChecker::new(directory.join("haproxy-3.2"), ConfigCheckLimits::STANDARD).unwrap();
     let version = checker.minor();
-    (Checkers::new([checker]), version)
+    (ConfigCheckers::new([checker]), version)
 }
 
 fn service(name: &str, action: &str) -> Value {
@@ -351,11 +351,11 @@ fn cancelled_review_is_undetermined() {
 #[test]
 fn review_without_matching_haproxy_is_undetermined() {
     let compiled = ActiveConfig::new(Arc::new(compiled(&[secret("key"), service("web", "deny")])));
-    let check = Arc::new(Checkers::default());
+    let checker = Arc::new(ConfigCheckers::default());
     let admission = Admission::new(
         compiled,
         Arc::default(),
-        check,
+        checker,
         WallClock::fixed(0),
         || MinorVersion::new(3, 2),
         Arc::new(FakeApiServer::default()),

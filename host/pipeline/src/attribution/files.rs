@@ -8,14 +8,14 @@ use haptic_model::{Entries, FileKind, Finding, FindingCode, Rendered};
 
 use crate::{
     attribution::{text_at, units::attribute},
-    config_check::{CheckMessage, NamedFile},
+    config_check::{ConfigCheckMessage, NamedFile},
     quarantine::RejectedUnit,
     redact::redacted,
 };
 
 /// Returns one message for each file or entry that `message` names and that the line's unit wrote. If the line has no
 /// unit, any unit's files count. Returns the message itself if there are none.
-pub(crate) fn implicated(message: &CheckMessage, rendered: &Rendered) -> Vec<CheckMessage> {
+pub(crate) fn implicated(message: &ConfigCheckMessage, rendered: &Rendered) -> Vec<ConfigCheckMessage> {
     let owner = |file: &str, line| rendered.sources.origin(file, line).and_then(|origin| origin.unit.as_ref());
     // A path quoted from one unit's line must not implicate another unit.
     let line_owner = owner(&message.file, message.line).filter(|_| !is_about_loaded_crt_list(message, rendered));
@@ -28,7 +28,7 @@ pub(crate) fn implicated(message: &CheckMessage, rendered: &Rendered) -> Vec<Che
     };
     let about = |named: &NamedFile| {
         let text = message_about(named.path.as_str(), &message.text).to_owned();
-        CheckMessage { file: named.path.to_string(), line: named.line, text, named: Vec::new() }
+        ConfigCheckMessage { file: named.path.to_string(), line: named.line, text, named: Vec::new() }
     };
     let mut implicated: Vec<_> = message.named.iter().filter(is_implicated).map(about).collect();
     if implicated.is_empty() {
@@ -40,7 +40,7 @@ pub(crate) fn implicated(message: &CheckMessage, rendered: &Rendered) -> Vec<Che
 }
 
 /// Returns whether the message is about an entry of a crt-list that its `bind` line loads. Other units may own the entries.
-fn is_about_loaded_crt_list(message: &CheckMessage, rendered: &Rendered) -> bool {
+fn is_about_loaded_crt_list(message: &ConfigCheckMessage, rendered: &Rendered) -> bool {
     let Some(entry) = crt_list_entry(&message.text, rendered) else { return false };
     let line = rendered.files.get(message.file.as_str()).and_then(|file| text_at(file, message.line));
     let words: Vec<&str> = line.as_deref().unwrap_or_default().split_whitespace().collect();
@@ -70,7 +70,7 @@ fn entry_with_option(text: &str, rendered: &Rendered) -> Option<NamedFile> {
 
 /// Attributes the rejection of a whole file to its unit. Returns `None` if the message is about a line or the file has
 /// no owner.
-pub(crate) fn owner(message: &CheckMessage, rendered: &Rendered) -> Option<RejectedUnit> {
+pub(crate) fn owner(message: &ConfigCheckMessage, rendered: &Rendered) -> Option<RejectedUnit> {
     let file = rendered.files.get(message.file.as_str()).filter(|_| message.line == 0)?;
     let object = rendered.sources.origin(&message.file, 1).and_then(|origin| origin.object.clone());
     let text = format!("HAProxy rejects {}: {}", file.path, redacted(&message.text));

@@ -11,7 +11,8 @@ use crate::testing::{compile, rendered, rendered_with_note};
 fn rejected_line_is_located_without_leaking_password() {
     let text = "userlist people\n  user ann insecure-password \"hunter2 groups a\n";
     let output = "unmatched quote at position 31:\n  user ann insecure-password \"hunter2 groups a\n        ^";
-    let message = CheckMessage { file: CONFIG_PATH.to_owned(), line: 2, text: output.to_owned(), named: Vec::new() };
+    let message =
+        ConfigCheckMessage { file: CONFIG_PATH.to_owned(), line: 2, text: output.to_owned(), named: Vec::new() };
     let (render, compiled) = (rendered(text), compile(text));
     let rejection = rejection(&[message], &render, &compiled.pipeline.renderer);
     let reported = rejection.findings[0].to_string();
@@ -25,8 +26,12 @@ fn rejected_line_is_located_without_leaking_password() {
 fn normalized_message_is_independent_of_rendered_line_number() {
     let compiled = compile("global\n  bogus\n");
     let message_for = |text: &str, line| {
-        let message =
-            CheckMessage { file: CONFIG_PATH.to_owned(), line, text: "unknown keyword".to_owned(), named: Vec::new() };
+        let message = ConfigCheckMessage {
+            file: CONFIG_PATH.to_owned(),
+            line,
+            text: "unknown keyword".to_owned(),
+            named: Vec::new(),
+        };
         rejection(&[message], &rendered(text), &compiled.pipeline.renderer).findings.remove(0).message
     };
     let (before, after) = (message_for("global\n  bogus\n", 2), message_for("global\n  daemon\n  bogus\n", 3));

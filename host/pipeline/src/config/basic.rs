@@ -1,4 +1,4 @@
-//! The Basic validator of the load gate: checks that need no compilation or execution.
+//! The Basic validator of the load gate: validations that need no compilation or execution.
 
 use haptic_model::{FilePath, Finding, FindingCode};
 

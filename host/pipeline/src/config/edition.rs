@@ -18,7 +18,7 @@ pub use self::{
     engine::EngineUse,
     v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override},
 };
-pub(super) use self::{plain_rules::remove_native_rules, v1::limit_tables, v2::mark_newer_keys};
+pub(super) use self::{plain_rules::remove_plain_rules, v1::limit_tables, v2::mark_newer_keys};
 use super::{
     bundled::{BundledLibrary, Library, unchanged},
     merge::located,

@@ -20,7 +20,7 @@ use crate::{
         unused::Uses,
         write_access::write_access,
     },
-    config_check::CheckBudget,
+    config_check::ConfigCheckBudget,
     http::HttpSources,
 };
 
@@ -132,7 +132,7 @@ pub(super) fn candidate(
     authors.own.add(raw, &spec.extra_context);
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
-    edition::remove_native_rules(edition, &mut merged.snippets, &merged.files);
+    edition::remove_plain_rules(edition, &mut merged.snippets, &merged.files);
     edition::mark_newer_keys(edition, &mut merged.extra_context);
     edition::limit_tables(&merged.snippets, &mut merged.extra_context);
     let warnings = merged.resolve_names(&authors, &mut schemas);
@@ -201,7 +201,10 @@ pub(super) fn candidate(
             },
             drift_prevention_interval: spec.deployment.drift_prevention_interval.get(),
             gate_enabled: spec.render_gate.enabled,
-            check: CheckBudget { time: spec.render_gate.timeout.get(), memory: spec.render_gate.memory.get() },
+            check_budget: ConfigCheckBudget {
+                time: spec.render_gate.timeout.get(),
+                memory: spec.render_gate.memory.get(),
+            },
             ..PipelineSettings::default()
         },
         reporting: Arc::new(Reporting {

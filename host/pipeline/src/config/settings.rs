@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use haptic_api::WatchedResource;
 
-use crate::{config::BUNDLED_LIBRARIES, config_check::CheckBudget};
+use crate::{config::BUNDLED_LIBRARIES, config_check::ConfigCheckBudget};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PipelineSettings {
@@ -18,7 +18,7 @@ pub struct PipelineSettings {
     /// Default: true. Without the gate, only a successful reload promotes a plan to last known good.
     pub gate_enabled: bool,
     /// The resource limits of every `haproxy -c` run.
-    pub check: CheckBudget,
+    pub check_budget: ConfigCheckBudget,
 }
 
 /// The timing and concurrency limits for deploying a render.
@@ -60,7 +60,7 @@ impl Default for PipelineSettings {
             drift_prevention_interval: Duration::from_mins(1),
             gate_interval: Duration::from_secs(1),
             gate_enabled: true,
-            check: CheckBudget::default(),
+            check_budget: ConfigCheckBudget::default(),
         }
     }
 }

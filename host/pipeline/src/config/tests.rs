@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::{
     config::{ConfigObjects, Pacing, PipelineSettings},
-    config_check::CheckBudget,
+    config_check::ConfigCheckBudget,
     testing::raw,
 };
 
@@ -74,7 +74,7 @@ fn reads_check_and_deployment_limits_from_spec() {
     ]);
     let seconds = std::time::Duration::from_secs;
     assert_eq!(changed.pacing, Pacing { reload_interval: seconds(3), timeout: seconds(5), max_parallel: 2 });
-    assert_eq!(changed.check, CheckBudget { time: seconds(4), memory: 512 << 20 });
+    assert_eq!(changed.check_budget, ConfigCheckBudget { time: seconds(4), memory: 512 << 20 });
 }
 
 #[test]

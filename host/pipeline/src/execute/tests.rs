@@ -2,15 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use haptic_haproxy::config_check::{CheckLimits, Checker};
+use haptic_haproxy::config_check::{ConfigCheckLimits, ConfigChecker};
 use haptic_model::{MinorVersion, traits::Now};
 use haptic_render::Memo;
 
 use crate::{
-    config_check::{Cancellation, Checkers, ConfigCheck},
+    config_check::{Cancellation, ConfigCheck, ConfigCheckers},
     execute::{Phase, PipelineError},
     quarantine::Exclusions,
-    testing::{ScriptedCheck, compile, passed},
+    testing::{ScriptedChecker, compile, passed},
 };
 
 const GOOD: &str = "defaults\n  mode http\n  timeout connect 1s\n  timeout client 1s\n  timeout server 1s\n\
@@ -18,9 +18,9 @@ const GOOD: &str = "defaults\n  mode http\n  timeout connect 1s\n  timeout clien
 
 #[test]
 fn strict_path_runs_haproxy_and_reports_template_line() {
-    let (check, version) = real_checker();
-    strict(GOOD, &check, version).unwrap();
-    let error = strict(&format!("{GOOD}  bogus keyword\n"), &check, version).unwrap_err();
+    let (checker, version) = real_checker();
+    strict(GOOD, &checker, version).unwrap();
+    let error = strict(&format!("{GOOD}  bogus keyword\n"), &checker, version).unwrap_err();
     assert_eq!(error.phase, Phase::Semantic);
     let text = error.to_string();
     for expected in ["bogus", "haproxyConfig:8", "rendered as haproxy.cfg:", "next step"] {
@@ -42,33 +42,33 @@ fn reconcile_path_does_not_run_haproxy() {
 #[test]
 fn template_error_fails_render_phase() {
     let error =
-        strict("{{ nothing.at.all }}\n", &*ScriptedCheck::new([passed()]), MinorVersion::new(3, 2)).unwrap_err();
+        strict("{{ nothing.at.all }}\n", &*ScriptedChecker::new([passed()]), MinorVersion::new(3, 2)).unwrap_err();
     assert_eq!(error.phase, Phase::Render);
     assert!(error.findings[0].location.is_some(), "{error}");
 }
 
 #[test]
 fn strict_path_fails_without_checker() {
-    let error = strict(GOOD, &Checkers::default(), MinorVersion::new(3, 2)).unwrap_err();
+    let error = strict(GOOD, &ConfigCheckers::default(), MinorVersion::new(3, 2)).unwrap_err();
     assert!(error.to_string().contains("NoCheckerForVersion"), "{error}");
 }
 
-fn strict(text: &str, check: &dyn ConfigCheck, version: MinorVersion) -> Result<(), PipelineError> {
+fn strict(text: &str, checker: &dyn ConfigCheck, version: MinorVersion) -> Result<(), PipelineError> {
     let compiled = compile(text);
     let snapshot = compiled.store.lock().snapshot();
     compiled
         .pipeline
-        .execute_strict(&snapshot, version, check, Now(0), &mut Memo::default(), &Cancellation::new())
+        .execute_strict(&snapshot, version, checker, Now(0), &mut Memo::default(), &Cancellation::new())
         .map(|_| ())
 }
 
-fn real_checker() -> (Checkers, MinorVersion) {
+fn real_checker() -> (ConfigCheckers, MinorVersion) {
     let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
     let directory =
         std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(|| home.join(".cache/haptic/haproxy/bin"), PathBuf::from);
     let binary = directory.join("haproxy-3.2");
     assert!(Path::new(&binary).exists(), "{} is missing; run `make haproxies`", binary.display());
-    let checker = Checker::new(binary, CheckLimits::STANDARD).unwrap();
+    let checker = ConfigChecker::new(binary, ConfigCheckLimits::STANDARD).unwrap();
     let version = checker.minor();
-    (Checkers::new([checker]), version)
+    (ConfigCheckers::new([checker]), version)
 }

@@ -30,7 +30,7 @@ pub struct ContentReview<'a> {
     pub sources: &'a Arc<HttpSources>,
     pub haproxy: MinorVersion,
     /// `None` skips `haproxy -c`, for commands that do not run it on their own output either.
-    pub check: Option<&'a dyn ConfigCheck>,
+    pub checker: Option<&'a dyn ConfigCheck>,
     pub now: Now,
     pub cancelled: &'a Cancellation,
 }
@@ -195,8 +195,8 @@ impl ContentReview<'_> {
 
     fn errors(&self, snapshot: &Arc<Snapshot>, memo: &mut Memo) -> Errors {
         let Self { pipeline, haproxy, now, cancelled, .. } = *self;
-        let output = match self.check {
-            Some(check) => pipeline.execute_strict(snapshot, haproxy, check, now, memo, cancelled),
+        let output = match self.checker {
+            Some(checker) => pipeline.execute_strict(snapshot, haproxy, checker, now, memo, cancelled),
             None => pipeline.execute(snapshot, haproxy, Exclusions::default(), memo, now),
         }?;
         let mut findings = output.findings;

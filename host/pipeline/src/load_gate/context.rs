@@ -14,7 +14,7 @@ use crate::{
 /// The dependencies of the load gate.
 #[derive(Clone)]
 pub struct LoadContext {
-    pub check: Arc<dyn ConfigCheck>,
+    pub checker: Arc<dyn ConfigCheck>,
     pub loader: PluginLoader,
     pub haproxy: MinorVersion,
     pub clock: WallClock,
@@ -32,9 +32,9 @@ pub struct LoadContext {
 // === impl LoadContext ===
 
 impl LoadContext {
-    /// Returns why a check or a pod cannot load the request engine. The first call blocks.
+    /// Returns why a configuration check or a pod cannot load the request engine. The first call blocks.
     pub fn engine_failure(&self) -> Option<String> {
-        self.check.engine_failure().or_else(|| self.pods_without_engine.lock().clone())
+        self.checker.engine_failure().or_else(|| self.pods_without_engine.lock().clone())
     }
 
     /// Refreshes the states of plugins with missing modules. Returns whether any module has arrived.

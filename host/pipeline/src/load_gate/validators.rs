@@ -59,7 +59,7 @@ fn run_tests(request: &ConfigValidationRequest) -> Vec<Finding> {
         renderer: renderer.clone(),
         resources,
         plugins: request.plugins.clone(),
-        check: &*request.check,
+        checker: &*request.checker,
         // A pod cannot create the namespaces that isolate a running HAProxy from the controller's network.
         requests: Requests::Skip("the load gate sends no requests"),
         haproxy: request.haproxy,

@@ -191,10 +191,10 @@ impl<'a> Subject<'a> {
 
     fn haproxy_valid(&self) -> Result<(), String> {
         let run = self.run;
-        let check = run.candidate.settings.check;
-        let pipeline = Pipeline { renderer: self.renderer.clone(), validators: run.plugins.clone(), check };
+        let check_budget = run.candidate.settings.check_budget;
+        let pipeline = Pipeline { renderer: self.renderer.clone(), validators: run.plugins.clone(), check_budget };
         let output = pipeline
-            .execute_strict(&self.snapshot, run.haproxy, run.check, run.now, &mut Memo::default(), run.cancelled)
+            .execute_strict(&self.snapshot, run.haproxy, run.checker, run.now, &mut Memo::default(), run.cancelled)
             .map_err(|error| error.to_string())?;
         match output.rejected.first() {
             // In production the object would be skipped, but a test's fixtures are expected to be valid.

@@ -14,7 +14,7 @@ use reqwest::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    config_check::{Cancellation, CheckBudget},
+    config_check::{Cancellation, ConfigCheckBudget},
     validation_tests::{AssertionResult, TestRun, assertion::regex},
 };
 
@@ -29,7 +29,7 @@ pub trait RequestRunner: Sync {
         &self,
         rendered: &Rendered,
         scenario: &Scenario,
-        budget: CheckBudget,
+        budget: ConfigCheckBudget,
         cancelled: &Cancellation,
     ) -> Result<Vec<Result<Exchange, String>>, RunError>;
 }
@@ -129,7 +129,7 @@ pub(super) fn evaluate(
         Requests::Skip(reason) => Err(RunError::Unsupported(reason.to_owned())),
         Requests::IfPossible(runner) | Requests::Required(runner) => {
             let scenario = Scenario::new(&rendered.plan, requests);
-            runner.run(rendered, &scenario, run.candidate.settings.check, run.cancelled)
+            runner.run(rendered, &scenario, run.candidate.settings.check_budget, run.cancelled)
         }
     };
     for (position, index) in indexes.into_iter().enumerate() {

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use crate::{
     config::{Candidate, ConfigObjects, GLOBAL_TEST},
-    config_check::{Cancellation, CheckResult},
-    testing::{ScriptedCheck, candidate, passed, raw, rejected_at},
+    config_check::{Cancellation, ConfigCheckResult},
+    testing::{ScriptedChecker, candidate, passed, raw, rejected_at},
     validation_tests::{TestResults, TestRun, TestSelection, request::Requests},
 };
 
@@ -168,24 +168,28 @@ fn with_fixtures(fixtures: &Value, assertions: &Value) -> ValidationTest {
     serde_json::from_value(json!({ "fixtures": fixtures, "assertions": assertions })).unwrap()
 }
 
-fn run_one(test: ValidationTest, check_result: CheckResult) -> TestResults {
+fn run_one(test: ValidationTest, check_result: ConfigCheckResult) -> TestResults {
     run(BTreeMap::from([("test".to_owned(), test)]), check_result, &TestSelection::All)
 }
 
-fn run(tests: BTreeMap<String, ValidationTest>, check_result: CheckResult, selection: &TestSelection) -> TestResults {
+fn run(
+    tests: BTreeMap<String, ValidationTest>,
+    check_result: ConfigCheckResult,
+    selection: &TestSelection,
+) -> TestResults {
     let mut candidate = candidate(TEMPLATE);
     candidate.tests = tests;
     run_all(&candidate, check_result, selection)
 }
 
-fn run_all(candidate: &Candidate, check_result: CheckResult, selection: &TestSelection) -> TestResults {
+fn run_all(candidate: &Candidate, check_result: ConfigCheckResult, selection: &TestSelection) -> TestResults {
     let plugins = Arc::new(PluginSet::new(Vec::new()).unwrap());
     let run = TestRun {
         renderer: Arc::new(Renderer::compile(candidate.templates.clone(), plugins.clone()).unwrap()),
         resources: &candidate.resources().unwrap(),
         candidate,
         plugins,
-        check: &*ScriptedCheck::new([check_result]),
+        checker: &*ScriptedChecker::new([check_result]),
         requests: Requests::Skip("no HAProxy"),
         haproxy: MinorVersion::new(3, 2),
         now: Now(0),

@@ -166,14 +166,14 @@ async fn credentials_do_not_leak_to_redirects_or_errors() {
         }),
     ))
     .await;
-    let guarded = move |headers: HeaderMap| async move {
+    let protected = move |headers: HeaderMap| async move {
         // user:pa ss in base64.
         match headers.get(header::AUTHORIZATION).map(axum::http::HeaderValue::as_bytes) {
             Some(b"Basic dXNlcjpwYSBzcw==") => Redirect::temporary(&format!("http://{other}/m.wasm")).into_response(),
             _ => StatusCode::UNAUTHORIZED.into_response(),
         }
     };
-    let address = serve(Router::new().route("/m.wasm", get(guarded))).await;
+    let address = serve(Router::new().route("/m.wasm", get(protected))).await;
     let good = http(&format!("http://user:pa%20ss@{address}/m.wasm?sig=hunter2"));
     assert_eq!(fetcher().fetch(&good).await.unwrap(), MODULE);
     assert!(!leaked.load(Ordering::Relaxed), "the password was sent to the other server");

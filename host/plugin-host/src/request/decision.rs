@@ -41,7 +41,7 @@ pub enum InvalidDecision {
     CookieSize(usize),
 }
 
-/// Validates the decision of a plugin or of a native check.
+/// Validates the decision of a plugin or of a built-in check.
 pub fn validate_decision(decision: &Decision) -> Result<(), InvalidDecision> {
     let (mut request_bytes, mut response_bytes, mut cookie_bytes) = (0, 0, 0);
     match decision {

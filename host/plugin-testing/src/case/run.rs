@@ -13,13 +13,13 @@ use crate::{
         write_text,
     },
     probe::{self, Probe},
-    report::{CaseCost, CheckOutcome},
+    report::{CaseCost, TestOutcome},
     request::{Handled, Handler},
 };
 
 /// The result of running a case.
 pub(crate) struct CaseRun {
-    pub(crate) outcome: CheckOutcome,
+    pub(crate) outcome: TestOutcome,
     /// `None` if the plugin was never called.
     pub(crate) cost: Option<CaseCost>,
 }
@@ -43,7 +43,7 @@ impl Case {
         let mut cost = Cost { case: &self.name, cost: None };
         let contract = match self.contract(&probe.contracts()) {
             Ok(contract) => contract,
-            Err(reason) => return Ok(CaseRun { outcome: CheckOutcome::fail(reason), cost: None }),
+            Err(reason) => return Ok(CaseRun { outcome: TestOutcome::fail(reason), cost: None }),
         };
         let mut comparison = Comparison { expectations, mismatches: Vec::new(), matched: 0 };
         let blessed = match &self.kind {
@@ -125,7 +125,7 @@ fn calls(probe: &Probe<'_>, document: &mut Document, comparison: &mut Comparison
                 Expected::filter(response)
             }
             (None, Err(error)) => match &error.reason {
-                // The wording must match the SDK's native tests, which run the same cases.
+                // The wording must match the SDK's unit tests, which run the same cases.
                 LoadErrorReason::Config { message } => {
                     Ok(Expected::failed(format!("the plugin rejected its config: {message}")))
                 }
@@ -275,12 +275,12 @@ impl Comparison {
         }
     }
 
-    fn outcome(self) -> CheckOutcome {
+    fn outcome(self) -> TestOutcome {
         if !self.mismatches.is_empty() {
-            return CheckOutcome::fail(self.mismatches.join("\n"));
+            return TestOutcome::fail(self.mismatches.join("\n"));
         }
         let count = if self.matched == 1 { "result".to_owned() } else { format!("all {} results", self.matched) };
-        CheckOutcome::pass(match self.expectations {
+        TestOutcome::pass(match self.expectations {
             Expectations::Compare => format!("{count} as expected"),
             Expectations::Write => format!("{count} recorded as the expectation; review the diff"),
         })

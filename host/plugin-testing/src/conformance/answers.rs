@@ -9,14 +9,14 @@ use haptic_protocol_v1::Subject;
 use crate::{
     conformance::{Context, fingerprint, first_of, problem},
     probe,
-    report::CheckOutcome,
+    report::TestOutcome,
     sample::Sample,
 };
 
 /// Number of concurrent callers.
 const THREADS: usize = 4;
 
-pub(super) fn verdict(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn verdict(ctx: &Context<'_>) -> TestOutcome {
     check_reports(
         ctx,
         "derive the verdict from the errors and warnings, or build the report with the SDK",
@@ -39,7 +39,7 @@ pub(super) fn verdict(ctx: &Context<'_>) -> CheckOutcome {
     )
 }
 
-pub(super) fn positions(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn positions(ctx: &Context<'_>) -> TestOutcome {
     check_reports(
         ctx,
         "count lines by LF and columns in bytes, both starting at 1, or use 0 for an unknown position",
@@ -47,7 +47,7 @@ pub(super) fn positions(ctx: &Context<'_>) -> CheckOutcome {
     )
 }
 
-pub(super) fn messages(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn messages(ctx: &Context<'_>) -> TestOutcome {
     check_reports(ctx, "describe the problem and its fix, and escape any bytes quoted from the file", |report, _| {
         findings(report).find_map(|Diagnostic { path, line, column, message }| {
             let place = format!("the finding at {path}:{line}:{column}");
@@ -60,7 +60,7 @@ pub(super) fn messages(ctx: &Context<'_>) -> CheckOutcome {
     })
 }
 
-pub(super) fn repeat(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn repeat(ctx: &Context<'_>) -> TestOutcome {
     let times = ctx.pick(10, 3);
     let ready = ctx.ready();
     let mut problems = Vec::new();
@@ -82,7 +82,7 @@ pub(super) fn repeat(ctx: &Context<'_>) -> CheckOutcome {
     })
 }
 
-pub(super) fn order(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn order(ctx: &Context<'_>) -> TestOutcome {
     let ready = ctx.ready();
     let mut problems = Vec::new();
     for (sample, response) in ready.samples.iter().zip(&ready.answers).rev() {
@@ -100,7 +100,7 @@ pub(super) fn order(ctx: &Context<'_>) -> CheckOutcome {
     })
 }
 
-pub(super) fn parallel(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn parallel(ctx: &Context<'_>) -> TestOutcome {
     let ready = ctx.ready();
     let rounds = ctx.pick(4, 1);
     let run_all = |offset: usize| {
@@ -122,7 +122,7 @@ pub(super) fn parallel(ctx: &Context<'_>) -> CheckOutcome {
     determinism_outcome(&problems, || format!("{} calls in {THREADS} threads", ready.samples.len() * rounds * THREADS))
 }
 
-pub(super) fn clock(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn clock(ctx: &Context<'_>) -> TestOutcome {
     const DAY: u64 = 86_400;
     let ready = ctx.ready();
     let mut problems = Vec::new();
@@ -146,11 +146,7 @@ pub(super) fn clock(ctx: &Context<'_>) -> CheckOutcome {
 }
 
 /// Applies a check to the raw report of every case and of its small mutations.
-fn check_reports(
-    ctx: &Context<'_>,
-    hint: &str,
-    wrong: impl Fn(&RawReport, &Subject) -> Option<String>,
-) -> CheckOutcome {
+fn check_reports(ctx: &Context<'_>, hint: &str, wrong: impl Fn(&RawReport, &Subject) -> Option<String>) -> TestOutcome {
     let ready = ctx.ready();
     let cases = ready.samples.iter().zip(&ready.answers);
     let cases = cases.map(|(sample, result)| (format!("case `{}`", sample.name), &sample.subject, result));
@@ -163,9 +159,9 @@ fn check_reports(
         problems.extend(wrong(raw, subject).map(|wrong| format!("{description}: {wrong}")));
     }
     match (problems.as_slice(), reports) {
-        ([], 0) => CheckOutcome::skip("no request produced a report"),
-        ([], _) => CheckOutcome::pass(format!("{reports} reports")),
-        (problems, _) => CheckOutcome::fail(format!("{}; {hint}", first_of(problems))),
+        ([], 0) => TestOutcome::skip("no request produced a report"),
+        ([], _) => TestOutcome::pass(format!("{reports} reports")),
+        (problems, _) => TestOutcome::fail(format!("{}; {hint}", first_of(problems))),
     }
 }
 
@@ -206,10 +202,10 @@ fn differs(
     Some(format!("case `{}` {how} returned a different result:\n- {first}\n+ {other}", sample.name))
 }
 
-fn determinism_outcome(problems: &[String], summary: impl FnOnce() -> String) -> CheckOutcome {
+fn determinism_outcome(problems: &[String], summary: impl FnOnce() -> String) -> TestOutcome {
     match problems {
-        [] => CheckOutcome::pass(summary()),
-        problems => CheckOutcome::fail(format!(
+        [] => TestOutcome::pass(summary()),
+        problems => TestOutcome::fail(format!(
             "a result must depend only on the request and the config: {}; avoid address hashes, random ordering, \
              counters and clocks other than `now`",
             first_of(problems)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use haptic_plugin_host::LoadErrorReason;
 use serde_json::{Map, Value, json};
 
-use crate::{conformance::Context, report::CheckOutcome};
+use crate::{conformance::Context, report::TestOutcome};
 
 /// A field name that no plugin uses.
 pub(super) const UNKNOWN: &str = "noSuchFieldInAnyPlugin";
@@ -13,30 +13,30 @@ pub(super) const UNKNOWN: &str = "noSuchFieldInAnyPlugin";
 /// Maximum number of fields to test. Each is tested with every invalid value.
 const MAX_FIELDS: usize = 100;
 
-pub(super) fn unknown_field(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn unknown_field(ctx: &Context<'_>) -> TestOutcome {
     let Some(mut config) = configs(ctx).into_iter().next() else {
-        return CheckOutcome::skip("the plugin accepts no config object");
+        return TestOutcome::skip("the plugin accepts no config object");
     };
     config.insert(UNKNOWN.to_owned(), true.into());
     match ctx.probe.load(&config.into()) {
         Err(error) => match &error.reason {
-            LoadErrorReason::Config { message } if message.trim().is_empty() => CheckOutcome::fail(
+            LoadErrorReason::Config { message } if message.trim().is_empty() => TestOutcome::fail(
                 "the plugin rejects the config with an empty message; name the invalid field and the expected \
                      value",
             ),
-            LoadErrorReason::Config { message } => CheckOutcome::pass(format!("rejected: {message}")),
-            reason => CheckOutcome::fail(format!(
+            LoadErrorReason::Config { message } => TestOutcome::pass(format!("rejected: {message}")),
+            reason => TestOutcome::fail(format!(
                 "an unknown field caused a load failure: {reason}; reject the field in `configure`"
             )),
         },
-        Ok(_) => CheckOutcome::warn(
+        Ok(_) => TestOutcome::warn(
             "the plugin ignores unknown fields, so a typo would go unnoticed; reject them in `configure` (in Rust: \
              `#[serde(deny_unknown_fields)]`)",
         ),
     }
 }
 
-pub(super) fn wrong_types(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn wrong_types(ctx: &Context<'_>) -> TestOutcome {
     let InvalidConfigs { variants, skipped_fields } = invalid_configs(&configs(ctx));
     let mut rejected = 0;
     for config in &variants {
@@ -45,12 +45,12 @@ pub(super) fn wrong_types(ctx: &Context<'_>) -> CheckOutcome {
             LoadErrorReason::Config { .. } => rejected += 1,
             // Filter declarations may depend on the config, so an invalid config can produce an invalid declaration.
             LoadErrorReason::Declaration { message } => {
-                return CheckOutcome::fail(format!(
+                return TestOutcome::fail(format!(
                     "with the config {config}, the plugin declares an invalid filter: {message}"
                 ));
             }
             reason => {
-                return CheckOutcome::fail(format!(
+                return TestOutcome::fail(format!(
                     "the config {config} caused a load failure: {reason}; return an error from `configure` that \
                      names the invalid field"
                 ));
@@ -62,7 +62,7 @@ pub(super) fn wrong_types(ctx: &Context<'_>) -> CheckOutcome {
         count => format!("; {count} more fields were not tested"),
     };
     let (tried, accepted) = (variants.len(), variants.len() - rejected);
-    CheckOutcome::pass(format!(
+    TestOutcome::pass(format!(
         "{tried} invalid configs: {rejected} rejected, {accepted} accepted, none trapped{skipped}"
     ))
 }

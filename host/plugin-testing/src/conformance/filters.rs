@@ -8,7 +8,7 @@ use crate::{
     case::Call,
     conformance::{Context, first_of},
     probe,
-    report::CheckOutcome,
+    report::TestOutcome,
     sample::FilterSample,
 };
 
@@ -35,10 +35,10 @@ enum CallResult {
     Broken(String),
 }
 
-pub(super) fn declarations(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn declarations(ctx: &Context<'_>) -> TestOutcome {
     let filters = ctx.ready().base.filters();
     if filters.is_empty() {
-        return CheckOutcome::fail(
+        return TestOutcome::fail(
             "the plugin exports template-filters but declares no filter; declare one, or remove the export",
         );
     }
@@ -61,7 +61,7 @@ pub(super) fn declarations(ctx: &Context<'_>) -> CheckOutcome {
     summarize(&problems, "", || names.join(", "))
 }
 
-pub(super) fn purity(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn purity(ctx: &Context<'_>) -> TestOutcome {
     let samples = &ctx.ready().filters;
     let mut problems = Vec::new();
     let first: Vec<CallResult> =
@@ -117,28 +117,28 @@ pub(super) fn purity(ctx: &Context<'_>) -> CheckOutcome {
     )
 }
 
-pub(super) fn unknown_name(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn unknown_name(ctx: &Context<'_>) -> TestOutcome {
     let base = &ctx.ready().base;
-    let Some(mut filters) = base.direct_filters() else { return CheckOutcome::skip("the plugin exports no filters") };
+    let Some(mut filters) = base.direct_filters() else { return TestOutcome::skip("the plugin exports no filters") };
     for value in [json!("10.0.0.1"), json!(null)] {
         match call_once(&mut filters, Call::plain(UNKNOWN, value).json().borrowed()) {
             CallResult::Returned(response) => {
-                return CheckOutcome::fail(format!(
+                return TestOutcome::fail(format!(
                     "`{UNKNOWN}` returned {response}; return `failed` for undeclared names"
                 ));
             }
             CallResult::Broken(problem) => {
-                return CheckOutcome::fail(format!(
+                return TestOutcome::fail(format!(
                     "`{UNKNOWN}`: the plugin {problem}; return `failed` for undeclared names"
                 ));
             }
             CallResult::Rejected(_) | CallResult::Failed(_) => {}
         }
     }
-    CheckOutcome::pass("refused")
+    TestOutcome::pass("refused")
 }
 
-pub(super) fn arguments(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn arguments(ctx: &Context<'_>) -> TestOutcome {
     let mut problems = Vec::new();
     let mut lenient = Vec::new();
     let (mut rejected, mut accepted) = (0, 0);
@@ -161,7 +161,7 @@ pub(super) fn arguments(ctx: &Context<'_>) -> CheckOutcome {
         }
     }
     if problems.is_empty() && !lenient.is_empty() {
-        return CheckOutcome::warn(format!(
+        return TestOutcome::warn(format!(
             "{}; reject unknown arguments, or typos will go unnoticed",
             first_of(&lenient)
         ));
@@ -173,7 +173,7 @@ pub(super) fn arguments(ctx: &Context<'_>) -> CheckOutcome {
     )
 }
 
-pub(super) fn not_json(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn not_json(ctx: &Context<'_>) -> TestOutcome {
     let mut problems = Vec::new();
     for sample in one_of_each(&ctx.ready().filters) {
         let call = sample.call.json().borrowed().filter.to_owned();
@@ -194,7 +194,7 @@ pub(super) fn not_json(ctx: &Context<'_>) -> CheckOutcome {
     summarize(&problems, "; return `failed` or `refused`", || "never trapped".to_owned())
 }
 
-pub(super) fn deep_json(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn deep_json(ctx: &Context<'_>) -> TestOutcome {
     let nested = |open: &str, inner: &str, close: &str| format!("{}{inner}{}", open.repeat(DEPTH), close.repeat(DEPTH));
     let values = [
         ("deeply nested lists", nested("[", "1", "]")),
@@ -305,9 +305,9 @@ fn call_once(filters: &mut DirectFilters, call: FilterCall<'_>) -> CallResult {
     }
 }
 
-fn summarize(problems: &[String], hint: &str, summary: impl FnOnce() -> String) -> CheckOutcome {
+fn summarize(problems: &[String], hint: &str, summary: impl FnOnce() -> String) -> TestOutcome {
     match problems {
-        [] => CheckOutcome::pass(summary()),
-        problems => CheckOutcome::fail(format!("{}{hint}", first_of(problems))),
+        [] => TestOutcome::pass(summary()),
+        problems => TestOutcome::fail(format!("{}{hint}", first_of(problems))),
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     case::file,
     conformance::{Context, first_of, mutate, problem},
     probe,
-    report::CheckOutcome,
+    report::TestOutcome,
     sample::Sample,
 };
 
@@ -18,7 +18,7 @@ use crate::{
 const MAX_VARIANTS: usize = 512;
 const MAX_VARIANTS_QUICK: usize = 96;
 
-pub(super) fn empty(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn empty(ctx: &Context<'_>) -> TestOutcome {
     run_variants(ctx, |sample, _| {
         let nothing = |other: &File| Some(file(&other.path, &bytes::Bytes::new()));
         vec![
@@ -28,7 +28,7 @@ pub(super) fn empty(ctx: &Context<'_>) -> CheckOutcome {
     })
 }
 
-pub(super) fn one_byte(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn one_byte(ctx: &Context<'_>) -> TestOutcome {
     let step = ctx.pick(1, 16);
     run_variants(ctx, |sample, quota| {
         let bytes = bytes_of(quota, step);
@@ -45,38 +45,38 @@ fn bytes_of(quota: SampleQuota, step: usize) -> impl Iterator<Item = u8> {
     (0..=u8::MAX).skip(quota.index % step).step_by(step)
 }
 
-pub(super) fn not_utf8(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn not_utf8(ctx: &Context<'_>) -> TestOutcome {
     run_variants(ctx, |sample, _| changed(sample, mutate::not_utf8(sample.subject.content())))
 }
 
-pub(super) fn control_characters(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn control_characters(ctx: &Context<'_>) -> TestOutcome {
     run_variants(ctx, |sample, _| changed(sample, mutate::control_characters(sample.subject.content())))
 }
 
-pub(super) fn long_line(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn long_line(ctx: &Context<'_>) -> TestOutcome {
     let samples = ctx.pick(4, 1);
     run_variants_limited(ctx, samples, |sample, _| changed(sample, mutate::long_lines(sample.subject.content())))
 }
 
-pub(super) fn truncated(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn truncated(ctx: &Context<'_>) -> TestOutcome {
     run_variants(ctx, |sample, quota| changed(sample, mutate::truncated(sample.subject.content(), quota.share)))
 }
 
-pub(super) fn bit_flips(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn bit_flips(ctx: &Context<'_>) -> TestOutcome {
     run_variants(ctx, |sample, quota| changed(sample, mutate::bit_flips(sample.subject.content(), quota.share)))
 }
 
-pub(super) fn line_ends(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn line_ends(ctx: &Context<'_>) -> TestOutcome {
     run_variants(ctx, |sample, _| changed(sample, mutate::line_ends(sample.subject.content())))
 }
 
-pub(super) fn duplicated(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn duplicated(ctx: &Context<'_>) -> TestOutcome {
     run_variants(ctx, |sample, _| changed(sample, mutate::duplicated(sample.subject.content())))
 }
 
-pub(super) fn data_files_absent(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn data_files_absent(ctx: &Context<'_>) -> TestOutcome {
     if ctx.ready().samples.iter().all(|sample| sample.subject.data().is_empty()) {
-        return CheckOutcome::skip("no case has data files");
+        return TestOutcome::skip("no case has data files");
     }
     run_variants(ctx, |sample, _| {
         let data: Vec<String> = sample.subject.data().iter().map(|file| file.path.to_string()).collect();
@@ -106,7 +106,7 @@ struct SampleQuota {
 }
 
 /// Runs the variants of every sample and fails if any of them breaks the plugin.
-fn run_variants(ctx: &Context<'_>, variants: impl Fn(&Sample, SampleQuota) -> Vec<(String, Subject)>) -> CheckOutcome {
+fn run_variants(ctx: &Context<'_>, variants: impl Fn(&Sample, SampleQuota) -> Vec<(String, Subject)>) -> TestOutcome {
     run_variants_limited(ctx, usize::MAX, variants)
 }
 
@@ -114,7 +114,7 @@ fn run_variants_limited(
     ctx: &Context<'_>,
     max_samples: usize,
     variants: impl Fn(&Sample, SampleQuota) -> Vec<(String, Subject)>,
-) -> CheckOutcome {
+) -> TestOutcome {
     let samples: Vec<&Sample> = distinct(&ctx.ready().samples).into_iter().take(max_samples).collect();
     let share = share(ctx.pick(MAX_VARIANTS, MAX_VARIANTS_QUICK), samples.len());
     let (mut calls, mut plugin_errors) = (0, 0);
@@ -131,13 +131,13 @@ fn run_variants_limited(
         }
     }
     if !problems.is_empty() {
-        return CheckOutcome::fail(format!(
+        return TestOutcome::fail(format!(
             "{}; report the problem in the file as a finding, or return an error",
             first_of(&problems)
         ));
     }
     let errors = if plugin_errors == 0 { String::new() } else { format!(" ({plugin_errors} with a plugin error)") };
-    CheckOutcome::pass(format!("{calls} inputs generated from {} cases, all handled{errors}", samples.len()))
+    TestOutcome::pass(format!("{calls} inputs generated from {} cases, all handled{errors}", samples.len()))
 }
 
 fn share(max_variants: usize, samples: usize) -> usize {

@@ -9,7 +9,7 @@ use crate::{
     case::CaseKind,
     conformance::{Context, fingerprint, first_of, mutate},
     probe,
-    report::{CaseCost, CheckOutcome},
+    report::{CaseCost, TestOutcome},
     sample::{Sample, largest_of_each},
 };
 
@@ -23,7 +23,7 @@ const MEMORY_WARN_PERCENT: u64 = 80;
 /// Input size for the cancellation check, large enough that the call can be interrupted at several points.
 const CANCELLATION_INPUT_BYTES: usize = 256 << 10;
 
-pub(super) fn huge_input(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn huge_input(ctx: &Context<'_>) -> TestOutcome {
     let mut summary = Vec::new();
     for sample in largest_of_each(&ctx.ready().samples) {
         let length = max_content_len(sample, ctx.probe.limits().input_bytes);
@@ -37,7 +37,7 @@ pub(super) fn huge_input(ctx: &Context<'_>) -> CheckOutcome {
             )),
             Ok(Some(kind)) => summary.push(format!("with {} MiB the plugin {kind}", length >> 20)),
             Err(problem) => {
-                return CheckOutcome::fail(format!(
+                return TestOutcome::fail(format!(
                     "case `{}` repeated to {length} bytes: the plugin {problem}; read files in chunks, or return an \
                      error for oversized input",
                     sample.name
@@ -45,10 +45,10 @@ pub(super) fn huge_input(ctx: &Context<'_>) -> CheckOutcome {
             }
         }
     }
-    CheckOutcome::pass(summary.join("; "))
+    TestOutcome::pass(summary.join("; "))
 }
 
-pub(super) fn over_input_limit(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn over_input_limit(ctx: &Context<'_>) -> TestOutcome {
     let limit = ctx.probe.limits().input_bytes;
     let mut summary = Vec::new();
     for sample in largest_of_each(&ctx.ready().samples) {
@@ -67,14 +67,14 @@ pub(super) fn over_input_limit(ctx: &Context<'_>) -> CheckOutcome {
         match description {
             Ok(description) => summary.push(description),
             Err(problem) => {
-                return CheckOutcome::fail(format!("case `{}` repeated to {length} bytes: {problem}", sample.name));
+                return TestOutcome::fail(format!("case `{}` repeated to {length} bytes: {problem}", sample.name));
             }
         }
     }
-    CheckOutcome::pass(summary.join("; "))
+    TestOutcome::pass(summary.join("; "))
 }
 
-pub(super) fn cancellation(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn cancellation(ctx: &Context<'_>) -> TestOutcome {
     let ready = ctx.ready();
     let mut problems = Vec::new();
     let (mut stopped, mut in_time) = (0, 0);
@@ -104,14 +104,14 @@ pub(super) fn cancellation(ctx: &Context<'_>) -> CheckOutcome {
         problems.push(format!("none of the {in_time} calls with a short timeout was stopped"));
     }
     match problems.as_slice() {
-        [] => CheckOutcome::pass(format!(
+        [] => TestOutcome::pass(format!(
             "{stopped} calls stopped, {in_time} finished before their deadline, all later calls unaffected"
         )),
-        problems => CheckOutcome::fail(first_of(problems)),
+        problems => TestOutcome::fail(first_of(problems)),
     }
 }
 
-pub(super) fn time(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn time(ctx: &Context<'_>) -> TestOutcome {
     let project = ctx.probe.project;
     let limit = |cost: &CaseCost| match project.cases.iter().find(|case| case.name == cost.case).map(crate::Case::kind)
     {
@@ -127,7 +127,7 @@ pub(super) fn time(ctx: &Context<'_>) -> CheckOutcome {
     )
 }
 
-pub(super) fn memory(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn memory(ctx: &Context<'_>) -> TestOutcome {
     let limit = ctx.probe.limits().memory_bytes;
     headroom(
         ctx,
@@ -144,23 +144,23 @@ fn headroom(
     of: impl Fn(&CaseCost) -> u64,
     limit: impl Fn(&CaseCost) -> u64,
     text: impl Fn(&CaseCost) -> String,
-) -> CheckOutcome {
+) -> TestOutcome {
     let costs = costs(ctx);
     let percent = |cost: &CaseCost| of(cost).saturating_mul(100).checked_div(limit(cost)).unwrap_or(100);
     let Some(peak) = costs.iter().max_by_key(|cost| (percent(cost), of(cost))) else {
-        return CheckOutcome::skip("no case produced a result");
+        return TestOutcome::skip("no case produced a result");
     };
     let percent = percent(peak);
     let summary = format!("peak of {} ({percent} %) in case `{}`", text(peak), peak.case);
     if percent > 100 {
-        return CheckOutcome::fail(format!("{summary}; raise the limit in plugin.yaml, or optimize the plugin"));
+        return TestOutcome::fail(format!("{summary}; raise the limit in plugin.yaml, or optimize the plugin"));
     }
     if percent > warn_percent {
-        return CheckOutcome::warn(format!(
+        return TestOutcome::warn(format!(
             "{summary}; a larger file or a busier machine will hit the limit: raise it, or optimize the plugin"
         ));
     }
-    CheckOutcome::pass(summary)
+    TestOutcome::pass(summary)
 }
 
 /// Returns the costs of the cases, or of the samples if no case ran.

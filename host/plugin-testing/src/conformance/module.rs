@@ -3,49 +3,49 @@
 use haptic_model::traits::Contract;
 use haptic_plugin_host::{LoadErrorReason, Purity};
 
-use crate::{conformance::Context, report::CheckOutcome};
+use crate::{conformance::Context, report::TestOutcome};
 
-pub(super) fn loads(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn loads(ctx: &Context<'_>) -> TestOutcome {
     let project = ctx.probe.project;
     let reason = match ctx.probe.load(&project.config) {
         Ok(plugin) => {
             let contracts: Vec<String> = plugin.contracts().iter().map(ToString::to_string).collect();
-            return CheckOutcome::pass(contracts.join(", "));
+            return TestOutcome::pass(contracts.join(", "));
         }
         Err(error) => error,
     };
     match (&reason.reason, &ctx.loaded) {
-        (LoadErrorReason::Config { message }, Ok(_)) => CheckOutcome::pass(format!(
+        (LoadErrorReason::Config { message }, Ok(_)) => TestOutcome::pass(format!(
             "loaded with a config from the cases; the project's config ({}) was rejected: {message}",
             if project.config.is_null() { "none" } else { "in plugin.yaml" }
         )),
-        (LoadErrorReason::Config { message }, Err(_)) => CheckOutcome::fail(format!(
+        (LoadErrorReason::Config { message }, Err(_)) => TestOutcome::fail(format!(
             "the plugin rejected its config: {message}; set a valid `config` in plugin.yaml or in a case"
         )),
-        (reason, _) => CheckOutcome::fail(reason.to_string()),
+        (reason, _) => TestOutcome::fail(reason.to_string()),
     }
 }
 
-pub(super) fn imports(ctx: &Context<'_>) -> CheckOutcome {
-    let Ok(inspection) = &ctx.probe.inspection else { return CheckOutcome::skip("the module is not a component") };
+pub(super) fn imports(ctx: &Context<'_>) -> TestOutcome {
+    let Ok(inspection) = &ctx.probe.inspection else { return TestOutcome::skip("the module is not a component") };
     if !inspection.refused_imports.is_empty() {
         let names = inspection.refused_imports.join("`, `");
-        return CheckOutcome::fail(format!(
+        return TestOutcome::fail(format!(
             "the plugin imports `{names}`, which is not allowed; use only `haptic:plugin/{{types,files,logging,secrets,\
              http}}` and plain WASI"
         ));
     }
     match (inspection.pure, ctx.probe.project.purity) {
-        (true, _) => CheckOutcome::pass(
+        (true, _) => TestOutcome::pass(
             "the plugin imports only haptic:plugin/*, so it can be used where pure plugins are required",
         ),
-        (false, Purity::Wasi) => CheckOutcome::pass(
+        (false, Purity::Wasi) => TestOutcome::pass(
             "the plugin imports WASI, which the host stubs unless it is granted; a config that requires pure plugins \
              will reject it",
         ),
         (false, Purity::Pure) => {
             let wasi: Vec<_> = inspection.imports.iter().filter(|name| name.starts_with("wasi:")).collect();
-            CheckOutcome::fail(format!(
+            TestOutcome::fail(format!(
                 "plugin.yaml sets `pure: true`, but the plugin imports {} WASI interfaces, starting with `{}`; \
                  build it with `haptic plugin build`, which produces pure components, or remove `pure`",
                 wasi.len(),
@@ -55,31 +55,31 @@ pub(super) fn imports(ctx: &Context<'_>) -> CheckOutcome {
     }
 }
 
-pub(super) fn generation(ctx: &Context<'_>) -> CheckOutcome {
-    let Ok(inspection) = &ctx.probe.inspection else { return CheckOutcome::skip("the module is not a component") };
+pub(super) fn generation(ctx: &Context<'_>) -> TestOutcome {
+    let Ok(inspection) = &ctx.probe.inspection else { return TestOutcome::skip("the module is not a component") };
     match &inspection.generation {
-        Some(generation) if generation.starts_with("1.") => CheckOutcome::pass(generation.clone()),
-        Some(generation) => CheckOutcome::fail(format!(
+        Some(generation) if generation.starts_with("1.") => TestOutcome::pass(generation.clone()),
+        Some(generation) => TestOutcome::fail(format!(
             "the plugin targets the unsupported generation {generation}; build it against wit/haptic-plugin-1.2.0"
         )),
-        None => CheckOutcome::fail(
+        None => TestOutcome::fail(
             "the component exports no haptic:plugin contract; export a world from wit/haptic-plugin-1.2.0",
         ),
     }
 }
 
-pub(super) fn cases(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn cases(ctx: &Context<'_>) -> TestOutcome {
     let exported = ctx.probe.contracts();
     let covered: Vec<Contract> =
         ctx.probe.project.cases.iter().filter_map(|case| case.contract(&exported).ok()).collect();
     let bare: Vec<String> =
         exported.iter().filter(|contract| !covered.contains(contract)).map(ToString::to_string).collect();
     if !bare.is_empty() {
-        return CheckOutcome::warn(format!(
+        return TestOutcome::warn(format!(
             "no case covers the plugin's {}; add `cases/NAME/case.json`, because without cases the checks use only \
              generic input",
             bare.join(" and its ")
         ));
     }
-    CheckOutcome::pass(format!("{} cases", ctx.probe.project.cases.len()))
+    TestOutcome::pass(format!("{} cases", ctx.probe.project.cases.len()))
 }

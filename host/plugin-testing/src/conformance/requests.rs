@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use crate::{
     conformance::{Context, config, first_of},
     manifest::Language,
-    report::CheckOutcome,
+    report::TestOutcome,
     request::{DecisionText, Environment, Handled, Handler},
     sample::RequestSample,
 };
@@ -26,23 +26,23 @@ type Argument = fn(&mut Environment) -> &mut Value;
 /// The two JSON arguments of `configure`.
 const ARGUMENTS: [(&str, Argument); 2] = [("config", |it| &mut it.config), ("settings", |it| &mut it.settings)];
 
-pub(super) fn configure(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn configure(ctx: &Context<'_>) -> TestOutcome {
     let samples = match &ctx.ready().requests {
         Ok(samples) => samples,
-        Err(error) => return CheckOutcome::fail(format!("{error}; add a case with a valid `config` and `settings`")),
+        Err(error) => return TestOutcome::fail(format!("{error}; add a case with a valid `config` and `settings`")),
     };
     for RequestSample { name, environment, .. } in samples {
         let grants = Grants { responses: environment.grants.responses, ..Grants::default() };
         if let Err(error) = start(ctx, &Environment { grants, ..environment.clone() }) {
-            return CheckOutcome::fail(format!(
+            return TestOutcome::fail(format!(
                 "case `{name}` without grants: {error}; use the clock and random numbers only in `handle`"
             ));
         }
     }
-    CheckOutcome::pass(format!("{} cases", samples.len()))
+    TestOutcome::pass(format!("{} cases", samples.len()))
 }
 
-pub(super) fn unknown_field(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn unknown_field(ctx: &Context<'_>) -> TestOutcome {
     let mut ignored = Vec::new();
     for (name, argument) in ARGUMENTS {
         let mut environment = samples(ctx)[0].environment.clone();
@@ -53,22 +53,22 @@ pub(super) fn unknown_field(ctx: &Context<'_>) -> CheckOutcome {
             Ok(_) => ignored.push(name),
             Err(StartError::Settings(message)) if !message.trim().is_empty() => {}
             Err(error) => {
-                return CheckOutcome::fail(format!(
+                return TestOutcome::fail(format!(
                     "an unknown field in the {name}: {error}; return an error from `configure` that names the field"
                 ));
             }
         }
     }
     if ignored.is_empty() {
-        return CheckOutcome::pass("rejected in the config and in the settings");
+        return TestOutcome::pass("rejected in the config and in the settings");
     }
-    CheckOutcome::warn(format!(
+    TestOutcome::warn(format!(
         "the plugin ignores unknown fields in its {}, so a typo would go unnoticed; reject them in `configure`",
         ignored.join(" and ")
     ))
 }
 
-pub(super) fn wrong_types(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn wrong_types(ctx: &Context<'_>) -> TestOutcome {
     let (mut rejected, mut accepted) = (0, 0);
     for (name, argument) in ARGUMENTS {
         let valid: Vec<_> = samples(ctx).iter().map(|it| object(argument(&mut it.environment.clone()))).collect();
@@ -79,43 +79,43 @@ pub(super) fn wrong_types(ctx: &Context<'_>) -> CheckOutcome {
                 Ok(_) => accepted += 1,
                 Err(StartError::Settings(_)) => rejected += 1,
                 Err(error) => {
-                    return CheckOutcome::fail(format!(
+                    return TestOutcome::fail(format!(
                         "the {name} {invalid}: {error}; return an error from `configure` that names the invalid field"
                     ));
                 }
             }
         }
     }
-    CheckOutcome::pass(format!("{rejected} invalid values rejected, {accepted} accepted, none trapped"))
+    TestOutcome::pass(format!("{rejected} invalid values rejected, {accepted} accepted, none trapped"))
 }
 
-pub(super) fn targets(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn targets(ctx: &Context<'_>) -> TestOutcome {
     handle_variants(ctx, variants::targets)
 }
 
-pub(super) fn headers(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn headers(ctx: &Context<'_>) -> TestOutcome {
     handle_variants(ctx, variants::headers)
 }
 
-pub(super) fn bodies(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn bodies(ctx: &Context<'_>) -> TestOutcome {
     match ctx.probe.project.request.body_bytes {
-        0 => CheckOutcome::skip("the plugin reads no body"),
+        0 => TestOutcome::skip("the plugin reads no body"),
         limit => handle_variants(ctx, |request| variants::bodies(request, limit as usize)),
     }
 }
 
-pub(super) fn claims(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn claims(ctx: &Context<'_>) -> TestOutcome {
     handle_variants(ctx, variants::claims)
 }
 
-pub(super) fn responses(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn responses(ctx: &Context<'_>) -> TestOutcome {
     if !start(ctx, &samples(ctx)[0].environment).is_ok_and(|handler| handler.has_response_phase()) {
-        return CheckOutcome::skip("the plugin has no response phase");
+        return TestOutcome::skip("the plugin has no response phase");
     }
     handle_variants(ctx, variants::responses)
 }
 
-pub(super) fn grants(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn grants(ctx: &Context<'_>) -> TestOutcome {
     let (mut problems, mut opened, mut count) = (Vec::new(), Vec::new(), 0);
     for sample in samples(ctx) {
         let usual = in_order(ctx, &sample.environment, &sample.requests);
@@ -135,13 +135,13 @@ pub(super) fn grants(ctx: &Context<'_>) -> CheckOutcome {
         }
     }
     if count == 0 {
-        return CheckOutcome::skip("no case has `secrets`, `http`, data files or state");
+        return TestOutcome::skip("no case has `secrets`, `http`, data files or state");
     }
     let hint = "return a plugin error instead, so that the policy's `failurePolicy` decides";
     summarize(&problems, &opened, hint, format!("{count} failures handled"))
 }
 
-pub(super) fn state(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn state(ctx: &Context<'_>) -> TestOutcome {
     let is_repeatable = |sample: &&RequestSample| {
         let Grants { clock, random, state, .. } = sample.environment.grants;
         !clock && !random && !state
@@ -168,19 +168,19 @@ pub(super) fn state(ctx: &Context<'_>) -> CheckOutcome {
         }
     }
     if count == 0 {
-        return CheckOutcome::skip("every case has a clock, random numbers or shared state");
+        return TestOutcome::skip("every case has a clock, random numbers or shared state");
     }
     let hint = "a policy has several short-lived instances, so use state only as a cache";
     summarize(&problems, &differences, hint, format!("{count} requests, in a used and in a new instance"))
 }
 
-pub(super) fn leak(ctx: &Context<'_>) -> CheckOutcome {
+pub(super) fn leak(ctx: &Context<'_>) -> TestOutcome {
     if ctx.probe.project.language == Some(Language::JavaScript) {
         let reason = "the JavaScript engine grows to about 80 MiB before it reuses memory";
         if ctx.probe.limits().memory_bytes < MIN_JAVASCRIPT_MEMORY_BYTES {
-            return CheckOutcome::warn(format!("{reason}; set `limits.memory` to at least 128Mi"));
+            return TestOutcome::warn(format!("{reason}; set `limits.memory` to at least 128Mi"));
         }
-        return CheckOutcome::skip(reason);
+        return TestOutcome::skip(reason);
     }
     let mut warnings = Vec::new();
     for sample in samples(ctx).iter().take(ctx.pick(4, 1)) {
@@ -191,7 +191,7 @@ pub(super) fn leak(ctx: &Context<'_>) -> CheckOutcome {
                 sample.name,
                 bytes >> 10
             )),
-            Err(problem) => return CheckOutcome::fail(format!("case `{}` {problem}", sample.name)),
+            Err(problem) => return TestOutcome::fail(format!("case `{}` {problem}", sample.name)),
         }
     }
     let hint = "a request fails whenever an instance reaches its limit, so limit what the plugin keeps";
@@ -224,14 +224,14 @@ fn lasting_growth(ctx: &Context<'_>, sample: &RequestSample) -> Result<Option<u6
 }
 
 /// Sends the variants of each case's requests to one instance, as a client could.
-fn handle_variants(ctx: &Context<'_>, variants: impl Fn(&CheckRequest) -> Vec<(String, CheckRequest)>) -> CheckOutcome {
+fn handle_variants(ctx: &Context<'_>, variants: impl Fn(&CheckRequest) -> Vec<(String, CheckRequest)>) -> TestOutcome {
     let timeout = ctx.probe.project.request.timeout();
     let (mut problems, mut errors, mut count) = (Vec::new(), Vec::new(), 0);
     for RequestSample { name, environment, requests } in samples(ctx) {
         for (request, number) in requests.iter().zip(1..).take(ctx.pick(10, 2)) {
             let mut handler = match start(ctx, environment) {
                 Ok(handler) => handler,
-                Err(error) => return CheckOutcome::fail(format!("case `{name}`: {error}")),
+                Err(error) => return TestOutcome::fail(format!("case `{name}`: {error}")),
             };
             let usual = handler.handle(request, timeout).result;
             for (description, variant) in variants(request) {
@@ -282,10 +282,10 @@ fn object(value: &Value) -> Map<String, Value> {
     value.as_object().cloned().unwrap_or_default()
 }
 
-fn summarize(problems: &[String], warnings: &[String], warning_hint: &str, summary: String) -> CheckOutcome {
+fn summarize(problems: &[String], warnings: &[String], warning_hint: &str, summary: String) -> TestOutcome {
     match (problems, warnings) {
-        ([], []) => CheckOutcome::pass(summary),
-        ([], warnings) => CheckOutcome::warn(format!("{}; {warning_hint}", first_of(warnings))),
-        (problems, _) => CheckOutcome::fail(first_of(problems)),
+        ([], []) => TestOutcome::pass(summary),
+        ([], warnings) => TestOutcome::warn(format!("{}; {warning_hint}", first_of(warnings))),
+        (problems, _) => TestOutcome::fail(first_of(problems)),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use haptic_plugin_testing::{CHECKS, Project, Report, Status, run, text};
+use haptic_plugin_testing::{CONFORMANCE_CHECKS, Project, Report, Status, run, text};
 
 use crate::{
     built::{TestProject, guest, only, quick, result_of},
@@ -83,7 +83,7 @@ fn every_check_has_a_failing_guest_or_is_exempt() {
     let mut covered: Vec<&str> = shown.chain(NOT_FAILABLE_BY_A_GUEST).collect();
     covered.sort_unstable();
     covered.dedup();
-    let mut checks: Vec<&str> = CHECKS.iter().map(|check| check.name).collect();
+    let mut checks: Vec<&str> = CONFORMANCE_CHECKS.iter().map(|check| check.name).collect();
     checks.sort_unstable();
     assert_eq!(covered, checks);
 }

@@ -29,7 +29,7 @@ fn every_first_party_plugin_passes() {
         assert!(!project.cases.is_empty());
         let report = run(&project, &quick()).unwrap();
         // First-party plugins serve as examples, so config warnings count as failures.
-        let is_failure = |result: &haptic_plugin_testing::CheckResult| {
+        let is_failure = |result: &haptic_plugin_testing::PluginTestResult| {
             result.status == Status::Failed || (result.status == Status::Warned && result.name.starts_with("config"))
         };
         if report.results.iter().any(is_failure) {

@@ -49,7 +49,7 @@ pub(super) struct CoreText {
     spans: Vec<(u32, Option<usize>)>,
 }
 
-/// Removes the unit markers from the main template's text and runs the checks that need the whole text.
+/// Removes the unit markers from the main template's text and runs the validations that need the whole text.
 pub(super) fn core(compiled: &Compiled, outcome: &SessionOutput) -> Result<CoreText, RenderError> {
     let mut core = CoreText { text: String::with_capacity(outcome.core.len()), spans: vec![(1, None)] };
     let mut rest = outcome.core.as_str();

@@ -12,7 +12,7 @@ use super::{
 use crate::UnitFailure;
 
 const EACH: &str = "{% set map = map_file('m.map') %}{{ render_each('unit', resources.things.list()) }}";
-const GUARD: &str =
+const ON_FAILURE: &str =
     "{% call on_failure() %}{{ map_entry('m.map', key=item.metadata.name, value='closed') }}{% endcall %}";
 
 fn thing(name: &str, value: &str) -> Value {
@@ -21,7 +21,7 @@ fn thing(name: &str, value: &str) -> Value {
 
 /// Returns the map after each step. `history` also compares every render with a cold one.
 fn maps(rest: &str, steps: &[&[Value]]) -> Vec<String> {
-    let fixture = Fixture::new(EACH, &[("unit", &format!("{GUARD}{rest}"))]);
+    let fixture = Fixture::new(EACH, &[("unit", &format!("{ON_FAILURE}{rest}"))]);
     history(&fixture, steps).iter().map(|rendered| text(rendered, "maps/m.map")).collect()
 }
 
@@ -49,8 +49,10 @@ fn fallback_holds_while_a_joined_line_has_no_room_for_the_unit() {
 
 #[test]
 fn fallback_holds_while_the_unit_is_quarantined() {
-    let mut harness =
-        Harness::new(&format!("{GUARD}{{{{ map_entry('m.map', key='k', value='open') }}}}"), UnitFailure::LeaveOut);
+    let mut harness = Harness::new(
+        &format!("{ON_FAILURE}{{{{ map_entry('m.map', key='k', value='open') }}}}"),
+        UnitFailure::LeaveOut,
+    );
     assert_eq!(text(&harness.render(&[("a", json!({}))]), "maps/m.map"), "k open\n");
     harness.quarantined.units.insert(Arc::from("unit/Thing/n/a"));
     assert_eq!(text(&harness.render(&[("a", json!({}))]), "maps/m.map"), "a closed\n");
@@ -62,7 +64,7 @@ fn fallback_snippet_has_its_own_fuel_and_can_emit() {
     let unit = "{{ on_failure(render='closed') }}{% if item.value == 'revoked' %}{{ on_failure(render=none) }}{% endif %}\
                 {% for _ in range(10000 if item.value else 0) %}{{ ('x' * 1000000) | length }}{% endfor %}";
     let closed = format!(
-        "{GUARD}{{% if item.value == 'twice' %}}{{{{ fail('again') }}}}{{% endif %}}\
+        "{ON_FAILURE}{{% if item.value == 'twice' %}}{{{{ fail('again') }}}}{{% endif %}}\
          {{{{ map_entry('m.map', key='exact', value='closed') }}}}{{{{ emit('failed', key=['emitted']) }}}}"
     );
     let fixture = Fixture::new(&main, &[("unit", unit), ("closed", &closed)]);

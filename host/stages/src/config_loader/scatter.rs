@@ -69,7 +69,7 @@ pub(super) async fn scatter(
 
 fn timeout(request: &ConfigValidationRequest, validator: ConfigValidator) -> Duration {
     let tests = if validator == ConfigValidator::ValidationTests { request.candidate.tests.len() } else { 0 };
-    let checks = request.candidate.settings.check.time.saturating_mul(u32::try_from(tests).unwrap_or(u32::MAX));
+    let checks = request.candidate.settings.check_budget.time.saturating_mul(u32::try_from(tests).unwrap_or(u32::MAX));
     RESPONSE_TIMEOUT + checks.min(Duration::from_hours(1))
 }
 

@@ -99,7 +99,7 @@ async fn timeout_names_the_unresponsive_validator() {
 
         let mut limit = Duration::from_mins(1);
         if silent == ConfigValidator::ValidationTests {
-            limit += request.candidate.settings.check.time;
+            limit += request.candidate.settings.check_budget.time;
         }
         assert_eq!(started.elapsed().as_secs(), limit.as_secs());
         let [finding] = &rejection.findings[..] else { panic!("{rejection:?}") };

@@ -12,7 +12,7 @@ use crate::events::{GateOutcome, GateVerdict, Render};
 
 #[derive(Debug, Default)]
 pub(super) struct Fallback {
-    /// The newest render that passed a full check, or that a pod has loaded.
+    /// The newest render that passed a full configuration check, or that a pod has loaded.
     verified: Option<Arc<Render>>,
     /// The newest render that any pod has run.
     acknowledged: Option<Arc<Render>>,
@@ -100,8 +100,8 @@ impl Fallback {
     }
 }
 
-/// Returns `old` with the maps, patterns, TLS files and checks of `new`. A route whose backend only `new` has is closed.
-/// Returns `None` if the rules differ, because those of `old` might not enforce these files.
+/// Returns `old` with the maps, patterns, TLS files and request checks of `new`. A route whose backend only `new` has
+/// is closed. Returns `None` if the rules differ, because those of `old` might not enforce these files.
 fn with_runtime_files(old: &Rendered, new: &Rendered) -> Option<Rendered> {
     let has_other_settings = old.plan.backends.diff(&new.plan.backends).any(|item| match item {
         DiffItem::Update { old: (_, old), new: (_, new) } => (&old.profile, &old.body) != (&new.profile, &new.body),

@@ -165,7 +165,7 @@ impl PodActor {
             },
             Some(PodAction::Poll) => self.poll_pending_work().await,
             Some(PodAction::Promote) => self.send_promotion().await,
-            Some(PodAction::Check) => self.check_pod().await,
+            Some(PodAction::Verify) => self.verify_pod().await,
         }
         Ok(())
     }
@@ -176,8 +176,9 @@ impl PodActor {
         debug_assert!(action.is_none(), "{action:?} was dropped");
     }
 
-    /// Detects a pod that no longer runs its acknowledged plan, and starts a drift check that no render has started.
-    async fn check_pod(&mut self) {
+    /// Detects a pod that no longer runs its acknowledged plan, and starts a drift comparison that no render has
+    /// started.
+    async fn verify_pod(&mut self) {
         if self.needs_verification {
             return self.record(PodEvent::Diverged);
         }

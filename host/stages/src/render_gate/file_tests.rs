@@ -2,13 +2,13 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use haptic_haproxy::config_check::{CheckLimits, Checker};
+use haptic_haproxy::config_check::{ConfigCheckLimits, ConfigChecker};
 use haptic_model::{Finding, MinorVersion, Rendered, traits::Now};
 use haptic_pipeline::{
     clock::WallClock,
     compiled::{ActiveConfig, CompiledConfig},
     config::ConfigObjects,
-    config_check::{Cancellation, Checkers},
+    config_check::{Cancellation, ConfigCheckers},
     quarantine::Quarantine,
     testing::{compile_candidate, raw},
 };
@@ -127,13 +127,14 @@ fn put(compiled: &CompiledConfig, objects: &[Value]) {
     compiled.store.lock().sync(&changes);
 }
 
-pub(super) fn real_checker(version: &str) -> (Checkers, MinorVersion) {
+pub(super) fn real_checker(version: &str) -> (ConfigCheckers, MinorVersion) {
     let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
     let directory =
         std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(|| home.join(".cache/haptic/haproxy/bin"), PathBuf::from);
-    let checker = Checker::new(directory.join(format!("haproxy-{version}")), CheckLimits::STANDARD).unwrap();
+    let checker =
+        ConfigChecker::new(directory.join(format!("haproxy-{version}")), ConfigCheckLimits::STANDARD).unwrap();
     let version = checker.minor();
-    (Checkers::new([checker]), version)
+    (ConfigCheckers::new([checker]), version)
 }
 
 fn backend_names(rendered: &Rendered) -> Vec<&str> {
@@ -165,11 +166,11 @@ fn strict_validation_excludes_only_users_of_bad_certificate() {
         objects.extend([secret(name, pair), site(name, name), site(&format!("{name}-too"), name)]);
     }
     for version in VERSIONS {
-        let (compiled, (check, haproxy)) = (compiled(&objects), real_checker(version));
+        let (compiled, (checker, haproxy)) = (compiled(&objects), real_checker(version));
         let snapshot = compiled.store.lock().snapshot();
         let output = compiled
             .pipeline
-            .execute_strict(&snapshot, haproxy, &check, Now(0), &mut Memo::default(), &Cancellation::new())
+            .execute_strict(&snapshot, haproxy, &checker, Now(0), &mut Memo::default(), &Cancellation::new())
             .unwrap_or_else(|error| panic!("{version}: {error}"));
         assert_eq!(
             backend_names(&output.rendered),
@@ -197,12 +198,12 @@ fn strict_validation_excludes_many_certificates_that_haproxy_rejects() {
     for name in (0..200).map(|number| format!("bad{number}")) {
         objects.extend([secret(&name, &off_curve()), site(&name, &name)]);
     }
-    let (compiled, (check, haproxy)) = (compiled(&objects), real_checker("3.4"));
+    let (compiled, (checker, haproxy)) = (compiled(&objects), real_checker("3.4"));
     let snapshot = compiled.store.lock().snapshot();
     let output = compiled.pipeline.execute_strict(
         &snapshot,
         haproxy,
-        &check,
+        &checker,
         Now(0),
         &mut Memo::default(),
         &Cancellation::new(),
@@ -218,12 +219,12 @@ fn rejected_options_exclude_only_their_crt_list_entry() {
     {
         let mut bad = site("bad", "good");
         bad["spec"]["options"] = options.into();
-        let (compiled, (check, haproxy)) =
+        let (compiled, (checker, haproxy)) =
             (compiled(&[secret("good", &pair()), site("good", "good"), bad]), real_checker(version));
         let snapshot = compiled.store.lock().snapshot();
         let output = compiled
             .pipeline
-            .execute_strict(&snapshot, haproxy, &check, Now(0), &mut Memo::default(), &Cancellation::new())
+            .execute_strict(&snapshot, haproxy, &checker, Now(0), &mut Memo::default(), &Cancellation::new())
             .unwrap_or_else(|error| panic!("{version}: {error}"));
         assert_eq!(backend_names(&output.rendered), ["good"], "{version} {options}");
     }
@@ -289,12 +290,14 @@ struct Fixture {
 
 impl Fixture {
     fn new(compiled: CompiledConfig, version: &str) -> Self {
-        let (check, haproxy) = real_checker(version);
+        let (checker, haproxy) = real_checker(version);
         let (bus, compiled, quarantine) =
             (EventBus::new(), ActiveConfig::new(Arc::new(compiled)), Arc::new(Quarantine::default()));
         let verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
         let stop = CancellationToken::new();
-        tokio::spawn(RenderGate::new(&bus, compiled.clone(), Arc::new(check), quarantine.clone(), haproxy, stop).run());
+        tokio::spawn(
+            RenderGate::new(&bus, compiled.clone(), Arc::new(checker), quarantine.clone(), haproxy, stop).run(),
+        );
         bus.start();
         let pods = [Pod { haproxy: Some(haproxy), ..pod("a") }].into();
         bus.publish(Event::HAProxyPodsDiscovered { correlation: Correlation(0), pods });

@@ -39,6 +39,6 @@ impl Pause {
     }
 }
 
-fn end_after(check: Duration) -> Instant {
-    Instant::now() + (check * PAUSE_FACTOR).min(MAX_PAUSE)
+fn end_after(duration: Duration) -> Instant {
+    Instant::now() + (duration * PAUSE_FACTOR).min(MAX_PAUSE)
 }

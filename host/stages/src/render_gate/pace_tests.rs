@@ -15,7 +15,10 @@ use haptic_pipeline::{
     clock::WallClock,
     compiled::ActiveConfig,
     config::ConfigObjects,
-    config_check::{Cancellation, CheckBudget, CheckResult, Checkers, ConfigCheck, ConfigCheckRequest, NameResolution},
+    config_check::{
+        Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult, ConfigCheckers,
+        NameResolution,
+    },
     quarantine::Quarantine,
     testing::{compile_candidate, raw},
 };
@@ -71,17 +74,17 @@ const SITE: &str = r"{% for index in range(item.spec.certificates) %}
 ";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Check {
+enum ConfigCheckKind {
     Full,
     Scoped,
 }
 
 struct CountingChecker {
-    haproxy: Checkers,
+    haproxy: ConfigCheckers,
     full_duration: Duration,
     /// Whether full checks produce no verdict.
     times_out: AtomicBool,
-    checks: Mutex<Vec<Check>>,
+    checks: Mutex<Vec<ConfigCheckKind>>,
 }
 
 struct Fixture {
@@ -104,7 +107,7 @@ async fn checks_changes_each_second_and_promotes_only_after_the_pause() {
     }
     let checks = fixture.checks();
     let count = |kind| checks.iter().filter(|check| **check == kind).count();
-    assert!(count(Check::Full) == 2 && (10..=13).contains(&count(Check::Scoped)), "{checks:?}");
+    assert!(count(ConfigCheckKind::Full) == 2 && (10..=13).contains(&count(ConfigCheckKind::Scoped)), "{checks:?}");
     for _ in 0..2 {
         assert_eq!(fixture.verdict().await.verdict, GateVerdict::Passed);
     }
@@ -112,7 +115,7 @@ async fn checks_changes_each_second_and_promotes_only_after_the_pause() {
 
     let last = fixture.verdict().await;
     assert_eq!((last.seq, &last.verdict), (fixture.seq, &GateVerdict::Passed));
-    assert_eq!(fixture.checks().last(), Some(&Check::Full));
+    assert_eq!(fixture.checks().last(), Some(&ConfigCheckKind::Full));
     sleep(SECOND * 100).await;
     assert_eq!(fixture.checks(), []);
 }
@@ -124,7 +127,7 @@ async fn pause_ends_after_30_seconds() {
     fixture.change("site-10", "retries", "2");
     assert_eq!(fixture.verdict().await.seq, 2);
     assert_eq!(started.elapsed().as_secs(), 30 + 10);
-    assert_eq!(fixture.checks(), [Check::Scoped, Check::Full]);
+    assert_eq!(fixture.checks(), [ConfigCheckKind::Scoped, ConfigCheckKind::Full]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -132,7 +135,7 @@ async fn small_output_always_gets_a_full_check() {
     let mut fixture = Fixture::new(1, SECOND).await;
     fixture.change("site-10", "retries", "2");
     assert_eq!(fixture.verdict().await.seq, 2);
-    assert_eq!(fixture.checks(), [Check::Full]);
+    assert_eq!(fixture.checks(), [ConfigCheckKind::Full]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -140,13 +143,13 @@ async fn scoped_rejection_quarantines_without_a_full_check() {
     let mut fixture = Fixture::new(LARGE, SECOND).await;
     fixture.change("site-10", "retries", "2");
     sleep(SECOND * 2).await;
-    assert_eq!(fixture.checks(), [Check::Scoped]);
+    assert_eq!(fixture.checks(), [ConfigCheckKind::Scoped]);
 
     let started = Instant::now();
     fixture.change("site-20", "http-request", "nonsense");
     let bad = fixture.verdict().await;
     assert_eq!((bad.seq, bad.quarantined, started.elapsed().as_secs()), (3, 1, 0));
-    assert_eq!(fixture.checks(), [Check::Scoped, Check::Scoped]);
+    assert_eq!(fixture.checks(), [ConfigCheckKind::Scoped, ConfigCheckKind::Scoped]);
     let mut full = Fixture::new(1, SECOND).await;
     full.change("site-20", "http-request", "nonsense");
     assert_eq!(bad.verdict, full.verdict().await.verdict);
@@ -154,7 +157,7 @@ async fn scoped_rejection_quarantines_without_a_full_check() {
     // Only a full check opens the latch.
     fixture.render();
     assert_eq!(fixture.verdict().await.verdict, GateVerdict::Passed);
-    assert_eq!(fixture.checks(), [Check::Full]);
+    assert_eq!(fixture.checks(), [ConfigCheckKind::Full]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -163,7 +166,7 @@ async fn error_that_the_scope_causes_rejects_nothing() {
     // An escape sequence hides the reference to `site-30` from the scope.
     fixture.change("site-10", "peer", "");
     assert_eq!(fixture.verdict().await.verdict, GateVerdict::Passed);
-    assert_eq!(fixture.checks(), [Check::Scoped, Check::Full]);
+    assert_eq!(fixture.checks(), [ConfigCheckKind::Scoped, ConfigCheckKind::Full]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -175,7 +178,7 @@ async fn full_check_rejects_a_conflict_that_the_scopes_miss() {
     }
     let outcome = fixture.verdict().await;
     assert_eq!((outcome.seq, outcome.quarantined), (3, 1), "{outcome:?}");
-    assert_eq!(fixture.checks(), [Check::Scoped, Check::Scoped, Check::Full]);
+    assert_eq!(fixture.checks(), [ConfigCheckKind::Scoped, ConfigCheckKind::Scoped, ConfigCheckKind::Full]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -196,24 +199,24 @@ async fn scoped_check_covers_every_user_of_a_changed_backend() {
     let request = ConfigCheckRequest {
         haproxy: fixture.haproxy,
         names: NameResolution::Tolerated,
-        budget: CheckBudget::default(),
+        budget: ConfigCheckBudget::default(),
     };
     let check = |files: &FileSet| fixture.checker.haproxy.check(files, request, &Cancellation::new());
     let renderer = &fixture.compiled.get().pipeline.renderer;
     let result = scope::check_change(&before.output.rendered, &after.output.rendered, renderer, check);
-    assert!(matches!(check(&before.output.rendered.files), CheckResult::Passed { .. }));
-    assert!(!matches!(result, Some(CheckResult::Passed { .. })), "{result:?}");
+    assert!(matches!(check(&before.output.rendered.files), ConfigCheckResult::Passed { .. }));
+    assert!(!matches!(result, Some(ConfigCheckResult::Passed { .. })), "{result:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn rejected_reload_quarantines_at_once_or_else_ends_the_pause() {
-    for (is_attributed, expected) in [(true, vec![]), (false, vec![Check::Full])] {
+    for (is_attributed, expected) in [(true, vec![]), (false, vec![ConfigCheckKind::Full])] {
         let mut fixture = Fixture::new(LARGE, SECOND).await;
         for name in ["site-10", "site-20"] {
             fixture.change(name, "id", "1000");
             sleep(SECOND * 2).await;
         }
-        assert_eq!(fixture.checks(), [Check::Scoped, Check::Scoped]);
+        assert_eq!(fixture.checks(), [ConfigCheckKind::Scoped, ConfigCheckKind::Scoped]);
         let render = fixture.rendered();
         let config = String::from_utf8_lossy(&render.output.rendered.files[CONFIG_PATH].content).into_owned();
         let line = config[..config.rfind("id 1000").unwrap()].matches('\n').count() + 1;
@@ -241,7 +244,7 @@ async fn changes_get_scoped_checks_while_full_checks_do_not_finish() {
     fixture.checks();
     fixture.change("site-20", "http-request", "nonsense");
     assert_eq!(fixture.verdict().await.quarantined, 1);
-    assert_eq!(fixture.checks(), [Check::Scoped, Check::Scoped]);
+    assert_eq!(fixture.checks(), [ConfigCheckKind::Scoped, ConfigCheckKind::Scoped]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -251,19 +254,19 @@ async fn new_haproxy_version_ends_the_pause() {
     fixture.bus.publish(Event::HAProxyPodsDiscovered { correlation: Correlation(0), pods });
     let started = Instant::now();
     fixture.verdict().await;
-    assert_eq!((fixture.checks(), started.elapsed().as_secs()), (vec![Check::Full], 1));
+    assert_eq!((fixture.checks(), started.elapsed().as_secs()), (vec![ConfigCheckKind::Full], 1));
 }
 
 impl ConfigCheck for CountingChecker {
-    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> ConfigCheckResult {
         let is_full = String::from_utf8_lossy(&files[CONFIG_PATH].content).matches("\nbackend ").count() >= SITES;
         let result = self.haproxy.check(files, request, cancelled);
-        self.checks.lock().push(if is_full { Check::Full } else { Check::Scoped });
+        self.checks.lock().push(if is_full { ConfigCheckKind::Full } else { ConfigCheckKind::Scoped });
         if is_full {
             Handle::current().block_on(advance(self.full_duration));
         }
         if is_full && self.times_out.load(Ordering::Relaxed) {
-            return CheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, "timed out") };
+            return ConfigCheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, "timed out") };
         }
         result
     }
@@ -310,7 +313,7 @@ impl Fixture {
         }
         fixture.render();
         assert_eq!(fixture.verdict().await.verdict, GateVerdict::Passed);
-        assert_eq!(fixture.checks(), [Check::Full]);
+        assert_eq!(fixture.checks(), [ConfigCheckKind::Full]);
         fixture
     }
 
@@ -344,7 +347,7 @@ impl Fixture {
     }
 
     /// Returns the checks since the last call.
-    fn checks(&self) -> Vec<Check> {
+    fn checks(&self) -> Vec<ConfigCheckKind> {
         std::mem::take(&mut self.checker.checks.lock())
     }
 }

@@ -5,9 +5,9 @@ use std::{sync::Arc, time::Duration};
 use haptic_model::{FilePath, MinorVersion, ObjectRef, Origin, SourceMap, SourceSpans};
 use haptic_pipeline::{
     compiled::ActiveConfig,
-    config_check::CheckResult,
+    config_check::ConfigCheckResult,
     quarantine::Quarantine,
-    testing::{ScriptedCheck, compile, passed, rejected_at},
+    testing::{ScriptedChecker, compile, passed, rejected_at},
 };
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -69,7 +69,7 @@ async fn quarantines_unit_of_rejected_line_and_names_object() {
 #[tokio::test(start_paused = true)]
 async fn verdict_is_unknown_without_checker() {
     let reason = haptic_model::Reason::new(haptic_model::ReasonCode::Note, "NoCheckerForVersion");
-    let mut fixture = Fixture::new([CheckResult::Unavailable { reason }]);
+    let mut fixture = Fixture::new([ConfigCheckResult::Unavailable { reason }]);
     fixture.render(&render(1, "a"));
     let outcome = fixture.verdict().await;
     assert!(matches!(outcome.verdict, GateVerdict::Unknown { .. }));
@@ -77,13 +77,13 @@ async fn verdict_is_unknown_without_checker() {
 }
 
 impl Fixture {
-    fn new(results: impl IntoIterator<Item = CheckResult>) -> Self {
+    fn new(results: impl IntoIterator<Item = ConfigCheckResult>) -> Self {
         let bus = EventBus::new();
         let verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
         let quarantine = Arc::new(Quarantine::default());
         let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
-        let (check, stop) = (ScriptedCheck::new(results), CancellationToken::new());
-        tokio::spawn(RenderGate::new(&bus, compiled, check, quarantine.clone(), MinorVersion::new(3, 2), stop).run());
+        let (checker, stop) = (ScriptedChecker::new(results), CancellationToken::new());
+        tokio::spawn(RenderGate::new(&bus, compiled, checker, quarantine.clone(), MinorVersion::new(3, 2), stop).run());
         bus.start();
         bus.publish(Event::HAProxyPodsDiscovered { correlation: Correlation(0), pods: [pod("a")].into() });
         Self { bus, verdicts, quarantine }

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use haptic_model::{CONFIG_PATH, FileSet, MinorVersion, Reason, ReasonCode};
 use haptic_pipeline::{
     compiled::ActiveConfig,
-    config_check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest},
-    testing::{ScriptedCheck, compile, passed},
+    config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult},
+    testing::{ScriptedChecker, compile, passed},
 };
 use parking_lot::Mutex;
 use tokio::{sync::mpsc, task::yield_now, time::Instant};
@@ -84,10 +84,11 @@ async fn schedules_only_passed_renders_until_latch_opens() {
     let (bus, mut scheduled) = fixture();
     let (requests, mut received) = mpsc::channel(8);
     let (respond, results) = std::sync::mpsc::channel();
-    let check = Arc::new(SlowCheck { requests, results: Mutex::new(results) });
+    let checker = Arc::new(SlowChecker { requests, results: Mutex::new(results) });
     let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
     tokio::spawn(
-        RenderGate::new(&bus, compiled, check, Arc::default(), MinorVersion::new(3, 2), CancellationToken::new()).run(),
+        RenderGate::new(&bus, compiled, checker, Arc::default(), MinorVersion::new(3, 2), CancellationToken::new())
+            .run(),
     );
     discovered(&bus, &["a"]);
     let started = Instant::now();
@@ -133,11 +134,14 @@ async fn verdict_releases_held_render_with_same_content() {
 async fn unfinished_check_releases_nothing_and_is_retried() {
     let (bus, mut scheduled) = fixture();
     let mut verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
-    let check =
-        ScriptedCheck::new([CheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, "too long") }, passed()]);
+    let checker = ScriptedChecker::new([
+        ConfigCheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, "too long") },
+        passed(),
+    ]);
     let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
     tokio::spawn(
-        RenderGate::new(&bus, compiled, check, Arc::default(), MinorVersion::new(3, 2), CancellationToken::new()).run(),
+        RenderGate::new(&bus, compiled, checker, Arc::default(), MinorVersion::new(3, 2), CancellationToken::new())
+            .run(),
     );
     discovered(&bus, &["a"]);
     rendered(&bus, &render(1, "a"));
@@ -148,13 +152,13 @@ async fn unfinished_check_releases_nothing_and_is_retried() {
 }
 
 /// A checker that reports each configuration it receives and blocks until the test supplies a result.
-struct SlowCheck {
+struct SlowChecker {
     requests: mpsc::Sender<Bytes>,
-    results: Mutex<std::sync::mpsc::Receiver<CheckResult>>,
+    results: Mutex<std::sync::mpsc::Receiver<ConfigCheckResult>>,
 }
 
-impl ConfigCheck for SlowCheck {
-    fn check(&self, files: &FileSet, _: ConfigCheckRequest, _: &Cancellation) -> CheckResult {
+impl ConfigCheck for SlowChecker {
+    fn check(&self, files: &FileSet, _: ConfigCheckRequest, _: &Cancellation) -> ConfigCheckResult {
         // The other end of either channel is dropped when the test finishes.
         let _ = self.requests.try_send(files[CONFIG_PATH].content.bytes().clone());
         self.results.lock().recv().unwrap_or_else(|_| passed())

@@ -85,7 +85,8 @@ pub(super) fn validated(inputs: &StatusInputs, gate: Gate, generation: Option<i6
     }
     match inputs.gate_outcome.as_ref().map(|outcome| (outcome, &outcome.verdict)) {
         None => ConditionDraft::pending(Kind::Validated, Reason::Pending, "no render has been checked yet", generation),
-        // The full check of a small output follows within about a second, so waiting for it causes no write.
+        // The full configuration check of a small output follows within about a second, so waiting for it causes no
+        // write.
         Some((outcome, GateVerdict::Passed))
             if inputs.newest.as_ref().is_some_and(|newest| newest.plan() != outcome.plan && newest.is_large()) =>
         {

@@ -1,8 +1,8 @@
 //! Writes the statuses and owned objects that templates declare.
 //!
-//! A writer lists each of its kinds when the term starts and on every drift check, and queues the objects that differ.
-//! In between, it queues only the objects whose declaration changed. Every object has its own backoff, so a rejected
-//! write blocks no other.
+//! A writer lists each of its kinds when the term starts and on every drift comparison, and queues the objects that
+//! differ. In between, it queues only the objects whose declaration changed. Every object has its own backoff, so a
+//! rejected write blocks no other.
 
 mod abandoned;
 mod installation;

@@ -77,7 +77,7 @@ impl From<GateError> for LoadError {
 // === impl ConfigLoader ===
 
 impl ConfigLoader {
-    /// Validates an observed configuration. Dropping the future also cancels running checks.
+    /// Validates an observed configuration. Dropping the future also cancels running configuration checks.
     pub(crate) async fn load(&self, observed: Arc<ObservedConfig>) -> Result<AcceptedSnapshot, LoadError> {
         let cancelled = CancelOnDrop::default();
         let invalid = |findings| LoadError::Rejected { findings, awaits_dependencies: false };

@@ -65,7 +65,7 @@ impl SchemaWatch {
         }
     }
 
-    /// Returns whether any resource's served version changed since the last check.
+    /// Returns whether any resource's served version changed since the last call.
     ///
     /// Each change is reported only once. The reason stays pending until a successor is active, and reporting it again
     /// would cancel the successor that is starting.

@@ -244,7 +244,7 @@ impl Iteration {
             term_settings: Arc::new(TermSettings {
                 lease: candidate.cluster.leader_election.lease_name.clone(),
                 pod_labels: candidate.cluster.pod_labels.clone(),
-                check: candidate.settings.check,
+                check_budget: candidate.settings.check_budget,
             }),
             pinned: webhook::pinned(&resources, &resolution),
             engine: candidate.engine,
@@ -279,7 +279,7 @@ impl Iteration {
         let assumed = gate.haproxy;
         let inputs = HttpFetcherInputs {
             compiled,
-            check: gate.check.clone(),
+            checker: gate.checker.clone(),
             clock: self.shared.clock.clone(),
             haproxy: Box::new(move || lowest_version(&fleet).unwrap_or(assumed)),
             metrics: self.shared.observers.metrics.http.clone(),
@@ -337,8 +337,8 @@ impl Iteration {
             compiled: serving.compiled.get(),
             haproxy: gate.haproxy,
         });
-        let guard = CancelOnDrop::default();
-        match check_against_objects(gate, config, |_| store, serving, guard.cancellation()).await {
+        let cancel_on_drop = CancelOnDrop::default();
+        match check_against_objects(gate, config, |_| store, serving, cancel_on_drop.cancellation()).await {
             Ok(accepted) => Ok(accepted),
             Err(GateError::Rejected(rejection)) => Err(StartError::ValidationFailed(rejection.findings)),
             Err(GateError::Panicked(error)) => Err(StartError::ValidationPanicked(error)),

@@ -11,7 +11,7 @@ use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, FEATUR
 use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another, kinds::POD};
 use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, ModuleCode, PlanId, RequestModules};
 use haptic_pipeline::{
-    config_check::{CancelOnDrop, CheckBudget, CheckResult, ConfigCheckRequest, NameResolution},
+    config_check::{CancelOnDrop, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult, NameResolution},
     redact::{redacted, redacted_output},
 };
 use haptic_stages::{
@@ -73,7 +73,7 @@ pub(super) enum Unavailable {
     #[error("pod {0} does not run the retained plan, or has a pending reload")]
     Differs(String),
     #[error("haproxy -c failed: {0}")]
-    Check(String),
+    ConfigCheck(String),
     #[error("pod {pod} failed to load it: {error}")]
     Apply { pod: String, error: String },
 }
@@ -150,7 +150,7 @@ impl Recovery {
 
         let mut outcome = Ok(());
         for (index, pod) in pods.iter().enumerate().filter(|(index, _)| is_bootstrap(&states[*index])) {
-            // The check and earlier applies took time, in which a leader may have deployed.
+            // The configuration check and earlier applies took time, in which a leader may have deployed.
             if !self.is_needed().await || secrets.head().await?.head != head {
                 break;
             }
@@ -206,21 +206,22 @@ impl Recovery {
         if versions.is_empty() {
             versions.insert(self.shared.gate.haproxy);
         }
-        let bounds = CheckBudget { time: checkpoint.check_timeout, memory: checkpoint.check_memory };
-        let guard = CancelOnDrop::default();
+        let bounds = ConfigCheckBudget { time: checkpoint.check_timeout, memory: checkpoint.check_memory };
+        let cancel_on_drop = CancelOnDrop::default();
         for haproxy in versions {
-            let (check, files, cancelled) = (self.shared.gate.check.clone(), files.clone(), guard.cancellation());
+            let (checker, files, cancelled) =
+                (self.shared.gate.checker.clone(), files.clone(), cancel_on_drop.cancellation());
             let ask = ConfigCheckRequest { haproxy, names: NameResolution::Tolerated, budget: bounds };
-            let error = match spawn_blocking(move || check.check(&files, ask, &cancelled)).await {
+            let error = match spawn_blocking(move || checker.check(&files, ask, &cancelled)).await {
                 // Without a binary of that version the pod's own HAProxy decides, as it does after the render gate.
-                Ok(CheckResult::Passed { .. } | CheckResult::Unavailable { .. }) => continue,
-                Ok(CheckResult::Rejected { messages, .. }) => {
+                Ok(ConfigCheckResult::Passed { .. } | ConfigCheckResult::Unavailable { .. }) => continue,
+                Ok(ConfigCheckResult::Rejected { messages, .. }) => {
                     haptic_util::join(messages.iter().map(|message| redacted(&message.text)), "; ")
                 }
-                Ok(CheckResult::Unfinished { reason }) => reason.message,
+                Ok(ConfigCheckResult::Unfinished { reason }) => reason.message,
                 Err(error) => error.to_string(),
             };
-            return Err(Unavailable::Check(error));
+            return Err(Unavailable::ConfigCheck(error));
         }
         Ok(())
     }

@@ -193,8 +193,8 @@ impl Writer {
             binds: plan.binds.iter().map(|bind| BindAddress { address: bind.address, port: bind.port }).collect(),
             pod_labels: state.settings.pod_labels.clone(),
             haproxy: state.haproxy.clone(),
-            check_timeout: state.settings.check.time,
-            check_memory: state.settings.check.memory,
+            check_timeout: state.settings.check_budget.time,
+            check_memory: state.settings.check_budget.memory,
         };
         // A plan that was sent meanwhile has already superseded this checkpoint.
         let intent = self.state.borrow().intent.map_or(plan.id, |(_, newest)| newest);

@@ -6,7 +6,7 @@ use std::{
 };
 
 use haptic_model::FileSet;
-use haptic_pipeline::config_check::{Cancellation, CheckResult, ConfigCheck, ConfigCheckRequest};
+use haptic_pipeline::config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult};
 use haptic_stages::telemetry::metrics::AlwaysListed;
 use prometheus_client::{
     encoding::EncodeLabelSet,
@@ -49,9 +49,9 @@ pub(crate) enum ValidationResult {
     Error,
 }
 
-/// A check that records its duration, whatever its result.
-struct TimedCheck {
-    check: Arc<dyn ConfigCheck>,
+/// A checker that records the duration of each configuration check, whatever its result.
+struct TimedChecker {
+    checker: Arc<dyn ConfigCheck>,
     seconds: Histogram,
 }
 
@@ -122,9 +122,9 @@ impl WebhookMetrics {
         self.slot_wait_seconds.observe(duration.as_secs_f64());
     }
 
-    /// Wraps a check so that its duration is recorded.
-    pub(super) fn timed(&self, check: Arc<dyn ConfigCheck>) -> Arc<dyn ConfigCheck> {
-        Arc::new(TimedCheck { check, seconds: self.check_seconds.clone() })
+    /// Wraps a checker so that its durations are recorded.
+    pub(super) fn timed(&self, checker: Arc<dyn ConfigCheck>) -> Arc<dyn ConfigCheck> {
+        Arc::new(TimedChecker { checker, seconds: self.check_seconds.clone() })
     }
 
     pub(super) fn set_queue_depth(&self, proposals: usize) {
@@ -132,12 +132,12 @@ impl WebhookMetrics {
     }
 }
 
-// === impl TimedCheck ===
+// === impl TimedChecker ===
 
-impl ConfigCheck for TimedCheck {
-    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
+impl ConfigCheck for TimedChecker {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> ConfigCheckResult {
         let started = Instant::now();
-        let result = self.check.check(files, request, cancelled);
+        let result = self.checker.check(files, request, cancelled);
         self.seconds.observe(started.elapsed().as_secs_f64());
         result
     }

@@ -9,7 +9,7 @@ use rustix::{
 use seccompiler::{SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompRule};
 
 use crate::config_check::{
-    CheckLimits,
+    ConfigCheckLimits,
     jail::{self, Parent, Rules},
 };
 
@@ -26,7 +26,7 @@ pub(super) fn enter_namespaces() -> io::Result<()> {
 }
 
 /// Confines the current process and the program that it executes next.
-pub(super) fn confine(root: &Path, directory: &Path, limits: &CheckLimits) -> io::Result<()> {
+pub(super) fn confine(root: &Path, directory: &Path, limits: &ConfigCheckLimits) -> io::Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     chroot(root)?;
     std::env::set_current_dir(directory)?;

@@ -8,7 +8,7 @@ use haptic_render::Renderer;
 use super::Scope;
 use crate::{
     attribution::{rejection, relevant_messages},
-    config_check::{CheckMessage, CheckResult},
+    config_check::{ConfigCheckMessage, ConfigCheckResult},
 };
 
 /// Checks the scope of the change from `before` to `after`. Returns `None` if only a full check can decide.
@@ -19,22 +19,23 @@ pub fn check_change(
     before: &Rendered,
     after: &Rendered,
     renderer: &Renderer,
-    check: impl Fn(&FileSet) -> CheckResult,
-) -> Option<CheckResult> {
+    check: impl Fn(&FileSet) -> ConfigCheckResult,
+) -> Option<ConfigCheckResult> {
     let scope = Scope::of_change(before, after)?;
     let result = scope.translate(check(&scope.files));
     let messages = match &result {
-        CheckResult::Passed { .. } => return Some(result),
-        CheckResult::Rejected { messages, .. } => messages,
-        CheckResult::Unavailable { .. } | CheckResult::Unfinished { .. } => return None,
+        ConfigCheckResult::Passed { .. } => return Some(result),
+        ConfigCheckResult::Rejected { messages, .. } => messages,
+        ConfigCheckResult::Unavailable { .. } | ConfigCheckResult::Unfinished { .. } => return None,
     };
     // A withheld message may name anything.
-    let is_doubtful = |message: &CheckMessage| scope.may_have_caused(message) || message.text.contains("withheld");
-    let is_in_changed_unit = |message: &CheckMessage| {
+    let is_doubtful =
+        |message: &ConfigCheckMessage| scope.may_have_caused(message) || message.text.contains("withheld");
+    let is_in_changed_unit = |message: &ConfigCheckMessage| {
         !scope.is_about_context(message) && !rejection(slice::from_ref(message), after, renderer).units.is_empty()
     };
     if messages.iter().any(is_doubtful) || !relevant_messages(messages, after).iter().all(is_in_changed_unit) {
         return None;
     }
-    matches!(check(&scope.before(before)?.files), CheckResult::Passed { .. }).then_some(result)
+    matches!(check(&scope.before(before)?.files), ConfigCheckResult::Passed { .. }).then_some(result)
 }

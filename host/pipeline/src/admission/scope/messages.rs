@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use super::{KeptLine, Scope, references::references};
-use crate::config_check::{CheckMessage, CheckResult};
+use crate::config_check::{ConfigCheckMessage, ConfigCheckResult};
 
 /// Matches `haproxy.cfg:7`.
 static PATH_AND_LINE: LazyLock<Regex> =
@@ -19,8 +19,10 @@ static LINE_AND_PATH: LazyLock<Regex> = LazyLock::new(|| {
 
 impl Scope<'_> {
     /// Replaces the line numbers of the scope with those of the whole render.
-    pub(in crate::admission) fn translate(&self, mut result: CheckResult) -> CheckResult {
-        if let CheckResult::Passed { warnings: messages, .. } | CheckResult::Rejected { messages, .. } = &mut result {
+    pub(in crate::admission) fn translate(&self, mut result: ConfigCheckResult) -> ConfigCheckResult {
+        if let ConfigCheckResult::Passed { warnings: messages, .. } | ConfigCheckResult::Rejected { messages, .. } =
+            &mut result
+        {
             for message in messages {
                 message.line = self.original_line(&message.file, message.line);
                 message.text = self.translate_text(&message.text);
@@ -34,13 +36,13 @@ impl Scope<'_> {
 
     /// Returns whether the reduction may have caused an error: the message names something that the scope omits, or
     /// comes from a Lua script, which may read any entry of a map.
-    pub(in crate::admission) fn may_have_caused(&self, message: &CheckMessage) -> bool {
+    pub(in crate::admission) fn may_have_caused(&self, message: &ConfigCheckMessage) -> bool {
         message.text.contains("Lua")
             || references(&message.text, self.rendered).into_iter().any(|reference| !self.contains(reference))
     }
 
     /// Returns whether a translated message is about a backend, entry or file that the write does not change.
-    pub(in crate::admission) fn is_about_context(&self, message: &CheckMessage) -> bool {
+    pub(in crate::admission) fn is_about_context(&self, message: &ConfigCheckMessage) -> bool {
         match self.kept_lines(&message.file) {
             Some(lines) => lines.iter().any(|line| line.number == message.line && line.is_context),
             None => !message.file.is_empty() && !self.changed_files.contains(message.file.as_str()),

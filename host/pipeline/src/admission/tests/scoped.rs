@@ -50,20 +50,20 @@ userlist people
 type Sizes = Vec<(usize, usize)>;
 
 struct MeasuringChecker {
-    check: Arc<dyn ConfigCheck>,
+    checker: Arc<dyn ConfigCheck>,
     sizes: Mutex<Sizes>,
 }
 
 /// Routes that each have a backend, a map entry, a certificate and a CA file.
 struct Sites {
     admission: Admission,
-    check: Arc<MeasuringChecker>,
+    checker: Arc<MeasuringChecker>,
 }
 
 impl ConfigCheck for MeasuringChecker {
-    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> CheckResult {
+    fn check(&self, files: &FileSet, request: ConfigCheckRequest, cancelled: &Cancellation) -> ConfigCheckResult {
         self.sizes.lock().push((files.len(), files.values().map(|file| file.content.len()).sum()));
-        self.check.check(files, request, cancelled)
+        self.checker.check(files, request, cancelled)
     }
 }
 
@@ -72,16 +72,16 @@ impl ConfigCheck for MeasuringChecker {
 impl Sites {
     fn new(objects: &[Value]) -> Self {
         let compiled = compiled_from(MAIN, SITE, objects);
-        let Fixture { mut admission, check } = Fixture::from_config(compiled, FakeApiServer::default(), &[]);
-        let check = Arc::new(MeasuringChecker { check, sizes: Mutex::default() });
-        admission.check = check.clone();
-        Self { admission, check }
+        let Fixture { mut admission, checker } = Fixture::from_config(compiled, FakeApiServer::default(), &[]);
+        let checker = Arc::new(MeasuringChecker { checker, sizes: Mutex::default() });
+        admission.checker = checker.clone();
+        Self { admission, checker }
     }
 
     fn review(&mut self, proposal: &Proposal, full_check_limit: Duration) -> (AdmissionDecision, Sizes) {
         self.admission.full_check_limit = full_check_limit;
         let decision = self.admission.review(std::slice::from_ref(proposal), &Cancellation::new()).remove(0);
-        (decision, std::mem::take(&mut *self.check.sizes.lock()))
+        (decision, std::mem::take(&mut *self.checker.sizes.lock()))
     }
 
     /// Returns the decision, which scoped checks alone must reach and the full check must share.

@@ -1,4 +1,5 @@
-//! Removes the second edition's rules that replace a script, if a configuration depends on that script running.
+//! Removes the second edition's plain HAProxy rules that replace a script, if a configuration depends on that script
+//! running.
 //!
 //! These rules skip the scripts and the hook `filters`, so they must not hide an override or an older copy of either.
 
@@ -9,13 +10,13 @@ use haptic_render::{FileTemplate, Template};
 
 use crate::config::bundled::{BundledLibrary, libraries_of};
 
-const NATIVE_SNIPPETS: [&str; 5] =
+const PLAIN_SNIPPETS: [&str; 5] =
     ["filters/00-early-policy", "filters/00-native", "filters/64-native", "routed/00-native-weights", "_own-pattern"];
-/// The starts of the names of the snippets whose rules the native ones can skip.
+/// The starts of the names of the snippets whose rules the plain rules can skip.
 const SKIPPED_SNIPPETS: [&str; 3] = ["filters/", "routed/60-filters", "routed/00-select-target"];
 const LIBRARIES_WITH_SCRIPTS: [&str; 4] = ["routing", "route-policies", "route-access", "route-rules"];
 
-pub(in crate::config) fn remove_native_rules(
+pub(in crate::config) fn remove_plain_rules(
     edition: LibraryEdition,
     snippets: &mut BTreeMap<String, Template>,
     files: &BTreeMap<String, FileTemplate>,
@@ -37,10 +38,10 @@ pub(in crate::config) fn remove_native_rules(
                 .any(|(name, original)| files.get(name).is_some_and(|file| original.template != *file.template.source))
     };
     let is_skipped = |name: &str| SKIPPED_SNIPPETS.iter().any(|start| name.starts_with(start));
-    if NATIVE_SNIPPETS.iter().any(|name| snippets.contains_key(*name))
+    if PLAIN_SNIPPETS.iter().any(|name| snippets.contains_key(*name))
         && (snippets.iter().any(|(name, template)| is_skipped(name) && !is_bundled(name, template))
             || bundled.iter().filter(|it| LIBRARIES_WITH_SCRIPTS.contains(&it.name)).any(has_own_script))
     {
-        snippets.retain(|name, template| !(NATIVE_SNIPPETS.contains(&name.as_str()) && is_bundled(name, template)));
+        snippets.retain(|name, template| !(PLAIN_SNIPPETS.contains(&name.as_str()) && is_bundled(name, template)));
     }
 }

@@ -128,8 +128,8 @@ pub(super) fn missing_template(layers: &[OwnLayer<'_>], current: &[&Library]) ->
     replaced.flat_map(entries).map(|(name, _)| name.clone()).chain(used).find(is_missing)
 }
 
-/// Returns why HAProxy would reject a section of the user's beside the filter for checks, and the remedy. The current
-/// libraries adapt only their own sections.
+/// Returns why HAProxy would reject a section of the user's beside the filter for request checks, and the remedy. The
+/// current libraries adapt only their own sections.
 fn spoe_conflict(path: &[Step], text: &str, usage: &Usage<'_>, layers: &[OwnLayer<'_>]) -> Option<[&'static str; 2]> {
     let has = |text: &str, words: &str| {
         text.lines().any(|line| line.split_whitespace().collect::<Vec<_>>().join(" ").starts_with(words))

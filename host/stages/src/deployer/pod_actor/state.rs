@@ -11,7 +11,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from
 /// A reload that HAProxy rejected rarely succeeds on a retry, so it backs off longer.
 const REJECTION_BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(30));
 /// Interval for checking that an idle pod still runs the plan it acknowledged.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const VERIFY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The assignments, render gate verdicts and timers of one pod. Only [`PodState::transition`] changes it.
 #[derive(Debug, Default)]
@@ -29,7 +29,7 @@ pub(super) struct PodState {
     failures: u32,
     poll: Option<Instant>,
     promote: Option<Instant>,
-    check: Option<Instant>,
+    verify: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -83,7 +83,7 @@ pub(super) enum PodAction {
     Retry(Assignment),
     Poll,
     Promote,
-    Check,
+    Verify,
 }
 
 // === impl PodState ===
@@ -97,11 +97,11 @@ impl PodState {
             PodEvent::Superseded => self.retry = None,
             PodEvent::Throttled(assignment) => self.retry = Some(Retry { due: now + BACKOFF.initial, assignment }),
             PodEvent::Deployed(assignment) => {
-                (self.failures, self.last, self.check) = (0, Some(assignment), Some(now + CHECK_INTERVAL));
+                (self.failures, self.last, self.verify) = (0, Some(assignment), Some(now + VERIFY_INTERVAL));
             }
             PodEvent::Failed(assignment, failure) => {
                 self.back_off(assignment.clone(), failure, now);
-                (self.last, self.check) = (Some(assignment), Some(now + CHECK_INTERVAL));
+                (self.last, self.verify) = (Some(assignment), Some(now + VERIFY_INTERVAL));
             }
             PodEvent::Acknowledged(assignment) => self.acknowledged = Some(assignment),
             PodEvent::Loaded(seq) => self.loaded = seq,
@@ -116,7 +116,7 @@ impl PodState {
 
     /// Returns the time at which [`PodEvent::Tick`] next requires an action.
     pub(super) fn due(&self) -> Option<Instant> {
-        [self.retry.as_ref().map(|retry| retry.due), self.poll, self.promote, self.check].into_iter().flatten().min()
+        [self.retry.as_ref().map(|retry| retry.due), self.poll, self.promote, self.verify].into_iter().flatten().min()
     }
 
     /// Returns whether the pod ran the newest validated render before a later one replaced it.
@@ -161,9 +161,9 @@ impl PodState {
             Some(PodAction::Poll)
         } else if self.promote.take_if(|due| *due <= now).is_some() {
             Some(PodAction::Promote)
-        } else if self.check.is_some_and(|due| due <= now) {
-            self.check = Some(now + CHECK_INTERVAL);
-            self.retry.is_none().then_some(PodAction::Check)
+        } else if self.verify.is_some_and(|due| due <= now) {
+            self.verify = Some(now + VERIFY_INTERVAL);
+            self.retry.is_none().then_some(PodAction::Verify)
         } else {
             None
         }

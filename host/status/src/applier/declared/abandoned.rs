@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{applier::inputs::StatusInputs, config_state::ConfigOwner, owner::config_reference};
 
-/// Searches the watched objects after the first render and on every drift check. Runs until it is dropped.
+/// Searches the watched objects after the first render and on every drift comparison. Runs until it is dropped.
 pub(in crate::applier) async fn report_abandoned(
     access: &WriteAccess,
     watches: &Watches,
