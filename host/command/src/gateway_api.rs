@@ -1,7 +1,8 @@
-//! Reads the references between Gateway API objects, for the checks of `validate` and `migrate`.
+//! Reads the references between Gateway API objects, for `validate` and `migrate`.
 
 use haptic_model::{Finding, ObjectRef};
 use haptic_store::RawObject;
+use haptic_util::json::{items, text};
 use serde_json::Value;
 
 pub const GROUP: &str = "gateway.networking.k8s.io";
@@ -30,12 +31,4 @@ pub(crate) fn namespace_of<'a>(reference: &'a Value, own: &'a str) -> &'a str {
 pub fn finding_about(object: &RawObject, reason: &str, finding: Finding) -> Finding {
     let finding = finding.about(Some(object.reference())).at(object.source.file.clone(), object.source.line, 0);
     Finding { reason: Some(reason.into()), ..finding }
-}
-
-pub fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
-pub fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }

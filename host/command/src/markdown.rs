@@ -25,7 +25,7 @@ pub fn headings(text: &str) -> Vec<Heading<'_>> {
     for (offset, line) in prose_lines(text) {
         let level = line.len() - line.trim_start_matches('#').len();
         let Some(title) = line[level..].strip_prefix(' ').filter(|_| level > 0) else { continue };
-        let name = anchor(&LINK.replace_all(title, "$1"));
+        let name = anchor(&without_links(title));
         let earlier = uses.entry(name.clone()).or_default();
         let anchor = if *earlier == 0 { name } else { format!("{name}-{earlier}") };
         *earlier += 1;
@@ -59,6 +59,11 @@ pub fn codes_of<'a>(row: &Row<'a>) -> Vec<&'a str> {
 
 pub fn link_targets(text: &str) -> impl Iterator<Item = &str> {
     LINK.captures_iter(text).filter_map(|link| Some(link.get(2)?.as_str()))
+}
+
+/// Replaces each link with its label.
+pub fn without_links(text: &str) -> String {
+    LINK.replace_all(text, "$1").into_owned()
 }
 
 /// Writes each link for which `describe` has a result as `LABEL (RESULT)`, and removes the notice of a generated page.

@@ -4,6 +4,7 @@ mod paths;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use haptic_util::json::{items, text};
 use rustls::pki_types::DnsName;
 use serde::Serialize;
 use serde_json::Value;
@@ -79,7 +80,7 @@ impl Plan {
                 self.add_path(&ingress, host, path);
             }
         }
-        roots.extend(items(&spec["tls"]).flat_map(|tls| items(&tls["hosts"])).map(|host| text(host).to_owned()));
+        roots.extend(items(&spec["tls"]).iter().flat_map(|tls| items(&tls["hosts"])).map(|host| text(host).to_owned()));
         roots.extend(ingress.listed("server-alias").map(str::to_owned));
         if spec["defaultBackend"].is_object() || spec["backend"].is_object() {
             roots.push(String::new());
@@ -186,14 +187,6 @@ fn sample_host(host: &str) -> Option<String> {
         None => host.to_owned(),
     };
     DnsName::try_from(sample.as_str()).is_ok().then(|| sample.to_ascii_lowercase())
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 #[cfg(test)]

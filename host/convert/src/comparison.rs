@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use haptic_util::json::text;
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::{
     Converter, ObjectName, Output, Remarks,
     gateways::HTTP_PORT,
-    objects::text,
     probes::{self, Probe},
 };
 

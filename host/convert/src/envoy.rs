@@ -8,11 +8,12 @@ mod traffic;
 
 use std::collections::BTreeSet;
 
+use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
 use crate::{
     Converted, Installation, ObjectName, Remarks,
-    objects::{GATEWAY_GROUP, Names, POLICY_KIND, PolicyFields, closing_fields, items, manifest, text},
+    objects::{GATEWAY_GROUP, Names, POLICY_KIND, PolicyFields, closing_fields, manifest},
 };
 
 const API_GROUP: &str = "gateway.envoyproxy.io/";

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use haptic_util::json::{items, text};
 use regex::Regex;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-
-use crate::objects::{items, text};
 
 /// The rows by the name of their option, each with the name of its key.
 pub(crate) struct FieldTable(BTreeMap<String, (String, Row)>);

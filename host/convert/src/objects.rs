@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
+use haptic_util::json::text;
 use serde_json::{Map, Value, json};
 
 use crate::Installation;
@@ -50,14 +51,6 @@ pub(crate) fn copy_annotations<'a>(
 pub(crate) fn closing_fields() -> PolicyFields {
     let fields = [("denyList", json!(["0.0.0.0/0", "::/0"])), ("fixedResponseStatus", json!(403))];
     fields.into_iter().map(|(field, value)| (field.to_owned(), value)).collect()
-}
-
-pub(crate) fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
-pub(crate) fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 // === impl ObjectName ===

@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeSet, fmt};
 
+use haptic_util::json::{items, text};
 use route_model::{Canary, Match, PathType};
 use serde_json::{Value, json};
 
 use crate::{
     Form,
-    objects::{items, text},
     outline::{Options, Outline},
 };
 

@@ -5,6 +5,7 @@ mod filters;
 mod options;
 pub(crate) mod overlaps;
 
+use haptic_util::json::{items, text};
 use route_model::{Match, PathType, Rule as Directive, Target, regex, text::word_prefix};
 use serde_json::{Value, json};
 
@@ -13,7 +14,7 @@ use crate::{
     Ingress, Installation, ObjectName, Remarks,
     fields::FieldTable,
     matches::{self, PathMatch},
-    objects::{PolicyFields, items, text},
+    objects::PolicyFields,
     outline::{ImplicitRoute, Options, Outline, Path},
 };
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use haptic_store::group_of;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIResource, APIResourceList};
 
 use crate::{Api, ApiError, MalformedResponse, WatchRequest, request::escaped, transport::JSON};
@@ -28,7 +29,7 @@ pub struct Discovery {
 impl ServedResource {
     /// Returns the API group, which is empty for the core group.
     pub fn group(&self) -> &str {
-        self.api_version.split_once('/').map_or("", |(group, _)| group)
+        group_of(&self.api_version)
     }
 
     /// Returns the collection path for one namespace, or for all namespaces.

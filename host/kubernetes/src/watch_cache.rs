@@ -4,7 +4,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use haptic_model::Digest;
-use haptic_store::{RawChange, RawKey, RawObject};
+use haptic_store::{RawChange, RawKey, RawObject, group_of};
 
 use crate::{
     ApiError, Effect, ResourceVersion,
@@ -164,7 +164,7 @@ impl Delivered {
     }
 
     fn group(&self) -> &str {
-        self.api_version.split_once('/').map_or("", |(group, _)| group)
+        group_of(&self.api_version)
     }
 
     fn has_same_group_kind(&self, other: &Self) -> bool {

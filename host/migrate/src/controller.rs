@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
 use haptic_store::RawObject;
+use haptic_util::json::items;
 use serde_json::Value;
 
-use super::input::{MigrationInput, boolean, items, qualified_name};
+use super::input::{MigrationInput, boolean, qualified_name};
 
 /// The default of `--controller-class`.
 pub(crate) const DEFAULT_CONTROLLER_CLASS: &str = "k8s.io/ingress-nginx";
@@ -113,7 +114,8 @@ impl Controller {
 
     fn of_workload(workload: &RawObject) -> Option<Self> {
         let value = workload.value();
-        let container = items(&value["spec"]["template"]["spec"]["containers"]).find(|it| is_ingress_nginx(it))?;
+        let container =
+            items(&value["spec"]["template"]["spec"]["containers"]).iter().find(|it| is_ingress_nginx(it))?;
         let settings = flags(container, &workload.namespace);
         let tag = container["image"].as_str().and_then(|image| image.split_once("ingress-nginx/controller"));
         let minor_version = tag.and_then(|(_, tag)| tag.split_once(":v1.")?.1.split('.').next()?.parse().ok());
@@ -137,7 +139,7 @@ pub(crate) fn flags(container: &Value, namespace: &str) -> BTreeMap<String, Stri
 }
 
 fn command_line(container: &Value) -> impl Iterator<Item = &str> {
-    items(&container["command"]).chain(items(&container["args"])).filter_map(Value::as_str)
+    items(&container["command"]).iter().chain(items(&container["args"])).filter_map(Value::as_str)
 }
 
 fn is_ingress_nginx(container: &Value) -> bool {

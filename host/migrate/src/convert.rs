@@ -22,12 +22,13 @@ use haptic_convert::{Converted, Converter, Form, Ingress, Installation, ObjectNa
 use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::explain::RouteTracer;
 use haptic_store::RawObject;
+use haptic_util::json::items;
 use serde_json::{Value, json};
 
 use self::{cluster::Cluster, document::Document, effects::Inspector};
 use super::{
     Current, ObjectSource, Replacement, Scope,
-    input::{MigrationInput, items, object, split_name},
+    input::{MigrationInput, object, split_name},
     namespaced_name,
     render::{Preview, Rendering},
     report, selection,
@@ -111,7 +112,7 @@ impl ConvertOptions {
     ) -> anyhow::Result<()> {
         let (mut preview, mut context, more_findings) = configuration(current, &mut document.notes)?;
         let (input, selected) = (current.input, &current.selection.ingresses);
-        if !items(&context["shared_gateways"]).any(|gateway| *gateway == *self.gateway) {
+        if !items(&context["shared_gateways"]).iter().any(|gateway| *gateway == *self.gateway) {
             document.notes.push(format!(
                 "First set the chart value gateway.enabled, and add {} to gateway.shared.",
                 self.gateway

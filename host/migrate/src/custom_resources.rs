@@ -2,9 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use haptic_command::gateway_api::{self, GROUP, items, text};
+use haptic_command::gateway_api::{self, GROUP};
 use haptic_kubernetes::{Api, ApiError, ListContent, Objects};
 use haptic_store::RawObject;
+use haptic_util::json::{items, text};
 use serde_json::Value;
 
 use super::{

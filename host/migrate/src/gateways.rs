@@ -7,11 +7,12 @@ use std::{
 
 use haptic_command::{
     foreign_policies::{ForeignPolicy, Purpose, Targets},
-    gateway_api::{self, GROUP, finding_about, items, text},
+    gateway_api::{self, GROUP, finding_about},
     route_policy,
 };
 use haptic_model::{Finding, FindingCode, ObjectRef, Severity};
 use haptic_store::RawObject;
+use haptic_util::json::{items, text};
 use serde_json::Value;
 
 use super::{

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use anyhow::bail;
 use haptic_store::RawObject;
+use haptic_util::json::items;
 use serde_json::Value;
 
 use super::{
     controller::flags,
-    input::{MigrationInput, items, qualified_name},
+    input::{MigrationInput, qualified_name},
     selection::DEFAULT_CLASS_ANNOTATION,
     vocabulary::{HAPROXY_INGRESS, HAPROXYTECH},
 };
@@ -186,10 +187,11 @@ impl Globals {
 impl Installation {
     fn of_workload(workload: &RawObject) -> Option<Self> {
         let value = workload.value();
-        let (product, container) = items(&value["spec"]["template"]["spec"]["containers"]).find_map(|container| {
-            let name = container["image"].as_str()?.split('@').next()?.rsplit('/').next()?.split(':').next()?;
-            Some((Product::of_name(name)?, container))
-        })?;
+        let (product, container) =
+            items(&value["spec"]["template"]["spec"]["containers"]).iter().find_map(|container| {
+                let name = container["image"].as_str()?.split('@').next()?.rsplit('/').next()?.split(':').next()?;
+                Some((Product::of_name(name)?, container))
+            })?;
         let flags = flags(container, &workload.namespace);
         Some(Self {
             product,

@@ -12,10 +12,11 @@ use haptic_model::{Finding, Rendered};
 use haptic_pipeline::{config::ConfigObjects, plugin_loader::PluginLoader, quarantine::Exclusions};
 use haptic_render::Memo;
 use haptic_store::{RawChange, RawObject};
+use haptic_util::json::items;
 use serde_json::{Value, json};
 
 use super::{
-    input::{MigrationInput, is_route_policy, items, object},
+    input::{MigrationInput, is_route_policy, object},
     placeholders::Placeholders,
     selection::{DEFAULT_CLASS_ANNOTATION, Selection},
     text::printable,
@@ -113,7 +114,7 @@ impl Preview {
             let spec = &mut value["spec"];
             spec["extraContext"] = context.clone();
             spec["extraContext"]["ingress_controller"] = INGRESS_CONTROLLER.into();
-            let mut libraries: Vec<_> = items(&spec["libraryRefs"]).cloned().collect();
+            let mut libraries = items(&spec["libraryRefs"]).to_vec();
             for (setting, name) in
                 [("tcp_services", "tcp"), ("shared_gateways", "annotations"), ("shared_gateways", "gateway")]
             {
@@ -139,7 +140,7 @@ fn route_policies<'a>(input: &'a MigrationInput, selection: &'a Selection) -> im
                 && ingresses.any(|it| it.namespace == policy.namespace && target["name"] == *it.name)
         };
         let mut value = policy.value();
-        let targets: Vec<_> = items(&value["spec"]["targetRefs"]).filter(is_selected).cloned().collect();
+        let targets: Vec<_> = items(&value["spec"]["targetRefs"]).iter().filter(is_selected).cloned().collect();
         if targets.is_empty() {
             return None;
         }

@@ -7,12 +7,13 @@ use std::{
 
 use anyhow::ensure;
 use haptic_store::RawObject;
+use haptic_util::json::items;
 use serde_json::{Value, json};
 
 use super::{
     controller::{Controller, DEFAULT_CONTROLLER_CLASS},
     gateways::Gateways,
-    input::{MigrationInput, is_name_character, items, texts},
+    input::{MigrationInput, is_name_character, texts},
 };
 
 pub(crate) struct Selection {
@@ -162,14 +163,14 @@ impl Selection {
 impl Ingress {
     /// Returns the host and the path object of every route. The host is empty if the rule has none.
     pub(crate) fn routes(&self) -> impl Iterator<Item = (&str, &Value)> {
-        items(&self.spec["rules"]).flat_map(|rule| {
-            items(&rule["http"]["paths"]).map(move |path| (rule["host"].as_str().unwrap_or_default(), path))
+        items(&self.spec["rules"]).iter().flat_map(|rule| {
+            items(&rule["http"]["paths"]).iter().map(move |path| (rule["host"].as_str().unwrap_or_default(), path))
         })
     }
 
     /// Returns the hosts of all rules, also of those without paths.
     pub(crate) fn hosts(&self) -> BTreeSet<&str> {
-        items(&self.spec["rules"]).map(|rule| rule["host"].as_str().unwrap_or_default()).collect()
+        items(&self.spec["rules"]).iter().map(|rule| rule["host"].as_str().unwrap_or_default()).collect()
     }
 
     pub(crate) fn has_default_backend(&self) -> bool {

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use haptic_util::json::items;
 use serde_json::Value;
 
 use super::{
     controller::Controller,
-    input::{MigrationInput, boolean, items, qualified_name, texts},
+    input::{MigrationInput, boolean, qualified_name, texts},
     pattern,
     protection::Protection,
     selection::{Ingress, Selection},
@@ -105,7 +106,7 @@ impl<'a> Served<'a> {
     }
 
     pub(crate) fn has_tls(&self) -> bool {
-        items(&self.ingress.spec["tls"]).next().is_some()
+        !items(&self.ingress.spec["tls"]).is_empty()
     }
 
     pub(crate) fn has_controller_of(&self, other: &Self) -> bool {

@@ -10,13 +10,14 @@ use std::{
 use haptic_model::{Finding, Severity};
 use haptic_pipeline::config::BundledLibrary;
 use haptic_store::RawObject;
+use haptic_util::json::items;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use self::form::Form;
 use super::{
     controller::Controller,
-    input::{MigrationInput, boolean, items, object, table},
+    input::{MigrationInput, boolean, object, table},
     report::{NOT_PERMITTED, is_rejection, key_of, referenced},
     selection::Selection,
     vocabulary::{Class, KeyReport, Vocabularies},
@@ -195,7 +196,7 @@ impl GlobalSettings {
                 continue;
             }
             let denied = findings.iter().filter(|finding| finding.reason() == NOT_PERMITTED);
-            let mut names: BTreeSet<_> = items(&self.context[setting]).filter_map(Value::as_str).collect();
+            let mut names: BTreeSet<_> = items(&self.context[setting]).iter().filter_map(Value::as_str).collect();
             let before = names.len();
             names.extend(denied.filter_map(|finding| referenced(&finding.message, kind)));
             if names.len() > before {

@@ -6,6 +6,7 @@ use std::{
     fmt,
 };
 
+use haptic_command::markdown::without_links;
 use haptic_pipeline::{
     config::BUNDLED_LIBRARIES,
     plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader},
@@ -272,16 +273,6 @@ fn bundled(controller: &Controller) -> Vec<Vocabulary> {
 
 fn strip<'a>(prefixes: &[String], key: &'a str) -> Option<&'a str> {
     prefixes.iter().find_map(|prefix| key.strip_prefix(prefix.as_str()))
-}
-
-/// Replaces each Markdown link with its text.
-fn without_links(markdown: &str) -> String {
-    let parts =
-        markdown.split_once("](").and_then(|(head, tail)| Some((head.rsplit_once('[')?, tail.split_once(')')?)));
-    match parts {
-        Some(((before, text), (_, after))) => format!("{before}{text}{}", without_links(after)),
-        None => markdown.to_owned(),
-    }
 }
 
 // === impl KeyReport ===

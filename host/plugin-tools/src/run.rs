@@ -122,7 +122,7 @@ impl RunOptions {
             tokio::task::block_in_place(|| self.http.run(&plugin, url, &ManifestRequest { timeout, ..request }))?
         } else {
             let inputs = validator::Inputs { files: &self.files, data: &self.data, base: &self.base };
-            inputs.validate(&plugin, self.contract, self.now.map_or_else(serve::wall_clock, Now))?
+            inputs.validate(&plugin, self.contract, self.now.map_or_else(offline::now, Now))?
         };
         let passed = skipped.is_empty() && findings.iter().all(|finding| finding.severity != Severity::Error);
         for file in &skipped {

@@ -7,14 +7,13 @@ use std::{
     process::ExitCode,
     sync::Arc,
     thread,
-    time::{SystemTime, UNIX_EPOCH},
 };
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
 use haptic_command::{
     logging::{self, LogOptions},
-    plugin_host, stop,
+    offline, plugin_host, stop,
 };
 use haptic_model::traits::{Contract, FailurePolicy, Now};
 use haptic_plugin_host::{LoadedPlugin, PluginSettings, Purity};
@@ -79,7 +78,7 @@ impl ServeOptions {
         let contract = served(&plugin, self.contract)?;
         let clock: Clock = match self.now {
             Some(seconds) => Arc::new(move || Now(seconds)),
-            None => Arc::new(wall_clock),
+            None => Arc::new(offline::now),
         };
         let default = Timeouts::default();
         let timeouts = Timeouts {
@@ -142,10 +141,6 @@ fn served(plugin: &LoadedPlugin, requested: Option<ValidatorContract>) -> anyhow
         [] => bail!("plugin `{name}` exports only template filters, but protocol v1 requires a validator"),
         _ => bail!("plugin `{name}` exports both validator contracts; select one with --contract"),
     }
-}
-
-pub(crate) fn wall_clock() -> Now {
-    Now(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()))
 }
 
 fn stem(module: &Path) -> String {

@@ -14,7 +14,7 @@ use haptic_model::{Digest, ObjectRef, SourceLocation};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{FieldLines, strings};
+use crate::{FieldLines, group_of, strings};
 
 /// The identity of an object in a source: API group, kind, namespace and name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -216,7 +216,7 @@ impl RawObject {
 
     /// Returns the API group, which is empty for the core group.
     pub fn group(&self) -> &str {
-        self.api_version.split_once('/').map_or("", |(group, _)| group)
+        group_of(&self.api_version)
     }
 
     /// Strictly decodes one of haptic's own kinds.

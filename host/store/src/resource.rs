@@ -220,7 +220,7 @@ impl ErrorCollector<'_> {
 }
 
 /// Returns the group of an API version, which is empty for the core group.
-pub(crate) fn group_of(version: &str) -> &str {
+pub fn group_of(version: &str) -> &str {
     version.split_once('/').map_or("", |(group, _)| group)
 }
 

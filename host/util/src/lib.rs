@@ -1,6 +1,8 @@
 //! Small helpers that several crates share. They know nothing about HAProxy or Kubernetes, and this crate depends on no
 //! other haptic crate.
 
+pub mod json;
+
 mod accept;
 mod atomic_file;
 mod backoff;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use haptic_model::ObjectRef;
 use haptic_store::RawObject;
+use haptic_util::json::{items, text};
 use serde_json::Value;
 
-use crate::gateway_api::{self, items, text};
+use crate::gateway_api;
 
 /// The objects that haptic serves, and the Services behind them.
 #[derive(Default)]

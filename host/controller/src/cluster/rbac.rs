@@ -17,7 +17,7 @@ use haptic_certificates::CertificateNames;
 use haptic_kubernetes::kinds::CLUSTER_EVENT_NAMESPACE;
 use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::{config::ConfigObjects, declared::OwnedKind};
-use haptic_store::{FieldSelector, RawObject, WatchedResource};
+use haptic_store::{FieldSelector, RawObject, WatchedResource, group_of};
 pub use objects::RbacObject;
 
 use crate::cluster::retained;
@@ -266,11 +266,6 @@ fn scopes(resource: &WatchedResource, group: &str) -> Vec<Scope> {
         return vec![Scope::Cluster];
     }
     resource.namespaces.iter().cloned().map(Scope::Namespace).collect()
-}
-
-/// Returns the group of an `apiVersion`, which is empty for the core group.
-fn group_of(version: &str) -> &str {
-    version.split_once('/').map_or("", |(group, _)| group)
 }
 
 /// Returns whether a namespaced resource is watched in all namespaces.

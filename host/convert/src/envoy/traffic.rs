@@ -1,10 +1,10 @@
 //! The fields of a BackendTrafficPolicy.
 
+use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 use values::Multiples;
 
 use super::Reader;
-use crate::objects::{items, text};
 
 impl Reader<'_> {
     pub(super) fn read_traffic(&mut self) {

@@ -1,12 +1,12 @@
 //! Selects the options that a rule needs, and writes them as filters and as the fields of a policy.
 
+use haptic_util::json::{items, text};
 use route_model::{Block, Match, Rule, Target, regex};
 use serde_json::{Value, json};
 
 use super::{Action, Reader, filters};
 use crate::{
     ObjectName,
-    objects::{items, text},
     outline::{Options, Role},
 };
 

@@ -10,7 +10,10 @@ use std::time::Duration;
 
 use haptic_api::GROUP;
 use haptic_kubernetes::{Access, Api, ApiError, Limits, ListContent, Objects, connect};
-use haptic_util::ErrorChain;
+use haptic_util::{
+    ErrorChain,
+    json::{items, text},
+};
 use serde_json::Value;
 
 use crate::doctor::Report;
@@ -92,14 +95,6 @@ fn report_unreadable(report: &mut Report, topic: &'static str, checked: Result<(
         let message = format!("could not be checked: {}", ErrorChain(&error));
         report.fail(topic, message, "run this command as a user with the permission that the message names");
     }
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-fn items(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
 }
 
 fn name_of(object: &Value) -> &str {

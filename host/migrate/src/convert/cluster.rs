@@ -9,13 +9,14 @@ use std::{
     sync::Arc,
 };
 
-use haptic_command::gateway_api::{GROUP, text};
+use haptic_command::gateway_api::GROUP;
 use haptic_convert::{Installation, ObjectName};
 use haptic_store::RawObject;
+use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
 use crate::{
-    input::{MigrationInput, items, object},
+    input::{MigrationInput, object},
     selection::Ingress,
 };
 
@@ -67,7 +68,7 @@ impl Cluster {
                 let spec = json!({ "clusterIP": address, "clusterIPs": [address], "ports": ports });
                 manifests.push(json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec }));
             }
-            let ports = items(&ports).map(|port| json!({ "name": text(&port["name"]), "port": port["port"] }));
+            let ports = items(&ports).iter().map(|port| json!({ "name": text(&port["name"]), "port": port["port"] }));
             manifests.push(json!({
                 "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata, "addressType": "IPv4",
                 "ports": ports.collect::<Value>(), "endpoints": [{ "addresses": [address] }],

@@ -6,9 +6,10 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_agent_api::tls::Credentials;
 use haptic_command::offline;
 use haptic_kubernetes::{ApiError, Objects};
+use haptic_util::json::{items, text};
 use serde_json::Value;
 
-use super::{Installation, flag, items, text};
+use super::{Installation, flag};
 use crate::doctor::Report;
 
 /// The remaining lifetime below which a renewal is overdue, in seconds.

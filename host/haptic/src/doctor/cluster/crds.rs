@@ -2,9 +2,10 @@
 
 use haptic_command::route_policy;
 use haptic_kubernetes::{Api, ApiError, Objects};
+use haptic_util::json::items;
 use serde_json::{Value, json};
 
-use super::{items, name_of};
+use super::name_of;
 use crate::doctor::Report;
 
 pub(super) async fn check(api: &Api, report: &mut Report) -> Result<(), ApiError> {

@@ -7,9 +7,10 @@ use haptic_kubernetes::{ApiError, ListContent, Objects};
 use haptic_model::SourceLocation;
 use haptic_pipeline::config::ConfigObjects;
 use haptic_store::RawObject;
+use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
-use super::{API_VERSION, Installation, items, text};
+use super::{API_VERSION, Installation};
 use crate::doctor::Report;
 
 /// The maximum number of missing permissions to name.

@@ -1,8 +1,9 @@
 //! Checks that the controller and HAProxy pods exist and are ready.
 
+use haptic_util::json::{items, text};
 use serde_json::Value;
 
-use super::{Installation, items, name_of, text};
+use super::{Installation, name_of};
 use crate::doctor::Report;
 
 pub(super) fn check(installation: &Installation<'_>, report: &mut Report) {

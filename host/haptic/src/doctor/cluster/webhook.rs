@@ -1,9 +1,10 @@
 //! Checks that the API server reaches the admission webhook, with a dry run that the webhook must deny.
 
 use haptic_kubernetes::{ApiError, ListContent, Objects};
+use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
-use super::{Installation, has_labels, items, name_of, text};
+use super::{Installation, has_labels, name_of};
 use crate::doctor::Report;
 
 const NETWORKING: &str = "networking.k8s.io/v1";
