@@ -193,10 +193,6 @@ impl Default for Health {
 // === impl IterationHealth ===
 
 impl IterationHealth {
-    pub fn number(&self) -> u64 {
-        self.number
-    }
-
     /// Records and logs the start of a stage.
     pub fn stage(&self, stage: Stage) {
         stage.log(self.number);

@@ -211,10 +211,6 @@ impl ConfigChecker {
         self
     }
 
-    pub fn version(&self) -> &str {
-        &self.version
-    }
-
     /// Returns the major and minor version.
     pub fn minor(&self) -> MinorVersion {
         self.minor

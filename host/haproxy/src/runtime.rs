@@ -152,10 +152,6 @@ impl RuntimeClient {
         self.running = running;
     }
 
-    pub fn socket(&self) -> &Path {
-        &self.socket
-    }
-
     /// Runs operations in order. Certificates, CA files and whole maps are read from `base_dir`.
     ///
     /// Stops after the first batch that fails. Earlier commands are not undone, so the caller must reload.

@@ -100,10 +100,6 @@ impl LoadedPlugin {
         self.limits
     }
 
-    pub fn failure_policy(&self) -> FailurePolicy {
-        self.failure_policy
-    }
-
     /// Returns the time spent compiling, or reading and verifying the cached image.
     pub fn compile_time(&self) -> Duration {
         self.compile_time

@@ -150,15 +150,6 @@ fn read(name: &str, path: PathBuf) -> Result<Vec<Case>, CaseError> {
 // === impl Case ===
 
 impl Case {
-    /// Returns the author's description of the case.
-    pub fn description(&self) -> &str {
-        match &self.kind {
-            CaseKind::Document { document, .. } => &document.description,
-            CaseKind::Transcript(_) => "a protocol v1 transcript",
-            CaseKind::Requests(document) => &document.description,
-        }
-    }
-
     /// Returns the plugin config of the case, or `None` for a transcript.
     pub(crate) fn config(&self) -> Option<&Value> {
         match &self.kind {

@@ -68,7 +68,6 @@ impl EventBus {
             correlations: AtomicU64::new(1),
             scopes: AtomicU64::new(0),
             failure: watch::Sender::new(None),
-            observer_losses: AtomicU64::new(0),
             totals: totals.clone(),
         };
         let shared = Arc::new(shared);
@@ -167,10 +166,6 @@ impl EventBus {
         depths
     }
 
-    pub fn observer_losses(&self) -> u64 {
-        self.shared.observer_losses.load(Ordering::Relaxed)
-    }
-
     fn is_closed(&self, inner: &Inner) -> bool {
         self.scope.is_some_and(|scope| !inner.scopes.contains(&scope)) || matches!(inner.phase, Phase::Closed)
     }
@@ -221,7 +216,6 @@ impl BusState {
                 Backlog::Uncoalesced(queue) => {
                     if queue.len() == OBSERVER_BACKLOG {
                         queue.pop_front();
-                        self.observer_losses.fetch_add(1, Ordering::Relaxed);
                         self.totals.observer_lost();
                     }
                     queue.push_back(event.clone());
@@ -280,7 +274,6 @@ struct BusState {
     correlations: AtomicU64,
     scopes: AtomicU64,
     failure: watch::Sender<Option<BusFailure>>,
-    observer_losses: AtomicU64,
     totals: BusTotals,
 }
 

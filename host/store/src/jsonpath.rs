@@ -71,12 +71,6 @@ impl JsonPath {
         });
         names.collect::<Option<Vec<_>>>().map(|names| names.join("."))
     }
-
-    /// Creates a path from nested field names.
-    pub fn fields<const N: usize>(names: [&str; N]) -> Self {
-        let steps = names.into_iter().map(|name| Step::Field(name.to_owned())).collect();
-        Self { text: names.join("."), steps }
-    }
 }
 
 impl FromStr for JsonPath {

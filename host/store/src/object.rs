@@ -83,11 +83,6 @@ impl Object {
         value.downcast_object_ref::<Self>()
     }
 
-    /// Downcasts like [`Self::from_value`], but returns a shared pointer.
-    pub fn shared_from_value(value: &Value) -> Option<Arc<Self>> {
-        value.downcast_object::<Self>()
-    }
-
     pub(crate) fn same_content(&self, fields: &Packed) -> bool {
         *self.fields == *fields
     }

@@ -81,7 +81,7 @@ async fn observer_receives_every_event_and_drops_are_counted() {
     for seq in 0..1_000 {
         bus.publish(Event::IndexSynchronized { correlation: Correlation(seq) });
     }
-    assert_eq!(bus.observer_losses(), 1_000 - super::OBSERVER_BACKLOG as u64);
+    assert_eq!(bus.shared.totals.observer_losses(), 1_000 - super::OBSERVER_BACKLOG as u64);
 }
 
 #[tokio::test]

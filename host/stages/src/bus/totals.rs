@@ -52,6 +52,11 @@ impl BusTotals {
         self.0.observer_losses.fetch_add(1, Relaxed);
     }
 
+    #[cfg(test)]
+    pub(super) fn observer_losses(&self) -> u64 {
+        self.0.observer_losses.load(Relaxed)
+    }
+
     /// Returns the number of queued events per subscriber, and the number of subscribers.
     fn queue_depths(&self) -> (BTreeMap<&'static str, usize>, usize) {
         let buses: Vec<_> = self.0.buses.lock().iter().filter_map(Weak::upgrade).collect();
