@@ -19,7 +19,7 @@ spec:
       type: object
       properties:
         original_path:
-          description: Sends the path to the backend as the client spelt it. Routes and guards still use the normalised one.
+          description: Sends the path to the backend as the client spelt it. Routes and access control still use the normalised one.
           type: boolean
         raw_urls:
           description: '`false` turns the setting `raw_urls` off.'

@@ -22,7 +22,7 @@ use crate::{
 
 /// Exports a plugin's contracts. List each of `auxiliary_file`, `rendered_output`, `template_filters` and `request` at
 /// most once, with the type that implements its trait. The macro expands to nothing on targets other than WebAssembly,
-/// so the same crate can be tested natively.
+/// so the same crate can be tested locally.
 ///
 /// ```text
 /// haptic_plugin_sdk::export! {

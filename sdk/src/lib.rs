@@ -42,7 +42,7 @@
 //!
 //! haptic_plugin_sdk::export! { auxiliary_file: LineLength }
 //!
-//! // Test the validator natively, on an in-memory file:
+//! // Test the validator locally, on an in-memory file:
 //! use haptic_plugin_sdk::testing;
 //! let file = testing::file("general/motd", "short\nmuch too long\n");
 //! let request = testing::auxiliary_file(file);

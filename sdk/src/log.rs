@@ -14,7 +14,7 @@ pub enum Level {
     Error,
 }
 
-/// Writes a message to haptic's log, labelled with the plugin's name. In native tests, it writes to stderr. Messages
+/// Writes a message to haptic's log, labelled with the plugin's name. In local tests, it writes to stderr. Messages
 /// are truncated and rate-limited. Never log file content, which may be a private key.
 pub fn log(level: Level, message: &str) {
     #[cfg(target_family = "wasm")]

@@ -1,4 +1,4 @@
-//! Helpers for testing a plugin natively, on in-memory files or on directories of test cases.
+//! Helpers for testing a plugin locally, on in-memory files or on directories of test cases.
 //!
 //! Reports are checked against the contract, as haptic checks them. A path that was not in the request, or a position
 //! outside its file, fails with [`TestError::Contract`].

@@ -13,7 +13,7 @@ spec:
       description: Where the routes of ingress-nginx's Ingresses follow nginx instead of HAProxy.
       type: object
       properties:
-        original_path: {description: "Sends the path to the backend as the client spelt it. Routes and guards still use the normalised one.", type: boolean}
+        original_path: {description: "Sends the path to the backend as the client spelt it. Routes and access control still use the normalised one.", type: boolean}
         raw_urls: {description: "`false` turns the setting `raw_urls` off.", type: boolean}
         forwarded_host: {description: "Sends the `X-Forwarded-Host` of `trusted_proxies` to the backend, also as `Host`. Turn it off if they pass on a client's header.", type: boolean}
         underscores_in_headers: {description: Passes request headers with `_` in their name. Otherwise they are dropped., type: boolean}

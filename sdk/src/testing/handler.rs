@@ -1,4 +1,4 @@
-//! Runs a request handler natively, with Secrets and HTTP responses that the test supplies.
+//! Runs a request handler locally, with Secrets and HTTP responses that the test supplies.
 
 use std::{cell::RefCell, collections::BTreeMap, net::Ipv4Addr, rc::Rc};
 

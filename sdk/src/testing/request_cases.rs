@@ -1,4 +1,4 @@
-//! Runs the cases of a request handler natively.
+//! Runs the cases of a request handler locally.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

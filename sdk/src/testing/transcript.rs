@@ -1,4 +1,4 @@
-//! Replays recorded protocol v1 exchanges natively.
+//! Replays recorded protocol v1 exchanges locally.
 
 use serde::Deserialize;
 use serde_json::Value;

@@ -8,7 +8,7 @@ import (
 	"example.com/example-plugin/haptic"
 )
 
-// TestCases tests the plugin natively against the cases in cases/. Add your own tests here.
+// TestCases tests the plugin locally against the cases in cases/. Add your own tests here.
 func TestCases(t *testing.T) {
 	haptic.CheckCases(t, "cases")
 }

@@ -2,7 +2,7 @@
 
 package haptic
 
-// This file replaces the host in native tests.
+// This file replaces the host in local tests.
 
 import (
 	"cmp"

@@ -1,6 +1,6 @@
 // Package haptic has the helpers for writing a haptic plugin, and connects the plugin to the WIT contract.
 //
-// Only the files that end in _wasm.go depend on WebAssembly, so a plugin can be tested natively.
+// Only the files that end in _wasm.go depend on WebAssembly, so a plugin can be tested locally.
 package haptic
 
 import (

@@ -2,7 +2,7 @@
 
 package haptic
 
-// This file replaces the state, the data files and the effects in native tests. The state never expires.
+// This file replaces the state, the data files and the effects in local tests. The state never expires.
 
 import (
 	"errors"

@@ -1,6 +1,6 @@
 // Helpers for writing a haptic plugin: files, lines, positions, reports and configs.
 //
-// This module does not depend on WebAssembly, so a plugin can be tested natively on in-memory files. See tests/.
+// This module does not depend on WebAssembly, so a plugin can be tested locally on in-memory files. See tests/.
 
 /** The number of bytes that `lines` reads at a time. */
 const CHUNK_BYTES = 64 << 10;

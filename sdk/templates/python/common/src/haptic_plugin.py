@@ -1,6 +1,6 @@
 """Helpers for writing a haptic plugin: files, lines, positions, reports and configs.
 
-This module does not depend on WebAssembly, so a plugin can be tested natively on in-memory files. See tests/.
+This module does not depend on WebAssembly, so a plugin can be tested locally on in-memory files. See tests/.
 """
 
 from __future__ import annotations

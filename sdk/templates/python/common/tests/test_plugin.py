@@ -1,4 +1,4 @@
-"""Tests the plugin natively against the cases in cases/. Add your own tests here."""
+"""Tests the plugin locally against the cases in cases/. Add your own tests here."""
 
 import json
 import sys

@@ -1,6 +1,6 @@
 """Requests, responses, decisions and grants of a request handler.
 
-This module does not depend on WebAssembly, so a plugin can be tested natively. See tests/.
+This module does not depend on WebAssembly, so a plugin can be tested locally. See tests/.
 """
 
 from __future__ import annotations
