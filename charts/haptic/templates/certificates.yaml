@@ -39,7 +39,8 @@ spec:
   isCA: true
   commonName: haptic
   duration: {{ $manager.authorityDuration }}
-  privateKey: {algorithm: ECDSA, size: 256}
+  # The other certificates are renewed at different times, and with a new key of the CA they would reject each other.
+  privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Never}
   issuerRef: {name: {{ $fullname }}-self-signed, kind: Issuer, group: cert-manager.io}
 ---
 apiVersion: cert-manager.io/v1

@@ -48,6 +48,7 @@ spec:
   privateKey:
     algorithm: ECDSA
     size: 256
+    rotationPolicy: Never
   issuerRef:
     name: haptic-self-signed
     kind: Issuer
