@@ -11,8 +11,8 @@ package container
 type Spec struct {
 	// Root is an empty directory for the root file system. Mounts under it are visible only to the container.
 	Root string `json:"root"`
-	// ImageRoot is an unpacked image, which replaces the host's programs and libraries. It is optional.
-	ImageRoot string `json:"imageRoot"`
+	// Engine is set if podman runs the container instead of `haptic-pod`.
+	Engine *Engine `json:"-"`
 	// HostProc is the mount point of the host's procfs, used to look up the host PID.
 	HostProc string   `json:"hostProc"`
 	Args     []string `json:"args"`

@@ -39,10 +39,23 @@ type Process struct {
 	// HostPid is the PID as seen from the host.
 	HostPid int
 	process *os.Process
+	// podman is set for a container that podman runs. The process is then its attached client, and HostPid is 0.
+	podman *podmanContainer
+}
+
+// ID returns the container ID for the pod's status.
+func (p *Process) ID() string {
+	if p.podman != nil {
+		return "podman://" + p.podman.id
+	}
+	return "process://" + strconv.Itoa(p.HostPid)
 }
 
 // Start starts a container in the given namespaces and returns once its program is running.
 func (l Launcher) Start(spec Spec, ns Namespaces, streams Streams) (*Process, error) {
+	if spec.Engine != nil {
+		return startInPodman(spec, ns, streams)
+	}
 	flags := uintptr(unix.CLONE_NEWNS)
 	if ns.PID == nil {
 		flags |= unix.CLONE_NEWPID
@@ -52,6 +65,9 @@ func (l Launcher) Start(spec Spec, ns Namespaces, streams Streams) (*Process, er
 
 // Enter starts a process in the running container of target.
 func (l Launcher) Enter(spec Spec, target *Process, streams Streams) (*Process, error) {
+	if target.podman != nil {
+		return target.podman.enter(spec.Args, streams)
+	}
 	spec.Enter = true
 	open := func(kind string) (*os.File, error) {
 		file, err := os.Open("/proc/" + strconv.Itoa(target.process.Pid) + "/ns/" + kind)
@@ -151,6 +167,9 @@ func (p *Process) sendSpec(spec Spec, to io.WriteCloser, from io.Reader) error {
 // it.
 func (p *Process) Wait() (exitCode int, signal syscall.Signal) {
 	state, err := p.process.Wait()
+	if p.podman != nil {
+		p.podman.remove()
+	}
 	if err != nil {
 		return 255, 0
 	}

@@ -17,9 +17,9 @@ type Image struct {
 	Args       []string `json:"args"`
 	// Env holds the image's environment variables, which the pod can override.
 	Env map[string]string `json:"env"`
-	// Root is a host directory with the image's unpacked root file system. If it is empty, the container sees the host's
-	// programs and libraries instead.
-	Root string `json:"root"`
+	// Podman is the command of a podman whose store has the image. If it is empty, the container sees the host's programs
+	// and libraries instead.
+	Podman []string `json:"podman"`
 	// Binds maps container paths to host files and directories, which are mounted read-only.
 	Binds map[string]string `json:"binds"`
 	// Caches is like Binds, but for writable directories that all containers of the image share.
@@ -80,11 +80,6 @@ func parse(content []byte) (map[string]Image, error) {
 func check(image Image) error {
 	if len(image.Entrypoint) == 0 && len(image.Args) == 0 {
 		return errors.New("no entrypoint")
-	}
-	if image.Root != "" {
-		if info, err := os.Stat(image.Root); err != nil || !info.IsDir() || !filepath.IsAbs(image.Root) {
-			return fmt.Errorf("root %q must be the absolute path of a directory", image.Root)
-		}
 	}
 	return errors.Join(checkBinds(image.Binds), checkBinds(image.Caches))
 }

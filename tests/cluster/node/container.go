@@ -142,7 +142,7 @@ func (c *podContainer) start() (*container.Process, error) {
 		return nil, &startError{reason: "RunContainerError", event: "Failed", final: true, err: err}
 	}
 	c.change(func() {
-		c.process, c.launched, c.id = process, spec, fmt.Sprintf("process://%d", process.HostPid)
+		c.process, c.launched, c.id = process, spec, process.ID()
 		c.state = v1.ContainerState{Running: &v1.ContainerStateRunning{StartedAt: metav1.Now()}}
 		c.started, c.ready = false, false
 	})

@@ -42,8 +42,12 @@ func (c *podContainer) containerSpec() (container.Spec, error) {
 	if dir == "" {
 		dir = img.WorkingDir
 	}
+	var engine *container.Engine
+	if len(img.Podman) > 0 {
+		engine = &container.Engine{Command: img.Podman, Image: c.spec.Image, MemoryLimit: c.spec.Resources.Limits.Memory().Value()}
+	}
 	return container.Spec{
-		Root: c.worker.agent.rootMount(), ImageRoot: img.Root, HostProc: c.worker.agent.cfg.HostProc,
+		Root: c.worker.agent.rootMount(), Engine: engine, HostProc: c.worker.agent.cfg.HostProc,
 		Args: command, Env: asPairs(variables), Dir: dir, Mounts: mounts, Security: security,
 	}, nil
 }

@@ -39,13 +39,13 @@ find_helpers() {
   done
 }
 
-# Hashes all inputs of the cluster's build, which excludes the tests and haptic-traffic.
+# Hashes all inputs of the cluster's build, which excludes the tests, haptic-traffic and cert-manager.
 digest() {
   (cd "$SOURCE" && {
     "$GO" env GOVERSION GOARCH
     cat "$ROOT/kubectl.version"
     sed -n '/^build()/,/^}/p' "$SCRIPT"
-    find . -type f \( -name '*.go' -o -name go.mod -o -name go.sum \) ! -name '*_test.go' ! -path './cmd/haptic-traffic/*' -print0 |
+    find . -type f \( -name '*.go' -o -name go.mod -o -name go.sum \) ! -name '*_test.go' ! -path './cmd/haptic-traffic/*' ! -path './cmd/cert-manager/*' -print0 |
       LC_ALL=C sort -z | xargs -0 sha256sum
   }) | sha256sum | cut -c1-16
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"sort"
 	"strings"
 
@@ -28,9 +27,7 @@ var (
 
 // root is the directory tree that becomes the container's root file system.
 type root struct {
-	path string
-	// source is the directory whose entries are shared: an unpacked image, or the host's root.
-	source   string
+	path     string
 	overlaid map[string]bool
 }
 
@@ -41,15 +38,11 @@ func buildRoot(spec container.Spec) error {
 	if err := unix.Mount("container", spec.Root, "tmpfs", unix.MS_NODEV, "mode=755"); err != nil {
 		return fmt.Errorf("mount the container's root: %w", err)
 	}
-	r := &root{path: spec.Root, source: "/", overlaid: map[string]bool{}}
-	populate := r.populateFromHost
-	if spec.ImageRoot != "" {
-		r.source, populate = spec.ImageRoot, r.populateFromImage
-	}
+	r := &root{path: spec.Root, overlaid: map[string]bool{}}
 	if err := r.createLayout(); err != nil {
 		return err
 	}
-	if err := populate(); err != nil {
+	if err := r.populateFromHost(); err != nil {
 		return err
 	}
 	// Mount /dev first, because some volumes are mounted under it.
@@ -86,24 +79,6 @@ func (r *root) createLayout() error {
 	return nil
 }
 
-// populateFromImage shares every entry of the image, and nothing of the host.
-func (r *root) populateFromImage() error {
-	for _, dir := range []string{".", "etc"} {
-		entries, err := os.ReadDir(filepath.Join(r.source, dir))
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("read the image: %w", err)
-		}
-		for _, entry := range entries {
-			if name := filepath.Join(dir, entry.Name()); !slices.Contains(runtimeDirs, name) {
-				if err := r.share(name); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
-}
-
 // populateFromHost creates the usual directories and shares the host's programs and libraries.
 func (r *root) populateFromHost() error {
 	for _, dir := range []string{"home", "mnt", "opt", "root", "run", "srv", "tmp", "var", "var/cache", "var/lib", "var/log", "var/tmp"} {
@@ -132,9 +107,9 @@ func (r *root) populateFromHost() error {
 	return nil
 }
 
-// share exposes a file, directory or symlink of the source read-only at the same path.
+// share exposes a file, directory or symlink of the host read-only at the same path.
 func (r *root) share(name string) error {
-	source, target := filepath.Join(r.source, name), filepath.Join(r.path, name)
+	source, target := filepath.Join("/", name), filepath.Join(r.path, name)
 	info, err := os.Lstat(source)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -201,7 +176,7 @@ func (r *root) overlay(target string) error {
 			return err
 		}
 	}
-	options := fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s", filepath.Join(r.source, top), upper, work)
+	options := fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s", filepath.Join("/", top), upper, work)
 	if err := unix.Mount("overlay", filepath.Join(r.path, top), "overlay", 0, options); err != nil {
 		return fmt.Errorf("mount an overlay on /%s: %w", top, err)
 	}
