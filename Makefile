@@ -25,9 +25,13 @@ export PROPTEST_RNG_SEED := $(HAPTIC_SEED)
 
 # Settings of the release targets.
 OUT := $(HAPTIC_CACHE)/release
+TEST_RELEASE := $(HAPTIC_CACHE)/test-release
 PREFIX ?= /usr/local
 HELM ?= $(firstword $(shell command -v helm) $(wildcard $(HAPTIC_REGISTRY_TOOLS_DIR)/helm4) helm)
-IMAGE_HAPROXIES := $(HAPTIC_CACHE)/image-haproxy
+COSIGN ?= $(HAPTIC_REGISTRY_TOOLS_DIR)/cosign
+ORAS ?= $(HAPTIC_REGISTRY_TOOLS_DIR)/oras
+RELEASE_TOOLS = HELM=$(HELM) COSIGN=$(COSIGN) ORAS=$(ORAS)
+ARCHITECTURES := x86_64 aarch64
 
 HOST_ARCH := $(shell uname -m)
 # The architecture of `make dist`, `make package` and `make images`.
@@ -40,7 +44,9 @@ endif
 
 RELEASE := $(CARGO_TARGET_DIR)/release/haptic
 # The binary for images and benchmarks. It uses link-time optimisation, which makes the build slower.
-DIST := $(CARGO_TARGET_DIR)/$(CROSS_TARGET:%=%/)dist/haptic
+dist_of = $(CARGO_TARGET_DIR)/$(patsubst %,%-unknown-linux-gnu/,$(filter-out $(HOST_ARCH),$(1)))dist/haptic
+DIST := $(call dist_of,$(ARCH))
+IMAGE_HAPROXIES := $(HAPTIC_CACHE)/image-haproxy
 # The binary that is packaged. If BINARY is set, nothing is built.
 PACKAGED := $(or $(BINARY),$(DIST))
 PACKAGED_BUILD := $(if $(BINARY),,dist)
@@ -112,15 +118,32 @@ install: $(PACKAGED_BUILD) ## Install the binary, man pages, completions, system
 
 .PHONY: image-haproxies
 image-haproxies: images-prerequisites
-	HAPROXY_VERSIONS="$$(grep -v '^#' charts/images/haproxy-versions)" tests/tools/install/haproxies.sh $(IMAGE_HAPROXIES)
+	$(if $(CROSS_TARGET),@tests/tools/prerequisites.sh cross)
+	HAPROXY_ARCH=$(ARCH) HAPROXY_VERSIONS="$$(grep -v '^#' charts/images/haproxy-versions)" \
+	  tests/tools/install/haproxies.sh $(IMAGE_HAPROXIES)/$(ARCH)
 
 .PHONY: images
 images: image-haproxies $(PACKAGED_BUILD) ## Build the OCI images in OUT, without a daemon or a base image
-	host/haptic/packaging/images.sh $(PACKAGED) $(IMAGE_HAPROXIES) $(OUT)
+	host/haptic/packaging/images.sh $(PACKAGED) $(IMAGE_HAPROXIES)/$(ARCH) $(OUT)
+
+# Everything that can fail quickly comes before the builds.
+.PHONY: release
+release: ## Build the archives, images, charts and SBOMs of all ARCHITECTURES in OUT, and sign them with COSIGN_KEY
+	@. host/haptic/packaging/common.sh && check_signing_key
+	$(MAKE) release-tools
+	for arch in $(ARCHITECTURES); do $(MAKE) image-haproxies ARCH=$$arch; done
+	for arch in $(ARCHITECTURES); do $(MAKE) dist ARCH=$$arch; done
+	@$(MAKE) assemble-release
+
+# A target of its own, because HELM depends on what release-tools has installed.
+.PHONY: assemble-release
+assemble-release:
+	$(RELEASE_TOOLS) host/haptic/packaging/release.sh $(OUT) \
+	  $(foreach arch,$(ARCHITECTURES),$(call dist_of,$(arch)) $(IMAGE_HAPROXIES)/$(arch))
 
 .PHONY: push
-push: ## Push the images of `make images` and the charts to REGISTRY
-	HELM=$(HELM) host/haptic/packaging/push.sh $(OUT) "$(REGISTRY)"
+push: ## Push what `make release` or `make images` has built, and the charts, to REGISTRY
+	$(RELEASE_TOOLS) host/haptic/packaging/push.sh $(OUT) "$(REGISTRY)"
 
 .PHONY: version
 version: ## Set VERSION in the crates, lock files and charts, and regenerate the expected manifests
@@ -195,9 +218,10 @@ test-soak: test-prerequisites haproxies cluster-tools build-debug ## Change rout
 	HAPTIC_BIN=$(DEBUG) HAPTIC_SOAK_SECONDS=$(or $(HAPTIC_SOAK_SECONDS),1800) tests/tools/run-tests.py --filter soak:: e2e/cluster
 
 .PHONY: test-recipes
-test-recipes: test-prerequisites haproxies oauth2-proxy oidc-provider cluster-tools helm-tools conformance-tools build-debug ## Run docs/recipes in a cluster (needs root); RECIPES="jwt tcp" selects
+test-recipes: test-prerequisites haproxies oauth2-proxy oidc-provider cluster-tools helm-tools conformance-tools cert-manager build-debug ## Run docs/recipes in a cluster (needs root); RECIPES="jwt tcp" selects
 	tests/tools/install/grpcurl.sh $(TOOLS_ROOT)
-	HAPTIC_BIN=$(DEBUG) RECIPES="$(RECIPES)" tests/tools/run-tests.py --show-output --filter recipes::every_recipe_runs e2e/charts
+	HAPTIC_BIN=$(DEBUG) RECIPES="$(RECIPES)" tests/tools/run-tests.py --show-output --filter recipes::every_recipe_runs \
+	  $(if $(RECIPES),,--filter cert_manager::) e2e/charts
 
 .PHONY: test-applications
 test-applications: test-prerequisites test-images-prerequisites haproxies registry-tools browser build-debug ## Run a registry, git, S3, gRPC and a browser through haptic; needs micromamba
@@ -217,8 +241,11 @@ test-upgrade: test-prerequisites haproxies cluster-tools helm-tools previous-rel
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter previous_release:: e2e/charts
 
 .PHONY: test-images
-test-images: test-prerequisites test-images-prerequisites image-haproxies haproxies registry-tools cluster-tools helm-tools build-debug ## Push the images and charts to a local registry and install from it (needs root)
-	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter published:: e2e/charts
+test-images: test-prerequisites test-images-prerequisites haproxies cluster-tools release-tools build-debug ## Build a release with a test key, verify it, and run it in podman and qemu-user (needs root)
+	rm -rf $(TEST_RELEASE) && mkdir -p $(TEST_RELEASE)
+	COSIGN_PASSWORD= $(COSIGN) generate-key-pair --output-key-prefix $(TEST_RELEASE)/cosign
+	COSIGN_PASSWORD= $(MAKE) release OUT=$(TEST_RELEASE) COSIGN_KEY=$(TEST_RELEASE)/cosign.key
+	HAPTIC_BIN=$(DEBUG) HAPTIC_TEST_RELEASE=$(TEST_RELEASE) tests/tools/run-tests.py --filter published:: e2e/charts
 
 HAPROXY_VERSION ?= 3.4
 .PHONY: conformance

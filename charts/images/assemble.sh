@@ -13,6 +13,8 @@ export LC_ALL=C
 
 into=${1:?usage: assemble.sh INTO HAPTIC HAPROXIES VERSION...} haptic=${2:?} haproxies=${3:?}
 shift 3
+# shellcheck source=host/haptic/packaging/architecture.sh
+. "$(dirname "$0")/../../host/haptic/packaging/architecture.sh"
 fail() { printf 'image: error: %s\n' "$*" >&2; exit 1; }
 
 [ -x "$haptic" ] || fail "$haptic is not executable"
@@ -21,10 +23,6 @@ mkdir -p "$into/tmp" "$into/etc/ssl/certs" "$into/usr/lib/ssl"
 chmod 1777 "$into/tmp"
 install -m 755 "$haptic" "$into/haptic"
 install -D -m 644 -t "$into/usr/share/doc/haptic" "$(dirname "$0")"/../../{LICENSE,host/haptic/packaging/NOTICE}
-# Keep the paths and follow symlinks: the loader is found by absolute path, the libraries on its default search path.
-ldd "$haptic" | grep -oE '/[^ ]+' | sort -u | while read -r library; do
-  install -D -m 755 "$library" "$into$library"
-done
 printf 'haptic:x:65532:65532::/:/none\n' >"$into/etc/passwd"
 printf 'haptic:x:65532:\n' >"$into/etc/group"
 
@@ -44,3 +42,9 @@ for version in "$@"; do
   loader=$(basename "$(patchelf --print-interpreter "$into$home/haproxy")")
   patchelf --set-interpreter "$home/lib/$loader" --force-rpath --set-rpath "$home/lib" "$into$home/haproxy"
 done
+
+# haptic gets the C library of the last build. The builder's own may lack security updates, as that of a cross compiler does.
+install -D -m 755 "$into$home/lib/$loader" "$into$(patchelf --print-interpreter "$haptic")"
+for library in $(patchelf --print-needed "$haptic"); do install -D -m 755 -t "$into/lib" "$into$home/lib/$library"; done
+run_program "$into$home/lib/$loader" --library-path "$into/lib" "$into/haptic" version >/dev/null ||
+  fail "$haptic does not run with the libraries of HAProxy $version: build it for their architecture, on Debian 13 or older"

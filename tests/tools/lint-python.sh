@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs ruff and mypy on the Python scripts in this directory and on the template of request handlers. Installs the pinned
-# versions in ROOT first.
+# Runs ruff and mypy on the Python scripts in this directory, of the release and of the template of request handlers.
+# Installs the pinned versions in ROOT first.
 #
 # usage: lint-python.sh ROOT
 set -euo pipefail
@@ -16,7 +16,7 @@ if [ "$(cat "$ROOT/installed" 2>/dev/null)" != "${TOOLS[*]}" ]; then
   echo "${TOOLS[*]}" >"$ROOT/installed"
 fi
 # v1_client.py is older than these checks and exempt from them.
-mapfile -t scripts < <(find . -maxdepth 1 -name '*.py' ! -name v1_client.py)
+mapfile -t scripts < <(find . ../../host/haptic/packaging -maxdepth 1 -name '*.py' ! -name v1_client.py)
 "$ROOT/bin/ruff" check --quiet --no-cache "${scripts[@]}" ../applications ../e2e/tests/tools/authors/grants
 "$ROOT/bin/mypy" --strict --cache-dir "$ROOT/cache" "${scripts[@]}"
 

@@ -29,12 +29,17 @@ find_missing_packages() {
   fi
   if [ "$level" = images ]; then
     need buildah buildah
+    need skopeo skopeo
+    need python3 python3
     need patchelf patchelf
     need update-ca-certificates ca-certificates
     return 0
   fi
   if [ "$level" = test-images ]; then
     need skopeo skopeo
+    need podman podman
+    need runc runc
+    need h2load nghttp2-client
     return 0
   fi
   if [ "$level" = site ]; then

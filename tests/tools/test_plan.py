@@ -27,7 +27,7 @@ class Tier(IntEnum):
 
 # Each pattern is matched against the start of "SUITE TEST", and the first match counts.
 TIERS = [
-    (r"e2e/charts (previous_release|published)::|e2e/tools from_source::", Tier.SELECTED),
+    (r"e2e/charts (cert_manager|previous_release|published)::|e2e/tools from_source::", Tier.SELECTED),
     (r"e2e/charts recipes::every_recipe_runs_in_a_cluster", Tier.SELECTED),
     (r"e2e/standalone request_checks::(oidc::keycloak|rate_limits::failover)::", Tier.SELECTED),
     # A test of the harness, and the repeat of a scenario with Helm 3.

@@ -9,7 +9,7 @@ set -euo pipefail
 
 haptic=${1:?usage: archive.sh HAPTIC OUT} out=${2:?usage: archive.sh HAPTIC OUT}
 release=haptic-$(source_version)
-name=$release-linux-$(uname -m)
+name=$release-linux-$(architecture_of "$haptic")
 SOURCE_DATE_EPOCH=$(source_date)
 export SOURCE_DATE_EPOCH
 make_work_directory
@@ -19,6 +19,7 @@ mv "$WORK/usr/local" "$WORK/$name"
 tar --create --directory "$WORK" --format=gnu --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 \
   --numeric-owner --mode=u=rwX,go=rX,a-s "$name" | gzip --no-name "-${GZIP_LEVEL:-9}" >"$WORK/archive"
 install -D -m 644 "$WORK/archive" "$out/$name.tar.gz"
-# Includes the archives that were built for other architectures and copied here.
+rm -f "$out/$SIGNATURE"
+# Includes the archives of other architectures.
 (cd "$out" && sha256sum "$release"-linux-*.tar.gz >SHA256SUMS)
 echo "built $out/$name.tar.gz"

@@ -4,7 +4,8 @@
 #
 # usage: images.sh HAPTIC HAPROXIES OUT
 #
-# HAPROXIES is an output directory of tests/tools/install/haproxies.sh with the versions in charts/images/haproxy-versions.
+# HAPROXIES is an output directory of tests/tools/install/haproxies.sh for the architecture of HAPTIC, with the versions in
+# charts/images/haproxy-versions.
 set -euo pipefail
 # shellcheck source=host/haptic/packaging/common.sh
 . "$(dirname "$0")/common.sh"
@@ -18,7 +19,7 @@ minors=()
 declare -A pinned
 while read -r wanted; do
   minor=$(cut -d. -f1,2 <<<"$wanted")
-  found=$("$haproxies/$minor/haproxy" -v | sed -n '1s/^HAProxy version \([^ ]*\).*/\1/p') || true
+  found=$(run_program "$haproxies/$minor/haproxy" -v | sed -n '1s/^HAProxy version \([^ ]*\).*/\1/p') || true
   [ "$found" = "$wanted" ] ||
     fail "the images pin HAProxy $wanted, but $haproxies/$minor has ${found:-none}: run make images, which installs the versions in charts/images/haproxy-versions"
   minors+=("$minor")
@@ -37,7 +38,8 @@ build() {
   for minor in "$@"; do options+=(--label "rs.haptic.haproxy.$minor=${pinned[$minor]}"); done
   [ "$name" = haptic ] || options+=(--build-arg "HAPROXY_VERSION=$1")
   id=$(run_buildah build --quiet --isolation chroot --pull-never --format oci --timestamp "$timestamp" \
-    --identity-label=false --label "org.opencontainers.image.title=$name" \
+    --os linux --arch "$(debian_architecture "$(architecture_of "$haptic")")" --identity-label=false \
+    --label "org.opencontainers.image.title=$name" \
     --label "org.opencontainers.image.version=$version" "${options[@]}" --file "$definitions/$name.Containerfile" "$WORK/root")
   run_buildah push --quiet "$id" "oci:$WORK/images:$name:$tag"
   run_buildah rmi "$id" >/dev/null
@@ -48,6 +50,6 @@ build() {
 build haptic "$version" "${minors[@]}"
 for minor in "${minors[@]}"; do build haptic-haproxy "$version-$minor" "$minor"; done
 mkdir -p "$out"
-rm -rf "$out/images"
+rm -rf "$out/images" "${out:?}/$SIGNATURE"
 mv "$WORK/images" "$out/images"
 echo "the images are in the OCI layout $out/images"

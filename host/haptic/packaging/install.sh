@@ -16,8 +16,8 @@ into=${3:-}$prefix
 check_binary "$haptic"
 make_work_directory
 
-"$haptic" man --out "$WORK/man"
-for shell in bash zsh fish; do "$haptic" completions "$shell" >"$WORK/$shell"; done
+run_program "$haptic" man --out "$WORK/man"
+for shell in bash zsh fish; do run_program "$haptic" completions "$shell" >"$WORK/$shell"; done
 sed "s|/usr/local/|$prefix/|" "$REPOSITORY/host/haptic/packaging/haptic.service" >"$WORK/haptic.service"
 
 install -D -m 755 "$haptic" "$into/bin/haptic"

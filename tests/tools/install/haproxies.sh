@@ -8,7 +8,10 @@
 # The binaries come from Debian with their own loader and libraries, so they do not depend on the system's glibc. The
 # patchelf that sets their paths comes from there too. Versions that are already installed and work are kept.
 #
+# ROOT/VERSION/packages lists the packages that the files of a build come from.
+#
 # environment:
+#   HAPROXY_ARCH      x86_64 or aarch64, by default that of this machine. Another one needs qemu-user.
 #   DEBIAN_MIRROR     URL of a Debian archive, ending in /debian; needed only if the apt sources contain none
 #   HAPROXY_VERSIONS  default "3.0 3.2 3.4". A minor version accepts any release from any suite. A complete Debian
 #                     version, such as 3.4.7-1, accepts only that package.
@@ -26,15 +29,21 @@ done
 SUITES=(trixie sid experimental forky trixie-backports forky-backports bookworm-backports testing stable)
 KEYRING=/usr/share/keyrings/debian-archive-keyring.gpg
 
+# shellcheck source=host/haptic/packaging/architecture.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../../../host/haptic/packaging/architecture.sh"
+
 say() { printf 'haproxies: %s\n' "$*"; }
 fail() { printf 'haproxies: error: %s\n' "$*" >&2; exit 1; }
 
-version_of() { "$1" -v 2>/dev/null | sed -n '1s/^HAProxy version \([^ ]*\).*/\1/p'; }
+version_of() { run_program "$1" -v 2>/dev/null | sed -n '1s/^HAProxy version \([^ ]*\).*/\1/p'; }
 # accepts MINOR VERSION
 accepts() { if [ -n "${PINNED[$1]:-}" ]; then [ "$2" = "${PINNED[$1]}" ]; else [[ $2 == "$1".* ]]; fi; }
 # The sandbox of `haproxy -c` cannot execute a script.
 is_binary() { [ -x "$1" ] && [ "$(head -c 4 "$1")" = $'\x7fELF' ]; }
-works() { is_binary "$ROOT/bin/haproxy-$1" && accepts "$1" "$(version_of "$ROOT/bin/haproxy-$1")"; }
+works() {
+  is_binary "$ROOT/bin/haproxy-$1" && accepts "$1" "$(version_of "$ROOT/bin/haproxy-$1")" &&
+    [[ -z ${PINNED[$1]:-} || -s $ROOT/$1/packages ]]
+}
 
 missing() {
   local version
@@ -87,6 +96,7 @@ prepare_apt() {
     -o "Dir::Etc::preferences=$apt/preferences" -o "Dir::Etc::preferencesparts=$apt/parts"
     -o "Dir::State::Lists=$apt/lists" -o "Dir::State::status=$apt/status"
     -o "Dir::Cache=$apt" -o "Dir::Cache::archives=$apt/archives"
+    -o "APT::Architecture=$ARCH" -o "APT::Architectures::=$ARCH"
     -o APT::Sandbox::User=root -o Acquire::Languages=none -o Acquire::Retries=3
     -o Acquire::IndexTargets::deb::Contents-deb::DefaultEnabled=false)
   # A pinned version may need a snapshot of the archive, whose signed package lists have expired.
@@ -99,7 +109,7 @@ offered() { apt-cache "${APT[@]}" policy haproxy 2>/dev/null | sed -n 's/^ *Cand
 needed_packages() {
   local libraries
   libraries=$(apt-cache "${APT[@]}" depends --recurse --no-recommends --no-suggests --no-conflicts --no-breaks \
-    --no-replaces --no-enhances haproxy patchelf | grep -E '^lib[a-z0-9.+-]+$')
+    --no-replaces --no-enhances haproxy patchelf | grep -E '^z?lib[a-z0-9.+-]+$')
   # shellcheck disable=SC2086
   apt-cache "${APT[@]}" policy haproxy patchelf libgcc-s1 $libraries |
     awk '/^[^ ].*:$/ {name = substr($1, 1, length($1) - 1)} /^ *Candidate: [0-9]/ {print name}' | sort -u
@@ -124,13 +134,25 @@ assemble() {
   find "$tree" -name '*.so*' \( -type f -o -type l \) -not -path '*/gconv/*' -exec cp -L -n {} "$out/all/" \; 2>/dev/null || true
   loader=$(cd "$out/all" && printf '%s\n' ld-linux*.so.* | sed -n 1p)
   cp "$tree/usr/sbin/haproxy" "$out/haproxy"
-  "$out/all/$loader" --library-path "$out/all" --list "$out/haproxy" | awk '$3 ~ /^\// {print $3}' |
+  run_program "$out/all/$loader" --library-path "$out/all" --list "$out/haproxy" | awk '$3 ~ /^\// {print $3}' |
     while read -r library; do cp -L "$library" "$out/lib/"; done
   # glibc loads libgcc_s with dlopen when a thread exits.
   cp "$out/all/$loader" "$out/all/libgcc_s.so.1" "$out/lib/"
-  "$out/all/$loader" --library-path "$out/all" "$tree/usr/bin/patchelf" \
+  run_program "$out/all/$loader" --library-path "$out/all" "$tree/usr/bin/patchelf" \
     --set-interpreter "$home/lib/$loader" --force-rpath --set-rpath "$home/lib" "$out/haproxy"
   rm -rf "$out/all"
+}
+
+# Prints the name, version, architecture and suite of each package that has a file of a build.
+# list_packages DEBS BUILD SUITE
+list_packages() {
+  local package
+  for package in "$1"/*.deb; do
+    if [ "$(dpkg-deb --contents "$package" | awk '{sub(".*/", "", $6); print $6}' | grep -cxFf <(echo haproxy; ls "$2/lib"))" != 0 ]; then
+      # shellcheck disable=SC2016
+      dpkg-deb --show --showformat '${Package} ${Version} ${Architecture} '"$3\n" "$package"
+    fi
+  done
 }
 
 install_from() {
@@ -154,11 +176,12 @@ install_from() {
   mkdir -p "$apt/tree"
   for package in "$apt"/debs/*.deb; do dpkg-deb -x "$package" "$apt/tree"; done
   assemble "$apt/tree" "$ROOT/.new-$version" "$ROOT/$version"
+  list_packages "$apt/debs" "$ROOT/.new-$version" "$suite" >"$ROOT/.new-$version/packages"
   rm -rf "${ROOT:?}/$version" "$apt/tree" "$apt/debs"
   mv "$ROOT/.new-$version" "$ROOT/$version"
   ln -sf "$ROOT/$version/haproxy" "$ROOT/bin/haproxy-$version"
   works "$version" || fail "HAProxy $version from $suite does not run: try $ROOT/bin/haproxy-$version -v"
-  say "$suite: $("$ROOT/bin/haproxy-$version" -v | sed -n 1p)"
+  say "$suite: $(run_program "$ROOT/bin/haproxy-$version" -v | sed -n 1p)"
 }
 
 mkdir -p "$ROOT/bin"
@@ -168,7 +191,7 @@ if [ -z "$(missing)" ]; then
   exit 0
 fi
 prerequisites
-ARCH=$(dpkg --print-architecture)
+ARCH=$(debian_architecture "${HAPROXY_ARCH:-}")
 MIRROR=$(archive)
 [ -n "$MIRROR" ] || fail "the apt sources contain no Debian archive: set DEBIAN_MIRROR to a URL that ends in /debian"
 for suite in "${SUITES[@]}"; do

@@ -50,3 +50,11 @@ previous-release: build-debug ## Build the previous release from git history for
 bench-tools: ## Install h2load, nginx and Traefik for the benchmarks; TRAEFIK selects another binary
 	@tests/tools/prerequisites.sh bench
 	$(if $(TRAEFIK),,tests/tools/install/traefik.sh $(TOOLS_ROOT))
+
+.PHONY: release-tools
+release-tools: registry-tools helm-tools ## Install cosign, Helm and oras for `make release` and `make push`
+	tests/tools/install/oras.sh $(TOOLS_ROOT)
+
+.PHONY: cert-manager
+cert-manager: ## Build cert-manager's controllers from its Go module
+	tests/tools/install/cert-manager.sh $(TOOLS_ROOT)

@@ -1,0 +1,77 @@
+#!/usr/bin/env python3
+"""Prints the CycloneDX SBOM of one architecture's binary and images.
+
+A scanner cannot find these components: the images have no package database, and the binary embeds the plugins.
+
+usage: sbom.py VERSION ARCHITECTURE HAPROXIES      HAPROXIES is as for images.sh
+"""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+from urllib.parse import quote
+
+ROOT = Path(__file__).resolve().parents[3]
+Component = dict[str, object]
+
+
+def crates(workspace: Path, target: str, selection: list[str]) -> list[Component]:
+    """Returns the third-party crates that are linked for a target, without build tools and test dependencies."""
+    command = [os.environ.get("CARGO", "cargo"), "tree", "--quiet", "--locked", "--edges=normal,no-proc-macro"]
+    command += ["--prefix=none", "--format={p}|{l}|", f"--target={target}", *selection]
+    found: list[Component] = []
+    for line in filter(None, subprocess.check_output(command, cwd=workspace, text=True).splitlines()):
+        package, licence, _ = line.split("|")
+        name, version, *path = package.split(" ")
+        if not path:
+            component = library("cargo", name, version.removeprefix("v"))
+            # Old manifests separate alternatives with a slash, which SPDX does not allow.
+            expression = " OR ".join(part.strip() for part in licence.split("/"))
+            found.append(component | {"licenses": [{"expression": expression}] if licence else []})
+    return found
+
+
+def debian_packages(haproxies: Path) -> list[Component]:
+    """Returns the packages from which the images take HAProxy and the shared libraries."""
+    found = []
+    for listing in haproxies.glob("[0-9]*/packages"):
+        for line in listing.read_text().splitlines():
+            name, version, architecture, suite = line.split(" ")
+            found.append(library("deb/debian", name, version, f"?arch={architecture}&distro={suite}"))
+    if not found:
+        sys.exit(f"error: {haproxies} lists no packages: run make image-haproxies")
+    return found
+
+
+def library(kind: str, name: str, version: str, qualifiers: str = "") -> Component:
+    purl = f"pkg:{kind}/{quote(name)}@{quote(version)}{qualifiers}"
+    return {"type": "library", "bom-ref": purl, "name": name, "version": version, "purl": purl}
+
+
+def main() -> None:
+    version, architecture, haproxies = sys.argv[1:]
+    target = f"{architecture}-unknown-linux-gnu"
+    rust = subprocess.check_output(["rustc", "--version"], cwd=ROOT, text=True).split(" ")[1]
+    components = [
+        *crates(ROOT, target, ["--package=haptic"]),
+        *crates(ROOT / "plugins", target, ["--package=request-module"]),
+        *crates(ROOT / "plugins", "wasm32-wasip2", ["--workspace", "--exclude=request-module"]),
+        library("generic", "rust-std", rust),
+        *debian_packages(Path(haproxies)),
+    ]
+    unique = {str(component["purl"]): component for component in components}
+    haptic = {"type": "application", "name": "haptic", "version": version, "licenses": [{"expression": "Apache-2.0"}]}
+    document = {
+        "bomFormat": "CycloneDX",
+        "specVersion": "1.6",
+        "version": 1,
+        "metadata": {"component": haptic},
+        "components": [unique[purl] for purl in sorted(unique)],
+    }
+    print(json.dumps(document, indent=2))
+
+
+if __name__ == "__main__":
+    main()
