@@ -27,6 +27,8 @@ pub struct RunOptions {
     pub arguments: Vec<String>,
     /// Additional environment variables.
     pub environment: Vec<(&'static str, String)>,
+    /// Another binary than the one under test.
+    pub program: Option<PathBuf>,
     /// A command that ends by executing its further arguments, which are haptic and its own.
     pub launcher: Vec<&'static str>,
 }
@@ -51,10 +53,11 @@ const LOG_TAIL_LINES: usize = 120;
 impl Haptic {
     pub fn start(shop: &Shop, haproxy: &HaproxyBuild, run: RunOptions) -> Result<Self> {
         shop.link_plugin_cache()?;
-        let mut command = Command::new(binary());
+        let haptic = run.program.unwrap_or_else(binary);
+        let mut command = Command::new(&haptic);
         if let [program, arguments @ ..] = run.launcher.as_slice() {
             command = Command::new(program);
-            command.args(arguments).arg(binary());
+            command.args(arguments).arg(&haptic);
         }
         command.arg("run");
         for directory in ["common", "standalone"] {
@@ -69,7 +72,7 @@ impl Haptic {
         }
         command.args(run.arguments);
         command.envs(run.environment).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().with_context(|| format!("start {}", binary().display()))?;
+        let mut child = command.spawn().with_context(|| format!("start {}", haptic.display()))?;
         let lines = Arc::new(Mutex::new(Vec::new()));
         let outputs: [Option<Box<dyn Read + Send>>; 2] =
             [child.stdout.take().map(|pipe| Box::new(pipe) as _), child.stderr.take().map(|pipe| Box::new(pipe) as _)];

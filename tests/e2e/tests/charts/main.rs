@@ -7,6 +7,7 @@
 mod access;
 mod audit;
 mod cases;
+mod cert_manager;
 mod daemon_set;
 mod doctor;
 mod dry_run;

@@ -1,117 +1,150 @@
-//! Builds the images, pushes them and the charts to a registry, and installs only what the registry returns. The pods
-//! see no file of the host. Only `make test-images` runs this test.
+//! Tests the release that `make test-images` has built and signed with a key of its own.
+
+mod other_architecture;
+mod workload;
 
 use std::{
-    fs,
+    env, fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{Network, RegistryAccess, RegistryStorage, binary, cluster::TestEnv, exclusive};
+use haptic_e2e::{
+    Guide, Network, RegistryAccess, RegistryStorage,
+    cluster::{TestEnv, tool},
+    exclusive,
+};
 use serde_json::{Map, Value, json};
 
 use crate::{
     helm::{Helm, root},
     install::check_admission,
     quickstart::push_the_images,
-    release::{HAPROXIES, HTTP, Release},
+    release::{CONTROLLERS, HAPROXIES, HTTP, Release},
 };
 
+/// A podman with a private store.
+struct Podman(Vec<String>);
+
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The registry of the test has no TLS.
+const TOOLS_WITHOUT_TLS: &str = r#"
+```sh
+cosign() { if [ "$1" = verify ]; then "$COSIGN" "$@" --allow-http-registry; else "$COSIGN" "$@"; fi; }
+oras() { "$ORAS" "$@" --plain-http; }
+```
+"#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_pushed_charts_run_on_the_pushed_images() -> Result<()> {
+async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
     let _guard = exclusive().await;
     let directory = tempfile::tempdir()?;
-    let work = directory.path().to_str().context("the path is not UTF-8")?;
+    let work = directory.path();
     let network = Network::claim()?;
     let storage = RegistryStorage::new((network.address(1), 5000).into(), RegistryAccess::Open)?;
     let _registry = storage.start().await?;
     let registry = storage.image("team");
+    let built = release_directory()?;
+    let mut push = Command::new("make");
+    push.args(["push", "PLAIN_HTTP=1", &format!("OUT={}", built.display()), &format!("REGISTRY={registry}")]);
+    run(push.env("COSIGN_KEY", built.join("cosign.key")).env("COSIGN_PASSWORD", "").current_dir(root()))?;
+    check_signatures(work, &registry)?;
+    check_sboms(work)?;
 
-    // Debug information would take long to compress.
-    run(Command::new("strip").args(["-o", &format!("{work}/haptic")]).arg(binary()))?;
-    let variables = [format!("BINARY={work}/haptic"), format!("OUT={work}/out"), format!("REGISTRY={registry}")];
-    run(Command::new("make").args(["images", "push", "PLAIN_HTTP=1"]).args(variables).current_dir(root()))?;
-
-    let pins = fs::read_to_string(root().join("charts/images/haproxy-versions"))?;
-    let pins: Vec<_> = pins.lines().filter(|line| !line.starts_with('#')).collect();
+    let podman = Podman::in_directory(work);
+    let pins = pinned_haproxies()?;
     let mut images = Map::new();
     let controller = format!("{registry}/haptic:{VERSION}");
-    images.insert(controller.clone(), unpack(directory.path(), &controller, &pins)?);
+    images.insert(controller.clone(), podman.pull(&controller, &pins)?);
     for pin in &pins {
         let name = format!("{registry}/haptic-haproxy:{VERSION}-{}", minor(pin));
-        images.insert(name.clone(), unpack(directory.path(), &name, &[pin])?);
+        images.insert(name.clone(), podman.pull(&name, std::slice::from_ref(pin))?);
     }
     let copied = storage.image("copied");
-    push_the_images(&directory.path().join("out"), &copied)?;
-    unpack(directory.path(), &format!("{copied}/haptic:{VERSION}"), &pins)?;
-    unpack(directory.path(), &format!("{copied}/haptic-haproxy:{VERSION}-3.4"), &pins[pins.len() - 1..])?;
-    let helm = Helm::four()?;
-    for chart in ["haptic-crds", "haptic"] {
-        let source = format!("oci://{registry}/charts/{chart}");
-        helm.run(&["pull", &source, "--version", VERSION, "--plain-http", "--destination", work])?;
-    }
+    push_the_images(&built, &copied)?;
+    podman.pull(&format!("{copied}/haptic:{VERSION}"), &pins)?;
 
     let env = TestEnv::open_with_images("published", images).await?;
-    let release = Release::prepare_in(env, helm, &format!("{work}/haptic-crds-{VERSION}.tgz")).await?;
+    let chart = |name: &str| format!("{}/{name}-{VERSION}.tgz", work.display());
+    let mut release = Release::prepare_in(env, Helm::four()?, &chart("haptic-crds")).await?;
     // `haproxy -c` in the controller and HAProxy itself must both find the CAs.
     let header = "http-response set-header X-Images pushed\n";
     let system_ca = "backend public\n  server public 127.0.0.1:443 ssl verify required ca-file @system-ca\n";
-    let values = json!({
+    release.set(&json!({
         "imageRegistry": registry,
         "haproxy": { "image": { "tag": "" } },
         "config": { "templateSnippets": {
             "frontend/90-images": { "template": header },
             "backends/90-system-ca": { "template": system_ca },
         } },
-    });
-    release.deploy(&format!("{work}/haptic-{VERSION}.tgz"), &values)?;
+    }));
+    release.deploy(&chart("haptic"), &workload::prepare(&release.env).await?)?;
     release.all_ready().await?;
     release.check_routes().await?;
     release.wait_for_header(HTTP, "x-images", Some("pushed")).await?;
-    check_host_is_hidden(&release).await?;
     check_admission(&release).await?;
+    workload::check(&release.env).await?;
     let output = release.helm(&["test", "haptic", "--timeout", "300s"])?;
     assert!(output.contains("Succeeded"), "{output}");
+
+    // podman removes the cgroups of containers that it stops.
+    release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
+    for labels in [CONTROLLERS, HAPROXIES] {
+        let pods = (haptic_e2e::cluster::POD, release.env.system(), labels);
+        release.env.objects.until_all(pods, "the pods to be gone", |pods| pods.is_empty().then_some(())).await?;
+    }
     release.env.close().await
 }
 
-/// Checks that the host's files cannot make up for one that an image lacks.
-async fn check_host_is_hidden(release: &Release) -> Result<()> {
-    let env = &release.env;
-    let pod = env.ready_pods(HAPROXIES, 2).await?.remove(0).name;
-    let exec = ["exec", "--namespace", env.system(), &pod, "--container", "haproxy", "--"];
-    env.cluster().kubectl(&[&exec[..], &["/haptic", "version"]].concat()).await?;
-    assert!(env.cluster().kubectl(&[&exec[..], &["/usr/bin/true"]].concat()).await.is_err());
+/// Follows the manual, which downloads the release's files to `work`. Another key and a changed file must fail it.
+fn check_signatures(work: &Path, registry: &str) -> Result<()> {
+    let page = root().join("docs/releases.md");
+    let text = fs::read_to_string(&page)?;
+    let (cosign, oras) = (tool("cosign")?, tool("oras")?);
+    let follow = |title: &str| {
+        let section = crate::quickstart::section(&text, title)?;
+        Guide::parse(&page, &format!("{TOOLS_WITHOUT_TLS}{section}"))?.run(|shell| {
+            shell.current_dir(work).env("HOME", work).env("COSIGN", &cosign).env("ORAS", &oras);
+            shell.env("REGISTRY", registry).env("VERSION", VERSION);
+        })
+    };
+    let [artifacts, files] = ["Verify the images and the charts", "Verify the files"];
+    run(Command::new(&cosign).arg("generate-key-pair").env("COSIGN_PASSWORD", "").current_dir(work))?;
+    follow("Prepare the verification")?;
+    assert!(follow(artifacts).is_err() && follow(files).is_err(), "another key verifies the release");
+
+    fs::copy(release_directory()?.join("cosign.pub"), work.join("cosign.pub"))?;
+    follow(artifacts)?;
+    fs::write(work.join(format!("haptic-{VERSION}-linux-aarch64.tar.gz")), "changed")?;
+    assert!(follow(files).is_err(), "a changed archive is verified");
+    follow("Prepare the verification")?;
+    follow(files)
+}
+
+fn check_sboms(work: &Path) -> Result<()> {
+    for (architecture, debian) in [("x86_64", "amd64"), ("aarch64", "arm64")] {
+        let sbom = fs::read(work.join(format!("haptic-{VERSION}-linux-{architecture}.cdx.json")))?;
+        let sbom: Value = serde_json::from_slice(&sbom)?;
+        let urls: Vec<_> =
+            sbom["components"].as_array().into_iter().flatten().filter_map(|it| it["purl"].as_str()).collect();
+        let count = |name: &str| urls.iter().filter(|url| url.contains(&format!("/{name}@"))).count();
+        // These are in the binary, a plugin and the request engine. Only tests use the last.
+        assert_eq!(["wasmtime", "maxminddb", "mlua", "proptest"].map(count), [1, 1, 1, 0]);
+        assert_eq!(count("haproxy"), pinned_haproxies()?.len());
+        let mut packages = urls.iter().filter(|url| url.starts_with("pkg:deb/"));
+        assert!(count("libc6") > 0 && packages.all(|url| url.contains(&format!("arch={debian}"))), "{urls:?}");
+    }
     Ok(())
 }
 
-/// Pulls an image, checks its labels against its HAProxy builds, and returns its entry for the cluster's image table.
-fn unpack(work: &Path, name: &str, pins: &[&str]) -> Result<Value> {
-    let buildah = |arguments: &[&str]| {
-        let mut command = Command::new("buildah");
-        command.arg("--root").arg(work.join("storage")).arg("--runroot").arg(work.join("run"));
-        run(command.args(["--storage-driver", "vfs"]).args(arguments))
-    };
-    let container = buildah(&["from", "--quiet", "--tls-verify=false", name])?;
-    let root = PathBuf::from(buildah(&["mount", &container])?);
-    let inspected: Value = serde_json::from_str(&buildah(&["inspect", "--type", "image", name])?)?;
-    let config = &inspected["OCIv1"]["config"];
-    assert_eq!(config["User"], "65532:65532");
-    assert_eq!(config["Labels"]["org.opencontainers.image.version"], VERSION);
-    for pin in pins {
-        assert_eq!(config["Labels"][format!("rs.haptic.haproxy.{}", minor(pin))], *pin, "{name}");
-        let haproxy = format!("/opt/haproxy/{}/haproxy", minor(pin));
-        let version = run(Command::new("chroot").arg(&root).args([&haproxy, "-v"]))?;
-        assert!(version.starts_with(&format!("HAProxy version {pin} ")), "{name}: {version}");
-    }
-    let variables = config["Env"].as_array().into_iter().flatten().filter_map(|entry| entry.as_str()?.split_once('='));
-    let variables: Map<_, _> = variables.map(|(name, value)| (name.to_owned(), value.into())).collect();
-    Ok(
-        json!({ "root": root, "entrypoint": config["Entrypoint"], "args": config["Cmd"], "env": variables, "user": 65532 }),
-    )
+fn release_directory() -> Result<PathBuf> {
+    env::var_os("HAPTIC_TEST_RELEASE").map(PathBuf::from).context("run this test through `make test-images`")
+}
+
+fn pinned_haproxies() -> Result<Vec<String>> {
+    let pins = fs::read_to_string(root().join("charts/images/haproxy-versions"))?;
+    Ok(pins.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect())
 }
 
 fn minor(version: &str) -> String {
@@ -122,4 +155,43 @@ pub(crate) fn run(command: &mut Command) -> Result<String> {
     let output = command.output().with_context(|| format!("run {command:?}"))?;
     ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+// === impl Podman ===
+
+impl Podman {
+    /// The driver vfs needs no mounts, which the cluster's mount namespace would not see.
+    fn in_directory(work: &Path) -> Self {
+        let paths = ["root", "runroot", "tmpdir"].map(|name| format!("--{name}={}/podman-{name}", work.display()));
+        let command =
+            ["podman", "--runtime=runc", "--storage-driver=vfs", "--cgroup-manager=cgroupfs", "--events-backend=file"];
+        Self(command.into_iter().map(str::to_owned).chain(paths).collect())
+    }
+
+    fn run(&self, arguments: &[&str]) -> Result<String> {
+        run(Command::new(&self.0[0]).args(&self.0[1..]).args(arguments))
+    }
+
+    /// Pulls an image, checks its platforms and labels, and returns its entry for the cluster's image table.
+    fn pull(&self, name: &str, pins: &[String]) -> Result<Value> {
+        let index =
+            run(Command::new("skopeo").args(["inspect", "--raw", "--tls-verify=false", &format!("docker://{name}")]))?;
+        let index: Value = serde_json::from_str(&index)?;
+        let platforms = index["manifests"].as_array().into_iter().flatten().map(|it| &it["platform"]["architecture"]);
+        assert_eq!(platforms.collect::<Vec<_>>(), ["amd64", "arm64"], "{name}");
+
+        self.run(&["pull", "--quiet", "--tls-verify=false", name])?;
+        let inspected: Value = serde_json::from_str(&self.run(&["image", "inspect", name])?)?;
+        let config = &inspected[0]["Config"];
+        assert_eq!(config["User"], "65532:65532");
+        assert_eq!(config["Labels"]["org.opencontainers.image.version"], VERSION);
+        for pin in pins {
+            assert_eq!(config["Labels"][format!("rs.haptic.haproxy.{}", minor(pin))], *pin, "{name}");
+        }
+        let variables = config["Env"].as_array().into_iter().flatten().filter_map(|it| it.as_str()?.split_once('='));
+        let variables: Map<_, _> = variables.map(|(name, value)| (name.to_owned(), value.into())).collect();
+        Ok(json!({
+            "podman": self.0, "entrypoint": config["Entrypoint"], "args": config["Cmd"], "env": variables, "user": 65532,
+        }))
+    }
 }

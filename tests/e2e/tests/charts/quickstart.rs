@@ -90,7 +90,7 @@ fn page() -> PathBuf {
     root().join("docs/quickstart-cluster.md")
 }
 
-fn section<'a>(text: &'a str, title: &str) -> Result<&'a str> {
+pub(crate) fn section<'a>(text: &'a str, title: &str) -> Result<&'a str> {
     let found = text.split("\n## ").find(|section| section.lines().next() == Some(title));
     found.with_context(|| format!("the guide has no section `{title}`"))
 }

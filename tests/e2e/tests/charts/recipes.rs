@@ -162,6 +162,7 @@ fn images(shell: &Shell) -> Result<Map<String, Value>> {
             "entrypoint": ["/echo-basic"], "user": 65532,
             "binds": { "/echo-basic": tool("gateway-conformance")?.join("echo-basic") },
         },
+        "cert-manager": crate::cert_manager::image()?,
         "redis": { "entrypoint": ["/redis-server"], "user": 65532, "binds": { "/redis-server": redis } },
     });
     Ok(serde_json::from_value(images)?)

@@ -1,6 +1,6 @@
 //! A request plugin that the chart installs, on an Ingress and an HTTPRoute, and the keys of a JWT check.
 
-mod outage;
+pub(crate) mod outage;
 
 use std::{fs, time::Duration};
 
@@ -77,7 +77,7 @@ async fn prepare() -> Result<Release> {
     Release::prepare_in(env, Helm::three()?, &chart("haptic-crds")).await
 }
 
-async fn move_to_config_map(plugin: &mut RequestPlugin, env: &TestEnv) -> Result<()> {
+pub(crate) async fn move_to_config_map(plugin: &mut RequestPlugin, env: &TestEnv) -> Result<()> {
     let module = fs::read(plugin.spec["module"]["file"]["path"].as_str().context("the module is not a file")?)?;
     plugin.spec["module"] = json!({ "configMap": { "name": "guest", "key": "plugin.wasm" } });
     let config_map = json!({

@@ -26,12 +26,12 @@ frontend provider
     http-request return content-type application/json file /provider/discovery
 ";
 
-pub(super) fn issuer(env: &TestEnv) -> String {
+pub(crate) fn issuer(env: &TestEnv) -> String {
     format!("http://provider.{}.svc", env.shop())
 }
 
 /// Starts the provider, and protects a route with it.
-pub(super) async fn protect_route(env: &TestEnv) -> Result<()> {
+pub(crate) async fn protect_route(env: &TestEnv) -> Result<()> {
     let key = json!({ "kty": "OKP", "crv": "Ed25519", "x": BASE64_URL_SAFE_NO_PAD.encode(key_pair().public_key()) });
     let discovery = json!({ "issuer": issuer(env), "jwks_uri": format!("{}/keys", issuer(env)) });
     let files = json!({ "config": PROVIDER_CONFIG, "keys": json!({ "keys": [key] }).to_string(), "discovery": discovery.to_string() });
@@ -90,12 +90,17 @@ async fn add_route(env: &TestEnv, name: &str, issuer: &str) -> Result<()> {
 
 /// Sends a valid token to one pod.
 async fn status(env: &TestEnv, pod: &PodState) -> Result<u16> {
+    let tunnel = env.tunnel(pod, HTTP).await?;
+    let request = Curl::new(tunnel.address(), "http://tokens.example/");
+    Ok(request.header(&format!("Authorization: Bearer {}", token(env))).send().await?.status)
+}
+
+/// Returns a valid token.
+pub(crate) fn token(env: &TestEnv) -> String {
     let parts = [json!({ "alg": "EdDSA" }), json!({ "iss": issuer(env), "aud": "shop", "exp": u32::MAX })];
     let message = parts.map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
     let signature = BASE64_URL_SAFE_NO_PAD.encode(key_pair().sign(message.as_bytes()));
-    let tunnel = env.tunnel(pod, HTTP).await?;
-    let request = Curl::new(tunnel.address(), "http://tokens.example/");
-    Ok(request.header(&format!("Authorization: Bearer {message}.{signature}")).send().await?.status)
+    format!("{message}.{signature}")
 }
 
 fn key_pair() -> Ed25519KeyPair {
