@@ -31,12 +31,15 @@ HELM ?= $(firstword $(shell command -v helm) $(wildcard $(HAPTIC_REGISTRY_TOOLS_
 COSIGN ?= $(HAPTIC_REGISTRY_TOOLS_DIR)/cosign
 ORAS ?= $(HAPTIC_REGISTRY_TOOLS_DIR)/oras
 RELEASE_TOOLS = HELM=$(HELM) COSIGN=$(COSIGN) ORAS=$(ORAS)
-ARCHITECTURES := x86_64 aarch64
+ARCHITECTURES ?= x86_64 aarch64
 
 HOST_ARCH := $(shell uname -m)
 # The architecture of `make dist`, `make package` and `make images`.
 ARCH := $(HOST_ARCH)
 ifneq ($(ARCH),$(HOST_ARCH))
+$(if $(filter x86_64 aarch64,$(ARCH)),,$(error ARCH must be x86_64 or aarch64, not $(ARCH)))
+$(if $(filter-out dist package images image-haproxies push,$(MAKECMDGOALS)),\
+  $(error ARCH applies only to dist, package and images; `make release` takes ARCHITECTURES))
 CROSS_TARGET := $(ARCH)-unknown-linux-gnu
 override HAPTIC_PLUGINS_DIR := $(HAPTIC_PLUGINS_DIR)-$(ARCH)
 export CARGO_TARGET_$(shell tr a-z- A-Z_ <<<$(CROSS_TARGET))_LINKER ?= $(ARCH)-linux-gnu-gcc
@@ -244,7 +247,7 @@ test-upgrade: test-prerequisites haproxies cluster-tools helm-tools previous-rel
 test-images: test-prerequisites test-images-prerequisites haproxies cluster-tools release-tools build-debug ## Build a release with a test key, verify it, and run it in podman and qemu-user (needs root)
 	rm -rf $(TEST_RELEASE) && mkdir -p $(TEST_RELEASE)
 	COSIGN_PASSWORD= $(COSIGN) generate-key-pair --output-key-prefix $(TEST_RELEASE)/cosign
-	COSIGN_PASSWORD= $(MAKE) release OUT=$(TEST_RELEASE) COSIGN_KEY=$(TEST_RELEASE)/cosign.key
+	COSIGN_PASSWORD= $(MAKE) release OUT=$(TEST_RELEASE) COSIGN_KEY=$(TEST_RELEASE)/cosign.key COSIGN_SIGNING_CONFIG=
 	HAPTIC_BIN=$(DEBUG) HAPTIC_TEST_RELEASE=$(TEST_RELEASE) tests/tools/run-tests.py --filter published:: e2e/charts
 
 HAPROXY_VERSION ?= 3.4

@@ -16,7 +16,6 @@ out=${1:?usage: push.sh OUT REGISTRY} registry=${2:-}
 registry=${registry%/}
 version=$(source_version)
 [[ -n $registry && $registry != *://* ]] || fail "set REGISTRY to a host and an optional path, e.g. REGISTRY=registry.example/team"
-need skopeo skopeo
 grep -qsF "\"haptic:$version\"" "$out/images/index.json" || fail "$out has no images of version $version: run make release or make images"
 skopeo_options=() cosign_options=() options=()
 [ "${PLAIN_HTTP:-}" != 1 ] || skopeo_options=(--dest-tls-verify=false) cosign_options=(--allow-http-registry) options=(--plain-http)
@@ -39,10 +38,12 @@ if is_release; then
   (cd "$out" && sha256sum --check --quiet SHA256SUMS) || fail "$out has changed since it was signed: run make release"
   charts=$out
 else
+  [ -z "${COSIGN_KEY:-}" ] || fail "$out is not a signed release: run make release, or unset COSIGN_KEY to push without signatures"
   charts=$WORK/charts
   package_charts "$charts"
 fi
 
+need skopeo skopeo
 for image in $(images_in "$out/images"); do
   (cd "$out" && skopeo copy --quiet --all --preserve-digests "${skopeo_options[@]}" --digestfile "$WORK/digest" \
     "oci:images:$image" "docker://$registry/$image") || fail "cannot push $registry/$image: check the address and the login"

@@ -48,7 +48,8 @@ async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
     let built = release_directory()?;
     let mut push = Command::new("make");
     push.args(["push", "PLAIN_HTTP=1", &format!("OUT={}", built.display()), &format!("REGISTRY={registry}")]);
-    run(push.env("COSIGN_KEY", built.join("cosign.key")).env("COSIGN_PASSWORD", "").current_dir(root()))?;
+    push.args([&format!("COSIGN_KEY={}/cosign.key", built.display()), "COSIGN_SIGNING_CONFIG="]);
+    run(push.env("COSIGN_PASSWORD", "").current_dir(root()))?;
     check_signatures(work, &registry)?;
     check_sboms(work)?;
 

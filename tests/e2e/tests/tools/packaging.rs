@@ -133,6 +133,17 @@ fn building_plugins_without_the_wasm_target_names_the_fix() -> Result<()> {
 }
 
 #[test]
+fn a_push_with_a_key_rejects_images_that_are_not_a_signed_release() -> Result<()> {
+    let out = tempfile::tempdir()?;
+    fs::create_dir(out.path().join("images"))?;
+    fs::write(out.path().join("images/index.json"), format!("\"haptic:{VERSION}\""))?;
+    let mut push = Command::new(repository().join("host/haptic/packaging/push.sh"));
+    let error = fail(push.arg(out.path()).arg("127.0.0.1:1").env("COSIGN_KEY", "cosign.key"))?;
+    assert!(error.contains("not a signed release"), "{error}");
+    Ok(())
+}
+
+#[test]
 fn images_reject_an_haproxy_that_is_not_pinned() -> Result<()> {
     let directory = tempfile::tempdir()?;
     write_script(&directory.path().join("3.0/haproxy"), "echo HAProxy version 3.0.1-1 2024/06/10")?;
