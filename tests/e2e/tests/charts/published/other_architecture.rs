@@ -13,11 +13,16 @@ use super::{VERSION, release_directory, run};
 
 const ARCHITECTURE: &str = if cfg!(target_arch = "x86_64") { "aarch64" } else { "x86_64" };
 /// Registers qemu-user and adds the C library for one mount and user namespace, so that haptic can start its child
-/// processes. This needs Linux 6.7.
+/// processes. This needs Linux 6.7. The limit makes haptic skip its pool of instances, because qemu-user 7 keeps a record
+/// for each page of those terabytes.
 const EMULATE: &str = r#"
 mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
-printf ':other:M:18:%s::%s:F' "$ELF_MACHINE" "$(command -v "qemu-$ARCHITECTURE")" >/proc/sys/fs/binfmt_misc/register
+# The agent recognises HAProxy by its first argument, which the kernel replaces with the emulator's path.
+mount --bind "$(command -v "qemu-$ARCHITECTURE")" "$HAPROXY"
+printf ':other:M:18:%s::%s:F' "$ELF_MACHINE" "$HAPROXY" >/proc/sys/fs/binfmt_misc/register
+umount --lazy "$HAPROXY"
 mount -t overlay -o "lowerdir=/usr/lib:/usr/$ARCHITECTURE-linux-gnu/lib" none /usr/lib
+ulimit -v 100000000
 exec "$0" "$@"
 "#;
 
@@ -32,6 +37,9 @@ async fn the_archive_serves_requests_through_the_engine_and_a_plugin() -> Result
         HaproxyBuild { version: "3.4", path: cache.join(format!("image-haproxy/{ARCHITECTURE}/3.4/haproxy")) };
 
     let shop = Shop::open().await?.without_plugin_cache();
+    // The default of 100 ms is too short for emulated code.
+    let validators = shop.read("common/plugins.yaml")?;
+    shop.write("common/plugins.yaml", &validators.replace("\nspec:\n", "\nspec:\n  limits: {timeout: 10s}\n"))?;
     let plugin = RequestPlugin::new("guest")?;
     plugin.install(&shop)?;
     let plugins = plugin.select(&json!({ "count": true })).to_string();
@@ -44,11 +52,16 @@ async fn the_archive_serves_requests_through_the_engine_and_a_plugin() -> Result
     let options = RunOptions {
         program: Some(directory.path().join("bin/haptic")),
         launcher: vec!["unshare", "--map-root-user", "--mount", "sh", "-ec", EMULATE],
-        environment: vec![("ARCHITECTURE", ARCHITECTURE.to_owned()), ("ELF_MACHINE", machine.to_owned())],
+        environment: vec![
+            ("ARCHITECTURE", ARCHITECTURE.to_owned()),
+            ("ELF_MACHINE", machine.to_owned()),
+            ("HAPROXY", haproxy.path.display().to_string()),
+        ],
         ..RunOptions::default()
     };
     let mut haptic = Haptic::start(&shop, &haproxy, options)?;
     haptic.wait_until_served(&shop).await;
+    haptic.wait_until_deployed(None).await;
     let response = shop.curl("plugin.localhost", "/").until(200).await;
     assert!(response.header("x-calls").is_some(), "{response:?}");
     assert_eq!(shop.curl("engine.localhost", "/").send().await?.status, 403);
