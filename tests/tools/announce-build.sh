@@ -16,9 +16,9 @@ case ${1:-} in
     ;;
   dist)
     if ! is_built dist; then
-      say "the first dist build takes about 16 minutes for haptic's own crates, plus the time for their dependencies"
+      say "the first dist build takes about 25 minutes for haptic's own crates, plus the time for their dependencies"
     elif is_outdated dist; then
-      say "a dist build takes up to about 16 minutes"
+      say "a dist build takes up to about 25 minutes"
     fi
     ;;
   debug)
@@ -26,9 +26,9 @@ case ${1:-} in
     ;;
   test)
     if is_built debug; then
-      say "all tests take about 25 minutes; SUITES and FILTER select fewer"
+      say "all tests take about 35 minutes; SUITES and FILTER select fewer"
     else
-      say "the first run of all tests takes about an hour, with the tools and the build; later ones take about 25 minutes"
+      say "the first run of all tests takes about an hour, with the tools and the build; later ones take about 35 minutes"
     fi
     ;;
   *)
