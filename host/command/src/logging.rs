@@ -1,4 +1,4 @@
-//! Sets up text or JSON logging. `HAPTIC_LOG` overrides the [`DEFAULT`] filter.
+//! Sets up text or JSON logging. `HAPTIC_LOG` overrides the default filter.
 
 use std::{
     env,
