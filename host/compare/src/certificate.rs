@@ -3,8 +3,8 @@
 #![allow(clippy::redundant_closure_for_method_calls, reason = "the methods of yasna are not generic enough")]
 
 use haptic_util::{join, truncate};
+use ring::digest::{SHA256, digest};
 use rustls::pki_types::CertificateDer;
-use sha2::{Digest as _, Sha256};
 use webpki::EndEntityCert;
 use yasna::Tag;
 
@@ -29,7 +29,7 @@ pub(crate) fn describe(der: &CertificateDer<'_>, host: &str) -> String {
         return "a self-signed certificate for another name".to_owned();
     }
     let names = truncate(&join(names, " "), MAX_NAMES_BYTES);
-    format!("SHA-256 {}, CN={subject}, names [{names}]", hex::encode(Sha256::digest(der)))
+    format!("SHA-256 {}, CN={subject}, names [{names}]", hex::encode(digest(&SHA256, der)))
 }
 
 fn covers(name: &str, host: &str) -> bool {

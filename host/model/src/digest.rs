@@ -1,7 +1,7 @@
-use std::{cell::Cell, fmt, str::FromStr};
+use std::{cell::Cell, fmt, iter, str::FromStr};
 
+use ring::digest::{self, Context, SHA256, SHA512_256};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use sha2::{Digest as _, Sha256, Sha512_256};
 use thiserror::Error;
 
 /// A SHA-256 digest, which identifies content throughout haptic. It is written as 64 lower-case hex digits.
@@ -19,9 +19,8 @@ pub struct InvalidDigest(String);
 
 /// A hasher for a list of fields. Each field is prefixed with its length, so that different lists never hash the same
 /// bytes.
-#[derive(Default)]
 pub struct Framer {
-    hasher: Sha256,
+    hasher: Context,
     /// The fields that are not hashed yet. SHA-256 is much faster on long inputs than on many short ones.
     pending: Vec<u8>,
 }
@@ -38,7 +37,7 @@ pub fn count_hashed_bytes<T>(work: impl FnOnce() -> T) -> (T, usize) {
     (work(), HASHED_BYTES.get().wrapping_sub(before))
 }
 
-fn update(hasher: &mut Sha256, content: &[u8]) {
+fn update(hasher: &mut Context, content: &[u8]) {
     HASHED_BYTES.set(HASHED_BYTES.get().wrapping_add(content.len()));
     hasher.update(content);
 }
@@ -47,21 +46,23 @@ fn update(hasher: &mut Sha256, content: &[u8]) {
 
 impl Digest {
     pub fn of(content: &[u8]) -> Self {
-        let mut hasher = Sha256::new();
-        update(&mut hasher, content);
-        Self(hasher.finalize().into())
+        Self::of_parts(iter::once(content))
     }
 
     /// Returns the digest of the concatenated parts.
     pub(crate) fn of_parts<'a>(parts: impl Iterator<Item = &'a [u8]>) -> Self {
-        let mut hasher = Sha256::new();
+        let mut hasher = Context::new(&SHA256);
         parts.for_each(|part| update(&mut hasher, part));
-        Self(hasher.finalize().into())
+        Self::from_output(hasher.finish())
     }
 
     /// Hashes this digest with another function, so that nobody can find content that has the result as its SHA-256.
     pub(crate) fn derived(self) -> Self {
-        Self(Sha512_256::digest(self.0).into())
+        Self::from_output(digest::digest(&SHA512_256, &self.0))
+    }
+
+    fn from_output(output: digest::Digest) -> Self {
+        Self(output.as_ref().try_into().expect("both algorithms return 32 bytes"))
     }
 
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
@@ -149,13 +150,27 @@ impl Framer {
 
     pub fn finish(mut self) -> Digest {
         update(&mut self.hasher, &self.pending);
-        Digest(self.hasher.finalize().into())
+        Digest::from_output(self.hasher.finish())
+    }
+}
+
+impl Default for Framer {
+    fn default() -> Self {
+        Self { hasher: Context::new(&SHA256), pending: Vec::new() }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Stored state and agents of other releases have these digests.
+    #[test]
+    fn algorithms_are_sha256_and_sha512_256() {
+        let digest = Digest::of(b"abc");
+        assert_eq!(digest.to_string(), "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
+        assert_eq!(digest.derived().to_string(), "8a65945a925fd83536df80dd5a91aa833d0b63f3917f79ca68f8d7daa3ebe344");
+    }
 
     #[test]
     fn framer_hashes_each_field_after_its_length() {

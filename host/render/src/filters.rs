@@ -4,14 +4,13 @@ use std::{collections::HashMap, sync::Arc};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_model::{Digest, FindingCode, traits::FilterCall, traits::TemplateFilters};
-use hmac::{Hmac, KeyInit, Mac};
 use minijinja::{
     Environment, Error, State, Value,
     value::{Kwargs, Rest, ValueKind, ValueOrKwargs},
 };
 use parking_lot::Mutex;
 use regex::Regex;
-use sha2::Sha256;
+use ring::hmac;
 
 use crate::{
     RawText, builtins,
@@ -289,11 +288,8 @@ fn b64decode(text: &str) -> Result<String, Error> {
         .map_err(|_| Cause::data(FindingCode::InvalidValue, "the base64-decoded value is not UTF-8 text").into())
 }
 
-fn hmac_sha256(text: &str, key: &str) -> Result<String, Error> {
-    let mut mac = Hmac::<Sha256>::new_from_slice(key.as_bytes())
-        .map_err(|error| Cause::data(FindingCode::InvalidValue, error.to_string()))?;
-    mac.update(text.as_bytes());
-    Ok(hex::encode(mac.finalize().into_bytes()))
+fn hmac_sha256(text: &str, key: &str) -> String {
+    hex::encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), text.as_bytes()))
 }
 
 pub(crate) fn dig(value: &Value, path: &[Value]) -> Value {
