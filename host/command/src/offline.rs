@@ -70,7 +70,7 @@ pub struct Prepared {
     pub resources: Vec<WatchedResource>,
     pub store: Store,
     /// The findings of the plugins.
-    warnings: Vec<Finding>,
+    pub warnings: Vec<Finding>,
     check_budget: ConfigCheckBudget,
     http_sources: Arc<HttpSources>,
 }

@@ -123,6 +123,8 @@ impl ConvertOptions {
         let ingresses = selected.iter().map(|ingress| Arc::clone(&ingress.object));
         context["_ingress_outlines"] = true.into();
         let before = preview.render(&context, &cluster.with(ingresses))?;
+        let unloaded = before.prepared.warnings.iter().filter(|it| it.code == FindingCode::PluginFailed);
+        document.notes.extend(unloaded.map(|it| format!("In this run, {}.", it.message)));
         installation.settings =
             SETTINGS.into_iter().map(|name| (name, before.prepared.renderer.setting(name))).collect();
         let mut findings: BTreeMap<_, Vec<_>> = BTreeMap::new();

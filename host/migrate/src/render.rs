@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::anyhow;
+use haptic_api::FailurePolicy;
 use haptic_command::{
     offline::{self, Loaded, Prepared},
     output,
@@ -93,7 +94,11 @@ impl Preview {
     }
 
     fn render_once(&self, context: &Value, given: &[Arc<RawObject>]) -> anyhow::Result<Rendering> {
-        let candidate = self.with_context(context).candidate().map_err(failed)?;
+        let mut candidate = self.with_context(context).candidate().map_err(failed)?;
+        // Only the cluster may be able to reach a module. Without it, the routes that select the plugin are closed.
+        for named in &mut candidate.plugins {
+            named.plugin.spec.failure_policy = FailurePolicy::Ignore;
+        }
         let objects = self.objects.iter().chain(given).cloned().chain(self.placeholders.objects());
         let loaded = Loaded { objects: objects.map(RawChange::Upsert).collect(), candidate, findings: Vec::new() };
         let prepared = loaded.prepare(&self.loader).map_err(failed)?;

@@ -121,6 +121,38 @@ fn a_closed_ingress_stays_closed_and_names_its_cause() -> Result<()> {
 }
 
 #[test]
+fn a_plugin_that_cannot_be_loaded_closes_only_its_ingresses() -> Result<()> {
+    let own = |kind: &str, name: &str, spec: Value| {
+        let metadata = json!({ "name": name, "namespace": "haptic" });
+        json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
+    };
+    let libraries = ["base", "ssl", "ingress", "annotations"].map(|name| json!({ "name": name, "bundled": true }));
+    let config = json!({
+        "libraryRefs": libraries,
+        "plugins": [{ "name": "lint" }, { "name": "handler" }],
+        "validators": [{ "plugin": "lint", "files": ["*.map"] }],
+    });
+    let (in_cluster, sha256) = (json!({ "configMap": { "name": "lint", "key": "plugin.wasm" } }), "0".repeat(64));
+    let unreachable = json!({ "http": { "url": "http://127.0.0.1:1/plugin.wasm" } });
+    let mut objects = [
+        on_own_host("plain", &[]),
+        on_own_host("handled", &[("haptic.rs/plugins", "[{name: handler}]")]),
+        own("HAProxyTemplateConfig", "haptic", config),
+        own("HAProxyPlugin", "lint", json!({ "module": in_cluster, "sha256": sha256 })),
+        own("HAProxyPlugin", "handler", json!({ "module": unreachable, "sha256": sha256, "request": {} })),
+    ];
+    for ingress in &mut objects[..2] {
+        ingress["spec"]["ingressClassName"] = json!("haptic");
+    }
+    assert!(is_closed(&result_for("handled", &objects, 1)?));
+    objects.swap(0, 1);
+    let output = convert(&objects[1..], &[])?;
+    assert!(output.code == 0 && output.out.contains("kind: HTTPRoute"), "{output:?}");
+    assert!(["`lint`", "`handler`"].iter().all(|name| output.out.contains(name)), "{}", output.out);
+    Ok(())
+}
+
+#[test]
 fn a_named_port_needs_its_service() -> Result<()> {
     let (mut named, mut web) = (on_own_host("web", &[]), service("shop", "web"));
     named["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["port"] = json!({ "name": "http" });
