@@ -61,12 +61,17 @@ BENCH := HAPTIC_BIN=$(DIST) TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)
 BASELINE := $(HAPTIC_CACHE)/previous-release-optimised
 NEEDS_BASELINE = $(filter targets %-baseline,$(or $(filter-out --%,$(ARGS)),targets))
 DEBUG := $(CARGO_TARGET_DIR)/debug/haptic
+# With --examples, Cargo resolves the features of the dev-dependencies, so the tests reuse what this command has built.
+DEBUG_BUILD = CARGO_INCREMENTAL=0 $(CARGO) build --workspace --examples
 TOOLS_ROOT := $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 HAPTIC_CLUSTER := $(HAPTIC_REGISTRY_TOOLS_DIR)/haptic-cluster
 CARGO_DENY_ROOT := $(HAPTIC_CACHE)/cargo-deny
 SHELL_SCRIPTS = .ci/run $(shell find charts host plugins sdk tests \( -name target -o -name node_modules \) -prune -o -name '*.sh' -print)
 # Additional Cargo workspaces, each with its own lock file and lints.
 SIDE_WORKSPACES := $(patsubst %/Cargo.toml,%,$(wildcard plugins/Cargo.toml sdk/Cargo.toml tests/guests/Cargo.toml tests/bench/native/Cargo.toml tests/promql/Cargo.toml tests/fuzz/Cargo.toml))
+
+# Runs quoted commands at the same time, and fails if one does.
+CONCURRENTLY := bash -c 'printf "%s\0" "$$@" | xargs -0 -n 1 -P 0 bash -c' --
 
 EVERYDAY := run build check test test-libraries lint fmt generate cluster cluster-down site clean
 
@@ -93,13 +98,15 @@ toolchain:
 	  find host plugins sdk tests -name target -prune -o -name '*.rs' -exec touch {} +; \
 	  mkdir -p $(CARGO_TARGET_DIR); echo "$(CURDIR)" >$(CARGO_TARGET_DIR)/checkout; fi
 
-.PHONY: announce-release announce-dist announce-debug announce-test
-announce-release announce-dist announce-debug announce-test:
+.PHONY: announce-run announce-release announce-dist announce-debug announce-test
+announce-run announce-release announce-dist announce-debug announce-test:
 	@tests/tools/announce-build.sh $(@:announce-%=%)
 
 .PHONY: run
-run: build ## Serve the example shop through a real HAProxy on http://shop.localhost:8080
-	@tests/tools/run-shop.sh $(RELEASE)
+run: toolchain announce-run ## Serve the example shop through a real HAProxy on http://shop.localhost:8080
+	@$(CONCURRENTLY) 'tests/tools/find-haproxy.sh >/dev/null' '$(MAKE) plugins'
+	$(DEBUG_BUILD) --bin haptic
+	@tests/tools/run-shop.sh $(DEBUG)
 
 .PHONY: build
 build: toolchain announce-release plugins ## Build the release binary with the built-in plugins
@@ -157,12 +164,13 @@ version: ## Set VERSION in the crates, lock files and charts, and regenerate the
 build-bench: toolchain announce-dist plugins
 	$(DIST_BUILD) -p haptic -p haptic-bench
 
+# Each of the three builds ends with a long step that uses one core. The compiler shares Wasmtime with the debug binary.
 .PHONY: plugins
 plugins: toolchain ## Build the built-in plugins and the request engine's module
 	@echo "building the built-in plugins in $(HAPTIC_PLUGINS_DIR)"
-	plugins/build.sh $(HAPTIC_PLUGINS_DIR)
-	plugins/precompile.sh $(HAPTIC_PLUGINS_DIR) "" $(CROSS_TARGET)
-	plugins/build-module.sh $(HAPTIC_PLUGINS_DIR) "" $(CROSS_TARGET)
+	@$(CONCURRENTLY) 'plugins/build.sh $(HAPTIC_PLUGINS_DIR)' 'plugins/build-module.sh $(HAPTIC_PLUGINS_DIR) "" $(CROSS_TARGET)' \
+	  $(if $(CROSS_TARGET),,'$(DEBUG_BUILD) --bin haptic-precompile')
+	@HAPTIC_PRECOMPILER=$(if $(CROSS_TARGET),,$(DEBUG)-precompile) plugins/precompile.sh $(HAPTIC_PLUGINS_DIR) "" $(CROSS_TARGET)
 
 .PHONY: guests
 guests: toolchain ## Build the misbehaving plugins that the tests load

@@ -53,7 +53,8 @@ TOML
 if [ "$PROFILE" = dev ]; then
   # haptic's own crates are not optimised, which shortens their build. Selecting a test enables the features of the
   # dev-dependencies, as in `make build-debug`.
-  profiles='/^haptic-/d; /^\[profile\.dev\]/,/^\[profile\.release\]/p'
+  profiles='/^haptic/d; /^\[profile\.dev\]/,/^\[profile\.release\]/p'
+  unoptimised=$(grep -h -m 1 '^name = ' host/*/Cargo.toml tests/{e2e,tidy}/Cargo.toml | cut -d '"' -f 2)
   selection=(--workspace --bin haptic --test sources)
   if has_current_versions; then use_current_features; else selection+=(--locked); fi
 else
@@ -63,6 +64,7 @@ fi
 {
   sed '/^\[profile\./,$d' Cargo.toml
   sed -n "$profiles" "$REPOSITORY/Cargo.toml"
+  for crate in ${unoptimised:-}; do printf '[profile.dev.package.%s]\nopt-level = 0\n' "$crate"; done
 } >Cargo.toml.new
 mv Cargo.toml.new Cargo.toml
 
