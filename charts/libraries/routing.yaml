@@ -397,6 +397,8 @@ spec:
         {% endfor %}
         {% if not haproxy.at_least(3, 2) %}
         http-request use-service lua.reply if { var(txn.reply) -m found }
+        # Moves the header to the end. Otherwise the order would show whether a reply has replaced another response.
+        http-after-response set-header content-type %[res.fhdr(content-type)] if { var(txn.decision) -m beg reply= } { res.fhdr(content-type) -m found }
         {% endif %}
         http-request return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.reply),b64dec] if { var(txn.decision) -m beg reply= }
         http-request deny deny_status 500 if !{ var(txn.decision) -m beg forward{% if _has_uploads is true %} upload{% endif %} } { var(txn.filtered) -m found }
