@@ -12,7 +12,7 @@ is_outdated() { [ -n "$(find Cargo.lock host -name tests -prune -o -type f -newe
 
 case ${1:-} in
   run)
-    is_built debug || say "the first build takes about 20 minutes; later ones compile only what changed"
+    is_built debug || say "the first build takes about 30 minutes; later ones compile only what changed"
     ;;
   release)
     is_built release || say "the first release build takes about 20 minutes; later ones compile only what changed"
