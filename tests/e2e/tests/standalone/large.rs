@@ -152,12 +152,16 @@ async fn rejections(haproxy: HaproxyBuild) -> Result<()> {
     haptic.wait_until_deployed(Some(&plan)).await;
     shop.apply("second", &[raw("second", "id", "1000")])?;
     eventually("a finding", async || is_blamed("shop/second").then_some(())).await;
+    let plan = haptic.wait_until_deployed(None).await;
     shop.apply("later", &[ingress("later", "later.test", "/", &[], "web")])?;
     eventually("a later route", async || get(shop.http(), "later.test", "/").await.ok()?.served_by().map(drop)).await;
-    haptic.wait_until_deployed(None).await;
+    haptic.wait_until_deployed(Some(&plan)).await;
 
     // The bad page is only written, in the same change as the restrictions.
+    let printed = haptic.lines().len();
     shop.apply("routes", &[restricted(), raw("page", "page", "no response")])?;
+    // HAProxy enforces the restrictions before the agent acknowledges them, and a crash in between fails the change.
+    haptic.wait_for_message(printed, &[r#""message":"applied""#, r#""mode":"runtime""#]).await;
     wait_until_restricted(&shop).await;
     let has_bad_page = || {
         std::fs::read_to_string(shop.state().join("haproxy/general/503.page"))
