@@ -244,7 +244,7 @@ async fn equals_the_previous_edition(haproxy: HaproxyBuild) -> Result<()> {
         let (_, scripted) = request.send(&shop).await?;
         // Both reject the method if the filters run. For a path without a route, only the engine may need them to read the path.
         let is_rejected_sooner = request.method == "get"
-            && request.target.contains(['%', '\\', ';', '.'])
+            && request.target.contains('\\')
             && (response.status, &*scripted.body) == (400, "no route");
         if response != scripted && !is_rejected_sooner {
             differences.push(format!("{request:?}\n  engine:  {response:?}\n  scripts: {scripted:?}"));
