@@ -123,8 +123,7 @@ impl ConvertOptions {
         let ingresses = selected.iter().map(|ingress| Arc::clone(&ingress.object));
         context["_ingress_outlines"] = true.into();
         let before = preview.render(&context, &cluster.with(ingresses))?;
-        let unloaded = before.prepared.warnings.iter().filter(|it| it.code == FindingCode::PluginFailed);
-        document.notes.extend(unloaded.map(|it| format!("In this run, {}.", it.message)));
+        let mut failures: BTreeSet<_> = plugin_failures(&before).collect();
         installation.settings =
             SETTINGS.into_iter().map(|name| (name, before.prepared.renderer.setting(name))).collect();
         let mut findings: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -157,13 +156,22 @@ impl ConvertOptions {
                 |form, probes| if form == Form::Ingresses { old.effects(probes) } else { new.effects(probes) };
             if let Some(requests) = converter.compare(&output, &findings, effects)? {
                 document.requests = requests;
+                failures.extend(plugin_failures(&after));
                 break output;
             }
         };
+        document.notes.extend(failures);
         let converted: Vec<Converted> = converter.finish(output);
         document.converted.splice(..0, converted);
         Ok(())
     }
+}
+
+/// Returns a note for each plugin that a render has skipped, because loading it or a call failed.
+fn plugin_failures(rendering: &Rendering) -> impl Iterator<Item = String> {
+    let calls = rendering.findings.iter().filter(|finding| finding.object.is_none());
+    let failures = rendering.prepared.warnings.iter().chain(calls).filter(|it| it.code == FindingCode::PluginFailed);
+    failures.map(|finding| format!("In this run, {}.", finding.message))
 }
 
 /// Returns the configuration that serves the Ingresses, its settings, and the findings that no render has.
