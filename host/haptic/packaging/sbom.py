@@ -8,6 +8,7 @@ usage: sbom.py VERSION ARCHITECTURE HAPROXIES      HAPROXIES is as for images.sh
 
 import json
 import os
+import platform
 import subprocess
 import sys
 from pathlib import Path
@@ -45,6 +46,15 @@ def debian_packages(haproxies: Path) -> list[Component]:
     return found
 
 
+def public_cas() -> list[Component]:
+    """Returns the builder's package from which the images take their CAs, unless CA_BUNDLE replaces it."""
+    if os.environ.get("CA_BUNDLE"):
+        return []
+    command = ["dpkg-query", "--show", "--showformat=${Version}", "ca-certificates"]
+    vendor = platform.freedesktop_os_release()["ID"]
+    return [library(f"deb/{vendor}", "ca-certificates", subprocess.check_output(command, text=True), "?arch=all")]
+
+
 def library(kind: str, name: str, version: str, qualifiers: str = "") -> Component:
     purl = f"pkg:{kind}/{quote(name)}@{quote(version)}{qualifiers}"
     return {"type": "library", "bom-ref": purl, "name": name, "version": version, "purl": purl}
@@ -60,6 +70,7 @@ def main() -> None:
         *crates(ROOT / "plugins", "wasm32-wasip2", ["--workspace", "--exclude=request-module"]),
         library("generic", "rust-std", rust),
         *debian_packages(Path(haproxies)),
+        *public_cas(),
     ]
     unique = {str(component["purl"]): component for component in components}
     haptic = {"type": "application", "name": "haptic", "version": version, "licenses": [{"expression": "Apache-2.0"}]}
