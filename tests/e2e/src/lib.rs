@@ -18,6 +18,7 @@
 pub mod artifacts;
 pub mod cluster;
 pub mod helm;
+pub mod modules;
 pub mod request_plugin;
 pub mod tls;
 pub mod usage;

@@ -1,8 +1,8 @@
 //! Installs the guest `request` of `tests/guests`, whose settings select what it does with a request.
 
-use std::{env, fs, path::PathBuf};
+use std::fs;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
@@ -17,12 +17,8 @@ pub struct RequestPlugin {
 impl RequestPlugin {
     /// Creates a plugin without grants, whose timeouts are long enough for a busy machine.
     pub fn new(name: &str) -> Result<Self> {
-        let directory = env::var_os("HAPTIC_GUESTS_DIR").map_or_else(
-            || PathBuf::from(env::var_os("HOME").unwrap_or_default()).join(".cache/haptic/guests"),
-            PathBuf::from,
-        );
-        let path = directory.join("request.wasm");
-        let module = fs::read(&path).with_context(|| format!("{} is missing: run `make guests`", path.display()))?;
+        let path = crate::modules::guest("request")?;
+        let module = fs::read(&path)?;
         let spec = json!({
             "module": { "file": { "path": path } }, "sha256": hex::encode(Sha256::digest(module)),
             "limits": { "timeout": "5s" }, "request": { "timeout": "5s" },

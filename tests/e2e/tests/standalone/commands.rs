@@ -1,15 +1,10 @@
 //! Tests the offline commands (validate, render, diff, explain, plugin inspect, crds, version) and the examples in the
 //! guides.
 
-use std::{
-    fs,
-    os::unix::fs::PermissionsExt as _,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use haptic_e2e::{CONFIG, CommandOutput, Shop, binary, builds};
+use haptic_e2e::{CONFIG, CommandOutput, Shop, binary, builds, modules};
 
 fn haptic(arguments: &[&str]) -> Result<CommandOutput> {
     let newest = builds(&["3.4"]).remove(0);
@@ -218,8 +213,7 @@ async fn diff_prints_the_verdict_first() -> Result<()> {
 
 #[tokio::test]
 async fn inspect_lists_contracts_and_rejects_other_files() -> Result<()> {
-    let plugins = PathBuf::from(std::env::var_os("HAPTIC_PLUGINS_DIR").context("HAPTIC_PLUGINS_DIR is not set")?);
-    let path = plugins.join("policy.wasm");
+    let path = modules::plugin("policy")?;
     let policy = haptic(&["plugin", "inspect", &path.to_string_lossy()])?;
     ensure!(policy.code == 0 && policy.out.contains("rendered-output validator"), "{}{}", policy.out, policy.err);
     ensure!(policy.out.contains("sha256 "), "{}", policy.out);

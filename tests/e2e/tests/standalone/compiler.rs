@@ -11,7 +11,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::binary;
+use haptic_e2e::{binary, modules};
 use haptic_model::traits::{FilterCall, TemplateFilters as _};
 use haptic_plugin_host::{
     CompileFailure, CompileLimits, Compiler, CompilerProcess, LoadErrorReason, LoadedPlugin, PluginHost, PluginSet,
@@ -24,8 +24,7 @@ fn host(limits: CompileLimits) -> Result<PluginHost> {
 }
 
 fn plugin(name: &str) -> Result<Vec<u8>> {
-    let plugins = PathBuf::from(std::env::var_os("HAPTIC_PLUGINS_DIR").context("HAPTIC_PLUGINS_DIR is not set")?);
-    Ok(fs::read(plugins.join(format!("{name}.wasm")))?)
+    Ok(fs::read(modules::plugin(name)?)?)
 }
 
 fn load(host: &PluginHost, name: &str, module: &[u8]) -> Result<Arc<LoadedPlugin>, LoadErrorReason> {

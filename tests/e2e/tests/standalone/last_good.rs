@@ -1,9 +1,9 @@
 //! Invalid configurations and faulty plugins: the last good configuration stays active, and the error is actionable.
 
-use std::{env, fs, path::PathBuf, time::Duration};
+use std::{fs, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, Load, SLICES, Shop, eventually, get, on_haproxy, within};
+use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, Load, SLICES, Shop, eventually, get, modules, on_haproxy, within};
 use sha2::{Digest, Sha256};
 
 const BASE: &str = "common/libraries/base.yaml";
@@ -86,12 +86,8 @@ on_haproxy!(bad_configurations:
 
 /// Returns the manifest of a file-based plugin, pinned to the file's digest.
 fn guest(name: &str, fault: &str, timeout: &str, policy: &str) -> Result<String> {
-    let directory = env::var_os("HAPTIC_GUESTS_DIR").map_or_else(
-        || PathBuf::from(env::var_os("HOME").unwrap_or_default()).join(".cache/haptic/guests"),
-        PathBuf::from,
-    );
-    let path = directory.join("fault.wasm");
-    let module = fs::read(&path).with_context(|| format!("{} is missing: run `make guests`", path.display()))?;
+    let path = modules::guest("fault")?;
+    let module = fs::read(&path)?;
     let digest = hex::encode(Sha256::digest(&module));
     Ok(format!(
         "apiVersion: haptic.rs/v1alpha1\nkind: HAProxyPlugin\nmetadata: {{name: {name}, namespace: haptic}}\nspec:\n  \

@@ -4,14 +4,10 @@ mod batches;
 mod run;
 mod staleness;
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use haptic_e2e::{CommandOutput, binary};
+use haptic_e2e::{CommandOutput, binary, modules};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -23,8 +19,7 @@ fn plugin(directory: &TempDir, arguments: &[&str]) -> Result<CommandOutput> {
 }
 
 fn module() -> Result<String> {
-    let plugins = PathBuf::from(std::env::var_os("HAPTIC_PLUGINS_DIR").context("HAPTIC_PLUGINS_DIR is not set")?);
-    Ok(plugins.join("error-file.wasm").to_string_lossy().into_owned())
+    Ok(modules::plugin("error-file")?.to_string_lossy().into_owned())
 }
 
 /// Creates a project with a `plugin.yaml` and a copy of a first-party plugin's cases.

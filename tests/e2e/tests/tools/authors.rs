@@ -16,7 +16,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use haptic_e2e::{
     CommandOutput, Guide, Network, PASSWORD, RegistryAccess, RegistryStorage, USER, binary, builds, docker_config,
-    stop_processes_of,
+    modules, stop_processes_of,
 };
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -321,8 +321,7 @@ async fn push_authenticates_and_reports_errors() -> Result<()> {
     let network = Network::claim()?;
     let directory = RegistryStorage::new((network.address(1), PORT).into(), RegistryAccess::Private)?;
     let author = Author::new()?;
-    let plugins = env::var_os("HAPTIC_PLUGINS_DIR").map_or_else(|| author.cache.join("plugins"), PathBuf::from);
-    let module = plugins.join("error-file.wasm");
+    let module = modules::plugin("error-file")?;
     let digest = sha256(&module)?;
     let module = module.to_string_lossy().into_owned();
     let image = directory.image("acme/error-file:1");

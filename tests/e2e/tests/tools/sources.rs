@@ -1,13 +1,13 @@
 //! Plugins from a registry or a ConfigMap. A fetched plugin validates renders. A missing one is reported, retried and
 //! loaded automatically, while the active configuration keeps running.
 
-use std::{env, fs, path::PathBuf, process::Command};
+use std::{fs, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_e2e::{
     CONFIG, Cosign, HaproxyBuild, Haptic, Network, RegistryAccess, RegistryStorage, RunOptions, Shop, SignatureFormat,
-    binary, eventually, get, on_haproxy,
+    binary, eventually, get, modules, on_haproxy,
 };
 use sha2::{Digest, Sha256};
 
@@ -17,12 +17,7 @@ const PORT: u16 = 5000;
 
 /// Reads the module of a first-party plugin.
 fn module(name: &str) -> Result<Vec<u8>> {
-    let directory = env::var_os("HAPTIC_PLUGINS_DIR").map_or_else(
-        || PathBuf::from(env::var_os("HOME").unwrap_or_default()).join(".cache/haptic/plugins"),
-        PathBuf::from,
-    );
-    let path = directory.join(format!("{name}.wasm"));
-    fs::read(&path).with_context(|| format!("{} is missing: run `make plugins`", path.display()))
+    Ok(fs::read(modules::plugin(name)?)?)
 }
 
 fn sha256(bytes: &[u8]) -> String {

@@ -3,9 +3,10 @@
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{CommandOutput, artifacts, binary};
+use haptic_e2e::{CommandOutput, artifacts, binary, modules};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use super::{ingress, object, on_own_host, service};
 
@@ -26,6 +27,12 @@ fn result_for(name: &str, objects: &[Value], code: i32) -> Result<Value> {
     let document: Value = serde_json::from_str(&output.out)?;
     let mut all = document["converted"].as_array().context("nothing is converted")?.iter();
     all.find(|it| it["source"] == format!("Ingress shop/{name}")).cloned().context("the Ingress is missing")
+}
+
+/// Returns an object of haptic's configuration.
+fn own(kind: &str, name: &str, spec: Value) -> Value {
+    let metadata = json!({ "name": name, "namespace": "haptic" });
+    json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
 }
 
 fn is_closed(result: &Value) -> bool {
@@ -122,10 +129,6 @@ fn a_closed_ingress_stays_closed_and_names_its_cause() -> Result<()> {
 
 #[test]
 fn a_plugin_that_cannot_be_loaded_closes_only_its_ingresses() -> Result<()> {
-    let own = |kind: &str, name: &str, spec: Value| {
-        let metadata = json!({ "name": name, "namespace": "haptic" });
-        json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
-    };
     let libraries = ["base", "ssl", "ingress", "annotations"].map(|name| json!({ "name": name, "bundled": true }));
     let config = json!({
         "libraryRefs": libraries,
@@ -149,6 +152,32 @@ fn a_plugin_that_cannot_be_loaded_closes_only_its_ingresses() -> Result<()> {
     let output = convert(&objects[1..], &[])?;
     assert!(output.code == 0 && output.out.contains("kind: HTTPRoute"), "{output:?}");
     assert!(["`lint`", "`handler`"].iter().all(|name| output.out.contains(name)), "{}", output.out);
+    Ok(())
+}
+
+#[test]
+fn a_validator_that_fails_during_a_call_is_named() -> Result<()> {
+    let path = modules::guest("fault")?;
+    let sha256 = hex::encode(Sha256::digest(fs::read(&path)?));
+    let plugin = json!({
+        "module": { "file": { "path": path } }, "sha256": sha256,
+        "config": { "on_call": "panic" }, "limits": { "timeout": "5s" },
+    });
+    let config = json!({
+        "libraryRefs": [{ "name": "annotations", "bundled": true }],
+        "plugins": [{ "name": "lint" }],
+        "validators": [{ "plugin": "lint", "files": ["maps/path-prefix.map"] }],
+    });
+    let mut objects = [
+        on_own_host("plain", &[]),
+        own("HAProxyTemplateConfig", "haptic", config),
+        own("HAProxyPlugin", "lint", plugin),
+    ];
+    objects[0]["spec"]["ingressClassName"] = json!("haptic");
+    let output = convert(&objects, &[])?;
+    assert!(output.code == 0 && output.out.contains("kind: HTTPRoute"), "{output:?}");
+    let notes = output.out.lines().filter(|line| line.contains("`lint`") && line.contains("path-prefix.map"));
+    assert_eq!(notes.count(), 1, "{}", output.out);
     Ok(())
 }
 

@@ -3,12 +3,10 @@
 use std::{collections::BTreeSet, fs};
 
 use anyhow::{Context as _, Result, ensure};
+use haptic_e2e::modules::plugin;
 use serde_json::{Value, json};
 
-use crate::{
-    product::{list, workspace::Workspace},
-    protocol_v1::server::plugin,
-};
+use crate::product::{list, workspace::Workspace};
 
 /// The interface that a component exports if it provides filters.
 const FILTER_INTERFACE: &[u8] = b"haptic:plugin/template-filters";

@@ -1,10 +1,11 @@
 //! Malformed frames and requests get an error and do not affect other clients.
 
 use anyhow::{Context, Result, ensure};
+use haptic_e2e::modules::plugin;
 use haptic_protocol_v1::{Client, MAX_FRAME_BYTES, Response, ResponseVerdict, frame};
 use serde_json::{Value, json};
 
-use super::server::{LIMITS, Server, first_path, general_errors, plugin, request};
+use super::server::{LIMITS, Server, first_path, general_errors, request};
 
 async fn served() -> Result<Server> {
     Server::start(&plugin("error-file")?, &["--limits", LIMITS]).await

@@ -3,12 +3,15 @@
 use std::{fs, os::unix::fs::PermissionsExt as _, os::unix::net::UnixListener, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::binary;
+use haptic_e2e::{
+    binary,
+    modules::{guest, plugin},
+};
 use haptic_protocol_v1::{ClientError, frame};
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::server::{LIMITS, Server, first_path, general_errors, guest, plugin, request, run_to_failure};
+use super::server::{LIMITS, Server, first_path, general_errors, request, run_to_failure};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn socket_is_private_and_removed_on_shutdown() -> Result<()> {

@@ -10,7 +10,10 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use haptic_e2e::within;
+use haptic_e2e::{
+    modules::{guest, plugin},
+    within,
+};
 use haptic_model::{
     File, FileKind, FilePath, FileSet,
     traits::{Contract, Now},
@@ -19,7 +22,7 @@ use haptic_plugin_host::{Limits, LoadErrorReason, LoadedPlugin, PluginHost, Plug
 use haptic_protocol_v1::{RequestFile, RequestFileKind, Response, VERSION, ValidationRequest};
 use serde_json::{Value, json};
 
-use super::server::{LIMITS, Server, cache, first_path, guest, plugin, request, run_to_failure};
+use super::server::{LIMITS, Server, cache, first_path, request, run_to_failure};
 
 /// A validator test case, in the format that `sdk/src/testing.rs` describes.
 struct Case {

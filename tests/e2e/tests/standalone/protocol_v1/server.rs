@@ -1,7 +1,6 @@
 //! Runs `haptic plugin serve` for tests.
 
 use std::{
-    env,
     io::{BufRead, BufReader},
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Output, Stdio},
@@ -29,26 +28,6 @@ pub(crate) struct Server {
     log: Arc<Mutex<Vec<String>>>,
     socket: PathBuf,
     _directory: Option<TempDir>,
-}
-
-/// Returns the path of a first-party plugin.
-pub(crate) fn plugin(name: &str) -> Result<PathBuf> {
-    built("HAPTIC_PLUGINS_DIR", "plugins", name)
-}
-
-/// Returns the path of a test guest that misbehaves on demand.
-pub(crate) fn guest(name: &str) -> Result<PathBuf> {
-    built("HAPTIC_GUESTS_DIR", "guests", name)
-}
-
-fn built(variable: &str, kind: &str, name: &str) -> Result<PathBuf> {
-    let directory = match env::var_os(variable) {
-        Some(directory) => PathBuf::from(directory),
-        None => PathBuf::from(env::var_os("HOME").context("HOME is not set")?).join(".cache/haptic").join(kind),
-    };
-    let path = directory.join(format!("{name}.wasm"));
-    ensure!(path.exists(), "{} is missing: run make {kind}", path.display());
-    Ok(path)
 }
 
 /// Returns the compilation cache that tests share.

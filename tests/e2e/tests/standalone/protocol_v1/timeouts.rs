@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use haptic_e2e::modules::plugin;
 use haptic_protocol_v1::{ClientError, frame};
 use serde_json::json;
 use tokio::time::{interval, timeout};
 
-use super::server::{LIMITS, Server, plugin, request};
+use super::server::{LIMITS, Server, request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn closes_connection_if_request_is_not_complete_in_time() -> Result<()> {

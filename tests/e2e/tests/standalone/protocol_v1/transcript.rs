@@ -3,10 +3,11 @@
 use std::{fs, path::Path};
 
 use anyhow::{Context, Result, ensure};
+use haptic_e2e::modules::plugin;
 use haptic_protocol_v1::HEADER_BYTES;
 use serde_json::Value;
 
-use super::server::{LIMITS, Server, plugin};
+use super::server::{LIMITS, Server};
 
 /// A message from the guide: its JSON value and the bytes of its frame.
 struct Message {
