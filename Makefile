@@ -61,8 +61,12 @@ BENCH := HAPTIC_BIN=$(DIST) TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)
 BASELINE := $(HAPTIC_CACHE)/previous-release-optimised
 NEEDS_BASELINE = $(filter targets %-baseline,$(or $(filter-out --%,$(ARGS)),targets))
 DEBUG := $(CARGO_TARGET_DIR)/debug/haptic
-# With --examples, Cargo resolves the features of the dev-dependencies, so the tests reuse what this command has built.
-DEBUG_BUILD = CARGO_INCREMENTAL=0 $(CARGO) build --workspace --examples
+QUICK := $(CARGO_TARGET_DIR)/quick/haptic
+QUICK_BUILD = $(CARGO) build --profile quick -p haptic -p haptic-wasm-engine
+# The compiler for the built-in plugins shares Wasmtime with the binary of the tests, or with that of `make run`. With
+# --examples, Cargo resolves the features of the dev-dependencies, so the tests reuse what this command has built.
+PRECOMPILER = $(DEBUG)-precompile
+PRECOMPILER_BUILD = CARGO_INCREMENTAL=0 $(CARGO) build --workspace --examples
 TOOLS_ROOT := $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 HAPTIC_CLUSTER := $(HAPTIC_REGISTRY_TOOLS_DIR)/haptic-cluster
 CARGO_DENY_ROOT := $(HAPTIC_CACHE)/cargo-deny
@@ -98,15 +102,16 @@ toolchain:
 	  find host plugins sdk tests -name target -prune -o -name '*.rs' -exec touch {} +; \
 	  mkdir -p $(CARGO_TARGET_DIR); echo "$(CURDIR)" >$(CARGO_TARGET_DIR)/checkout; fi
 
-.PHONY: announce-run announce-release announce-dist announce-debug announce-test
-announce-run announce-release announce-dist announce-debug announce-test:
+.PHONY: announce-quick announce-release announce-dist announce-debug announce-test
+announce-quick announce-release announce-dist announce-debug announce-test:
 	@tests/tools/announce-build.sh $(@:announce-%=%)
 
 .PHONY: run
-run: toolchain announce-run ## Serve the example shop through a real HAProxy on http://shop.localhost:8080
-	@$(CONCURRENTLY) 'tests/tools/find-haproxy.sh >/dev/null' '$(MAKE) plugins'
-	$(DEBUG_BUILD) --bin haptic
-	@tests/tools/run-shop.sh $(DEBUG)
+run: toolchain announce-quick ## Serve the example shop through a real HAProxy on http://shop.localhost:8080
+	@$(CONCURRENTLY) 'tests/tools/find-haproxy.sh >/dev/null' \
+	  '$(MAKE) plugins PRECOMPILER=$(QUICK)-precompile PRECOMPILER_BUILD="$(QUICK_BUILD)"'
+	$(QUICK_BUILD) --bin haptic
+	@tests/tools/run-shop.sh $(QUICK)
 
 .PHONY: build
 build: toolchain announce-release plugins ## Build the release binary with the built-in plugins
@@ -164,13 +169,13 @@ version: ## Set VERSION in the crates, lock files and charts, and regenerate the
 build-bench: toolchain announce-dist plugins
 	$(DIST_BUILD) -p haptic -p haptic-bench
 
-# Each of the three builds ends with a long step that uses one core. The compiler shares Wasmtime with the debug binary.
+# Each of the three builds ends with a long step that uses one core.
 .PHONY: plugins
 plugins: toolchain ## Build the built-in plugins and the request engine's module
 	@echo "building the built-in plugins in $(HAPTIC_PLUGINS_DIR)"
 	@$(CONCURRENTLY) 'plugins/build.sh $(HAPTIC_PLUGINS_DIR)' 'plugins/build-module.sh $(HAPTIC_PLUGINS_DIR) "" $(CROSS_TARGET)' \
-	  $(if $(CROSS_TARGET),,'$(DEBUG_BUILD) --bin haptic-precompile')
-	@HAPTIC_PRECOMPILER=$(if $(CROSS_TARGET),,$(DEBUG)-precompile) plugins/precompile.sh $(HAPTIC_PLUGINS_DIR) "" $(CROSS_TARGET)
+	  $(if $(CROSS_TARGET),,'$(PRECOMPILER_BUILD) --bin haptic-precompile')
+	@HAPTIC_PRECOMPILER=$(if $(CROSS_TARGET),,$(PRECOMPILER)) plugins/precompile.sh $(HAPTIC_PLUGINS_DIR) "" $(CROSS_TARGET)
 
 .PHONY: guests
 guests: toolchain ## Build the misbehaving plugins that the tests load

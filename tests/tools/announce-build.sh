@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Prints how long a make target usually takes, if the state of the build directory suggests that it will take long.
 #
-# usage: announce-build.sh run|release|dist|debug|test      with CARGO_TARGET_DIR set, as in the Makefile
+# usage: announce-build.sh quick|release|dist|debug|test      with CARGO_TARGET_DIR set, as in the Makefile
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 target=${CARGO_TARGET_DIR:?set CARGO_TARGET_DIR, or run this through make}
@@ -11,8 +11,8 @@ is_built() { [ -x "$target/$1/haptic" ]; }
 is_outdated() { [ -n "$(find Cargo.lock host -name tests -prune -o -type f -newer "$target/$1/haptic" -print -quit)" ]; }
 
 case ${1:-} in
-  run)
-    is_built debug || say "the first build takes about 30 minutes; later ones compile only what changed"
+  quick)
+    is_built quick || say "the first build takes about 20 minutes; later ones compile only what changed"
     ;;
   release)
     is_built release || say "the first release build takes about 20 minutes; later ones compile only what changed"
@@ -35,7 +35,7 @@ case ${1:-} in
     fi
     ;;
   *)
-    echo "usage: announce-build.sh run|release|dist|debug|test" >&2
+    echo "usage: announce-build.sh quick|release|dist|debug|test" >&2
     exit 2
     ;;
 esac
