@@ -133,7 +133,8 @@ fn check_sboms(work: &Path) -> Result<()> {
         // These are in the binary, a plugin and the request engine. Only tests use the last.
         assert_eq!(["wasmtime", "maxminddb", "mlua", "proptest"].map(count), [1, 1, 1, 0]);
         assert_eq!(count("haproxy"), pinned_haproxies()?.len());
-        assert_eq!(count("ca-certificates"), 1);
+        let has_public_cas = env::var_os("CA_BUNDLE").is_none_or(|path| path.is_empty());
+        assert_eq!(count("ca-certificates"), usize::from(has_public_cas));
         let mut packages = urls.iter().filter(|url| url.starts_with("pkg:deb/") && !url.contains("/ca-certificates@"));
         assert!(count("libc6") > 0 && packages.all(|url| url.contains(&format!("arch={debian}"))), "{urls:?}");
     }
