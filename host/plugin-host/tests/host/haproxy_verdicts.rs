@@ -142,6 +142,8 @@ impl VerdictCase {
         }
         let output = Command::new(haproxy)
             .args(["-c", "-f", "haproxy.cfg"])
+            // Some cases refer to variables that must be unset.
+            .env_clear()
             .current_dir(work_dir.path())
             .output()
             .unwrap_or_else(|error| panic!("running {}: {error}", haproxy.display()));
