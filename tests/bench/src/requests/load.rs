@@ -59,7 +59,8 @@ pub(super) async fn run(testbed: &Testbed, case: Case, requests: usize) -> Resul
     if let Some((name, _)) = case.kind.body() {
         h2load.arg("--data").arg(testbed.file(name));
     }
-    h2load.args(["--tls13-ciphers=TLS_AES_128_GCM_SHA256", "--connection-inactivity-timeout=10s"]);
+    // Each proxy would otherwise choose its own cipher and key exchange.
+    h2load.args(["--tls13-ciphers=TLS_AES_128_GCM_SHA256", "--groups=X25519", "--connection-inactivity-timeout=10s"]);
     h2load.args([format!("--requests={requests}"), format!("--connect-to={}", testbed.address(case))]);
     h2load.args(HEADERS.into_iter().chain(case.kind.header().as_deref()).flat_map(|header| ["--header", header]));
     h2load.arg("--log-file").arg(&log).arg(case.protocol.url(&case.kind.host(), PATH));
