@@ -58,7 +58,9 @@ pub async fn server_certificate(address: SocketAddr, identity: &Issued) -> Resul
 
 /// Returns a client configuration that accepts any server certificate and presents `identity`.
 pub fn client_config(identity: Option<&Issued>) -> Result<ClientConfig> {
-    let provider = Arc::new(ring::default_provider());
+    // A system's OpenSSL configuration can make HAProxy prefer P-384, which takes several times as much CPU time.
+    let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
+    let provider = Arc::new(CryptoProvider { kx_groups, ..ring::default_provider() });
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .context("choose TLS versions")?

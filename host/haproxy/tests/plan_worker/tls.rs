@@ -7,6 +7,7 @@ use haptic_model::{CrtListEntry, MinorVersion, Verdict};
 use rustls::{
     ClientConfig, ClientConnection, DigitallySignedStruct, Error, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    crypto::{CryptoProvider, ring},
     pki_types::{CertificateDer, ServerName, UnixTime},
 };
 
@@ -33,7 +34,9 @@ pub(crate) fn certificate(common_name: &str, names: &[&str]) -> String {
 
 /// Performs a TLS handshake for `name`. Returns `None` if the worker rejects the name.
 pub(crate) fn handshake(worker: &Worker, bind: &str, name: &str) -> Option<Handshake> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    // The cheapest key exchange, because a test makes thousands of handshakes.
+    let provider = CryptoProvider { kx_groups: vec![ring::kx_group::X25519], ..ring::default_provider() };
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider));
     let builder = builder.with_safe_default_protocol_versions().unwrap().dangerous();
     let mut config = builder.with_custom_certificate_verifier(Arc::new(AcceptAll)).with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];

@@ -4,10 +4,10 @@ use haptic_model::{Digest, traits::Contract};
 use haptic_plugin_host::{LoadErrorReason, PluginSettings, Purity, inspect};
 use serde_json::json;
 
-use crate::built::{guest, host, plugin, settings};
+use crate::built::{guest, host, plugin, settings, shared_host};
 
 fn load_error(bytes: &[u8], settings: &PluginSettings) -> LoadErrorReason {
-    host().load("p", bytes, None, settings).unwrap_err().reason
+    shared_host().load("p", bytes, None, settings).unwrap_err().reason
 }
 
 #[test]

@@ -6,10 +6,10 @@ use haptic_model::traits::{OutputValidators as _, TemplateFilters as _};
 use haptic_plugin_host::{InvalidPluginSet, LoadedPlugin, PluginSet, PluginUse, ValidatorScope};
 use serde_json::json;
 
-use crate::built::{NOW, files, guest, host, plugin, settings};
+use crate::built::{NOW, files, guest, plugin, settings, shared_host};
 
 fn named(name: &str, config: serde_json::Value) -> Arc<LoadedPlugin> {
-    host().load(name, &guest("fault"), None, &settings(config)).unwrap()
+    shared_host().load(name, &guest("fault"), None, &settings(config)).unwrap()
 }
 
 fn scope(files: &[&str], data_files: &[&str]) -> ValidatorScope {
@@ -87,7 +87,7 @@ fn rejects_invalid_sets() {
         set_error(vec![use_of(&fault, &[]), use_of(&other, &[])]),
         InvalidPluginSet::DuplicateFilter { .. }
     ));
-    let network = host().load("network", &plugin("network"), None, &settings(json!({}))).unwrap();
+    let network = shared_host().load("network", &plugin("network"), None, &settings(json!({}))).unwrap();
     let error = set_error(vec![use_of(&network, &[scope(&["**"], &[])])]);
     assert!(matches!(error, InvalidPluginSet::NoValidator { .. }), "{error}");
 }
