@@ -409,6 +409,51 @@ async fn file_is_read_only_after_the_writer_closes_it() {
     until(&mut d, &mut watcher, &["b", "c"]).await;
 }
 
+/// Lets the watcher receive notifications while the clock is paused, and asserts that it returns none.
+#[allow(clippy::disallowed_methods, reason = "the claim is that nothing happens, so there is no condition")]
+async fn assert_held(watcher: &mut Watcher) {
+    let deliveries = tokio::task::spawn_blocking(|| std::thread::sleep(Duration::from_millis(50)));
+    tokio::select! {
+        notified = watcher.next() => panic!("a scan of {notified:?} would see the replacement"),
+        _ = deliveries => {}
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn file_that_is_removed_and_written_again_keeps_its_objects() {
+    let like_git: fn(&Path) = |path| fs::remove_file(path).unwrap();
+    let like_vim: fn(&Path) = |path| fs::rename(path, path.with_extension("yaml~")).unwrap();
+    for remove in [like_git, like_vim] {
+        let mut d = Directory::new();
+        d.write("a.yaml", &object("a"));
+        let mut watcher = d.source.watch().unwrap();
+        d.source.scan();
+
+        remove(&d.path("a.yaml"));
+        assert_held(&mut watcher).await;
+        let mut file = fs::File::create(d.path("a.yaml")).unwrap();
+        assert_held(&mut watcher).await;
+        file.write_all(format!("{}---\n{}", object("a"), object("b")).as_bytes()).unwrap();
+        drop(file);
+        assert_eq!(changes(&d.source.rescan(&watcher.next().await.unwrap())), ["+b"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn later_change_does_not_overtake_a_removal() {
+    let mut d = Directory::new();
+    d.write("a.yaml", &object("a"));
+    d.write("b.yaml", &object("b"));
+    let mut watcher = d.source.watch().unwrap();
+    d.source.scan();
+
+    fs::remove_file(d.path("a.yaml")).unwrap();
+    d.write("b.yaml", &object("c"));
+    assert_held(&mut watcher).await;
+    let first = changes(&d.source.rescan(&watcher.next().await.unwrap()));
+    assert!(first.contains(&"-a".to_owned()), "{first:?}");
+}
+
 #[tokio::test]
 async fn open_file_is_not_read_through_relative_roots_files_or_links() {
     let up: PathBuf = std::env::current_dir().unwrap().iter().skip(1).map(|_| "..").collect();

@@ -12,7 +12,7 @@ use std::{
 
 use notify::{
     Event, EventKind, RecommendedWatcher, RecursiveMode, Watcher as _,
-    event::{AccessKind, AccessMode, CreateKind, ModifyKind},
+    event::{AccessKind, AccessMode, CreateKind, ModifyKind, RenameMode},
 };
 use thiserror::Error;
 use tokio::{
@@ -20,6 +20,8 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 use tracing::warn;
+
+use super::tree::is_manifest;
 
 /// The paths that may have changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +35,10 @@ pub enum Notified {
 /// A file system watcher. It stops when dropped.
 pub struct Watcher {
     events: mpsc::Receiver<Notification>,
+    /// The changes that `next` has not returned yet.
+    pending: Option<Notified>,
+    /// The paths that may be in the middle of a replacement, each with the end of its timeout.
+    incomplete: BTreeMap<PathBuf, Instant>,
     /// The scheduled rescans of new directories.
     rescans: BTreeMap<Instant, Notified>,
     /// Whether the channel overflowed and notifications were lost.
@@ -43,7 +49,7 @@ pub struct Watcher {
 /// A single notification from the watcher thread.
 struct Notification {
     notified: Notified,
-    new_directory: bool,
+    kind: EventKind,
 }
 
 #[derive(Debug, Error)]
@@ -61,6 +67,13 @@ const CAPACITY: usize = 256;
 /// produce no notification. The second rescan covers busy machines.
 const RESCAN_DELAYS: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
 
+/// The maximum wait for a removed file to return, or for a new one to be closed. Git and many editors remove a file
+/// before they write it again, and a scan in between would delete its objects. Other changes wait too, so that none
+/// overtakes a removal.
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_millis(100);
+
+const NEW_DIRECTORY: EventKind = EventKind::Create(CreateKind::Folder);
+
 // === impl Watcher ===
 
 impl Watcher {
@@ -69,9 +82,8 @@ impl Watcher {
         let overflowed = Arc::new(AtomicBool::new(false));
         let lost = Arc::clone(&overflowed);
         let deliver = move |event: notify::Result<Event>| {
-            let new_directory = event.as_ref().is_ok_and(|event| event.kind == EventKind::Create(CreateKind::Folder));
-            let Some(notified) = translate(event) else { return };
-            if let Err(mpsc::error::TrySendError::Full(_)) = sender.try_send(Notification { notified, new_directory }) {
+            let Some(notification) = translate(event) else { return };
+            if let Err(mpsc::error::TrySendError::Full(_)) = sender.try_send(notification) {
                 lost.store(true, Ordering::Release);
             }
         };
@@ -87,43 +99,70 @@ impl Watcher {
         for target in targets {
             inner.watch(target, RecursiveMode::NonRecursive).map_err(failed(target))?;
         }
-        Ok(Self { events, rescans: BTreeMap::new(), overflowed, _inner: inner })
+        let (pending, incomplete, rescans) = Default::default();
+        Ok(Self { events, pending, incomplete, rescans, overflowed, _inner: inner })
     }
 
     /// Waits for changes and returns all pending ones, or `None` if the watcher has stopped. Cancel safe.
     pub async fn next(&mut self) -> Option<Notified> {
-        let due = self.rescans.keys().next().copied();
-        let notification = tokio::select! {
-            notification = self.events.recv() => Some(notification?),
-            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => None,
-        };
-        let mut all = match notification {
-            Some(notification) => self.schedule_rescans(notification),
-            None => self.rescans.pop_first()?.1,
-        };
-        while let Ok(more) = self.events.try_recv() {
-            all = all.and(self.schedule_rescans(more));
-        }
-        if self.overflowed.swap(false, Ordering::Acquire) {
-            // The lost notifications may include new directories.
-            all = self.schedule_rescans(Notification { notified: Notified::Everything, new_directory: true });
-        }
-        Some(all)
-    }
-
-    fn schedule_rescans(&mut self, notification: Notification) -> Notified {
-        if notification.new_directory {
-            for delay in RESCAN_DELAYS {
-                let at = Instant::now() + delay;
-                let pending = self.rescans.remove(&at);
-                let all = pending.map_or_else(
-                    || notification.notified.clone(),
-                    |pending| pending.and(notification.notified.clone()),
-                );
-                self.rescans.insert(at, all);
+        loop {
+            while let Ok(notification) = self.events.try_recv() {
+                self.record(notification);
+            }
+            if self.overflowed.swap(false, Ordering::Acquire) {
+                // The lost notifications may include new directories.
+                self.record(Notification { notified: Notified::Everything, kind: NEW_DIRECTORY });
+            }
+            let now = Instant::now();
+            while let Some(rescan) = self.rescans.first_entry().filter(|rescan| *rescan.key() <= now) {
+                let notified = rescan.remove();
+                self.add_pending(notified);
+            }
+            let timeout = self.incomplete.values().min().copied();
+            if self.pending.is_some() && timeout.is_none_or(|timeout| timeout <= now) {
+                self.incomplete.clear();
+                return self.pending.take();
+            }
+            let due = timeout.or(self.rescans.keys().next().copied());
+            tokio::select! {
+                notification = self.events.recv() => self.record(notification?),
+                () = sleep_until(due.unwrap_or(now)), if due.is_some() => {}
             }
         }
-        notification.notified
+    }
+
+    fn record(&mut self, Notification { notified, kind }: Notification) {
+        let now = Instant::now();
+        match (kind, &notified) {
+            (NEW_DIRECTORY, _) => {
+                for delay in RESCAN_DELAYS {
+                    let earlier = self.rescans.remove(&(now + delay));
+                    self.rescans.insert(now + delay, earlier.into_iter().fold(notified.clone(), Notified::and));
+                }
+            }
+            (
+                EventKind::Create(_) | EventKind::Remove(_) | EventKind::Modify(ModifyKind::Name(RenameMode::From)),
+                Notified::Paths(paths),
+            ) => {
+                for path in paths {
+                    self.incomplete.entry(path.clone()).or_insert(now + REPLACEMENT_TIMEOUT);
+                }
+            }
+            (EventKind::Access(_) | EventKind::Modify(ModifyKind::Name(_)), Notified::Paths(paths)) => {
+                for path in paths {
+                    self.incomplete.remove(path);
+                }
+            }
+            _ => {}
+        }
+        self.add_pending(notified);
+    }
+
+    fn add_pending(&mut self, notified: Notified) {
+        self.pending = Some(match self.pending.take() {
+            Some(pending) => pending.and(notified),
+            None => notified,
+        });
     }
 }
 
@@ -143,23 +182,21 @@ impl Notified {
     }
 }
 
-fn translate(event: notify::Result<Event>) -> Option<Notified> {
-    let event = match event {
-        Ok(event) => event,
-        Err(error) => {
-            warn!(%error, "directory watch failed; rescanning all files");
-            return Some(Notified::Everything);
-        }
+fn translate(event: notify::Result<Event>) -> Option<Notification> {
+    let event = event.inspect_err(|error| warn!(%error, "directory watch failed; rescanning all files"));
+    let Some(Event { kind, paths, .. }) = event.ok().filter(|event| !event.need_rescan()) else {
+        return Some(Notification { notified: Notified::Everything, kind: EventKind::Other });
     };
-    if event.need_rescan() {
-        return Some(Notified::Everything);
-    }
-    match event.kind {
+    match kind {
         // Ignore read access, which scans cause themselves.
         EventKind::Access(access) if access != AccessKind::Close(AccessMode::Write) => None,
         // A write is in progress, so the file may be incomplete. Closing it produces another event.
         EventKind::Modify(ModifyKind::Data(_)) => None,
-        _ if event.paths.is_empty() => None,
-        _ => Some(Notified::Paths(event.paths.into_iter().collect())),
+        // Each of the two names has its own event. If the new one is that of a backup, the old one may return.
+        EventKind::Modify(ModifyKind::Name(RenameMode::Both)) if !paths.last().is_some_and(|to| is_manifest(to)) => {
+            None
+        }
+        _ if paths.is_empty() => None,
+        _ => Some(Notification { notified: Notified::Paths(paths.into_iter().collect()), kind }),
     }
 }
