@@ -7,6 +7,7 @@ use std::{
     fs,
     io::Write as _,
     os::unix::fs::{PermissionsExt as _, symlink},
+    task::Poll,
     time::Duration,
 };
 
@@ -409,14 +410,21 @@ async fn file_is_read_only_after_the_writer_closes_it() {
     until(&mut d, &mut watcher, &["b", "c"]).await;
 }
 
-/// Lets the watcher receive notifications while the clock is paused, and asserts that it returns none.
-#[allow(clippy::disallowed_methods, reason = "the claim is that nothing happens, so there is no condition")]
-async fn assert_held(watcher: &mut Watcher) {
-    let deliveries = tokio::task::spawn_blocking(|| std::thread::sleep(Duration::from_millis(50)));
-    tokio::select! {
-        notified = watcher.next() => panic!("a scan of {notified:?} would see the replacement"),
-        _ = deliveries => {}
-    }
+/// Makes a change, waits for its notification, and asserts that the watcher does not return it yet.
+async fn assert_held(watcher: &mut Watcher, change: impl FnOnce()) {
+    // A paused clock does not advance while a blocking task runs.
+    let (done, is_done) = std::sync::mpsc::channel::<()>();
+    let frozen = tokio::task::spawn_blocking(move || is_done.recv_timeout(Duration::from_secs(10)));
+    let (mut next, mut change) = (std::pin::pin!(watcher.next()), Some(change));
+    std::future::poll_fn(|context| {
+        assert_eq!(next.as_mut().poll(context), Poll::Pending, "a scan would see the replacement");
+        let Some(change) = change.take() else { return Poll::Ready(()) };
+        change();
+        Poll::Pending
+    })
+    .await;
+    done.send(()).unwrap();
+    frozen.await.unwrap().unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -429,10 +437,10 @@ async fn file_that_is_removed_and_written_again_keeps_its_objects() {
         let mut watcher = d.source.watch().unwrap();
         d.source.scan();
 
-        remove(&d.path("a.yaml"));
-        assert_held(&mut watcher).await;
-        let mut file = fs::File::create(d.path("a.yaml")).unwrap();
-        assert_held(&mut watcher).await;
+        assert_held(&mut watcher, || remove(&d.path("a.yaml"))).await;
+        let mut file = None;
+        assert_held(&mut watcher, || file = fs::File::create(d.path("a.yaml")).ok()).await;
+        let mut file = file.unwrap();
         file.write_all(format!("{}---\n{}", object("a"), object("b")).as_bytes()).unwrap();
         drop(file);
         assert_eq!(changes(&d.source.rescan(&watcher.next().await.unwrap())), ["+b"]);
@@ -447,9 +455,8 @@ async fn later_change_does_not_overtake_a_removal() {
     let mut watcher = d.source.watch().unwrap();
     d.source.scan();
 
-    fs::remove_file(d.path("a.yaml")).unwrap();
-    d.write("b.yaml", &object("c"));
-    assert_held(&mut watcher).await;
+    assert_held(&mut watcher, || fs::remove_file(d.path("a.yaml")).unwrap()).await;
+    assert_held(&mut watcher, || d.write("b.yaml", &object("c"))).await;
     let first = changes(&d.source.rescan(&watcher.next().await.unwrap()));
     assert!(first.contains(&"-a".to_owned()), "{first:?}");
 }
