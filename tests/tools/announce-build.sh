@@ -29,9 +29,9 @@ case ${1:-} in
     ;;
   test)
     if is_built debug; then
-      say "all tests take about 40 minutes; SUITES and FILTER select fewer"
+      say "all tests take about 35 minutes; SUITES and FILTER select fewer"
     else
-      say "the first run of all tests takes over an hour, with the tools and the build; later ones take about 40 minutes"
+      say "the first run of all tests takes over an hour, with the tools and the build; later ones take about 35 minutes"
     fi
     ;;
   *)
