@@ -461,6 +461,41 @@ async fn later_change_does_not_overtake_a_removal() {
     assert!(first.contains(&"-a".to_owned()), "{first:?}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn timeout_of_a_deletion_does_not_interrupt_a_replacement() {
+    let mut d = Directory::new();
+    d.write("a.yaml", &object("a"));
+    d.write("b.yaml", &object("b"));
+    let mut watcher = d.source.watch().unwrap();
+    d.source.scan();
+
+    for name in ["a.yaml", "b.yaml"] {
+        assert_held(&mut watcher, || fs::remove_file(d.path(name)).unwrap()).await;
+        tokio::time::advance(Duration::from_millis(90)).await;
+    }
+    assert!(tokio::time::timeout(Duration::ZERO, watcher.next()).await.is_err());
+    d.write("b.yaml", &object("b"));
+    assert_eq!(changes(&d.source.rescan(&watcher.next().await.unwrap())), ["-a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn overlapping_timeouts_delay_a_change_for_at_most_a_second() {
+    let mut d = Directory::new();
+    let names: Vec<_> = (0..20).map(|index| format!("file-{index}")).collect();
+    for name in &names {
+        d.write(&format!("{name}.yaml"), &object(name));
+    }
+    let mut watcher = d.source.watch().unwrap();
+    d.source.scan();
+
+    for name in &names {
+        assert_held(&mut watcher, || fs::remove_file(d.path(&format!("{name}.yaml"))).unwrap()).await;
+        tokio::time::advance(Duration::from_millis(50)).await;
+    }
+    let notified = tokio::time::timeout(Duration::ZERO, watcher.next()).await.unwrap();
+    assert!(d.source.rescan(&notified.unwrap()).objects.is_empty());
+}
+
 #[tokio::test]
 async fn open_file_is_not_read_through_relative_roots_files_or_links() {
     let up: PathBuf = std::env::current_dir().unwrap().iter().skip(1).map(|_| "..").collect();

@@ -37,6 +37,8 @@ pub struct Watcher {
     events: mpsc::Receiver<Notification>,
     /// The changes that `next` has not returned yet.
     pending: Option<Notified>,
+    /// The time of the first change in `pending`.
+    pending_since: Instant,
     /// The paths that may be in the middle of a replacement, each with the end of its timeout.
     incomplete: BTreeMap<PathBuf, Instant>,
     /// The scheduled rescans of new directories.
@@ -72,6 +74,9 @@ const RESCAN_DELAYS: [Duration; 2] = [Duration::from_millis(100), Duration::from
 /// overtakes a removal.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// The maximum delay of a change while replacements overlap.
+const MAX_DELAY: Duration = Duration::from_secs(1);
+
 const NEW_DIRECTORY: EventKind = EventKind::Create(CreateKind::Folder);
 
 // === impl Watcher ===
@@ -100,7 +105,7 @@ impl Watcher {
             inner.watch(target, RecursiveMode::NonRecursive).map_err(failed(target))?;
         }
         let (pending, incomplete, rescans) = Default::default();
-        Ok(Self { events, pending, incomplete, rescans, overflowed, _inner: inner })
+        Ok(Self { events, pending, pending_since: Instant::now(), incomplete, rescans, overflowed, _inner: inner })
     }
 
     /// Waits for changes and returns all pending ones, or `None` if the watcher has stopped. Cancel safe.
@@ -118,7 +123,7 @@ impl Watcher {
                 let notified = rescan.remove();
                 self.add_pending(notified);
             }
-            let timeout = self.incomplete.values().min().copied();
+            let timeout = self.incomplete.values().max().map(|last| *last.min(&(self.pending_since + MAX_DELAY)));
             if self.pending.is_some() && timeout.is_none_or(|timeout| timeout <= now) {
                 self.incomplete.clear();
                 return self.pending.take();
@@ -145,7 +150,7 @@ impl Watcher {
                 Notified::Paths(paths),
             ) => {
                 for path in paths {
-                    self.incomplete.entry(path.clone()).or_insert(now + REPLACEMENT_TIMEOUT);
+                    self.incomplete.insert(path.clone(), now + REPLACEMENT_TIMEOUT);
                 }
             }
             (EventKind::Access(_) | EventKind::Modify(ModifyKind::Name(_)), Notified::Paths(paths)) => {
@@ -161,7 +166,10 @@ impl Watcher {
     fn add_pending(&mut self, notified: Notified) {
         self.pending = Some(match self.pending.take() {
             Some(pending) => pending.and(notified),
-            None => notified,
+            None => {
+                self.pending_since = Instant::now();
+                notified
+            }
         });
     }
 }
