@@ -34,6 +34,7 @@ RELEASE_TOOLS = HELM=$(HELM) COSIGN=$(COSIGN) ORAS=$(ORAS)
 ARCHITECTURES ?= x86_64 aarch64
 
 HOST_ARCH := $(shell uname -m)
+OTHER_ARCH = $(filter-out $(HOST_ARCH),$(ARCHITECTURES))
 # The architecture of `make dist`, `make package` and `make images`.
 ARCH := $(HOST_ARCH)
 ifneq ($(ARCH),$(HOST_ARCH))
@@ -261,7 +262,9 @@ test-images: test-prerequisites test-images-prerequisites haproxies cluster-tool
 	rm -rf $(TEST_RELEASE) && mkdir -p $(TEST_RELEASE)
 	COSIGN_PASSWORD= $(COSIGN) generate-key-pair --output-key-prefix $(TEST_RELEASE)/cosign
 	COSIGN_PASSWORD= $(MAKE) release OUT=$(TEST_RELEASE) COSIGN_KEY=$(TEST_RELEASE)/cosign.key COSIGN_SIGNING_CONFIG=
-	HAPTIC_BIN=$(DEBUG) HAPTIC_TEST_RELEASE=$(TEST_RELEASE) tests/tools/run-tests.py --filter published:: e2e/charts
+	$(if $(OTHER_ARCH),,@echo "skipped: the test under qemu-user, because ARCHITECTURES is only $(HOST_ARCH)")
+	HAPTIC_BIN=$(DEBUG) HAPTIC_TEST_RELEASE=$(TEST_RELEASE) ARCHITECTURES="$(ARCHITECTURES)" tests/tools/run-tests.py \
+	  --filter published::$(if $(OTHER_ARCH),,the_pushed_release) e2e/charts
 
 HAPROXY_VERSION ?= 3.4
 .PHONY: conformance

@@ -117,14 +117,15 @@ fn check_signatures(work: &Path, registry: &str) -> Result<()> {
 
     fs::copy(release_directory()?.join("cosign.pub"), work.join("cosign.pub"))?;
     follow(artifacts)?;
-    fs::write(work.join(format!("haptic-{VERSION}-linux-aarch64.tar.gz")), "changed")?;
+    fs::write(work.join(format!("haptic-{VERSION}-linux-{}.tar.gz", env::consts::ARCH)), "changed")?;
     assert!(follow(files).is_err(), "a changed archive is verified");
     follow("Prepare the verification")?;
     follow(files)
 }
 
 fn check_sboms(work: &Path) -> Result<()> {
-    for (architecture, debian) in [("x86_64", "amd64"), ("aarch64", "arm64")] {
+    for architecture in architectures()?.split_whitespace() {
+        let debian = debian_architecture(architecture);
         let sbom = fs::read(work.join(format!("haptic-{VERSION}-linux-{architecture}.cdx.json")))?;
         let sbom: Value = serde_json::from_slice(&sbom)?;
         let urls: Vec<_> =
@@ -143,6 +144,15 @@ fn check_sboms(work: &Path) -> Result<()> {
 
 fn release_directory() -> Result<PathBuf> {
     env::var_os("HAPTIC_TEST_RELEASE").map(PathBuf::from).context("run this test through `make test-images`")
+}
+
+fn architectures() -> Result<String> {
+    env::var("ARCHITECTURES").context("run this test through `make test-images`")
+}
+
+/// Returns the name of an architecture in Debian and in OCI images.
+fn debian_architecture(architecture: &str) -> &'static str {
+    if architecture == "aarch64" { "arm64" } else { "amd64" }
 }
 
 fn pinned_haproxies() -> Result<Vec<String>> {
@@ -181,7 +191,8 @@ impl Podman {
             run(Command::new("skopeo").args(["inspect", "--raw", "--tls-verify=false", &format!("docker://{name}")]))?;
         let index: Value = serde_json::from_str(&index)?;
         let platforms = index["manifests"].as_array().into_iter().flatten().map(|it| &it["platform"]["architecture"]);
-        assert_eq!(platforms.collect::<Vec<_>>(), ["amd64", "arm64"], "{name}");
+        let expected: Vec<_> = architectures()?.split_whitespace().map(debian_architecture).collect();
+        assert_eq!(platforms.collect::<Vec<_>>(), expected, "{name}");
 
         self.run(&["pull", "--quiet", "--tls-verify=false", name])?;
         let inspected: Value = serde_json::from_str(&self.run(&["image", "inspect", name])?)?;
