@@ -108,6 +108,9 @@ async fn failure_keeps_the_last_deployment_and_the_next_leader_preserves_it() ->
     assert_eq!((&b["appliedPlan"], &b["lastError"]), (&json!(first.plan()), &json!("the agent does not respond")));
     assert!(b["deployedAt"].is_string() && b["lastErrorFirstSeenAt"].is_string(), "{b}");
     term.end().await?;
+    for cfg in fixture.published("haproxycfgs").await? {
+        assert_eq!(pod(&cfg, "b").as_ref(), Some(&b), "the older render's status is written first");
+    }
 
     // Pod b fails again, and that is the only report the new leader gets from it.
     let term = fixture.lead(&PODS);

@@ -160,7 +160,10 @@ impl PublishedCache {
         let latest = self.latest();
         let objects = CFG.objects(&self.api, &self.owner.namespace);
         let mut result = Ok(());
-        for (name, set) in &mut self.sets {
+        // The newest set comes last, so that a new leader never finds it updated before the others are superseded.
+        let mut sets: Vec<_> = self.sets.iter_mut().collect();
+        sets.sort_by_key(|(name, _)| Some(*name) == latest.as_ref());
+        for (name, set) in sets {
             let place = if Some(name) == latest.as_ref() { Recency::Newest } else { Recency::Older };
             let Some(status) = set.status(&entries, place, now) else { continue };
             let Some(patch) = StatusPatch::between(set.stored_status(), &status) else { continue };
@@ -193,9 +196,9 @@ impl PublishedCache {
         Ok(())
     }
 
-    /// Returns the current set: the one published last, or else the most recently created one.
+    /// Returns the set that this leader, or else a previous one, published last.
     fn latest(&self) -> Option<Arc<str>> {
-        let last = || self.sets.iter().max_by_key(|(_, set)| set.created).map(|(name, _)| name.clone());
+        let last = || self.sets.iter().max_by_key(|(_, set)| set.publication_order()).map(|(name, _)| name.clone());
         self.newest.clone().or_else(last)
     }
 

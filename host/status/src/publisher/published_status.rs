@@ -29,7 +29,7 @@ pub(super) struct PublishedSet {
     pub(super) plan: String,
     pub(super) files: BTreeSet<Key>,
     pub(super) withheld: Vec<WithheldFile>,
-    pub(super) created: Option<jiff::Timestamp>,
+    created: Option<jiff::Timestamp>,
     auxiliary: AuxiliaryFiles,
     generation: Option<i64>,
     /// The status as stored in the cluster.
@@ -93,6 +93,13 @@ impl PublishedSet {
     /// Returns whether any pod has applied or runs this plan.
     pub(super) fn is_reported(&self, entries: &[PodDeploymentStatus]) -> bool {
         entries.iter().any(|entry| self.is_used_by(entry))
+    }
+
+    /// Returns a key that sorts the set which a previous leader published last after the others. The creation time is
+    /// not enough: it has whole seconds, and a reverted change reuses an older object.
+    pub(super) fn publication_order(&self) -> (bool, Option<jiff::Timestamp>) {
+        let is_superseded = self.status.conditions.iter().any(|it| it.reason == Reason::Superseded.to_string());
+        (!is_superseded, self.created)
     }
 
     pub(super) fn stored_status(&self) -> &HAProxyCfgStatus {
@@ -215,7 +222,7 @@ pub(super) fn previous_pod_statuses<'a>(
     sets: impl Iterator<Item = &'a PublishedSet>,
 ) -> BTreeMap<String, PodDeploymentStatus> {
     let mut sets: Vec<_> = sets.collect();
-    sets.sort_by_key(|set| set.created);
+    sets.sort_by_key(|set| set.publication_order());
     let pods = sets.into_iter().flat_map(|set| &set.status.deployed_to_pods);
     pods.map(|pod| (pod.pod_name.clone(), pod.clone())).collect()
 }

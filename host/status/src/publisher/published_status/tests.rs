@@ -100,6 +100,22 @@ fn uses_the_most_recent_status_of_a_previous_leader() {
 }
 
 #[test]
+fn superseded_status_loses_whatever_its_creation_time() {
+    let stored = |plan: &str, recency, created: &str, consecutive_errors| {
+        let entries = [PodDeploymentStatus { consecutive_errors, ..entry("a", "old") }];
+        let status = set(plan).status(&entries, recency, Timestamp(0)).unwrap();
+        PublishedSet { created: Some(created.parse().unwrap()), status, ..set(plan) }
+    };
+    let newest = stored("new", Recency::Newest, "2026-01-01T00:00:01Z", 1);
+    for created in ["2026-01-01T00:00:00Z", "2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z"] {
+        let older = stored("old", Recency::Older, created, 0);
+        for sets in [[&newest, &older], [&older, &newest]] {
+            assert_eq!(previous_pod_statuses(sets.into_iter())["a"].consecutive_errors, 1, "{created}");
+        }
+    }
+}
+
+#[test]
 fn malformed_status_field_does_not_hide_the_referenced_files() {
     let set = PublishedSet::of(&json!({
         "metadata": { "name": "shop-cfg-1" },
