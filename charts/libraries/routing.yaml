@@ -26,7 +26,15 @@ spec:
 
         local module = assert(package.loadlib(MODULE, "luaopen_haptic_engine"))()
         assert(module.interface == 1, "the request engine belongs to another release of haptic")
-        local engine = module.start(SETTINGS)
+        -- The engine loads these maps. They are named here, because a scoped check has only the files that a text names.
+        --   {{ map_file("path-exact.map") }} {{ map_file("path-prefix-exact.map") }} {{ map_file("path-prefix.map") }}
+        --   {{ map_file("host-default.map") }} {{ map_file("path-regex.map") }} {{ map_file("path-regex-targets.map") }}
+        --   {{ map_file("decoded-hosts.map") }} {{ map_file("closed-namespaces.map") }} {{ map_file("closed-paths.map") }}
+        --   {{ map_file("listeners.map") }} {{ map_file("routes.map") }} {{ map_file("shared-domains.map") }}
+        --   {{ map_file("auth-endpoints.map") }} and, with `has_credentials`, maps/credentials.map
+        local has_started, engine = pcall(module.start, SETTINGS)
+        -- HAProxy prints only errors that are strings.
+        if not has_started then error(tostring(engine)) end
 
         local waits, mirrors_in_flight = { sleep = core.msleep }, {}
 
@@ -538,11 +546,6 @@ spec:
         {% endif %}
     global/90-routing:
       template: |
-        {# The engine loads these maps even if no rule and no route uses them. #}
-        {% for name in ["path-exact", "path-prefix-exact", "path-prefix", "host-default", "path-regex", "path-regex-targets", "decoded-hosts",
-            "closed-namespaces", "closed-paths", "listeners", "routes", "shared-domains", "auth-endpoints"] %}
-          {% do map_file(name ~ ".map") %}
-        {% endfor %}
         lua-load-per-thread general/request-engine.lua
         lua-load-per-thread general/route-deadlines.lua
         set-var proc.mirror_token uuid

@@ -245,7 +245,9 @@ impl RenderGate {
         }
         let checked = CheckedRender { render: render.clone(), results, duration: started.elapsed() };
         let (correlation, duration, rejected) = (render.correlation, checked.duration, checked.is_rejected());
-        tracing::debug!(%correlation, ?duration, rejected, "checked the scope of a change");
+        if !checked.results.is_empty() {
+            tracing::debug!(%correlation, ?duration, rejected, "checked the scope of a change");
+        }
         Some(checked)
     }
 

@@ -34,6 +34,8 @@ async fn rendered_directory_loads_in_a_bare_haproxy() -> Result<()> {
         directory.run(&format!("haptic render {} --out out && cd out && haproxy -c -f haproxy.cfg", paths(&shop)))?;
     assert_eq!(output.code, 0, "{}", output.err);
     assert!(directory.read("out/haproxy.cfg").contains(SCRIPT));
+    let output = directory.run("cd out && rm maps/routes.map && haproxy -c -f haproxy.cfg")?;
+    assert!(output.code != 0 && output.err.contains("<maps/routes.map>"), "{}", output.err);
     Ok(())
 }
 

@@ -1,7 +1,9 @@
-//! Restarts and rejections in an installation so large that the render gate pauses between its full checks.
+//! Scoped checks, restarts and rejections in an installation so large that the render gate pauses between its full checks.
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{CONFIG, Certificate, HaproxyBuild, Haptic, Shop, eventually, get, ingress, is_alive, on_haproxy};
+use haptic_e2e::{
+    CONFIG, Certificate, HaproxyBuild, Haptic, RunOptions, Shop, eventually, get, ingress, is_alive, on_haproxy,
+};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -118,6 +120,34 @@ async fn kill_worker(shop: &Shop, haptic: &Haptic) -> Result<()> {
     stay_restricted_until(shop, "a new worker", || !is_alive(worker)).await;
     Ok(())
 }
+
+/// If a scope lacks a file that the libraries load, every change falls back to a full check.
+async fn scoped_check(haproxy: HaproxyBuild) -> Result<()> {
+    for libraries in [&[][..], &["ingress-nginx", "haproxytech", "haproxy-ingress", "gateway", "tcp"]] {
+        let shop = Shop::open().await?;
+        shop.add_libraries(libraries)?;
+        add_tls_routes(&shop)?;
+        let environment = vec![("HAPTIC_LOG", "info,haptic_stages::render_gate=debug".to_owned())];
+        let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { environment, ..RunOptions::default() })?;
+        haptic.wait_until_served(&shop).await;
+        // A change that comes after the pause gets a full check, and starts the next pause.
+        let mut number = 0;
+        eventually("a scoped check that passes", async || {
+            number += 1;
+            let plan = haptic.wait_until_deployed(None).await;
+            shop.apply("routes", &[routes(&[&format!("host-{number}.test")], &[])]).expect("the manifest is written");
+            haptic.wait_until_deployed(Some(&plan)).await;
+            haptic.lines_with(0, &["checked the scope of a change", r#""rejected":false"#]).pop()
+        })
+        .await;
+    }
+    Ok(())
+}
+
+on_haproxy!(scoped_check:
+    bundled_libraries_pass_a_scoped_check_on_3_0 = "3.0",
+    bundled_libraries_pass_a_scoped_check_on_3_4 = "3.4",
+);
 
 async fn restart(haproxy: HaproxyBuild) -> Result<()> {
     let (shop, mut haptic) = serve(&haproxy).await?;
