@@ -13,7 +13,7 @@ async fn cargo_install_gives_a_complete_program() -> Result<()> {
     let commit = succeed(Command::new("git").args(["rev-parse", "HEAD"]).current_dir(repository()))?;
     let url = format!("file://{}", repository().display());
     let mut cargo = Command::new("cargo");
-    cargo.args(["install", "--locked", "--debug", "--git", &url, "--rev", commit.trim(), "haptic", "--root"]);
+    cargo.args(["install", "--locked", "--profile=quick", "--git", &url, "--rev", commit.trim(), "haptic", "--root"]);
     cargo.arg(root.path()).arg("--target-dir").arg(cache().join("install-target")).current_dir(root.path());
     succeed(outside_the_checkout(&mut cargo))?;
 
