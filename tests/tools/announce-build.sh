@@ -19,7 +19,7 @@ case ${1:-} in
     ;;
   dist)
     if ! is_built dist; then
-      say "the first dist build takes about 25 minutes for haptic's own crates, plus the time for their dependencies"
+      say "the first dist build takes about 50 minutes"
     elif is_outdated dist; then
       say "a dist build takes up to about 25 minutes"
     fi
