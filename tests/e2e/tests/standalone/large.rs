@@ -1,8 +1,10 @@
 //! Scoped checks, restarts and rejections in an installation so large that the render gate pauses between its full checks.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
-    CONFIG, Certificate, HaproxyBuild, Haptic, RunOptions, Shop, eventually, get, ingress, is_alive, on_haproxy,
+    CONFIG, Certificate, HaproxyBuild, Haptic, RunOptions, Shop, eventually, get, ingress, is_alive, on_haproxy, within,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -128,8 +130,8 @@ async fn scoped_check(haproxy: HaproxyBuild) -> Result<()> {
         shop.add_libraries(libraries)?;
         add_tls_routes(&shop)?;
         let environment = vec![("HAPTIC_LOG", "info,haptic_stages::render_gate=debug".to_owned())];
-        let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { environment, ..RunOptions::default() })?;
-        haptic.wait_until_served(&shop).await;
+        let haptic = Haptic::start(&shop, &haproxy, RunOptions { environment, ..RunOptions::default() })?;
+        within(Duration::from_mins(1), "the first deployment", async || haptic.deployed_plan()).await;
         // A change that comes after the pause gets a full check, and starts the next pause.
         let mut number = 0;
         eventually("a scoped check that passes", async || {
