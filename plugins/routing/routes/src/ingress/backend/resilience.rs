@@ -10,6 +10,8 @@ use crate::options::{Options, is_on, positive};
 
 const HOUR: u64 = 3_600_000;
 const DEFAULT_EJECTION_TIME: u64 = 30_000;
+/// Applies to a backend without health checks of its own. An ejection can last one interval longer than its time.
+const INTERVALS_PER_EJECTION: u64 = 10;
 /// HAProxy's defaults for `inter` and `rise`.
 const DEFAULT_HEALTH_CHECK_INTERVAL: u64 = 2000;
 const DEFAULT_HEALTH_CHECK_RISE: u64 = 2;
@@ -57,20 +59,22 @@ pub(super) fn add_keywords(options: &Options, keywords: &mut Value) {
     keywords["observe"] = "layer7".into();
     keywords["error_limit"] = errors.into();
     keywords["on_error"] = "mark-down".into();
-    // Only health checks end an ejection.
-    if keywords["check"] == true {
-        // The first of them may follow at once.
-        let health_checks =
-            time.div_ceil(positive(options.check_interval).unwrap_or(DEFAULT_HEALTH_CHECK_INTERVAL)) + 1;
-        keywords["rise"] = health_checks.max(options.check_rise.unwrap_or(DEFAULT_HEALTH_CHECK_RISE)).into();
+    let (interval, min_rise) = if keywords["check"] == true {
+        let interval = positive(options.check_interval).unwrap_or(DEFAULT_HEALTH_CHECK_INTERVAL);
+        (interval, options.check_rise.unwrap_or(DEFAULT_HEALTH_CHECK_RISE))
     } else {
         // A passed health check resets the count of errors, so a server that is up gets almost none. With `fastinter`,
         // an ejection reschedules the next one.
+        let interval = time.div_ceil(INTERVALS_PER_EJECTION).max(1);
         keywords["check"] = true.into();
-        for (keyword, value) in [("inter", 24 * HOUR), ("downinter", time), ("fastinter", time), ("rise", 1)] {
+        for (keyword, value) in [("inter", 24 * HOUR), ("downinter", interval), ("fastinter", interval)] {
             keywords[keyword] = value.into();
         }
-    }
+        (interval, 1)
+    };
+    // Only health checks end an ejection, and the first may follow at once: it may be due, or a busy HAProxy may move
+    // it to another thread, which clears its timer.
+    keywords["rise"] = (time.div_ceil(interval) + 1).max(min_rise).into();
 }
 
 #[cfg(test)]
@@ -83,6 +87,17 @@ mod tests {
         let mut keywords = json!({ "check": true, "inter": 7000 });
         add_keywords(&options, &mut keywords);
         assert_eq!((&keywords["inter"], &keywords["rise"]), (&json!(7000), &json!(6)));
+    }
+
+    #[test]
+    fn an_ejection_lasts_its_time_if_the_first_health_check_follows_at_once() {
+        for (time, interval) in [(1000, 100), (1001, 101), (HOUR, 360_000)] {
+            let options = Options { outlier_errors: Some(5), outlier_ejection_time: Some(time), ..Options::default() };
+            let mut keywords = json!({});
+            add_keywords(&options, &mut keywords);
+            let actual = ["downinter", "fastinter", "rise"].map(|keyword| keywords[keyword].as_u64());
+            assert_eq!(actual, [interval, interval, 11].map(Some), "{time} ms");
+        }
     }
 
     #[test]
