@@ -1,6 +1,12 @@
 //! Builds in another directory, as a user would. These tests take minutes, so only `make test-install` runs them.
 
-use std::{env, fs, os::unix::fs::symlink, path::PathBuf, process::Command};
+use std::{
+    env, fs,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+    process::Command,
+    time::SystemTime,
+};
 
 use anyhow::Result;
 
@@ -12,18 +18,36 @@ async fn cargo_install_gives_a_complete_program() -> Result<()> {
     let root = tempfile::tempdir()?;
     let commit = succeed(Command::new("git").args(["rev-parse", "HEAD"]).current_dir(repository()))?;
     let url = format!("file://{}", repository().display());
+    let target = cache().join("install-target");
+    invalidate_own_crates(&target)?;
+    let started = SystemTime::now();
     let mut cargo = Command::new("cargo");
     cargo.args(["install", "--locked", "--profile=quick", "--git", &url, "--rev", commit.trim(), "haptic", "--root"]);
-    cargo.arg(root.path()).arg("--target-dir").arg(cache().join("install-target")).current_dir(root.path());
+    cargo.arg(root.path()).arg("--target-dir").arg(&target).current_dir(root.path());
     succeed(outside_the_checkout(&mut cargo))?;
 
     let haptic = root.path().join("bin/haptic");
+    assert!(haptic.metadata()?.modified()? > started, "cargo reused an earlier binary");
     let program = fs::read(&haptic)?;
     for (name, module) in built_plugins()? {
         let is_embedded = program.windows(module.len()).any(|window| window[1..4] == *b"asm" && window == module);
         assert!(is_embedded, "the binary has a different {name} than `make plugins` built");
     }
     take_first_steps(&haptic).await
+}
+
+/// Cargo assumes that its git checkouts never change, so it would reuse the crates of another commit. This also applies
+/// to the nested builds of the plugins.
+fn invalidate_own_crates(target: &Path) -> Result<()> {
+    fs::create_dir_all(target)?;
+    let read = |file| fs::read_to_string(repository().join(file));
+    let locks = read("Cargo.lock")? + &read("plugins/Cargo.lock")?;
+    let own = locks.split("[[package]]").filter(|package| !package.contains("\nsource = "));
+    for name in own.filter_map(|package| package.split('"').nth(1)) {
+        let pattern = format!("*/.fingerprint/{name}-*");
+        succeed(Command::new("find").arg(target).args(["-path", &pattern, "-delete"]))?;
+    }
+    Ok(())
 }
 
 #[test]
