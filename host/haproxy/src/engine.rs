@@ -51,7 +51,7 @@ impl EngineModule {
     pub fn write_to(&self, directory: &Path) -> io::Result<PathBuf> {
         let path = directory.join(FILE_NAME);
         if !fs::read(&path).is_ok_and(|current| current == self.content) {
-            AtomicFile::new(&path).single_writer().write(self.content)?;
+            AtomicFile::new(&path).write(self.content)?;
         }
         Ok(path)
     }

@@ -7,10 +7,10 @@
 //! The MAC is keyed BLAKE3, because HMAC-SHA256 would account for a third of the load time.
 
 use std::{
-    fs::{self, DirBuilder, File, OpenOptions, Permissions},
+    fs::{self, DirBuilder, File},
     hash::{DefaultHasher, Hash as _, Hasher as _},
-    io::{self, Read as _, Write as _},
-    os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _},
+    io::{self, Read as _},
+    os::unix::fs::{DirBuilderExt as _, MetadataExt as _},
     path::{Path, PathBuf},
 };
 
@@ -132,12 +132,13 @@ impl Cache {
         for entry in fs::read_dir(&self.dir)? {
             let entry = entry?;
             if entry.file_name().to_string_lossy().ends_with(IMAGE_SUFFIX) {
-                images.push((entry.metadata()?.modified()?, entry.path()));
+                let modified = unless_removed(entry.metadata().and_then(|metadata| metadata.modified()))?;
+                images.extend(modified.map(|modified| (modified, entry.path())));
             }
         }
         images.sort();
         for (_, path) in images.iter().rev().skip(MAX_IMAGES) {
-            fs::remove_file(path)?;
+            unless_removed(fs::remove_file(path))?;
         }
         Ok(())
     }
@@ -150,8 +151,7 @@ impl Cache {
     }
 }
 
-/// Reads the key, creating it on first use. Concurrent processes agree on one key, because `hard_link` fails if the
-/// name exists.
+/// Reads the key, creating it on first use. Concurrent threads and processes agree on one key.
 fn key(dir: &Path) -> Result<[u8; KEY_BYTES], CacheError> {
     let path = dir.join(KEY_FILE);
     let io = |action| {
@@ -159,34 +159,23 @@ fn key(dir: &Path) -> Result<[u8; KEY_BYTES], CacheError> {
         move |source| CacheError::Io { action, path, source }
     };
     if !path.try_exists().map_err(io("checking for the key"))? {
-        let staged = dir.join(format!("{KEY_FILE}.{}.staged", std::process::id()));
         let mut key = [0; KEY_BYTES];
         File::open("/dev/urandom")
             .and_then(|mut random| random.read_exact(&mut key))
             .map_err(io("generating the key"))?;
-        create_private(&staged).and_then(|mut file| file.write_all(&key)).map_err(io("writing the key"))?;
-        let linked = fs::hard_link(&staged, &path);
-        fs::remove_file(&staged).map_err(io("writing the key"))?;
-        match linked {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(io("writing the key")(error)),
-            _ => {}
-        }
+        AtomicFile::new(&path).owner_only().write_if_absent(&key).map_err(io("writing the key"))?;
     }
     check_private(&path, "600")?;
     let bytes = fs::read(&path).map_err(io("reading the key"))?;
     bytes.try_into().map_err(|_| CacheError::Key { path: path.clone() })
 }
 
-/// Creates an owner-only file, replacing any existing one.
-fn create_private(path: &Path) -> io::Result<File> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
+/// Ignores the error for a file that another process has evicted.
+fn unless_removed<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
     }
-    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    // The umask may have cleared some bits.
-    file.set_permissions(Permissions::from_mode(0o600))?;
-    Ok(file)
 }
 
 /// Checks that only the current user can access `path`.
@@ -212,6 +201,30 @@ impl std::fmt::Display for CacheMiss {
             Self::Io(error) => write!(f, "the image cannot be read: {error}"),
             Self::Mac => f.write_str("the image was not written by this host, or has been modified"),
             Self::Runtime(error) => write!(f, "the runtime rejected the image: {}", error.root_cause()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "tests")]
+
+    use std::{sync::Barrier, thread};
+
+    use super::*;
+
+    #[test]
+    fn threads_that_open_an_empty_cache_agree_on_one_key() {
+        const THREADS: usize = 8;
+        for _ in 0..100 {
+            let (directory, start) = (tempfile::tempdir().unwrap(), Barrier::new(THREADS));
+            let open = || {
+                start.wait();
+                key(directory.path()).unwrap()
+            };
+            let keys = thread::scope(|scope| [(); THREADS].map(|()| scope.spawn(open)).map(|it| it.join().unwrap()));
+            assert_eq!(keys, [keys[0]; THREADS]);
+            assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
         }
     }
 }

@@ -2,10 +2,10 @@
 
 use std::{
     fs::{self, OpenOptions, Permissions},
+    hash::{BuildHasher as _, RandomState},
     io::{self, BufWriter, Write},
     os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
     path::PathBuf,
-    sync::atomic::{AtomicU64, Ordering},
 };
 
 const OWNER_ONLY: u32 = 0o600;
@@ -25,9 +25,9 @@ pub struct AtomicFile {
 impl AtomicFile {
     /// Prepares to replace `path`. The temporary name is unique, so several writers can share the directory.
     pub fn new(path: impl Into<PathBuf>) -> Self {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
-        let (path, number) = (path.into(), NEXT.fetch_add(1, Ordering::Relaxed));
-        let temporary = path.with_file_name(format!(".{}.{number}.new", std::process::id()));
+        let path = path.into();
+        // A process ID would not be unique: containers that share a volume have the same one.
+        let temporary = path.with_file_name(format!(".{:016x}.new", RandomState::new().hash_one(())));
         Self { path, temporary, mode: 0o666, ignore_umask: false }
     }
 
@@ -49,6 +49,18 @@ impl AtomicFile {
 
     pub fn write(self, content: &[u8]) -> io::Result<()> {
         self.write_with(|file| file.write_all(content))
+    }
+
+    /// Creates the file unless it exists. Of several concurrent writers, the first one wins.
+    pub fn write_if_absent(self, content: &[u8]) -> io::Result<()> {
+        let result = self.stage(|file| file.write_all(content)).and_then(|()| {
+            match fs::hard_link(&self.temporary, &self.path) {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+                linked => linked,
+            }
+        });
+        let _ = fs::remove_file(&self.temporary);
+        result
     }
 
     /// Writes on a blocking thread.
