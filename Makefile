@@ -8,15 +8,18 @@ MAKEFLAGS += --no-builtin-rules --no-print-directory
 .NOTPARALLEL:
 
 HAPTIC_CACHE ?= $(HOME)/.cache/haptic
-CARGO_TARGET_DIR ?= $(HAPTIC_CACHE)/target
+# Make links `target` to the cache, unless Cargo has created that directory. Either way, both use one build.
+CARGO_TARGET_DIR ?= $(or $(realpath target),$(HAPTIC_CACHE)/target)
 CARGO ?= cargo
 
 # The plugins that the binary embeds, and the modules and tools that the tests use.
-HAPTIC_PLUGINS_DIR ?= $(HAPTIC_CACHE)/plugins
-HAPTIC_GUESTS_DIR ?= $(HAPTIC_CACHE)/guests
+PLUGINS := $(CARGO_TARGET_DIR)/builtin
+GUESTS := $(CARGO_TARGET_DIR)/guests
 HAPTIC_HAPROXY_DIR ?= $(HAPTIC_CACHE)/haproxy/bin
 HAPTIC_REGISTRY_TOOLS_DIR ?= $(HAPTIC_CACHE)/go/bin
-export HAPTIC_CACHE CARGO_TARGET_DIR HAPTIC_PLUGINS_DIR HAPTIC_GUESTS_DIR HAPTIC_HAPROXY_DIR HAPTIC_REGISTRY_TOOLS_DIR
+export HAPTIC_CACHE CARGO_TARGET_DIR HAPTIC_HAPROXY_DIR HAPTIC_REGISTRY_TOOLS_DIR
+# The tests get an empty XDG_CACHE_HOME, but need not compile Go's standard library again.
+export GOCACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/go-build
 ifndef HAPTIC_SEED
 HAPTIC_SEED := $(if $(filter test-long,$(MAKECMDGOALS)),$(shell echo $$((RANDOM * 32768 + RANDOM + 1))),1)
 endif
@@ -42,7 +45,7 @@ $(if $(filter x86_64 aarch64,$(ARCH)),,$(error ARCH must be x86_64 or aarch64, n
 $(if $(filter-out dist package images image-haproxies push,$(MAKECMDGOALS)),\
   $(error ARCH applies only to dist, package and images; `make release` takes ARCHITECTURES))
 CROSS_TARGET := $(ARCH)-unknown-linux-gnu
-override HAPTIC_PLUGINS_DIR := $(HAPTIC_PLUGINS_DIR)-$(ARCH)
+PLUGINS := $(PLUGINS)-$(ARCH)
 export CARGO_TARGET_$(shell tr a-z- A-Z_ <<<$(CROSS_TARGET))_LINKER ?= $(ARCH)-linux-gnu-gcc
 endif
 
@@ -56,18 +59,15 @@ PACKAGED := $(or $(BINARY),$(DIST))
 PACKAGED_BUILD := $(if $(BINARY),,dist)
 # Keeps the builder's paths out of the binary.
 REMAPS = $(or $(CARGO_HOME),$(HOME)/.cargo)=/cargo $(CURDIR)=/haptic $(CARGO_TARGET_DIR)=/target $(shell rustc --print sysroot)=/rust
-DIST_BUILD = RUSTFLAGS="$(RUSTFLAGS) $(REMAPS:%=--remap-path-prefix=%)" CFLAGS="$(CFLAGS) $(REMAPS:%=-ffile-prefix-map=%)" \
-  $(CARGO) build --locked --profile dist $(CROSS_TARGET:%=--target %)
-BENCH := HAPTIC_BIN=$(DIST) TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)/traefik) $(CARGO_TARGET_DIR)/dist/haptic-bench
+DIST_VARIABLES = RUSTFLAGS="$(RUSTFLAGS) $(REMAPS:%=--remap-path-prefix=%)" CFLAGS="$(CFLAGS) $(REMAPS:%=-ffile-prefix-map=%)" \
+  HAPTIC_PLUGINS_DIR=$(PLUGINS)
+DIST_BUILD = $(DIST_VARIABLES) $(CARGO) build --locked --profile dist $(CROSS_TARGET:%=--target %)
+BENCH := HAPTIC_BIN=$(DIST) HAPTIC_PLUGINS_DIR=$(PLUGINS) HAPTIC_GUESTS_DIR=$(GUESTS) \
+  TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)/traefik) $(CARGO_TARGET_DIR)/dist/haptic-bench
 BASELINE := $(HAPTIC_CACHE)/previous-release-optimised
 NEEDS_BASELINE = $(filter targets %-baseline,$(or $(filter-out --%,$(ARGS)),targets))
 DEBUG := $(CARGO_TARGET_DIR)/debug/haptic
-QUICK := $(CARGO_TARGET_DIR)/quick/haptic
-QUICK_BUILD = $(CARGO) build --profile quick -p haptic -p haptic-wasm-engine
-# The compiler for the built-in plugins shares Wasmtime with the binary of the tests, or with that of `make run`. With
-# --examples, Cargo resolves the features of the dev-dependencies, so the tests reuse what this command has built.
-PRECOMPILER = $(DEBUG)-precompile
-PRECOMPILER_BUILD = CARGO_INCREMENTAL=0 $(CARGO) build --workspace --examples
+RECORD_SOURCES := tests/tools/share-target.sh record $(CARGO_TARGET_DIR)
 TOOLS_ROOT := $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 HAPTIC_CLUSTER := $(HAPTIC_REGISTRY_TOOLS_DIR)/haptic-cluster
 CARGO_DENY_ROOT := $(HAPTIC_CACHE)/cargo-deny
@@ -78,9 +78,9 @@ SIDE_WORKSPACES := $(patsubst %/Cargo.toml,%,$(wildcard plugins/Cargo.toml sdk/C
 # Runs quoted commands at the same time, and fails if one does.
 CONCURRENTLY := bash -c 'printf "%s\0" "$$@" | xargs -0 -n 1 -P 0 bash -c' --
 
-EVERYDAY := run build check test test-libraries lint fmt generate cluster cluster-down site clean
+EVERYDAY := run build test test-libraries test-proxy test-cluster test-tools lint fmt generate cluster cluster-down site clean
 
-include tests/tools/install/tools.mk
+include tests/tools/install/tools.mk tests/tools/tests.mk
 
 .PHONY: help
 help: ## List the targets
@@ -88,9 +88,8 @@ help: ## List the targets
 	  echo "Everyday targets:"; for target in $(EVERYDAY); do list $$target; done; \
 	  printf '\nOther targets:\n'; list '[a-z0-9-]+' | grep -vE "^  make ($$(tr ' ' '|' <<<'$(EVERYDAY)')) "
 
-.PHONY: check-prerequisites test-prerequisites images-prerequisites test-images-prerequisites
-check-prerequisites test-prerequisites images-prerequisites test-images-prerequisites:
-	@tests/tools/prerequisites.sh $(@:-prerequisites=)
+%-prerequisites:
+	@tests/tools/prerequisites.sh $*
 
 .PHONY: toolchain
 toolchain:
@@ -98,29 +97,26 @@ toolchain:
 	@# Installs the version and the Wasm targets of rust-toolchain.toml. Needs no network if they are present.
 	@if command -v rustup >/dev/null; then rustup toolchain install >/dev/null 2>&1 || rustup toolchain install; fi
 	$(if $(CROSS_TARGET),@tests/tools/prerequisites.sh cross && rustup --quiet target add $(CROSS_TARGET))
-	@# Cargo compares modification times, so it would reuse what another checkout has built from its own sources.
-	@if [ "$$(cat $(CARGO_TARGET_DIR)/checkout 2>/dev/null)" != "$(CURDIR)" ]; then \
-	  find host plugins sdk tests -name target -prune -o -name '*.rs' -exec touch {} +; \
-	  mkdir -p $(CARGO_TARGET_DIR); echo "$(CURDIR)" >$(CARGO_TARGET_DIR)/checkout; fi
+	@tests/tools/share-target.sh claim $(CARGO_TARGET_DIR)
 
-.PHONY: announce-quick announce-release announce-dist announce-debug announce-test
-announce-quick announce-release announce-dist announce-debug announce-test:
+.PHONY: announce-release announce-dist announce-debug announce-test
+announce-release announce-dist announce-debug announce-test:
 	@tests/tools/announce-build.sh $(@:announce-%=%)
 
 .PHONY: run
-run: toolchain announce-quick ## Serve the example shop through a real HAProxy on http://shop.localhost:8080
-	@$(CONCURRENTLY) 'tests/tools/find-haproxy.sh >/dev/null' \
-	  '$(MAKE) plugins PRECOMPILER=$(QUICK)-precompile PRECOMPILER_BUILD="$(QUICK_BUILD)"'
-	$(QUICK_BUILD) --bin haptic
-	@tests/tools/run-shop.sh $(QUICK)
+run: toolchain announce-debug ## Serve the example shop through a real HAProxy on http://shop.localhost:8080
+	@$(CONCURRENTLY) 'tests/tools/find-haproxy.sh >/dev/null' '$(MAKE) build-debug'
+	@tests/tools/run-shop.sh $(DEBUG)
 
 .PHONY: build
-build: toolchain announce-release plugins ## Build the release binary with the built-in plugins
+build: toolchain announce-release ## Build the release binary with the built-in plugins
+	plugins/build-all.sh $(PLUGINS) --profile release
 	$(CARGO) build --release -p haptic
+	@$(RECORD_SOURCES)
 	@echo "built $(RELEASE)"
 
 .PHONY: dist
-dist: toolchain announce-dist plugins ## Build the binary for the archive and the images
+dist: dist-plugins ## Build the binary for the archive and the images
 	$(DIST_BUILD) -p haptic
 	@echo "built $(DIST)"
 
@@ -167,21 +163,20 @@ version: ## Set VERSION in the crates, lock files and charts, and regenerate the
 	$(MAKE) generate-charts
 
 .PHONY: build-bench
-build-bench: toolchain announce-dist plugins
+build-bench: dist-plugins
 	$(DIST_BUILD) -p haptic -p haptic-bench
 
-# Each of the three builds ends with a long step that uses one core.
 .PHONY: plugins
 plugins: toolchain ## Build the built-in plugins and the request engine's module
-	@echo "building the built-in plugins in $(HAPTIC_PLUGINS_DIR)"
-	@$(CONCURRENTLY) 'plugins/build.sh $(HAPTIC_PLUGINS_DIR)' 'plugins/build-module.sh $(HAPTIC_PLUGINS_DIR) "" $(CROSS_TARGET)' \
-	  $(if $(CROSS_TARGET),,'$(PRECOMPILER_BUILD) --bin haptic-precompile')
-	@HAPTIC_PRECOMPILER=$(if $(CROSS_TARGET),,$(PRECOMPILER)) plugins/precompile.sh $(HAPTIC_PLUGINS_DIR) "" $(CROSS_TARGET)
+	@plugins/build-all.sh $(PLUGINS)
+
+.PHONY: dist-plugins
+dist-plugins: toolchain announce-dist
+	@$(DIST_VARIABLES) plugins/build-all.sh $(PLUGINS) --profile dist $(CROSS_TARGET:%=--target %)
 
 .PHONY: guests
 guests: toolchain ## Build the misbehaving plugins that the tests load
-	@echo "building the test plugins in $(HAPTIC_GUESTS_DIR)"
-	tests/guests/build.sh $(HAPTIC_GUESTS_DIR)
+	@tests/guests/build.sh $(GUESTS)
 
 .PHONY: cluster
 cluster: announce-debug haproxies cluster-tools build-debug ## Start a local Kubernetes cluster
@@ -200,100 +195,16 @@ authors-tools: build-debug ## Install the toolchains for Python and JavaScript p
 	$(DEBUG) plugin toolchain
 
 .PHONY: build-debug
-build-debug: plugins guests
-	$(CARGO) build --workspace --all-targets
-
-.PHONY: test-tools
-test-tools: test-prerequisites toolchain haproxies browser registry-tools oauth2-proxy oidc-provider cluster-tools helm-tools promtool conformance-tools
-
-.PHONY: check
-check: check-prerequisites haproxies lint build-debug check-generated test-side ## Run the lints and the tests that need no root, Go, plugin toolchains or browser
-	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --local $(FILTER:%=--filter %) $(SUITES)
-
-.PHONY: test
-test: test-prerequisites $(if $(SUITES)$(FILTER),announce-debug,announce-test) test-tools build-debug authors-tools test-side ## Run every test (needs root); SUITES=e2e/cluster selects suites
-	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py $(FILTER:%=--filter %) $(SUITES)
-
-.PHONY: test-libraries
-test-libraries: check-prerequisites haproxies libraries ## Run the request cases with the existing binaries
-	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --no-build --filter annotations::cases_pass_on_3_4 e2e/standalone
-
-.PHONY: test-long
-test-long: ## Like test, but on every HAProxy version and at full length; then the soak, cluster, recipe, application, login and upgrade tests
-	@echo "the seed of this run is HAPTIC_SEED=$(HAPTIC_SEED)"
-	HAPTIC_LONG_TESTS=1 $(MAKE) test
-	$(MAKE) test-soak
-	$(MAKE) test-cluster
-	$(MAKE) test-recipes
-	$(MAKE) test-applications
-	$(MAKE) test-logins
-	$(MAKE) test-upgrade
-
-# Nothing runs beside the soak, because its load leaves other tests too little CPU time for their timeouts.
-.PHONY: test-soak
-test-soak: test-prerequisites haproxies cluster-tools build-debug ## Change routes under load for 30 minutes (needs root)
-	HAPTIC_BIN=$(DEBUG) HAPTIC_SOAK_SECONDS=$(or $(HAPTIC_SOAK_SECONDS),1800) tests/tools/run-tests.py --filter soak:: e2e/cluster
-
-.PHONY: test-recipes
-test-recipes: test-prerequisites haproxies oauth2-proxy oidc-provider cluster-tools helm-tools conformance-tools cert-manager build-debug ## Run docs/recipes in a cluster (needs root); RECIPES="jwt tcp" selects
-	tests/tools/install/grpcurl.sh $(TOOLS_ROOT)
-	HAPTIC_BIN=$(DEBUG) RECIPES="$(RECIPES)" tests/tools/run-tests.py --show-output --filter recipes::every_recipe_runs \
-	  $(if $(RECIPES),,--filter cert_manager::) e2e/charts
-
-.PHONY: test-applications
-test-applications: test-prerequisites test-images-prerequisites haproxies registry-tools browser build-debug ## Run a registry, git, S3, gRPC and a browser through haptic; needs micromamba
-	HAPTIC_BIN=$(DEBUG) tests/applications/run.sh
-
-.PHONY: test-logins
-test-logins: test-prerequisites haproxies browser build-debug ## Log in at Keycloak, and fail over Sentinel and cluster stores; needs Maven and Java 17
-	tests/tools/install/keycloak.sh $(HAPTIC_CACHE)/keycloak
-	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter oidc::keycloak:: --filter rate_limits::failover:: e2e/standalone
-
-.PHONY: test-cluster
-test-cluster: test-prerequisites ## Run the Go tests of the test cluster itself (needs root)
-	tests/tools/install/cluster.sh $(TOOLS_ROOT) test
-
-.PHONY: test-upgrade
-test-upgrade: test-prerequisites haproxies cluster-tools helm-tools previous-release ## Upgrade from the previous release under load, and roll back (needs root)
-	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter previous_release:: e2e/charts
-
-.PHONY: test-images
-test-images: test-prerequisites test-images-prerequisites haproxies cluster-tools release-tools build-debug ## Build a release with a test key, verify it, and run it in podman and qemu-user (needs root)
-	rm -rf $(TEST_RELEASE) && mkdir -p $(TEST_RELEASE)
-	COSIGN_PASSWORD= $(COSIGN) generate-key-pair --output-key-prefix $(TEST_RELEASE)/cosign
-	COSIGN_PASSWORD= $(MAKE) release OUT=$(TEST_RELEASE) COSIGN_KEY=$(TEST_RELEASE)/cosign.key COSIGN_SIGNING_CONFIG=
-	$(if $(OTHER_ARCH),,@echo "skipped: the test under qemu-user, because ARCHITECTURES is only $(HOST_ARCH)")
-	HAPTIC_BIN=$(DEBUG) HAPTIC_TEST_RELEASE=$(TEST_RELEASE) ARCHITECTURES="$(ARCHITECTURES)" tests/tools/run-tests.py \
-	  --filter published::$(if $(OTHER_ARCH),,the_pushed_release) e2e/charts
-
-HAPROXY_VERSION ?= 3.4
-.PHONY: conformance
-conformance: test-prerequisites haproxies cluster-tools helm-tools conformance-tools build-debug ## Run the Gateway API conformance suite (needs root); TESTS and HAPROXY_VERSION select
-	HAPTIC_BIN=$(DEBUG) HAPROXY_VERSION=$(HAPROXY_VERSION) tests/tools/conformance.sh run $(TESTS)
-
-.PHONY: test-install
-test-install: check-prerequisites haproxies build-debug ## Try `cargo install --git` on the last commit, and check that the plugins are reproducible
-	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter from_source:: e2e/tools
-
-.PHONY: test-model
-test-model: haproxies build-debug ## Run 10,000 steps of the model test
-	HAPTIC_BIN=$(DEBUG) HAPTIC_MODEL_STEPS=10000 tests/tools/run-tests.py --show-output --filter model:: e2e/standalone
-
-FUZZ_SECONDS ?= 40
-.PHONY: fuzz
-fuzz: toolchain ## Fuzz the sinks and parsers, each for FUZZ_SECONDS
-	tests/tools/fuzz.sh $(FUZZ_SECONDS)
-
-.PHONY: test-side
-test-side: toolchain
-	@for side in $(filter-out tests/guests tests/bench/native tests/fuzz,$(SIDE_WORKSPACES)); do \
-	  echo "== testing $$side"; (cd $$side && $(CARGO) test --quiet --workspace); done
+build-debug: plugins ## Build the debug binary with the built-in plugins
+	$(CARGO) build --bin haptic
+	@$(RECORD_SOURCES)
 
 .PHONY: lint
-lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luacheck, ruff, mypy, ESLint and cargo-deny; warnings are errors
+lint: lint-prerequisites deny ## Run rustfmt, clippy, shellcheck, actionlint, luacheck, ruff, mypy, ESLint and cargo-deny; warnings are errors
 	@echo "== shellcheck"; shellcheck --external-sources $(SHELL_SCRIPTS)
+	@echo "== actionlint"; tests/tools/install/actionlint.sh $(TOOLS_ROOT); $(HAPTIC_REGISTRY_TOOLS_DIR)/actionlint
 	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals act core filter Map Regex -- charts/library-sources host/haproxy tests/tools
-	@luacheck --quiet --std lua51 --max-line-length 130 --read-globals redis KEYS ARGV -- host/request-checks
+	@luacheck --quiet --std lua51 --max-line-length 130 --read-globals redis KEYS ARGV -- host/request-checks tests/cases/compatibility/*.lua
 	@echo "== ruff and mypy"; tests/tools/lint-python.sh $(HAPTIC_CACHE)/python-lint
 	@echo "== eslint"; tests/tools/install/npm-tool.sh eslint $(HAPTIC_CACHE); \
 	  $(HAPTIC_CACHE)/eslint/node_modules/.bin/eslint --max-warnings 0 --config $(HAPTIC_CACHE)/eslint/eslint.config.mjs host sdk tests
@@ -305,6 +216,7 @@ lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luach
 	  (cd $$side && $(CARGO) clippy --workspace --all-targets -- -D warnings); done
 	@for side in $(filter tests/guests,$(SIDE_WORKSPACES)); do \
 	  (cd $$side && $(CARGO) clippy --workspace --target wasm32-wasip2 -- -D warnings); done
+	@$(RECORD_SOURCES)
 
 .PHONY: vet
 vet: ## Run go vet on the test cluster
@@ -320,8 +232,9 @@ deny: toolchain ## Check the licences, bans and sources of all Rust dependencies
 
 # With --examples, Cargo resolves the features of the dev-dependencies, and reuses the dependencies that clippy has checked.
 .PHONY: docs
-docs: plugins ## Build the API documentation; warnings are errors
+docs: toolchain ## Build the API documentation; warnings are errors
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --lib --bins --examples --no-deps --document-private-items
+	@$(RECORD_SOURCES)
 
 SITE ?= $(HAPTIC_CACHE)/manual
 .PHONY: site
@@ -335,19 +248,19 @@ test-site: site-tools ## Test the checks of `make site`
 # The binary embeds the packed libraries, so this target uses an existing one.
 .PHONY: libraries
 libraries: ## Pack charts/library-sources into charts/libraries
-	@[ -x $(DEBUG) ] || $(MAKE) build-debug
+	@$(DEBUG) version &>/dev/null || $(MAKE) build-debug
 	@tests/tools/pack-libraries.sh $(DEBUG) charts/libraries
 
 .PHONY: generate
-generate: haproxies build-debug libraries ## Regenerate crds/, charts/libraries and the generated pages in docs/reference
+generate: haproxies build-tests libraries ## Regenerate crds/, charts/libraries and the generated pages in docs/reference
 	@# The CRD of RoutePolicy comes from the libraries that the binary embeds.
 	$(MAKE) build-debug
 	$(DEBUG) crds --out crds
-	HAPTIC_BLESS=1 HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter reference:: e2e/standalone
+	HAPTIC_BLESS=1 $(RUN_TESTS) --filter reference:: e2e/standalone
 
 .PHONY: generate-charts
-generate-charts: helm-tools promtool build-debug ## Regenerate the chart schemas, values reference and expected manifests
-	HAPTIC_BLESS=1 HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter reference:: --filter cases:: e2e/charts
+generate-charts: helm-tools promtool haproxies build-tests ## Regenerate the chart schemas, values reference and expected manifests
+	HAPTIC_BLESS=1 $(RUN_TESTS) --filter reference:: --filter cases:: e2e/charts
 
 .PHONY: check-generated
 check-generated: build-debug ## Fail if crds/ or charts/libraries is out of date
@@ -392,4 +305,4 @@ fmt: toolchain ## Format all code
 
 .PHONY: clean
 clean: ## Remove build output, but keep the installed tools
-	rm -rf $(CARGO_TARGET_DIR) $(HAPTIC_PLUGINS_DIR) $(HAPTIC_GUESTS_DIR) tests/examples/shop/common/generated
+	rm -rf $(CARGO_TARGET_DIR) target tests/examples/shop/common/generated

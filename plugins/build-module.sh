@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
 # Builds the Lua module with which HAProxy runs the request engine, and copies it to OUTPUT_DIR/request-engine.so.
 #
-# usage: plugins/build-module.sh OUTPUT_DIR [TARGET_DIR [TARGET_TRIPLE]]
+# usage: plugins/build-module.sh OUTPUT_DIR TARGET_DIR [TARGET_TRIPLE]
 set -euo pipefail
-output=$(mkdir -p "${1:?usage: plugins/build-module.sh OUTPUT_DIR [TARGET_DIR [TARGET_TRIPLE]]}" && cd "$1" && pwd)
-target=${2:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/guests/target}/module
+output=$(mkdir -p "${1:?usage: plugins/build-module.sh OUTPUT_DIR TARGET_DIR [TARGET_TRIPLE]}" && cd "$1" && pwd)
+target=${2:?name the target directory}/module
 target=$(mkdir -p "$target" && cd "$target" && pwd)
 cd "$(dirname "$0")"
 rustc=${RUSTC:-rustc}
 triple=${3:-$("$rustc" -vV | sed -n 's/^host: //p')}
 
-unset RUSTFLAGS RUSTC_WORKSPACE_WRAPPER "${!CARGO_PROFILE_@}"
+unset RUSTFLAGS CFLAGS RUSTC_WORKSPACE_WRAPPER "${!CARGO_PROFILE_@}"
 remaps=("${CARGO_HOME:-$HOME/.cargo}=/cargo" "$PWD=/haptic/plugins" "$target=/target" "$("$rustc" --print sysroot)=/rust")
 # With `nodelete`, the module's code outlives HAProxy's Lua states, which close before the threads' destructors run.
 flags=("${remaps[@]/#/--remap-path-prefix=}" "-Clink-arg=-Wl,-z,nodelete")

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Builds the first-party plugins and copies each component to OUTPUT_DIR as <name>.wasm. `make plugins` and the build
-# script of the haptic binary both run this script. The result depends only on the sources and the Rust version.
+# Builds the first-party plugins and copies each component to OUTPUT_DIR as <name>.wasm. The
+# result depends only on the sources and the Rust version.
 #
 # A plugin is a crate in one of the four groups that builds a cdylib. The others are shared libraries.
 #
-# usage: plugins/build.sh OUTPUT_DIR [TARGET_DIR]
+# usage: plugins/build.sh OUTPUT_DIR TARGET_DIR
 set -euo pipefail
-output=$(mkdir -p "${1:?usage: plugins/build.sh OUTPUT_DIR [TARGET_DIR]}" && cd "$1" && pwd)
-target=${2:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/guests/target}
+output=$(mkdir -p "${1:?usage: plugins/build.sh OUTPUT_DIR TARGET_DIR}" && cd "$1" && pwd)
+target=${2:?usage: plugins/build.sh OUTPUT_DIR TARGET_DIR}
 target=$(mkdir -p "$target" && cd "$target" && pwd)
 cd "$(dirname "$0")"
 rustc=${RUSTC:-rustc}
@@ -32,7 +32,7 @@ STD_SOURCES=$("$rustc" --print sysroot)/lib/rustlib/src/rust=/rustc/$("$rustc" -
 export STD_SOURCES
 # Cargo does not track the wrapper, so this flag makes it rebuild when the wrapper changes.
 wrapper=$(cksum <rustc-wrapper.sh)
-"${CARGO:-cargo}" build --quiet --locked --release --target wasm32-wasip2 --target-dir "$target" \
+"${CARGO:-cargo}" build --locked --release --target wasm32-wasip2 --target-dir "$target" \
   --workspace --exclude request-module \
   --config "target.wasm32-wasip2.rustflags=['--cfg=wrapper_${wrapper%% *}']"
 

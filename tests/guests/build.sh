@@ -4,8 +4,8 @@
 set -euo pipefail
 output=$(mkdir -p "${1:?usage: tests/guests/build.sh OUTPUT_DIR}" && cd "$1" && pwd)
 cd "$(dirname "$0")"
-target="${HAPTIC_CACHE:-$HOME/.cache/haptic}/guests/target"
-env -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS cargo build --quiet --locked --release --target wasm32-wasip2 --target-dir "$target"
+target=$(dirname "$output")/plugins
+env -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS cargo build --locked --release --target wasm32-wasip2 --target-dir "$target"
 for manifest in */Cargo.toml; do
   guest=$(dirname "$manifest")
   built="$target/wasm32-wasip2/release/${guest//-/_}.wasm"

@@ -26,7 +26,7 @@ repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 cache=${HAPTIC_CACHE:-$HOME/.cache/haptic}
 tools=${HAPTIC_REGISTRY_TOOLS_DIR:-$cache/go/bin}
 haproxies=${HAPTIC_HAPROXY_DIR:-$cache/haproxy/bin}
-haptic=${HAPTIC_BIN:-${CARGO_TARGET_DIR:-$cache/target}/debug/haptic}
+haptic=${HAPTIC_BIN:-${CARGO_TARGET_DIR:-$repository/target}/debug/haptic}
 chart=$repository/charts/haptic
 suite=$tools/gateway-conformance
 # Pods run as unprivileged users, which cannot enter root's home directory.
@@ -80,7 +80,7 @@ link_binary() {
 up() {
   local file
   for file in "$tools/haptic-cluster" "$suite/suite" "$haproxies"/haproxy-{3.0,3.2,3.4}; do
-    [ -x "$file" ] || fail "$file is missing: run make test-tools"
+    [ -x "$file" ] || fail "$file is missing: run make haproxies cluster-tools helm-tools conformance-tools"
   done
   if "$tools/haptic-cluster" ctl --dir "$dir" components &>/dev/null; then
     fail "a cluster is already running in $dir: run $0 upgrade, or $0 down"

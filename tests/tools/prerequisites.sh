@@ -2,13 +2,13 @@
 # Checks the system packages that a make target needs. As root on Debian or Ubuntu it installs the missing ones. It then
 # lists everything that is still missing and fails, so that no build starts in vain.
 #
-# usage: prerequisites.sh build|check|test|cross|images|test-images|bench|site      check includes build, and test includes check
+# usage: prerequisites.sh build|lint|test|proxy|cluster|tools|cross|images|test-images|bench|site
 set -euo pipefail
 
 level=${1:-}
 case $level in
-  build | check | test | cross | images | test-images | bench | site) ;;
-  *) echo "usage: prerequisites.sh build|check|test|cross|images|test-images|bench|site" >&2; exit 2 ;;
+  build | lint | test | proxy | cluster | tools | cross | images | test-images | bench | site) ;;
+  *) echo "usage: prerequisites.sh build|lint|test|proxy|cluster|tools|cross|images|test-images|bench|site" >&2; exit 2 ;;
 esac
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -61,31 +61,46 @@ find_missing_packages() {
   need make make
   [ "$level" != build ] || return 0
   need python3 python3
-  python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
-  need shellcheck shellcheck
-  need luacheck lua-check
-  need node nodejs
-  need npm npm
+  if [[ $level =~ lint|tools ]]; then
+    python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
+    need node nodejs
+    need npm npm
+  fi
+  if [ "$level" = lint ]; then
+    need shellcheck shellcheck
+    need luacheck lua-check
+    return 0
+  fi
   need pgrep procps
-  need unshare util-linux
   need script bsdutils
   need curl curl
   need openssl openssl
-  need gunicorn gunicorn
-  need nginx nginx
-  [ -e /usr/lib/nginx/modules/ngx_http_headers_more_filter_module.so ] || packages+=(libnginx-mod-http-headers-more-filter)
-  command -v valkey-server >/dev/null || need redis-server redis-server
-  [ "$level" != check ] || return 0
+  [ "$level" != test ] || return 0
   need git git
+  need unshare util-linux
   need strip binutils
-  need patchelf patchelf
-  need systemd-analyze systemd
   need ip iproute2
-  need nft nftables
-  need conntrack conntrack
-  need chromium chromium fonts-dejavu-core
-  need chromedriver chromium-driver
+  command -v valkey-server >/dev/null || need redis-server redis-server
   [ -x /usr/local/go/bin/go ] || need go golang-go ca-certificates
+  case $level in
+    proxy)
+      need node nodejs
+      need gunicorn gunicorn
+      need nginx nginx
+      [ -e /usr/lib/nginx/modules/ngx_http_headers_more_filter_module.so ] || packages+=(libnginx-mod-http-headers-more-filter)
+      ;;
+    cluster)
+      need patchelf patchelf
+      need nft nftables
+      need conntrack conntrack
+      ;;
+    tools)
+      need patchelf patchelf
+      need systemd-analyze systemd
+      need chromium chromium fonts-dejavu-core
+      need chromedriver chromium-driver
+      ;;
+  esac
 }
 
 # Debian's nginx and redis-server start a service and enable it, but the tests need only the programs.
@@ -125,15 +140,17 @@ fi
 
 problems=()
 [ ${#packages[@]} = 0 ] || problems+=("install these Debian packages or their equivalents: ${packages[*]}")
-if [[ $level =~ check|test|site ]] && command -v python3 >/dev/null && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
+if [[ $level =~ lint|test|proxy|cluster|tools|site ]] && command -v python3 >/dev/null && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
   problems+=("install Python 3.10 or newer (found $(python3 --version))")
 fi
-if [ "$level" = test ]; then
+if [[ $level =~ proxy|tools ]]; then
   if command -v node >/dev/null && ! node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'; then
     problems+=("install Node.js 20 or newer (found $(node --version); Debian 12 and Ubuntu 24.04 ship version 18)")
   fi
+fi
+if [ "$level" = cluster ]; then
   if [ "$(id -u)" != 0 ]; then
-    problems+=("run as root, because the tests start a Kubernetes cluster (make check does not need root)")
+    problems+=("run as root, because the tests start a Kubernetes cluster (make test does not need root)")
   elif ! unshare --mount --net --ipc --uts --pid --fork true 2>/dev/null; then
     problems+=("allow new namespaces for the test cluster (a container needs the SYS_ADMIN and NET_ADMIN capabilities)")
   fi

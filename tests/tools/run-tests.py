@@ -2,8 +2,8 @@
 """Runs the test suites of the main workspace, and records how long each test took.
 
 `cargo test` runs one binary after another, which leaves the CPU idle while its tests wait. cargo-nextest starts
-a process per test, so tests could not share a cluster or compiled plugins. Run this through `make check` or
-`make test`, which build what the tests load and set the environment.
+a process per test, so tests could not share a cluster or compiled plugins. Run this through a make target,
+which builds what the tests load and sets the environment.
 """
 
 import argparse
@@ -19,15 +19,16 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from test_plan import CORES, ROOT, Suite, Tier, build, last_built, plan
+from test_plan import CORE, CORES, LAYERS, LONG, ROOT, UNIT, Suite, Test, build, find_tests, group
 
 LOGS = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "test-logs"
 RESULT = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. (ok|FAILED)$", re.MULTILINE)
 PROGRESS_SECONDS = 120
-SUITE_TIMEOUT_SECONDS = 30 * 60
+SUITE_TIMEOUT_SECONDS = 45 * 60
 # On a full disk, a test cluster does not start and every test waits for it.
 MIN_FREE_BYTES = 2 << 30
 SLOWEST_SHOWN = 10
+NOT_IN_LAYER = "/not-available-in-this-layer"
 
 
 @dataclass(frozen=True)
@@ -41,9 +42,9 @@ class TestResult:
 class Process:
     """A suite that has been started."""
 
-    def __init__(self, suite: Suite, arguments: list[str]) -> None:
+    def __init__(self, suite: Suite, arguments: list[str], scratch: str) -> None:
         self.suite = suite
-        self.log = LOGS / (suite.label.replace("/", "-") + ".log")
+        self.log = LOGS / (re.sub("[ /]", "-", suite.label) + ".log")
         self.started = time.monotonic()
         self.tests: list[TestResult] = []
         # The test harness starts the tests in order, each as soon as a thread is free. It reports no times itself.
@@ -51,8 +52,9 @@ class Process:
         self.unread = b""
         with self.log.open("w") as log:
             self.child = subprocess.Popen(
-                suite.command + (arguments if suite.tests else []),
-                cwd=suite.directory,
+                suite.command + arguments,
+                cwd=suite.binary.directory,
+                env=environment(suite.layer, scratch),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -66,7 +68,7 @@ class Process:
 
     @property
     def active_tests(self) -> int:
-        return min(self.suite.threads, len(self.suite.tests) - len(self.tests)) if self.suite.tests else CORES
+        return min(self.suite.threads, len(self.suite.tests) - len(self.tests))
 
     def poll(self) -> bool:
         """Records the tests that have finished, and returns whether the suite has."""
@@ -76,13 +78,13 @@ class Process:
             if name in self.suite.tests:
                 self.starts.append(now)
                 seconds = now - self.starts[self.suite.tests.index(name)]
-                self.tests.append(TestResult(self.suite.name, name, result == "ok", seconds))
+                self.tests.append(TestResult(self.suite.label, name, result == "ok", seconds))
         if has_exited:
             self.output.close()
             passed = self.child.returncode == 0
-            # A script, or a failure that names no test, gets a result without a name.
+            # A failure that names no test gets a result without a name.
             if not self.tests or passed != all(test.passed for test in self.tests):
-                self.tests.append(TestResult(self.suite.name, "", passed, self.seconds))
+                self.tests.append(TestResult(self.suite.label, "", passed, self.seconds))
         return has_exited
 
     def stop(self, reason: str) -> None:
@@ -93,6 +95,16 @@ class Process:
             log.write(f"\nerror: {reason}\n")
 
 
+def environment(layer: str, scratch: str) -> dict[str, str]:
+    """Returns the variables of a suite. Caches start empty, and the tools of slower layers are hidden."""
+    variables = dict(os.environ, HAPTIC_SCRATCH=scratch, XDG_CACHE_HOME=f"{scratch}/cache")
+    if layer in (UNIT, "test"):
+        variables["HAPTIC_REGISTRY_TOOLS_DIR"] = NOT_IN_LAYER
+    if layer == UNIT:
+        variables["HAPTIC_HAPROXY_DIR"] = variables["HAPTIC_BIN"] = NOT_IN_LAYER
+    return variables
+
+
 def may_start(suite: Suite, running: list[Process]) -> bool:
     """Returns whether a core may be idle. Beside a busier suite, tests would get too little CPU time to be reliable."""
     if any(it.alone for it in [suite, *(process.suite for process in running)]):
@@ -100,14 +112,14 @@ def may_start(suite: Suite, running: list[Process]) -> bool:
     return sum(process.active_tests for process in running) <= CORES
 
 
-def run(queue: list[Suite], arguments: list[str], timeout: float) -> list[Process]:
+def run(queue: list[Suite], arguments: list[str], timeout: float, scratch: str) -> list[Process]:
     running: list[Process] = []
     finished = []
     printed = time.monotonic()
     try:
         while queue or running:
             while queue and may_start(queue[0], running):
-                running.append(Process(queue.pop(0), arguments))
+                running.append(Process(queue.pop(0), arguments, scratch))
             time.sleep(0.05)
             for process in list(running):
                 if process.seconds > timeout:
@@ -133,20 +145,43 @@ def report_times(tests: list[TestResult]) -> None:
     print(f"\nthe slowest tests, in seconds; {LOGS / 'times.tsv'} has all:", *rows[:SLOWEST_SHOWN], sep="\n")
 
 
-def main() -> None:
+def print_counts(tests: list[Test]) -> None:
+    print(f"{'layer':14} tests  {CORE}  {LONG}")
+    for layer in LAYERS:
+        tags = [test.tags for test in tests if test.layer == layer]
+        print(f"{layer:14} {len(tags):5} {sum(CORE in it for it in tags):5} {sum(LONG in it for it in tags):5}")
+    print(f"{'total':14} {len(tests):5}")
+
+
+def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--local", action="store_true", help="run only the tests of `make check`")
+    parser.add_argument("--layer", action="append", choices=LAYERS, help="run only tests of this layer")
+    parser.add_argument("--core", action="store_true", help="run only tests with the tag `core`")
     parser.add_argument("--filter", action="append", default=[], help="run only tests whose name contains this")
-    parser.add_argument("--no-build", action="store_true", help="use the test binaries of the last run")
+    parser.add_argument("--count", action="store_true", help="print the number of tests in each layer, and run none")
     parser.add_argument("--show-output", action="store_true", help="also print the output of tests that pass")
     parser.add_argument("prefixes", nargs="*", metavar="SUITE", help="run only suites whose name starts with this")
-    options = parser.parse_args()
+    return parser.parse_args()
+
+
+def main() -> None:
+    options = parse_options()
     is_long = os.environ.get("HAPTIC_LONG_TESTS") == "1"
-    tier = Tier.CHECK if options.local else Tier.LONG if is_long else Tier.TEST
-    binaries = last_built() if options.no_build else build()
-    suites = plan(binaries, tier, options.prefixes, options.filter)
-    selected = plan(binaries, Tier.SELECTED, options.prefixes, options.filter)
-    skipped = sum(len(suite.tests) for suite in selected) - sum(len(suite.tests) for suite in suites)
+    found = find_tests(build(), options.prefixes)
+    if options.filter:
+        found = [test for test in found if any(text in test.name for text in options.filter)]
+    if options.count:
+        print_counts(found)
+        return
+    selected = [test for test in found if test.layer in (options.layer or LAYERS)]
+    if options.core:
+        selected = [test for test in selected if CORE in test.tags]
+    if not is_long and not options.filter:
+        selected = [test for test in selected if LONG not in test.tags]
+    if not selected:
+        layers = ", ".join(sorted({test.layer for test in found})) or "no layer"
+        sys.exit(f"error: no test of this target is selected: SUITES and FILTER match tests in {layers}")
+    suites, skipped = group(selected), len(found) - len(selected)
     LOGS.mkdir(parents=True, exist_ok=True)
     for directory in (LOGS, tempfile.gettempdir()):
         if shutil.disk_usage(directory).free < MIN_FREE_BYTES:
@@ -155,18 +190,20 @@ def main() -> None:
 
     started = time.monotonic()
     timeout = float("inf") if is_long or options.filter else SUITE_TIMEOUT_SECONDS
-    finished = run(suites, ["--show-output"] if options.show_output else [], timeout)
+    with tempfile.TemporaryDirectory(prefix="haptic-", ignore_cleanup_errors=True) as scratch:
+        finished = run(suites, ["--show-output"] if options.show_output else [], timeout, scratch)
     tests = [test for process in finished for test in process.tests]
     report_times(tests)
     for process in finished:
         if options.show_output or process.child.returncode != 0:
             lines = process.log.read_text(errors="replace").splitlines()
             print(f"\n--- output of {process.suite.label}", *(it for it in lines if not it.endswith(" ok")), sep="\n")
-    make = f"{'HAPTIC_LONG_TESTS=1 ' if is_long else ''}make {'check' if options.local else 'test'}"
+    make = f"{'HAPTIC_LONG_TESTS=1 ' if is_long else ''}make"
     failures = [(process, test) for process in finished for test in process.tests if not test.passed]
     for process, test in failures:
         print(f"\nFAILED {test.suite} {test.name}\n  log:   {process.log}")
-        print(f"  rerun: {make} SUITES={test.suite}" + (f" FILTER={test.name}" if test.name else ""))
+        target = "test" if process.suite.layer == UNIT else process.suite.layer
+        print(f"  rerun: {make} {target} SUITES={process.suite.binary.name}" + (f" FILTER={test.name}" if test.name else ""))
     print(f"\nthe tests took {time.monotonic() - started:.0f} s")
     print(f"{len(tests) - len(failures)} passed, {len(failures)} failed, {skipped} skipped", flush=True)
     sys.exit(1 if failures else 0)

@@ -4,11 +4,12 @@
 
 use std::{collections::BTreeSet, env, fs, path::Path};
 
+use haptic_test_support::repository_path;
 use serde_json::Value;
 
 #[test]
 fn crds_directory_matches_generated_manifests() {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crds");
+    let directory = repository_path("crds");
     let manifests = haptic_api::manifests();
     if env::var_os("HAPTIC_BLESS").is_some() {
         fs::create_dir_all(&directory).unwrap();
@@ -105,7 +106,7 @@ fn every_field_is_used_by_another_crate_or_documented_as_unsupported() {
     let mut words = BTreeSet::new();
     for name in ["admin", "certificates", "controller", "haptic", "kubernetes", "pipeline", "stages", "status", "store"]
     {
-        read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../{name}/src")), &mut words);
+        read_sources(&repository_path(format!("host/{name}/src")), &mut words);
     }
     let mut unused = Vec::new();
     for crd in haptic_api::crds() {

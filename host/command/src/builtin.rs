@@ -1,19 +1,38 @@
-//! The first-party plugins and the request engine, which are embedded in this binary.
+//! The first-party plugins and the request engine.
+//!
+//! The binary's crate embeds them and registers them here. No other crate is recompiled when they change.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::OnceLock};
 
 use haptic_haproxy::engine::EngineModule;
 use haptic_plugin_host::EmbeddedModule;
 
-include!(concat!(env!("OUT_DIR"), "/embedded.rs"));
+pub struct BuiltinModules {
+    /// The plugins, keyed by `spec.module.builtin.name`.
+    pub plugins: BTreeMap<&'static str, EmbeddedModule>,
+    pub request_engine: EngineModule,
+}
 
-pub static REQUEST_ENGINE: EngineModule = EngineModule::new(ENGINE_CONTENT);
+static REGISTERED: OnceLock<BuiltinModules> = OnceLock::new();
+
+/// Sets the modules of this process. Only the first call has an effect.
+pub fn register(modules: impl FnOnce() -> BuiltinModules) {
+    REGISTERED.get_or_init(modules);
+}
+
+pub fn request_engine() -> &'static EngineModule {
+    &registered().request_engine
+}
 
 /// Returns the embedded modules, keyed by `spec.module.builtin.name`.
 pub fn modules() -> BTreeMap<String, &'static [u8]> {
-    EMBEDDED.iter().map(|(name, bytes, _)| ((*name).to_owned(), *bytes)).collect()
+    registered().plugins.iter().map(|(name, plugin)| ((*name).to_owned(), plugin.module)).collect()
 }
 
 pub fn images() -> Vec<EmbeddedModule> {
-    EMBEDDED.iter().map(|&(_, module, image)| EmbeddedModule { module, image }).collect()
+    registered().plugins.values().copied().collect()
+}
+
+fn registered() -> &'static BuiltinModules {
+    REGISTERED.get().expect("the built-in modules are registered at start-up")
 }

@@ -96,7 +96,7 @@ impl Manifests {
                 .iter()
                 .flat_map(BundledLibrary::editions)
                 .find(|library| *library.file == *location.file);
-            let text = bundled.map(|library| library.text.to_owned());
+            let text = bundled.map(|library| library.text().to_owned());
             text.or_else(|| haptic_store::manifest_text(&location.file))
                 .map(|text| public_lines(&text))
                 .unwrap_or_default()

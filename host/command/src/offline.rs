@@ -283,7 +283,7 @@ impl HaproxyChoice {
 pub fn checker(binary: &Path) -> anyhow::Result<ConfigChecker> {
     let checker = ConfigChecker::new(binary, ConfigCheckLimits::STANDARD)
         .with_context(|| format!("setting up configuration checks with {}", binary.display()))?
-        .with_engine(&builtin::REQUEST_ENGINE);
+        .with_engine(builtin::request_engine());
     let program = PathBuf::from("/proc/self/exe");
     Ok(checker.with_starter(Starter::Process { program, arguments: vec!["check-jail".to_owned()] }))
 }

@@ -2,17 +2,15 @@
 //! process.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{fmt, fs, net::TcpListener, path::PathBuf, sync::LazyLock, thread, time::Duration};
+use std::{fmt, fs, net::TcpListener, sync::LazyLock, thread, time::Duration};
 
 use haptic_haproxy::config_check::{
     Cancellation, ConfigCheckError, ConfigCheckLimits, ConfigCheckMode, ConfigCheckSeverity, ConfigCheckVerdict,
     ConfigChecker, Enforcement, Starter, TimeoutCause,
 };
-use haptic_haproxy::{
-    engine::{self, EngineModule},
-    engine_probe::check_failure,
-};
+use haptic_haproxy::{engine::EngineModule, engine_probe::check_failure};
 use haptic_model::{File, FileKind, FilePath, FileSet};
+use haptic_test_support::{binary, modules, tools};
 
 const NEWEST: &str = "3.4";
 const VERSIONS: [&str; 3] = ["3.0", "3.2", NEWEST];
@@ -22,22 +20,9 @@ struct Case {
     starter: Starter,
 }
 
-fn binary(version: &str) -> PathBuf {
-    let directory = std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(
-        || PathBuf::from(std::env::var_os("HOME").unwrap()).join(".cache/haptic/haproxy/bin"),
-        PathBuf::from,
-    );
-    let binary = directory.join(format!("haproxy-{version}"));
-    assert!(binary.exists(), "{} is missing; run `make haproxies`", binary.display());
-    binary
-}
-
 /// Returns a starter that uses the `haptic` binary of the same build as its helper process.
 fn starter() -> Starter {
-    let program = std::env::var_os("HAPTIC_BIN")
-        .map_or_else(|| std::env::current_exe().unwrap().parent().unwrap().with_file_name("haptic"), PathBuf::from);
-    assert!(program.exists(), "{} is missing; run `make build-debug`", program.display());
-    Starter::Process { program, arguments: vec!["check-jail".to_owned()] }
+    Starter::Process { program: binary(), arguments: vec!["check-jail".to_owned()] }
 }
 
 fn cases_of(version: &'static str) -> [Case; 2] {
@@ -77,7 +62,7 @@ fn lua(script: &str) -> FileSet {
 
 impl Case {
     fn checker(&self, limits: ConfigCheckLimits) -> ConfigChecker {
-        ConfigChecker::new(binary(self.version), limits).unwrap().with_starter(self.starter.clone())
+        ConfigChecker::new(tools::haproxy(self.version), limits).unwrap().with_starter(self.starter.clone())
     }
 }
 
@@ -114,6 +99,7 @@ fn probe(case: &Case, script: &str) -> String {
 }
 
 #[test]
+#[ignore = "make test"]
 fn passes_a_valid_set_and_enforces_the_baseline_isolation() {
     let text = config(
         "  maxconn 100000\n  user 1234\n".replace("  user 1234\n", "").as_str(),
@@ -135,6 +121,7 @@ fn passes_a_valid_set_and_enforces_the_baseline_isolation() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn reports_file_and_line_of_errors() {
     let files = set(&[("haproxy.cfg", FileKind::Config, &config("", "  bogus\n"))]);
     for case in &cases() {
@@ -149,6 +136,7 @@ fn reports_file_and_line_of_errors() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn loads_only_the_ca_files_that_the_configuration_names() {
     // With these settings, HAProxy 3.4 prints an error if it loads the system's CAs.
     let global =
@@ -164,6 +152,7 @@ fn loads_only_the_ca_files_that_the_configuration_names() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn lua_cannot_read_or_write_outside_of_the_set() {
     let outside = tempfile::tempdir().unwrap();
     fs::write(outside.path().join("token"), "secret-token").unwrap();
@@ -179,6 +168,7 @@ fn lua_cannot_read_or_write_outside_of_the_set() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn lua_cannot_start_programs_or_see_the_environment() {
     let script = "say('execute', tostring(os.execute('true')))\nlocal ok, pipe = pcall(io.popen, 'id')\nlocal read = ok and pipe and pipe:read('a')\nsay('popen', read and #read > 0 and 'RAN' or 'refused')\nsay('home', tostring(os.getenv('HOME')), 'path', tostring(os.getenv('PATH')))";
     for case in &cases() {
@@ -189,6 +179,7 @@ fn lua_cannot_start_programs_or_see_the_environment() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn configuration_sees_no_environment_variable() {
     let home = std::env::var("HOME").unwrap();
     let files = set(&[(
@@ -204,6 +195,7 @@ fn configuration_sees_no_environment_variable() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn check_cannot_connect_to_a_local_listener() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
@@ -218,6 +210,7 @@ fn check_cannot_connect_to_a_local_listener() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn names_never_resolve_and_fail_fast() {
     let text = config("", "").replace("127.0.0.1:80", "name.invalid:80");
     let files = set(&[("haproxy.cfg", FileKind::Config, &text)]);
@@ -236,6 +229,7 @@ fn names_never_resolve_and_fail_fast() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn output_quotes_neither_outside_files_nor_private_keys() {
     let key = "MIIEvQIBADANBgkqhkiG9w0BAQEFAASCBKcwggSjAgEAAoIBAQDJ0";
     let pem = format!("{key}\n-----BEGIN PRIVATE KEY-----\n{key}\n-----END PRIVATE KEY-----\n");
@@ -252,6 +246,7 @@ fn output_quotes_neither_outside_files_nor_private_keys() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn identifies_the_files_a_line_loads_even_if_output_is_redacted() {
     let pem = "-----BEGIN CERTIFICATE-----\n!\n-----END CERTIFICATE-----\n";
     let list = "ssl/one.pem a.example\nssl/two.pem b.example\n";
@@ -277,6 +272,7 @@ fn identifies_the_files_a_line_loads_even_if_output_is_redacted() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn endless_script_hits_the_timeout() {
     let limits = ConfigCheckLimits { wall: Duration::from_millis(700), ..ConfigCheckLimits::STANDARD };
     for case in &cases() {
@@ -289,6 +285,7 @@ fn endless_script_hits_the_timeout() {
 
 /// The script takes 0.4 s of CPU time and shares one core with five busy threads, so it outlasts the limit of 1.5 s.
 #[test]
+#[ignore = "make test"]
 fn waiting_for_a_busy_cpu_does_not_count_against_the_time_limit() {
     let mut core = rustix::thread::CpuSet::new();
     core.set(rustix::thread::sched_getcpu());
@@ -319,6 +316,7 @@ fn waiting_for_a_busy_cpu_does_not_count_against_the_time_limit() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn a_check_without_lua_that_runs_out_of_time_does_not_blame_lua() {
     let map: String = (0..300_000).map(|number| format!("^host{number}$ app\n")).collect();
     let text = config("", "  use_backend %[req.hdr(host),map_reg(maps/large.map)]\n");
@@ -337,6 +335,7 @@ fn a_check_without_lua_that_runs_out_of_time_does_not_blame_lua() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn cpu_time_is_bounded() {
     let limits =
         ConfigCheckLimits { wall: Duration::from_secs(30), cpu: Duration::from_secs(1), ..ConfigCheckLimits::STANDARD };
@@ -349,6 +348,7 @@ fn cpu_time_is_bounded() {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn memory_is_bounded() {
     let limits = ConfigCheckLimits { memory_bytes: 512 << 20, ..ConfigCheckLimits::STANDARD };
     for case in &cases() {
@@ -361,6 +361,7 @@ fn memory_is_bounded() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn output_is_bounded() {
     let limits = ConfigCheckLimits { output_bytes: 4096, ..ConfigCheckLimits::STANDARD };
     for case in &cases_of(NEWEST) {
@@ -373,6 +374,7 @@ fn output_is_bounded() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn cancelled_check_is_killed_and_never_passes() {
     for case in &cases_of(NEWEST) {
         // No limit ends the script within the runner's timeout, so only the cancellation can.
@@ -395,6 +397,7 @@ fn cancelled_check_is_killed_and_never_passes() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn set_without_listener_or_configuration_does_not_pass() {
     let files = set(&[("haproxy.cfg", FileKind::Config, "global\n  default-path config\n")]);
     for case in &cases() {
@@ -410,9 +413,10 @@ fn set_without_listener_or_configuration_does_not_pass() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn missing_or_broken_helper_is_an_error() {
     let good = set(&[("haproxy.cfg", FileKind::Config, &config("", ""))]);
-    let checker = ConfigChecker::new(binary(NEWEST), ConfigCheckLimits::STANDARD).unwrap();
+    let checker = ConfigChecker::new(tools::haproxy(NEWEST), ConfigCheckLimits::STANDARD).unwrap();
     for (program, expected) in
         [("/nowhere/haptic", "No such file"), ("/bin/true", "unexpected output from the check helper process: ``")]
     {
@@ -427,6 +431,7 @@ fn missing_or_broken_helper_is_an_error() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn resolvers_sections_pass_without_a_warning_or_access_to_resolv_conf() {
     let resolvers = |lines: &str| {
         let text = config("", "").replace("127.0.0.1:80", "name.invalid:80 resolvers pod init-addr none");
@@ -447,6 +452,7 @@ fn resolvers_sections_pass_without_a_warning_or_access_to_resolv_conf() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn a_bind_with_an_empty_crt_list_gets_the_fallback_certificate() {
     let bind = "  bind :8443 ssl \"${HAPTIC_FALLBACK_TLS[*]}\" crt-list ssl/https.crtlist\n";
     // The second default is not a keyword, so that case passes only if the check sets the variable.
@@ -461,6 +467,7 @@ fn a_bind_with_an_empty_crt_list_gets_the_fallback_certificate() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn skips_the_users_whose_passwords_the_agent_verifies() {
     let users = "userlist people\n.if !defined(HAPTIC_PASSWORD_SOCKET)\n  user ann bogus\n.endif\n";
     for case in &cases() {
@@ -487,6 +494,7 @@ fn without_system_call(call: i64, test: impl FnOnce() + Send) {
 }
 
 #[test]
+#[ignore = "make test"]
 fn checks_work_without_pidfd_open() {
     without_system_call(libc::SYS_pidfd_open, || {
         for case in &cases_of(NEWEST) {
@@ -506,6 +514,7 @@ fn checks_work_without_pidfd_open() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn without_landlock_only_errors_are_reported_as_a_rejection() {
     without_system_call(libc::SYS_landlock_create_ruleset, || {
         for case in &cases_of(NEWEST) {
@@ -520,12 +529,11 @@ fn without_landlock_only_errors_are_reported_as_a_rejection() {
     });
 }
 
-static ENGINE: LazyLock<EngineModule> = LazyLock::new(|| {
-    let directory = PathBuf::from(std::env::var_os("HAPTIC_PLUGINS_DIR").expect("run this test through `make check`"));
-    EngineModule::new(fs::read(directory.join(engine::FILE_NAME)).unwrap().leak())
-});
+static ENGINE: LazyLock<EngineModule> =
+    LazyLock::new(|| EngineModule::new(fs::read(modules::request_engine()).unwrap().leak()));
 
 #[test]
+#[ignore = "make test"]
 fn loads_the_request_engine_and_cannot_change_it() {
     let overwrite = lua("local file = io.open(os.getenv('HAPTIC_REQUEST_ENGINE'), 'r+')\n\
          assert(not (file and file:write('broken') and file:flush()), 'the module was changed')\n");
@@ -538,6 +546,7 @@ fn loads_the_request_engine_and_cannot_change_it() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn reports_why_a_corrupt_request_engine_does_not_load() {
     static CORRUPT: EngineModule = EngineModule::new(&[0; 4096]);
     for case in &cases() {

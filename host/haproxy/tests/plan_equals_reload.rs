@@ -8,13 +8,14 @@ mod plan_build;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    path::{Path, PathBuf},
+    path::Path,
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
 
 use haptic_haproxy::runtime::{DeletionState, RuntimeClient};
 use haptic_model::{Keyword, MinorVersion, Verdict};
+use haptic_test_support::tools;
 use proptest::{
     collection::{btree_map, vec},
     prelude::*,
@@ -108,7 +109,7 @@ impl Worker {
         write(root, build);
         let (socket, agent) = (root.join("s"), root.join("agent.cfg"));
         fs::write(&agent, format!("global\n  stats socket {} mode 600 level admin\n", socket.display())).unwrap();
-        let child = Command::new(binary(version))
+        let child = Command::new(tools::haproxy(version))
             .args(["-db", "-f"])
             .arg(agent)
             .arg("-f")
@@ -185,16 +186,6 @@ impl Drop for Worker {
     }
 }
 
-fn binary(version: MinorVersion) -> PathBuf {
-    let directory = std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(
-        || PathBuf::from(std::env::var_os("HOME").unwrap()).join(".cache/haptic/haproxy/bin"),
-        PathBuf::from,
-    );
-    let binary = directory.join(format!("haproxy-{version}"));
-    assert!(binary.exists(), "{} is missing; run `make haproxies`", binary.display());
-    binary
-}
-
 fn write(root: &Path, build: &Build) {
     let mut text = format!(
         "global\n  default-path config\ndefaults fast\n  mode http\n  timeout connect 1s\n  timeout client 1s\n  timeout \
@@ -249,16 +240,19 @@ fn operations_equal_a_load(version: MinorVersion, cases: u32) {
 }
 
 #[test]
+#[ignore = "make test"]
 fn operations_on_3_4_equal_a_load() {
     operations_equal_a_load(MinorVersion { major: 3, minor: 4 }, 24);
 }
 
 #[test]
+#[ignore = "make test"]
 fn operations_on_3_2_equal_a_load() {
     operations_equal_a_load(MinorVersion { major: 3, minor: 2 }, 32);
 }
 
 #[test]
+#[ignore = "make test"]
 fn operations_on_3_0_equal_a_load() {
     operations_equal_a_load(MinorVersion { major: 3, minor: 0 }, 32);
 }

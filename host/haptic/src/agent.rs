@@ -126,7 +126,7 @@ impl AgentOptions {
         config.max_old_workers = self.max_old_workers;
         config.own_ports = listeners.ports().context("reading the listeners' addresses")?;
         config.request_host = Some(host_command(self.log.format()));
-        config.request_engine = Some(&haptic_command::builtin::REQUEST_ENGINE);
+        config.request_engine = Some(haptic_command::builtin::request_engine());
         config.console = Some(console);
         // The API socket is created before HAProxy starts, so the directory must exist now.
         let mut builder = DirBuilder::new();

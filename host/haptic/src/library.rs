@@ -74,7 +74,7 @@ impl LibraryCommand {
                 output.print(&json!({ "libraries": libraries }), || text)?;
             }
             Self::Show { name, snippet: None, output } => {
-                let text = find(&name)?.text;
+                let text = find(&name)?.text();
                 output.print(&haptic_store::parse_yaml(text)?, || text.to_owned())?;
             }
             Self::Show { name, snippet: Some(snippet), output } => {
@@ -91,7 +91,7 @@ impl LibraryCommand {
                 let is_wanted =
                     |library: &&BundledLibrary| names.is_empty() || names.contains(&library.name.to_owned());
                 let wanted = BUNDLED_LIBRARIES.iter().filter(is_wanted);
-                let files: Vec<_> = wanted.map(|library| (format!("{}.yaml", library.name), library.text)).collect();
+                let files: Vec<_> = wanted.map(|library| (format!("{}.yaml", library.name), library.text())).collect();
                 let written = init::create_files(&directory, &files)?;
                 output.print(&json!({ "written": written }), || init::list_written(&written))?;
             }

@@ -10,6 +10,7 @@ mod diff;
 mod docs;
 mod doctor;
 mod echo;
+mod embedded;
 mod explain;
 mod init;
 mod library;
@@ -39,6 +40,9 @@ use crate::cli::{Cli, Command};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
+    if let Err(error) = embedded::register() {
+        return failure::report(&error);
+    }
     let cli = Cli::try_parse().unwrap_or_else(|error| failure::exit_with_usage(&error));
     let code = run(cli.command).unwrap_or_else(|error| failure::report(&error));
     logging::flush();

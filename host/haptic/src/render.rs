@@ -106,7 +106,7 @@ fn write_files(rendered: &Rendered, dir: &Path) -> anyhow::Result<Vec<String>> {
         paths.push(path.display().to_string());
     }
     if engine::is_needed_by(&rendered.files) {
-        let path = builtin::REQUEST_ENGINE.write_to(dir);
+        let path = builtin::request_engine().write_to(dir);
         paths.push(
             path.with_context(|| format!("writing {}", dir.join(engine::FILE_NAME).display()))?.display().to_string(),
         );

@@ -255,7 +255,7 @@ pub(crate) fn name_of(key: &str) -> &str {
 
 fn bundled(controller: &Controller) -> Vec<Vocabulary> {
     let mut all = Vec::new();
-    for library in BUNDLED_LIBRARIES.iter().filter(|library| library.text.contains("annotation_vocabularies:")) {
+    for library in BUNDLED_LIBRARIES.iter().filter(|library| library.text().contains("annotation_vocabularies:")) {
         let manifest = library.object().value();
         let tables = manifest["spec"]["extraContext"]["annotation_vocabularies"].as_object();
         for table in tables.into_iter().flat_map(serde_json::Map::values) {

@@ -22,7 +22,7 @@ use haptic_store::Snapshot;
 pub use lines::{LineMatch, LineResult, MAX_MATCHES};
 pub use list::{ListedRoute, ListedTarget, RouteCertificate, RouteList, RouteState};
 pub use query::{InvalidRequest, RouteQuery};
-pub use route::{RouteResult, RouteTracer};
+pub use route::{Action, Decision, RouteResult, RouteTracer};
 use serde::Serialize;
 
 use self::lines::{declared_part, generating_call};

@@ -10,9 +10,10 @@ use std::{
 };
 
 use haptic_model::{MinorVersion, Rendered};
-use haptic_plugin_host::PluginHost;
+use haptic_plugin_host::{EmbeddedModule, PluginHost};
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::Store;
+use haptic_test_support::modules;
 use serde_json::{Value, json};
 
 use crate::{
@@ -21,13 +22,13 @@ use crate::{
     testing::{passing_gate, raw},
 };
 
-/// A loader with the plugins of the libraries. It is shared, so that each is compiled once.
+/// A loader with the built-in plugins.
 pub(crate) static LOADER: LazyLock<PluginLoader> = LazyLock::new(|| {
-    let directory = std::env::var("HAPTIC_PLUGINS_DIR").expect("run this test through `make check`");
-    let modules = ["routes", "explain"]
-        .map(|name| (name.to_owned(), std::fs::read(format!("{directory}/{name}.wasm")).unwrap().into()));
-    let host = Arc::new(PluginHost::new(Some(format!("{directory}/../plugin-cache").into())).unwrap());
-    PluginLoader::new(host, modules.into(), passing_gate().loader.modules().clone())
+    let plugins = modules::builtin_plugins();
+    let modules = plugins.iter().map(|plugin| (plugin.name.to_owned(), plugin.module.into()));
+    let images = plugins.iter().map(|plugin| EmbeddedModule { module: plugin.module, image: plugin.image });
+    let host = PluginHost::new(None).unwrap().with_embedded(images.collect());
+    PluginLoader::new(Arc::new(host), modules.collect(), passing_gate().loader.modules().clone())
 });
 
 /// The `spec` of a configuration.

@@ -8,12 +8,13 @@ use crate::{call::Call, failure::AbortReason};
 // The generated code is Wasmtime's safe wrapper around canonical lifting and lowering.
 #[allow(unreachable_pub, clippy::pedantic, reason = "generated code")]
 mod bindings {
-    wasmtime::component::bindgen!({
-        path: "../../wit/haptic-plugin-1.2.0",
+    include!(concat!(env!("OUT_DIR"), "/contract.rs"));
+
+    bind_contract! {
         world: "haptic:plugin/plugin",
         imports: { default: trappable },
         with: { "haptic:plugin/files.file": crate::v1::HostFile },
-    });
+    }
 }
 
 use bindings::haptic::plugin::{files, logging};

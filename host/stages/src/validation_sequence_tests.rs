@@ -1,7 +1,7 @@
 //! Tests the order and effect of validators on the strict path and the reconcile path, with a real HAProxy.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use haptic_haproxy::config_check::{ConfigCheckLimits, ConfigChecker};
 use haptic_model::{
@@ -16,6 +16,7 @@ use haptic_pipeline::{
     testing::compile,
 };
 use haptic_render::Memo;
+use haptic_test_support::tools;
 use parking_lot::Mutex;
 
 use crate::{
@@ -43,10 +44,8 @@ struct Recorder {
 
 impl Recorder {
     fn with_haproxy(version: MinorVersion) -> Self {
-        let default = || std::env::home_dir().unwrap().join(".cache/haptic/haproxy/bin");
-        let directory = std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(default, PathBuf::from);
-        let checker = ConfigChecker::new(directory.join(format!("haproxy-{version}")), ConfigCheckLimits::STANDARD);
-        Self { haproxy: ConfigCheckers::new([checker.expect("run `make haproxies`")]), ..Self::default() }
+        let checker = ConfigChecker::new(tools::haproxy(version), ConfigCheckLimits::STANDARD);
+        Self { haproxy: ConfigCheckers::new([checker.unwrap()]), ..Self::default() }
     }
 
     fn compiled(self: &Arc<Self>, template: &str) -> CompiledConfig {
@@ -108,6 +107,7 @@ impl ConfigCheck for Recorder {
 }
 
 #[test]
+#[ignore = "make test"]
 fn strict_path_calls_every_validator_in_order_even_for_repeats() {
     for version in VERSIONS {
         let recorder = Arc::new(Recorder::with_haproxy(version));
@@ -124,6 +124,7 @@ fn strict_path_calls_every_validator_in_order_even_for_repeats() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn strict_path_skips_later_validators_after_rejection() {
     for version in VERSIONS {
         let recorder = Arc::new(Recorder::with_haproxy(version));
@@ -139,6 +140,7 @@ fn strict_path_skips_later_validators_after_rejection() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn cancellation_after_successful_haproxy_exit_prevents_result() {
     for version in VERSIONS {
         let recorder = Arc::new(Recorder { cancels_after_exit: true, ..Recorder::with_haproxy(version) });

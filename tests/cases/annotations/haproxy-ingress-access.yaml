@@ -71,6 +71,7 @@ cases:
       - {path: /a, expect: &signin {status: 302, backend: none, headers: {Location: "https://login.test/start?rd=/a"}}}
       - {path: /a, headers: {Cookie: session=banned}, expect: *signin}
   - name: oauth
+    needs_haproxy: The backend itself responds with 401.
     annotations: {oauth: oauth2_proxy}
     paths: [/, {path: /oauth2, service: login}]
     requests:

@@ -288,6 +288,7 @@ cases:
     requests:
       - {headers: {Mock-Delay: 1500}, concurrency: 2, expect: {status: {200: 1, 503: 1}}}
   - name: backend-config-snippet
+    needs_haproxy: The snippet is a rule of the backend.
     config: {templating: {rawText: Allowed}}
     annotations: {backend-config-snippet: "http-send-name-header X-Server\nhttp-request deny if { path /private }\n"}
     requests:

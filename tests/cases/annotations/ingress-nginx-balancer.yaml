@@ -41,6 +41,7 @@ cases:
       - {<<: *port-443, source: 100, http2: false, expect: {status: {0: [0, 1], 400: [0, 1]}, backend: none}}
 
   - name: forwarded-headers
+    needs_haproxy: A trace assumes that no proxy is in front.
     annotations: {force-ssl-redirect: true}
     nginx: |
       set_real_ip_from <net>.8;

@@ -170,6 +170,7 @@ cases:
     requests: [{headers: {Remote_User: root}, expect: {saw: {headers: {remote_user: guest}}}}]
 
   - name: server-header-and-trace
+    needs_haproxy: A rule of the frontend rejects TRACE.
     nginx: more_clear_headers Server; location / { proxy_pass http://app; }
     compare: {response: [server]}
     requests:

@@ -229,6 +229,7 @@ cases:
       - {path: /plain, headers: {Mock-Size: 1000000}, expect: {milliseconds: [0, 5000]}}
 
   - name: trusted-proxies
+    needs_haproxy: A trace assumes that no proxy is in front.
     current_edition_only: true
     annotations: {trusted-proxies: "<net>.7, 198.51.100.0/24", allow-list: 192.0.2.0/24, https-redirect: true, hsts: max-age=60}
     requests:

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Records the fixtures of a release in the directory RELEASE. See README.md.
-# usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|plugin|request-plugin|state|session]...
+# usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|plugin|request-plugin|state|session|store]...
 set -euo pipefail
-usage="usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|plugin|request-plugin|state|session]..."
+usage="usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|plugin|request-plugin|state|session|store]..."
 release=${1:?$usage}
 checkout=$(realpath "${2:?$usage}")
 binary=$(realpath "${3:?$usage}")
@@ -66,7 +66,7 @@ record_names() {
 
   # The tests write the other lists, and check that the release has the routes and annotations.
   HAPTIC_RECORD_RELEASE=$release HAPTIC_RECORD_FROM=$checkout HAPTIC_BIN=$binary \
-    "${CARGO:-cargo}" test --workspace --test standalone -- compatibility::names::recorded::
+    "${CARGO:-cargo}" test --workspace --test standalone -- --ignored compatibility::names::recorded::
 }
 
 record_libraries() {
@@ -105,6 +105,8 @@ record_state() {
   rm -rf state
   mkdir state
   cp -r "$scratch"/state/{agent,haproxy,status} state
+  # Machine code and the agent's own settings are specific to a machine.
+  rm -f state/agent/modules/*.image state/haproxy/.agent.cfg
   find state -path '*/modules/*' -type f -exec ln -sfr request-plugin.wasm {} \;
   # A record has the manifest's absolute path, and is named after its digest. The tests put their own path there.
   local record
@@ -115,19 +117,43 @@ record_state() {
   fi
 }
 
-record_session() {
+request() {
+  curl --fail --silent --show-error --location --noproxy '*' --retry 120 --retry-delay 1 --retry-all-errors \
+    --connect-to account.localhost:80:127.63.0.1:8080 --connect-to plugin.localhost:80:127.63.0.1:8080 --output /dev/null "$@"
+}
+
+start_site() {
   copy_manifests
   node ../provider.mjs http://127.63.0.31:9000 &
-  local provider=$!
   "$binary" echo 127.63.0.11:9000=web &
-  local backend=$!
   "${run[@]}" &
-  curl --fail --silent --show-error --location --noproxy '*' --retry 120 --retry-delay 1 --retry-all-errors \
-    --connect-to account.localhost:80:127.63.0.1:8080 --header 'Accept: text/html' --cookie-jar "$scratch/cookies" \
-    --output /dev/null http://account.localhost/
-  kill "$provider" "$backend" $!
+}
+
+stop_site() {
+  jobs -p | xargs kill
   wait
-  awk '$6 ~ /^haptic-.*-0$/ { print $6 "=" $7 }' "$scratch/cookies" >session-cookie.txt
+}
+
+# Prints the session cookie.
+log_in() {
+  request --header 'Accept: text/html' --cookie-jar "$scratch/cookies" http://account.localhost/
+  awk '$6 ~ /^haptic-.*-0$/ { print $6 "=" $7 }' "$scratch/cookies"
+}
+
+record_session() {
+  start_site
+  log_in >session-cookie.txt
+  stop_site
+}
+
+record_store() {
+  redis-server --bind 127.63.0.41 --save '' >/dev/null &
+  HAPTIC_RATE_LIMIT_STORE=redis://127.63.0.41 start_site
+  log_in >stored-session-cookie.txt
+  request http://plugin.localhost/write
+  redis-cli -h 127.63.0.41 --raw --eval ../dump-store.lua >store.txt
+  stop_site
+  grep -q haptic:session: store.txt || { echo "error: the session is not in the store: record it again" >&2 && exit 1; }
 }
 
 # build_guest PACKAGE FILE
@@ -147,13 +173,14 @@ record_request_plugin() {
 }
 
 export LC_ALL=C
-(($#)) || set -- names libraries request-plugin state session
+(($#)) || set -- names libraries request-plugin state session store
 for part in "$@"; do
   case $part in
     names) record_names ;;
     libraries) record_libraries ;;
     state) record_state ;;
     session) record_session ;;
+    store) record_store ;;
     plugin) build_guest frozen plugin.wasm ;;
     request-plugin) record_request_plugin ;;
     *) echo "$usage" >&2 && exit 2 ;;

@@ -1,7 +1,7 @@
-// Package component contains etcd and CoreDNS, which are linked into this binary. Each runs in its own process, started
+// Package component contains CoreDNS, which is linked into this binary. It runs in its own process, started
 // with `haptic-cluster component NAME FLAGS…`.
 //
-// The control package chooses their flags.
+// The control package chooses its flags.
 package component
 
 import (
@@ -12,12 +12,10 @@ import (
 // Run runs the named component in this process and returns its exit code.
 func Run(name string, args []string) int {
 	switch name {
-	case "etcd":
-		return etcd(args)
 	case "coredns":
 		return coreDNS(args)
 	default:
-		fmt.Fprintf(os.Stderr, "unknown component %q; expected etcd or coredns\n", name)
+		fmt.Fprintf(os.Stderr, "unknown component %q; expected coredns\n", name)
 		return 2
 	}
 }

@@ -27,7 +27,7 @@ const (
 type Config struct {
 	// Dir is the cluster directory, which contains certificates, data and logs.
 	Dir string
-	// Program is the path of this binary, which contains etcd and CoreDNS. The Kubernetes programs are beside it.
+	// Program is the path of this binary, which contains CoreDNS. etcd and the Kubernetes programs are beside it.
 	Program string
 	// Assets is an optional directory with etcd and kube-apiserver binaries that replace the installed ones.
 	Assets string
@@ -153,7 +153,7 @@ func (p *Plane) binary(name string) []string {
 	if p.cfg.Assets != "" && (name == "etcd" || name == "kube-apiserver") {
 		return []string{filepath.Join(p.cfg.Assets, name)}
 	}
-	if strings.HasPrefix(name, "kube-") {
+	if name == "etcd" || strings.HasPrefix(name, "kube-") {
 		return []string{filepath.Join(filepath.Dir(p.cfg.Program), name)}
 	}
 	return []string{p.cfg.Program, "component", name}
@@ -163,7 +163,7 @@ func (p *Plane) path(name string) string { return filepath.Join(p.cfg.Dir, name)
 
 func (p *Plane) etcdFlags() []string {
 	return []string{
-		"--data-dir=" + p.path("etcd"), "--unsafe-no-fsync=true",
+		"--data-dir=" + p.path("etcd"), "--unsafe-no-fsync=true", "--log-level=warn",
 		"--listen-client-urls=" + etcdClient, "--advertise-client-urls=" + etcdClient, "--listen-peer-urls=" + etcdPeer,
 	}
 }

@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 		defer os.RemoveAll(work)
 		program := os.Getenv("HAPTIC_CLUSTER")
 		if program == "" {
-			fmt.Fprintln(os.Stderr, "HAPTIC_CLUSTER is not set: run these tests with `make test-cluster`")
+			fmt.Fprintln(os.Stderr, "HAPTIC_CLUSTER is not set: run these tests with `make test-cluster-tool`")
 			return 1
 		}
 		if running, err = start(program, filepath.Join(work, "cluster")); err != nil {

@@ -8,6 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use haptic_test_support::repository_path;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -114,6 +115,6 @@ fn first_difference(expected: &str, found: &str) -> String {
 }
 
 fn read(path: &str) -> Result<String> {
-    let path: PathBuf = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path);
+    let path: PathBuf = repository_path(path);
     fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))
 }

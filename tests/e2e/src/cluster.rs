@@ -30,7 +30,7 @@ pub mod webhook;
 
 use std::{
     collections::BTreeMap,
-    env, fs,
+    fs,
     io::{BufRead as _, BufReader},
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Stdio},
@@ -39,6 +39,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use haptic_test_support::tools;
 use kube::{
     Client, Config,
     config::{KubeConfigOptions, Kubeconfig},
@@ -140,7 +141,7 @@ impl Cluster {
     }
 
     fn start_with_flags(images: Map<String, Value>, flags: &str) -> Result<Self> {
-        let program = tool("haptic-cluster")?;
+        let program = tool("haptic-cluster");
         // Pods run as other users and need access to their volumes in this directory.
         let world_readable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         let directory = tempfile::Builder::new()
@@ -287,10 +288,6 @@ fn ready(supervisor: &mut Child) -> Result<Ready> {
 }
 
 /// Returns the path of a program that `make cluster-tools` installs.
-pub fn tool(name: &str) -> Result<PathBuf> {
-    let directory = env::var_os("HAPTIC_REGISTRY_TOOLS_DIR")
-        .map_or_else(|| env::home_dir().unwrap_or_default().join(".cache/haptic/go/bin"), PathBuf::from);
-    let program = directory.join(name);
-    ensure!(program.exists(), "`{}` is missing: run `make cluster-tools`", program.display());
-    Ok(program)
+pub fn tool(name: &str) -> PathBuf {
+    tools::program(name, "cluster-tools")
 }

@@ -1,5 +1,4 @@
 use std::{
-    env,
     io::{Read, Write},
     net::Shutdown,
     os::unix::net::UnixStream,
@@ -8,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use haptic_test_support::tools;
 
 /// An installed HAProxy.
 #[derive(Clone, Debug)]
@@ -34,16 +34,7 @@ const SOCKET_TIMEOUT: Duration = Duration::from_secs(3);
 /// # Panics
 /// Panics if a build is missing, so that tests are never skipped silently.
 pub fn builds(versions: &[&'static str]) -> Vec<HaproxyBuild> {
-    let directory = env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(
-        || PathBuf::from(env::var_os("HOME").unwrap_or_default()).join(".cache/haptic/haproxy/bin"),
-        PathBuf::from,
-    );
-    let build = |version: &&'static str| {
-        let path = directory.join(format!("haproxy-{version}"));
-        assert!(path.exists(), "{} is missing: run `make haproxies`", path.display());
-        HaproxyBuild { version, path }
-    };
-    versions.iter().map(build).collect()
+    versions.iter().map(|version| HaproxyBuild { version, path: tools::haproxy(version) }).collect()
 }
 
 // === impl HaproxyBuild ===

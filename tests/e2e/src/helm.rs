@@ -1,12 +1,12 @@
 //! Runs Helm 3 and Helm 4 and parses their output.
 
 use std::{
-    env,
     path::{Path, PathBuf},
     process::{Command, Output},
 };
 
 use anyhow::{Context as _, Result, ensure};
+use haptic_test_support::{repository, tools};
 use serde::Deserialize as _;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -42,10 +42,7 @@ impl Helm {
     }
 
     fn open(name: &'static str) -> Result<Self> {
-        let directory = env::var_os("HAPTIC_REGISTRY_TOOLS_DIR")
-            .map_or_else(|| env::home_dir().unwrap_or_default().join(".cache/haptic/go/bin"), PathBuf::from);
-        let program = directory.join(name);
-        ensure!(program.exists(), "`{}` is missing: run `make helm-tools`", program.display());
+        let program = tools::program(name, "helm-tools");
         Ok(Self { name, program, home: tempfile::tempdir().context("create a temporary directory")?, kubeconfig: None })
     }
 
@@ -121,7 +118,7 @@ pub fn chart(name: &str) -> String {
 }
 
 pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    repository()
 }
 
 /// Parses YAML documents and sorts them by kind, namespace and name, because the Helm versions order and format them

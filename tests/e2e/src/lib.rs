@@ -18,7 +18,6 @@
 pub mod artifacts;
 pub mod cluster;
 pub mod helm;
-pub mod modules;
 pub mod request_plugin;
 pub mod tls;
 pub mod usage;
@@ -52,12 +51,13 @@ pub use echo::Echo;
 pub use fault::{STEPS, Victim};
 pub use guide::Guide;
 pub use haproxy::{HaproxyBuild, ProcessTable, builds};
+pub use haptic_test_support::{binary, modules};
 pub use http::{Connection, HttpResponse, get};
 pub use length::{is_long_run, seed};
 pub use library_guide::LibraryGuide;
 pub use load::{Load, LoadReport, Target};
 pub use network::Network;
-pub use process::{Haptic, RunOptions, binary, is_alive, stop_processes_of};
+pub use process::{Haptic, RunOptions, is_alive, stop_processes_of};
 pub use registry::{Cosign, PASSWORD, Registry, RegistryAccess, RegistryStorage, SignatureFormat, USER, docker_config};
 pub use scrape::{Metric, Sample, Scrape};
 pub use secret::Certificate;
@@ -65,11 +65,12 @@ pub use shop::{CONFIG, SLICES, Shop, ingress, service};
 pub use sink::{OtlpSink, Received, ReceivedSpan};
 pub use wait::{eventually, exclusive, within};
 
-/// Generates one test per HAProxy version from `async fn scenario(HaproxyBuild) -> anyhow::Result<()>`.
+/// Generates one test per HAProxy version from `async fn scenario(HaproxyBuild) -> anyhow::Result<()>`. Each names its layer.
 #[macro_export]
 macro_rules! on_haproxy {
-    ($scenario:ident: $($test:ident = $version:literal),+ $(,)?) => {$(
+    ($scenario:ident: $($(#[$layer:meta])+ $test:ident = $version:literal),+ $(,)?) => {$(
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        $(#[$layer])+
         async fn $test() -> anyhow::Result<()> {
             $scenario($crate::builds(&[$version]).remove(0)).await
         }

@@ -1,6 +1,6 @@
 use std::{
     collections::BTreeMap,
-    env, fs,
+    fs,
     io::{BufRead, BufReader, Read},
     net::SocketAddr,
     path::{Path, PathBuf},
@@ -11,6 +11,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use haptic_test_support::binary;
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -276,19 +277,6 @@ fn list_entries(text: &str) -> Vec<String> {
         }
     }
     found
-}
-
-/// Returns the path of the binary under test.
-pub fn binary() -> PathBuf {
-    if let Some(path) = env::var_os("HAPTIC_BIN") {
-        return path.into();
-    }
-    if let Some(target) = env::var_os("CARGO_TARGET_DIR") {
-        return PathBuf::from(target).join("debug/haptic");
-    }
-    // target/debug/deps/TEST → target/debug/haptic
-    let test = env::current_exe().expect("the test binary has a path");
-    test.ancestors().nth(2).expect("the test binary is in target/PROFILE/deps").join("haptic")
 }
 
 fn collect(base: &Path, directory: &Path, set: &mut BTreeMap<PathBuf, Vec<u8>>) -> Result<()> {

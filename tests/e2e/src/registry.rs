@@ -1,5 +1,5 @@
 use std::{
-    env, fs,
+    fs,
     io::{Read as _, Write as _},
     net::{SocketAddr, TcpStream},
     path::{Path, PathBuf},
@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use haptic_test_support::tools;
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 
@@ -259,11 +260,5 @@ pub fn docker_config(address: SocketAddr, password: &str) -> String {
 /// # Panics
 /// Panics if the tool is missing, so that tests are never skipped silently.
 fn tool(name: &str) -> PathBuf {
-    let directory = env::var_os("HAPTIC_REGISTRY_TOOLS_DIR").map_or_else(
-        || PathBuf::from(env::var_os("HOME").unwrap_or_default()).join(".cache/haptic/go/bin"),
-        PathBuf::from,
-    );
-    let path = directory.join(name);
-    assert!(path.exists(), "{} is missing: run `make registry-tools`", path.display());
-    path
+    tools::program(name, "registry-tools")
 }

@@ -17,7 +17,7 @@ pub struct RequestPlugin {
 impl RequestPlugin {
     /// Creates a plugin without grants, whose timeouts are long enough for a busy machine.
     pub fn new(name: &str) -> Result<Self> {
-        let path = crate::modules::guest("request")?;
+        let path = crate::modules::guest("request");
         let module = fs::read(&path)?;
         let spec = json!({
             "module": { "file": { "path": path } }, "sha256": hex::encode(Sha256::digest(module)),

@@ -7,10 +7,11 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use haptic_test_support::{repository_path, scratch_path};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::{Certificate, Curl, Echo, Network, Target, binary};
+use crate::{Certificate, Curl, Echo, Network, Target};
 
 /// A copy of `tests/examples/shop` with its own addresses and running backends. Files are replaced by rename, as
 /// editors and scripts do.
@@ -56,7 +57,7 @@ impl Shop {
         for part in ["common", "standalone"] {
             copy(&example().join(part), &directory.path().join("m").join(part))?;
         }
-        let plugin_cache = Some(binary().with_file_name("e2e-plugin-cache"));
+        let plugin_cache = Some(scratch_path("plugin-cache"));
         let mut shop = Self { directory, network, backends: Vec::new(), written: AtomicU64::new(0), plugin_cache };
         let address = shop.network.address(1);
         shop.edit(CONFIG, "bind_address: 127.0.0.1", &format!("bind_address: {address}"))?;
@@ -316,7 +317,7 @@ pub fn service(name: &str, endpoint: SocketAddr, app_protocol: Option<&str>) -> 
 }
 
 fn example() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/shop")
+    repository_path("tests/examples/shop")
 }
 
 /// Copies a directory, following symlinks so that a test can edit the files. Skips the files that `make run` generated.

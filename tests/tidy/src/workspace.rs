@@ -5,6 +5,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use haptic_test_support::repository;
 use serde::Deserialize;
 
 /// A workspace package and its direct dependencies.
@@ -31,10 +32,7 @@ struct Metadata {
 
 /// Returns the repository root.
 pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../..")
-        .canonicalize()
-        .expect("this crate is two directories below the repository root")
+    repository()
 }
 
 /// Returns the members of the workspace whose root manifest is `directory/Cargo.toml`.

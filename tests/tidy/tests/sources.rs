@@ -3,6 +3,7 @@
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
+use haptic_test_support::scratch_path;
 use haptic_tidy::{packages, root, sources};
 
 const MAX_LINES: usize = 800;
@@ -29,7 +30,7 @@ fn sources_have_no_unfinished_code_ignored_tests_or_sleeps() -> Result<()> {
     let rules = [
         (concat!("todo", "!("), false, "finish it, or remove it and open an issue"),
         (concat!("unimpl", "emented!("), false, "finish it, or remove it and open an issue"),
-        (concat!("#[ign", "ore"), false, "an ignored test checks nothing: assert the current behaviour"),
+        (concat!("#[ign", "ore]"), false, "name the make target that runs the test: see docs/development/testing.md"),
         (concat!("thread::", "sleep"), false, "wait for the condition, with a timeout"),
         (concat!("time::", "sleep("), true, "wait for the condition, with a timeout"),
     ];
@@ -105,7 +106,7 @@ fn crates_lock_files_and_charts_have_one_version() -> Result<()> {
 
 #[test]
 fn one_command_sets_every_version() -> Result<()> {
-    let copy = Path::new(env!("CARGO_TARGET_TMPDIR")).join("set-version");
+    let copy = scratch_path("set-version");
     if copy.exists() {
         fs::remove_dir_all(&copy)?;
     }

@@ -19,6 +19,7 @@ fail() { printf 'cert-manager: error: %s\n' "$*" >&2; exit 1; }
 mkdir -p "$ROOT/bin/cert-manager"
 target=$(cd "$ROOT/bin/cert-manager" && pwd)
 find_go
+skip_optimisation
 cd "$(dirname "${BASH_SOURCE[0]}")/../../cluster"
 "$GO" build -ldflags='-s -w' -o "$target/cert-manager" ./cmd/cert-manager || fail "cannot build cert-manager"
 install -D -m 644 -t "$target/crds" "$("$GO" list -m -f '{{.Dir}}' github.com/cert-manager/cert-manager)"/deploy/crds/*.yaml

@@ -2,25 +2,28 @@
 # Builds the test cluster of tests/cluster, and installs the Kubernetes programs that it runs:
 #
 #   ROOT/bin/haptic-cluster    a link to the build of the current sources, ROOT/bin/cluster-DIGEST/haptic-cluster
-#   ROOT/bin/haptic-traffic    the gRPC, WebSocket and HTTP/3 clients and their backend
 #
 # usage: tests/tools/install/cluster.sh [ROOT [vet|test]]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
 # It then runs `go vet` or the Go tests of tests/cluster, if one of them is named.
 #
-# An existing build of the same sources is reused. Kubernetes comes from conda-forge. Without micromamba, the version in
-# go.mod is built, which takes ten more minutes on two cores. As root, this also installs the programs that kube-proxy needs.
+# An existing build of the same sources is reused. etcd comes from Debian, and Kubernetes from conda-forge. Without micromamba, the
+# version in go.mod is built, which takes ten more minutes on two cores. As root, this also installs the programs that kube-proxy needs.
 set -euo pipefail
 
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
 SOURCE=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../cluster" && pwd)
 PACKAGED_KUBERNETES=1.34.3
+# conda-forge and Debian 12 have etcd 3.4, with which the API server cannot stream lists.
+ETCD_SUITE=trixie
 KUBERNETES_PROGRAMS=(kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubectl)
 # Builds of other sources are kept this long, because other worktrees may use them.
 KEEP_DAYS=2
 
 # shellcheck source=tests/tools/install/go.sh
 . "$(dirname "${BASH_SOURCE[0]}")/go.sh"
+# shellcheck source=tests/tools/install/debian.sh
+. "$(dirname "${BASH_SOURCE[0]}")/debian.sh"
 
 say() { printf 'cluster: %s\n' "$*"; }
 fail() { printf 'cluster: error: %s\n' "$*" >&2; exit 1; }
@@ -43,7 +46,7 @@ find_helpers() {
 digest() {
   (cd "$SOURCE" && {
     "$GO" env GOVERSION GOARCH
-    cat "$ROOT/kubectl.version"
+    cat "$ROOT/kubectl.version" "$ROOT/etcd.version"
     sed -n '/^build()/,/^}/p' "$SCRIPT"
     find . -type f \( -name '*.go' -o -name go.mod -o -name go.sum \) ! -name '*_test.go' ! -path './cmd/haptic-traffic/*' ! -path './cmd/cert-manager/*' -print0 |
       LC_ALL=C sort -z | xargs -0 sha256sum
@@ -62,12 +65,31 @@ install_kubernetes() {
     "${KUBERNETES_PROGRAMS[@]/#/k8s.io/kubernetes/cmd/}" || fail "cannot build Kubernetes"
 }
 
+install_etcd() {
+  local apt=$ROOT/.apt
+  if ! command -v apt-get >/dev/null; then
+    cp "$(command -v etcd)" "$ROOT/bin/etcd" || fail "etcd is missing: install version 3.5.13 or newer"
+    return
+  fi
+  say "downloading etcd from Debian $ETCD_SUITE"
+  [ -s "$KEYRING" ] || install_packages debian-archive-keyring
+  ARCH=$(dpkg --print-architecture) MIRROR=$(archive)
+  prepare_apt "$ETCD_SUITE" "$apt"
+  if ! apt-get "${APT[@]}" -qq update </dev/null || ! download "$apt/debs" etcd-server; then
+    fail "cannot download etcd: run this again, or set DEBIAN_MIRROR"
+  fi
+  dpkg-deb -x "$apt"/debs/*.deb "$apt/tree"
+  mv -f "$apt/tree/usr/bin/etcd" "$ROOT/bin/etcd"
+  rm -rf "$apt"
+  "$ROOT/bin/etcd" --version >/dev/null || fail "etcd does not run: try $ROOT/bin/etcd --version"
+}
+
 build() {
   local into=$1
   cd "$SOURCE"
   "$GO" build -ldflags='-s -w' -o "$into/haptic-pod" ./cmd/haptic-pod
   "$GO" build -ldflags='-s -w' -o "$into/haptic-cluster" .
-  ln "${KUBERNETES_PROGRAMS[@]/#/$ROOT/bin/}" "$into"
+  ln "$ROOT/bin/etcd" "${KUBERNETES_PROGRAMS[@]/#/$ROOT/bin/}" "$into"
 }
 
 install() {
@@ -101,29 +123,17 @@ install() {
   say "built haptic-cluster in $((SECONDS - started)) s"
 }
 
-install_traffic() {
-  local current stamp=$ROOT/bin/.haptic-traffic.digest
-  current=$(cd "$SOURCE" && { "$GO" env GOVERSION GOARCH; cat go.mod cmd/haptic-traffic/*.go; } | sha256sum)
-  if [ -x "$ROOT/bin/haptic-traffic" ] && [ "$(cat "$stamp" 2>/dev/null)" = "$current" ]; then
-    say "haptic-traffic is already built"
-    return
-  fi
-  say "building haptic-traffic"
-  (cd "$SOURCE" && "$GO" build -ldflags='-s -w' -o "$ROOT/bin/haptic-traffic" ./cmd/haptic-traffic) ||
-    fail "cannot build haptic-traffic"
-  printf '%s\n' "$current" >"$stamp"
-}
-
 SCRIPT=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)/$(basename "${BASH_SOURCE[0]}")
 mkdir -p "$ROOT/bin"
 ROOT=$(cd "$ROOT" && pwd)
 find_go
+skip_optimisation
 find_helpers
 kubernetes=$(sed -n 's/^\tk8s.io\/kubernetes \(v[0-9.]*\)$/\1/p' "$SOURCE/go.mod")
 [ -n "$kubernetes" ] || fail "go.mod names no version of k8s.io/kubernetes"
 once kubectl "$PACKAGED_KUBERNETES $kubernetes" install_kubernetes "$kubernetes"
+once etcd "$ETCD_SUITE" install_etcd
 install
-install_traffic
 cd "$SOURCE"
 case ${2:-} in
   vet) "$GO" vet ./... ;;

@@ -5,9 +5,9 @@
 #   ROOT/bin/gateway-conformance/echo-basic    its backend
 #   ROOT/bin/gateway-conformance/crds          the CRDs of the experimental channel
 #
-# usage: tests/tools/install/conformance.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
+# usage: tests/tools/install/conformance.sh [ROOT [crds]]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
-# An existing build of the same modules is reused. After install/cluster.sh, the first build takes about a minute.
+# With `crds`, it installs only those. An existing build of the same modules is reused.
 set -euo pipefail
 
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
@@ -23,6 +23,7 @@ fail() { printf 'conformance: error: %s\n' "$*" >&2; exit 1; }
 mkdir -p "$ROOT/bin"
 ROOT=$(cd "$ROOT" && pwd)
 find_go
+skip_optimisation
 cd "$SOURCE"
 target=$ROOT/bin/gateway-conformance
 digest=$({ "$GO" env GOVERSION GOARCH; cat go.mod; } | sha256sum)
@@ -31,12 +32,22 @@ if [ "$(cat "$target/digest" 2>/dev/null)" = "$digest" ]; then
   exit
 fi
 
-say "building the suite and its backend; after the test cluster, this takes about a minute"
+install_crds() {
+  "$GO" mod download "$API"
+  install -D -m 644 -t "$1/crds" "$("$GO" list -m -f '{{.Dir}}' "$API")"/config/crd/experimental/gateway.*.yaml
+}
+
+if [ "${2:-}" = crds ]; then
+  install_crds "$target"
+  exit
+fi
+
+say "building the suite and its backend"
 work=$(mktemp -d "$ROOT/bin/.conformance-XXXXXX")
 trap 'rm -rf "$work"' EXIT
 "$GO" test -c -vet=off -ldflags='-s -w' -o "$work/suite" "$API/conformance" || fail "cannot build the suite"
 "$GO" build -ldflags='-s -w' -o "$work/echo-basic" "$API-conformance-images/echo-basic" || fail "cannot build echo-basic"
-install -D -m 644 -t "$work/crds" "$("$GO" list -m -f '{{.Dir}}' "$API")"/config/crd/experimental/gateway.*.yaml
+install_crds "$work"
 printf '%s\n' "$digest" >"$work/digest"
 chmod 755 "$work"
 rm -rf "$target"

@@ -9,6 +9,9 @@ GO_RELEASE=go1.27.3
 # Every Go command uses the same flags, because different ones would recompile all dependencies.
 export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath -gcflags=all=-dwarf=false'
 
+# Shortens the builds of the module in tests/cluster, whose programs mostly wait. All of them must call this.
+skip_optimisation() { GOFLAGS="-buildvcs=false -trimpath '-gcflags=all=-dwarf=false -N -l' -gcflags=std=-dwarf=false"; }
+
 has_go() { local minor; minor=$("$1" env GOVERSION 2>/dev/null | sed -n 's/^go1\.\([0-9]*\).*/\1/p'); [ "${minor:-0}" -ge "$GO_MINOR" ]; }
 
 # Uses the installed Go if it is recent enough. Otherwise an older Go, such as the Debian package, downloads a toolchain.

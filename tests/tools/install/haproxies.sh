@@ -27,10 +27,11 @@ for wanted in ${HAPROXY_VERSIONS:-3.0 3.2 3.4}; do
 done
 # Tried in order until every version is installed. The version in each suite changes over time, so it is looked up.
 SUITES=(trixie sid experimental forky trixie-backports forky-backports bookworm-backports testing stable)
-KEYRING=/usr/share/keyrings/debian-archive-keyring.gpg
 
 # shellcheck source=host/haptic/packaging/architecture.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../../../host/haptic/packaging/architecture.sh"
+# shellcheck source=tests/tools/install/debian.sh
+. "$(dirname "${BASH_SOURCE[0]}")/debian.sh"
 
 say() { printf 'haproxies: %s\n' "$*"; }
 fail() { printf 'haproxies: error: %s\n' "$*" >&2; exit 1; }
@@ -50,20 +51,6 @@ missing() {
   for version in "${WANTED[@]}"; do works "$version" || printf '%s ' "$version"; done
 }
 
-# Prints the URL of the Debian archive in the system's apt sources.
-archive() {
-  if [ -n "${DEBIAN_MIRROR:-}" ]; then
-    printf '%s\n' "${DEBIAN_MIRROR%/}"
-    return
-  fi
-  local sources found
-  sources=$(cat /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/apt/mirrors/* 2>/dev/null | grep -v '^ *#' || true)
-  found=$(grep -oE 'https?://[^] ]+/debian/?( |$)' <<<"$sources" | sed 's|/* *$||' | sed -n 1p || true)
-  # Ubuntu mirrors often carry Debian too. If this one does not, `apt-get update` fails later.
-  [ -n "$found" ] || found=$(grep -oE 'https?://[^] ]+/ubuntu/?( |$)' <<<"$sources" | sed 's|/ubuntu/* *$|/debian|' | sed -n 1p || true)
-  printf '%s\n' "$found"
-}
-
 # Checks for apt, and as root installs Debian's signing keys.
 prerequisites() {
   if ! command -v apt-get >/dev/null || ! command -v dpkg-deb >/dev/null; then
@@ -78,31 +65,6 @@ prerequisites() {
   [ -s "$KEYRING" ] || fail "$KEYRING is missing: install the package debian-archive-keyring (as root) and run this again"
 }
 
-# Configures a private apt for one suite, with its own lists and sources and an empty package database.
-prepare_apt() {
-  local suite=$1 apt=$2 base=$1
-  mkdir -p "$apt"/{parts,lists/partial,archives/partial,debs}
-  : >"$apt/status"
-  : >"$apt/preferences"
-  [ "$suite" = experimental ] && base=sid
-  case $suite in *-backports) base=${suite%-backports} ;; esac
-  printf 'deb [signed-by=%s arch=%s] %s %s main\n' "$KEYRING" "$ARCH" "$MIRROR" "$base" >"$apt/sources.list"
-  if [ "$base" != "$suite" ]; then
-    printf 'deb [signed-by=%s arch=%s] %s %s main\n' "$KEYRING" "$ARCH" "$MIRROR" "$suite" >>"$apt/sources.list"
-    # Takes HAProxy from the overlay suite and its libraries from the base suite.
-    printf 'Package: haproxy\nPin: release %s\nPin-Priority: 990\n\n' "a=$suite" "n=$suite" >"$apt/preferences"
-  fi
-  APT=(-o "Dir::Etc::sourcelist=$apt/sources.list" -o "Dir::Etc::sourceparts=$apt/parts"
-    -o "Dir::Etc::preferences=$apt/preferences" -o "Dir::Etc::preferencesparts=$apt/parts"
-    -o "Dir::State::Lists=$apt/lists" -o "Dir::State::status=$apt/status"
-    -o "Dir::Cache=$apt" -o "Dir::Cache::archives=$apt/archives"
-    -o "APT::Architecture=$ARCH" -o "APT::Architectures::=$ARCH"
-    -o APT::Sandbox::User=root -o Acquire::Languages=none -o Acquire::Retries=3
-    -o Acquire::IndexTargets::deb::Contents-deb::DefaultEnabled=false)
-  # A pinned version may need a snapshot of the archive, whose signed package lists have expired.
-  if [ ${#PINNED[@]} -gt 0 ] && [ -n "${DEBIAN_MIRROR:-}" ]; then APT+=(-o Acquire::Check-Valid-Until=false); fi
-}
-
 offered() { apt-cache "${APT[@]}" policy haproxy 2>/dev/null | sed -n 's/^ *Candidate: \([0-9].*\)/\1/p'; }
 
 # Lists haproxy, patchelf and all libraries that they depend on, except virtual packages.
@@ -113,17 +75,6 @@ needed_packages() {
   # shellcheck disable=SC2086
   apt-cache "${APT[@]}" policy haproxy patchelf libgcc-s1 $libraries |
     awk '/^[^ ].*:$/ {name = substr($1, 1, length($1) - 1)} /^ *Candidate: [0-9]/ {print name}' | sort -u
-}
-
-# Retries, because a busy archive sometimes drops a connection.
-download() {
-  local into=$1 attempt
-  shift
-  for attempt in 1 2 3; do
-    (cd "$into" && rm -f ./*.deb && apt-get "${APT[@]}" -qq download "$@" </dev/null) && return 0
-    say "download failed (attempt $attempt of 3)"
-  done
-  return 1
 }
 
 # Keeps the binary and exactly the libraries that its loader maps. The result runs once it is moved to HOME.
@@ -158,6 +109,8 @@ list_packages() {
 install_from() {
   local suite=$1 apt=$ROOT/.apt/$1 candidate version package
   prepare_apt "$suite" "$apt"
+  # A pinned version may need a snapshot of the archive, whose signed package lists have expired.
+  if [ ${#PINNED[@]} -gt 0 ] && [ -n "${DEBIAN_MIRROR:-}" ]; then APT+=(-o Acquire::Check-Valid-Until=false); fi
   say "$suite: reading package lists"
   if ! apt-get "${APT[@]}" -qq update </dev/null 2>"$apt/errors"; then
     say "$suite: skipped, cannot read its package lists: $(sed -n 1p "$apt/errors")"

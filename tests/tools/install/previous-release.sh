@@ -9,10 +9,10 @@
 # PROFILE is `dev` (the default, after `make build-debug`) or `release`.
 #
 # The build embeds the release's own plugins. Its dependencies keep the released versions. While those are all current,
-# `dev` also enables their current features, to reuse CARGO_TARGET_DIR. An existing build of the same commit is reused.
+# it reuses them from CARGO_TARGET_DIR. An existing build of the same commit is reused.
 set -euo pipefail
 
-COMMIT=b5dcb92217ca6954eb3951541cc069fcfbc548eb
+COMMIT=175f22b635478987dad493c43e1fd199b885db03
 ROOT=${1:?usage: tests/tools/install/previous-release.sh ROOT [PROFILE]}
 PROFILE=${2:-dev}
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
@@ -32,48 +32,31 @@ say "building ${COMMIT:0:7}; this takes several minutes"
 mkdir -p "$ROOT"
 work=$(mktemp -d "$ROOT/.build-XXXXXX")
 trap 'rm -rf "$work"' EXIT
-git -C "$REPOSITORY" archive "$COMMIT" | tar -x -C "$work"
+git -C "$REPOSITORY" archive "$COMMIT" | tar -x --touch -C "$work"
 cd "$work"
 
-has_current_versions() { ! grep '^checksum' Cargo.lock | grep -vxFf "$REPOSITORY/Cargo.lock" >/dev/null; }
-
-use_current_features() {
-  # Cargo unifies the features of all members, including this one, which it does not build. It warns that haptic has
-  # no library, but still uses its features.
-  mkdir -p host/current/src
-  touch host/current/src/lib.rs
-  cat >host/current/Cargo.toml <<TOML
-package = { name = "current", edition = "2024" }
-dependencies = { haptic.path = "$REPOSITORY/host/haptic", haptic-e2e.path = "$REPOSITORY/tests/e2e" }
-TOML
-  cp "$REPOSITORY/Cargo.lock" .
-}
-
 # The current profiles make the dependencies identical to those that are already compiled.
-if [ "$PROFILE" = dev ]; then
-  # haptic's own crates are not optimised, which shortens their build. Selecting a test enables the features of the
-  # dev-dependencies, as in `make build-debug`.
-  profiles='/^haptic/d; /^\[profile\.dev\]/,/^\[profile\.release\]/p'
-  unoptimised=$(grep -h -m 1 '^name = ' host/*/Cargo.toml tests/{e2e,tidy}/Cargo.toml | cut -d '"' -f 2)
-  selection=(--workspace --bin haptic --test sources)
-  if has_current_versions; then use_current_features; else selection+=(--locked); fi
-else
-  profiles='/^\[profile\.release\]/,/^\[profile\.dist\]/{/^\[profile\.dist\]/d; /^haptic-plugin-host/d; p}'
-  selection=(--locked --release -p haptic)
-fi
 {
   sed '/^\[profile\./,$d' Cargo.toml
-  sed -n "$profiles" "$REPOSITORY/Cargo.toml"
-  for crate in ${unoptimised:-}; do printf '[profile.dev.package.%s]\nopt-level = 0\n' "$crate"; done
+  sed -n '/^\[profile\./,$p' "$REPOSITORY/Cargo.toml"
 } >Cargo.toml.new
 mv Cargo.toml.new Cargo.toml
+# With --examples, Cargo enables the features of the dev-dependencies, as the current debug build does.
+if [ "$PROFILE" = dev ]; then selection=(--workspace --examples); else selection=(--release -p haptic -p haptic-wasm-engine); fi
+
+# A separate target directory keeps the current binaries in place.
+build() {
+  HAPTIC_PLUGINS_DIR=$work/modules CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR \
+    "${CARGO:-cargo}" build --locked --target-dir "$work/target" "${selection[@]}" --bin "$1"
+}
 
 # Cargo names a plugin's module without a hash, so a shared target directory would replace the current modules.
-plugins/build.sh "$work/modules" "$work/plugins-target"
-
-# A separate target directory keeps the current binary in place.
-HAPTIC_PLUGINS_DIR=$work/modules CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR \
-  "${CARGO:-cargo}" build --target-dir "$work/target" "${selection[@]}"
+[ ! -d "$CARGO_TARGET_DIR/plugins" ] || cp -a "$CARGO_TARGET_DIR/plugins" plugins-target
+plugins/build.sh modules plugins-target
+plugins/build-module.sh modules plugins-target
+build haptic-precompile
+HAPTIC_PRECOMPILER=$work/target/${PROFILE/dev/debug}/haptic-precompile plugins/precompile.sh modules
+build haptic
 
 rm -rf "$ROOT/charts" "$ROOT/haptic"
 cp "target/${PROFILE/dev/debug}/haptic" "$ROOT/haptic"

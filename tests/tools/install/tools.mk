@@ -17,8 +17,12 @@ oidc-provider: ## Install an OpenID provider for the tests of logins
 	tests/tools/install/npm-tool.sh oidc-provider $(HAPTIC_CACHE)
 
 .PHONY: cluster-tools
-cluster-tools: ## Build the test cluster and install Kubernetes
+cluster-tools: traffic-tool ## Build the test cluster and install Kubernetes
 	tests/tools/install/cluster.sh $(TOOLS_ROOT)
+
+.PHONY: traffic-tool
+traffic-tool: ## Build the gRPC, WebSocket and HTTP/3 clients of the tests
+	tests/tools/install/traffic.sh $(TOOLS_ROOT)
 
 .PHONY: browser
 browser: ## Install Chromium and its driver for the tests of the status page and of logins
@@ -31,6 +35,10 @@ helm-tools: ## Install Helm 3 and Helm 4 for the chart tests
 .PHONY: promtool
 promtool: ## Install promtool for the test of the alerts
 	tests/tools/install/promtool.sh $(TOOLS_ROOT)
+
+.PHONY: gateway-crds
+gateway-crds:
+	tests/tools/install/conformance.sh $(TOOLS_ROOT) crds
 
 .PHONY: conformance-tools
 conformance-tools: ## Build the Gateway API conformance suite from its Go module

@@ -17,6 +17,7 @@ use haptic_agent_api::{
 };
 use haptic_haproxy::{process::Launch, runtime::RuntimeClient, version::HaproxyBinary};
 use haptic_model::{Digest, FileKind, FilePath, Op, PlanId};
+use haptic_test_support::tools;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpSocket, TcpStream},
@@ -29,13 +30,7 @@ pub(crate) const VERSIONS: [&str; 3] = ["3.0", "3.2", "3.4"];
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) fn binary(version: &str) -> HaproxyBinary {
-    let directory = std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(
-        || PathBuf::from(std::env::var_os("HOME").unwrap()).join(".cache/haptic/haproxy/bin"),
-        PathBuf::from,
-    );
-    let path = directory.join(format!("haproxy-{version}"));
-    HaproxyBinary::probe(&path)
-        .unwrap_or_else(|error| panic!("{error}: this test needs real HAProxy binaries; run `make haproxies`"))
+    HaproxyBinary::probe(&tools::haproxy(version)).unwrap()
 }
 
 /// A simulated pod: directories, HAProxy, and an agent that can crash and restart.

@@ -46,6 +46,7 @@ pub(crate) async fn assert_settled(pod: &Pod, old: &Set, new: &Set, description:
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn agent_crash_at_any_step_recovers_the_old_or_the_new_set() {
     for version in ["3.0", "3.4"] {
         for mode in [ApplyMode::Auto, ApplyMode::Reload] {
@@ -81,6 +82,7 @@ async fn agent_crash_at_any_step_recovers_the_old_or_the_new_set() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn worker_or_master_killed_at_any_step_is_replaced() {
     for version in ["3.0", "3.2", "3.4"] {
         for action in [FaultAction::KillWorker, FaultAction::KillMaster] {
@@ -119,6 +121,7 @@ async fn worker_or_master_killed_at_any_step_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn haproxy_survives_its_agent_and_is_adopted() {
     for version in ["3.0", "3.2", "3.4"] {
         let mut pod = Pod::new(version).await;
@@ -138,6 +141,7 @@ async fn haproxy_survives_its_agent_and_is_adopted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn agent_that_starts_during_a_reload_adopts_the_master() {
     // This version's master refuses connections while it loads the configuration.
     let mut pod = Pod::new("3.0").await;
@@ -156,6 +160,7 @@ async fn agent_that_starts_during_a_reload_adopts_the_master() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn master_that_dies_between_applies_restarts_from_the_applied_set() {
     for version in ["3.0", "3.4"] {
         let mut pod = Pod::new(version).await;
@@ -174,6 +179,7 @@ async fn master_that_dies_between_applies_restarts_from_the_applied_set() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn plan_is_unknown_if_files_changed_while_the_agent_was_stopped() {
     let mut pod = Pod::new("3.2").await;
     let (old, _) = sets(&pod).await;
@@ -189,6 +195,7 @@ async fn plan_is_unknown_if_files_changed_while_the_agent_was_stopped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn waits_for_a_full_set_after_power_loss_empties_its_files() {
     let mut pod = Pod::new("3.4").await;
     let (old, new) = sets(&pod).await;

@@ -16,6 +16,7 @@ fn delta(mut manifest: ApplyManifest, removed: &[&str]) -> ApplyManifest {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn delta_keeps_files_modes_inventory_and_metrics_right() {
     let mut pod = Pod::new("3.2").await;
     let set = Set::new(&pod, "", "");
@@ -40,6 +41,7 @@ async fn delta_keeps_files_modes_inventory_and_metrics_right() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn restarted_agent_requires_a_complete_manifest() {
     let mut pod = Pod::new("3.2").await;
     let set = Set::new(&pod, "", "");

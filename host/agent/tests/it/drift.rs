@@ -35,6 +35,7 @@ async fn audit(pod: &Pod) -> WorkerAudit {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn audit_finds_no_drift_after_the_agents_own_changes() {
     for version in VERSIONS {
         let (mut pod, set) = serving(version).await;
@@ -68,6 +69,7 @@ async fn audit_finds_no_drift_after_the_agents_own_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn audit_finds_every_external_runtime_change() {
     for version in VERSIONS {
         let (mut pod, set) = serving(version).await;

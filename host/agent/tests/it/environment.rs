@@ -51,6 +51,7 @@ async fn expect(pod: &Pod, host: &str, response: &str) {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn lua_verifies_passwords_at_the_longest_path_and_after_an_agent_restart() {
     for version in VERSIONS {
         let prefix = "h".repeat(MAX_SOCKET_PATH - "/tmp/123456/r/worker.sock".len());
@@ -76,6 +77,7 @@ async fn lua_verifies_passwords_at_the_longest_path_and_after_an_agent_restart()
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn the_password_socket_is_unset_where_haproxy_cannot_rely_on_it() {
     for version in VERSIONS {
         let mut pod = Pod::new(version).await;
@@ -93,6 +95,7 @@ async fn the_password_socket_is_unset_where_haproxy_cannot_rely_on_it() {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn own_ports_follow_the_binds_and_the_agent() {
     for version in VERSIONS {
         let mut pod = Pod::stopped(version, Duration::ZERO);
@@ -124,6 +127,7 @@ async fn exchange(pod: &Pod, request: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn malformed_requests_are_invalid_and_idle_clients_lock_nobody_out() {
     let mut pod = Pod::new("3.4").await;
     pod.reload(&set(&pod, "", "")).await;

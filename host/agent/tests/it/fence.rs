@@ -23,6 +23,7 @@ async fn expect_conflict(pod: &Pod, manifest: &ApplyManifest, parts: &[Bytes]) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn rejects_stale_epoch_wrong_plan_wrong_worker_and_missing_content() {
     let (mut pod, set) = serving().await;
     let before = pod.state().await;
@@ -68,6 +69,7 @@ async fn rejects_stale_epoch_wrong_plan_wrong_worker_and_missing_content() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn rejects_duplicate_paths_and_missing_configuration() {
     let (mut pod, set) = serving().await;
     let (good, parts) = pod.manifest(&set, ApplyMode::Reload, Vec::new()).await;
@@ -85,6 +87,7 @@ async fn rejects_duplicate_paths_and_missing_configuration() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn stores_only_the_document_of_the_applied_plan() {
     let (mut pod, set) = serving().await;
     let document = Bytes::from_static(br#"{"schema_version":1}"#);
@@ -98,6 +101,7 @@ async fn stores_only_the_document_of_the_applied_plan() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn verification_detects_an_externally_modified_file() {
     let (pod, set) = serving().await;
     assert_eq!(pod.client().verified_state().await.unwrap().applied_plan, Some(set.plan()));
@@ -106,6 +110,7 @@ async fn verification_detects_an_externally_modified_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn applies_a_patch_and_requests_full_content_when_the_base_differs() {
     let (mut pod, set) = serving().await;
     assert!(pod.state().await.features.iter().any(|feature| feature == FEATURE_FILE_PATCH));
@@ -144,6 +149,7 @@ async fn applies_a_patch_and_requests_full_content_when_the_base_differs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn detects_externally_modified_configuration_before_running_operations() {
     let (mut pod, set) = serving().await;
     let text = set.text("haproxy.cfg");

@@ -87,6 +87,7 @@ async fn serve<const N: usize>(pod: &mut Pod, maps: &[(&str, &str)]) -> [Kept; N
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn old_worker_catches_up_when_a_runtime_change_restricts_access() {
     for version in VERSIONS {
         let mut pod = Pod::new(version).await;
@@ -114,6 +115,7 @@ async fn old_worker_catches_up_when_a_runtime_change_restricts_access() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn reload_guards_every_old_worker_and_lifts_guards_only_under_the_same_rules() {
     for version in ["3.0", "3.4"] {
         let mut pod = Pod::new(version).await;
@@ -135,6 +137,7 @@ async fn reload_guards_every_old_worker_and_lifts_guards_only_under_the_same_rul
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn old_worker_that_lacks_the_map_of_a_guard_is_stopped() {
     for version in ["3.0", "3.4"] {
         let mut pod = Pod::new(version).await;
@@ -146,6 +149,7 @@ async fn old_worker_that_lacks_the_map_of_a_guard_is_stopped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn old_worker_is_stopped_if_the_master_refuses_connections() {
     let mut pod = Pod::new("3.4").await;
     let open = [(PREFIX, "/ open\n")];
@@ -165,6 +169,7 @@ async fn old_worker_is_stopped_if_the_master_refuses_connections() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn scheduled_reload_guards_the_old_worker_and_a_failed_guard_holds_back_open_entries() {
     for version in ["3.0", "3.4"] {
         let mut pod = Pod::stopped(version, Duration::from_hours(1));
@@ -190,6 +195,7 @@ async fn scheduled_reload_guards_the_old_worker_and_a_failed_guard_holds_back_op
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn guards_reach_the_old_worker_after_the_agent_crashed() {
     let mut pod = Pod::new("3.4").await;
     let [mut kept] = serve(&mut pod, &[(PREFIX, "/ open\n")]).await;
@@ -221,6 +227,7 @@ fn serving(address: SocketAddr) -> GuardChanges {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn old_worker_gets_the_servers_of_reloads_and_of_runtime_changes() {
     let (one, two, six) = (echo("one").await, echo("two").await, echo("six").await);
     for version in VERSIONS {

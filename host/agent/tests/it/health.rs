@@ -37,6 +37,7 @@ async fn stop_worker(running: &Running) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_stopped_worker_fails_readiness_and_is_replaced() {
     for (version, stop_master) in [("3.0", false), ("3.4", true)] {
         let (pod, set, running) = serving(version, 3 * SECOND).await;
@@ -57,6 +58,7 @@ async fn a_stopped_worker_fails_readiness_and_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_stall_during_verification_leads_to_a_reload_instead_of_an_empty_inventory() {
     for version in ["3.0", "3.4"] {
         let (pod, set, running) = serving(version, Duration::from_mins(1)).await;
@@ -71,6 +73,7 @@ async fn a_stall_during_verification_leads_to_a_reload_instead_of_an_empty_inven
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn an_apply_without_operations_is_not_acknowledged_by_a_stopped_worker() {
     let (mut pod, set, running) = serving("3.4", Duration::from_mins(1)).await;
     let (manifest, parts) = pod.manifest(&set.with("note.txt", FileKind::General, "x"), ApplyMode::Auto, vec![]).await;
@@ -82,6 +85,7 @@ async fn an_apply_without_operations_is_not_acknowledged_by_a_stopped_worker() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_reload_leaves_no_stopped_worker_on_the_listeners() {
     for version in ["3.0", "3.4"] {
         let (mut pod, set, running) = serving(version, 3 * SECOND).await;
@@ -97,6 +101,7 @@ async fn a_reload_leaves_no_stopped_worker_on_the_listeners() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_master_that_dies_during_a_reload_does_not_reject_the_files() {
     let (mut pod, set, running) = serving("3.4", Duration::from_mins(1)).await;
     let next = set.with("maps/hosts.map", FileKind::Map, "two.test be_one\n");
@@ -118,6 +123,7 @@ async fn a_master_that_dies_during_a_reload_does_not_reject_the_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_worker_whose_socket_was_deleted_is_restarted() {
     let (pod, set, running) = serving("3.4", Duration::from_mins(1)).await;
     std::fs::remove_file(pod.launch().worker_socket()).unwrap();

@@ -62,6 +62,7 @@ async fn crashing(step: ApplyStep) -> (Pod, Set, Set, bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn crash_at_any_step_keeps_a_patch_that_may_have_taken_effect() {
     for step in ApplyStep::ALL.into_iter().filter(|step| *step != ApplyStep::Reloading) {
         let (mut pod, old, new, is_acknowledged) = crashing(step).await;
@@ -76,6 +77,7 @@ async fn crash_at_any_step_keeps_a_patch_that_may_have_taken_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn crash_between_two_files_keeps_an_acknowledged_patch_by_sha256() {
     let mut pod = Pod::new("3.4").await;
     let (small, _) = sets(&pod).await;
@@ -96,6 +98,7 @@ async fn crash_between_two_files_keeps_an_acknowledged_patch_by_sha256() {
 
 /// This is also what an earlier release does, which ignores the patches.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn previous_set_is_restored_if_the_stored_patches_are_lost() {
     let (mut pod, old, new, _) = crashing(ApplyStep::Acknowledged).await;
     assert!(std::fs::read(pod.base().join("haproxy.cfg")).unwrap() == old.text("haproxy.cfg").as_bytes());
@@ -119,6 +122,7 @@ impl FaultHook for BlockedStage {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn failed_write_after_the_response_is_repeated_and_undoes_nothing() {
     let mut pod = Pod::new("3.4").await;
     let (old, new) = large_sets(&pod).await;
@@ -137,6 +141,7 @@ async fn failed_write_after_the_response_is_repeated_and_undoes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn patch_by_sha256_is_written_before_the_reload_that_follows_a_failed_operation() {
     let mut pod = Pod::new("3.4").await;
     let (old, new) = large_sets(&pod).await;
@@ -153,6 +158,7 @@ async fn patch_by_sha256_is_written_before_the_reload_that_follows_a_failed_oper
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn set_whose_backup_is_a_patch_can_become_the_last_known_good_one() {
     let mut pod = Pod::new("3.4").await;
     let (small, _) = sets(&pod).await;

@@ -16,6 +16,7 @@ async fn set_for(pod: &Pod) -> Set {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn rejected_first_set_leaves_no_files_and_valid_set_starts_haproxy() {
     for version in VERSIONS {
         let mut pod = Pod::new(version).await;
@@ -46,6 +47,7 @@ async fn rejected_first_set_leaves_no_files_and_valid_set_starts_haproxy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn rejected_reload_restores_the_set_and_keeps_serving() {
     for version in VERSIONS {
         let mut pod = Pod::new(version).await;
@@ -66,6 +68,7 @@ async fn rejected_reload_restores_the_set_and_keeps_serving() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn detects_unbindable_address_before_reloading() {
     let mut pod = Pod::new("3.4").await;
     let set = set_for(&pod).await;
@@ -89,6 +92,7 @@ async fn detects_unbindable_address_before_reloading() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn reloads_within_the_minimum_interval_are_coalesced_into_one() {
     let mut pod = Pod::stopped("3.2", Duration::from_millis(1500));
     pod.open(None).await;
@@ -120,6 +124,7 @@ async fn reloads_within_the_minimum_interval_are_coalesced_into_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn rejected_in_place_operation_does_not_block_the_others() {
     let mut pod = Pod::stopped("3.2", HOUR);
     pod.open(None).await;
@@ -137,6 +142,7 @@ async fn rejected_in_place_operation_does_not_block_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn set_with_a_pending_reload_is_not_promoted() {
     let mut pod = Pod::stopped("3.2", HOUR);
     pod.open(None).await;
@@ -151,6 +157,7 @@ async fn set_with_a_pending_reload_is_not_promoted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn externally_reloaded_worker_is_replaced_from_the_set_on_disk() {
     for version in VERSIONS {
         let mut pod = Pod::stopped(version, HOUR);
@@ -172,6 +179,7 @@ async fn externally_reloaded_worker_is_replaced_from_the_set_on_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn rejected_scheduled_reload_restores_the_running_set() {
     let mut pod = Pod::stopped("3.0", Duration::from_millis(700));
     pod.open(None).await;
@@ -199,6 +207,7 @@ async fn rejected_scheduled_reload_restores_the_running_set() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn reverts_unvalidated_set_and_promotes_validated_set() {
     let mut pod = Pod::new("3.4").await;
     let set = set_for(&pod).await;
@@ -224,6 +233,7 @@ async fn reverts_unvalidated_set_and_promotes_validated_set() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn reload_interval_in_the_request_overrides_the_agents_default() {
     for (default, requested, mode) in [(Duration::ZERO, HOUR, Mode::Scheduled), (HOUR, Duration::ZERO, Mode::Reload)] {
         let mut pod = Pod::stopped("3.2", default);
@@ -239,6 +249,7 @@ async fn reload_interval_in_the_request_overrides_the_agents_default() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn failed_configuration_write_leaves_the_previous_set_active() {
     for version in VERSIONS {
         let mut pod = Pod::new(version).await;
@@ -266,6 +277,7 @@ async fn failed_configuration_write_leaves_the_previous_set_active() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn reports_addresses_that_haproxy_fails_to_bind() {
     for version in VERSIONS {
         let mut pod = Pod::new(version).await;
@@ -285,6 +297,7 @@ async fn reports_addresses_that_haproxy_fails_to_bind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-proxy"]
 async fn thousands_of_certificates_are_loaded_and_audited() {
     const COUNT: usize = 5_000;
     let mut pod = Pod::new("3.4").await;

@@ -10,6 +10,7 @@ fn assert_has_line(text: &str, line: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn counts_starts_reloads_operations_rejections_and_rollbacks() {
     let mut pod = Pod::new("3.4").await;
     let before = pod.metrics();

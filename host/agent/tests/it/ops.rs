@@ -27,6 +27,7 @@ fn name(text: &str) -> std::sync::Arc<str> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn servers_are_added_changed_and_deleted_in_the_same_worker() {
     for version in VERSIONS {
         let (mut pod, set, worker) = serving(version).await;
@@ -75,6 +76,7 @@ async fn servers_are_added_changed_and_deleted_in_the_same_worker() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn servers_are_deleted_under_continuous_change() {
     let (mut pod, set, _) = serving("3.4").await;
     for number in 1..MAX_PENDING_SERVERS {
@@ -131,6 +133,7 @@ async fn readd_server(keywords: Vec<Keyword>) -> Vec<Op> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn draining_backend_is_reused_only_with_the_same_profile() {
     for (old_profile, mode) in [("web", Mode::Runtime), ("other", Mode::Reload)] {
         let DrainingServer { mut pod, set, request, mut upstream } = draining_server("3.4").await;
@@ -151,6 +154,7 @@ async fn draining_backend_is_reused_only_with_the_same_profile() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn draining_server_is_reused_without_a_reload() {
     for version in VERSIONS {
         let DrainingServer { mut pod, set, request, mut upstream } = draining_server(version).await;
@@ -166,6 +170,7 @@ async fn draining_server_is_reused_without_a_reload() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn draining_server_readded_with_other_keywords_serves_until_scheduled_reload() {
     let mut draining_server = draining_server("3.4").await;
     let ops = readd_server(vec![Keyword::with("maxconn", "5")]).await;
@@ -178,6 +183,7 @@ async fn draining_server_readded_with_other_keywords_serves_until_scheduled_relo
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn map_entries_are_added_set_deleted_and_replaced() {
     for version in VERSIONS {
         let (mut pod, set, worker) = serving(version).await;
@@ -218,6 +224,7 @@ async fn map_entries_are_added_set_deleted_and_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn certificates_are_rotated_added_and_removed() {
     for version in VERSIONS {
         let (mut pod, set, worker) = serving(version).await;
@@ -261,6 +268,7 @@ async fn certificates_are_rotated_added_and_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn rejected_certificate_leaves_no_open_transaction() {
     let (mut pod, set, _) = serving("3.4").await;
     let broken = set.with("ssl/default.pem", FileKind::Cert, "no certificate\n");
@@ -276,6 +284,7 @@ async fn rejected_certificate_leaves_no_open_transaction() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_ca_file_is_replaced() {
     for version in VERSIONS {
         let (mut pod, set, worker) = serving(version).await;
@@ -305,6 +314,7 @@ async fn a_ca_file_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn backend_is_added_and_removed_at_run_time_on_3_4() {
     let (mut pod, set, worker) = serving("3.4").await;
     let new = echo("new").await;
@@ -350,6 +360,7 @@ async fn backend_is_added_and_removed_at_run_time_on_3_4() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn rejected_operation_falls_back_to_one_reload_of_the_same_set() {
     for version in ["3.0", "3.4"] {
         let (mut pod, set, worker) = serving(version).await;

@@ -63,6 +63,7 @@ async fn assert_fell_back(pod: &Pod, validated: &Set, newest: &Set) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn haproxy_restarts_from_the_newest_set() {
     for version in ["3.0", "3.4"] {
         let (mut pod, sets) = steady_change(version).await;
@@ -77,6 +78,7 @@ async fn haproxy_restarts_from_the_newest_set() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn fallback_from_a_rejected_set_keeps_the_newest_maps() {
     for version in ["3.0", "3.4"] {
         let (mut pod, sets) = steady_change(version).await;
@@ -88,6 +90,7 @@ async fn fallback_from_a_rejected_set_keeps_the_newest_maps() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn haproxy_that_keeps_crashing_falls_back() {
     let (mut pod, sets) = steady_change("3.4").await;
     let newest = apply_newest(&mut pod, &sets[10], "").await;
@@ -101,6 +104,7 @@ async fn haproxy_that_keeps_crashing_falls_back() {
 
 /// The watchdog continues the stopped master, so the agent always notices the worker's exit before the master's.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn crashes_count_if_the_watchdog_notices_them_first() {
     let (mut pod, sets) = steady_change("3.4").await;
     let newest = apply_newest(&mut pod, &sets[10], "").await;
@@ -114,6 +118,7 @@ async fn crashes_count_if_the_watchdog_notices_them_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn revert_by_an_earlier_controller_keeps_the_newest_maps() {
     let (mut pod, sets) = steady_change("3.4").await;
     let newest = apply_newest(&mut pod, &sets[10], "").await;
@@ -124,6 +129,7 @@ async fn revert_by_an_earlier_controller_keeps_the_newest_maps() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn plan_validated_before_its_apply_is_promoted_by_that_apply() {
     let (mut pod, sets) = steady_change("3.4").await;
     let next = sets[10].with("more.txt", FileKind::General, "more");

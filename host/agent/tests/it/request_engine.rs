@@ -1,10 +1,11 @@
 //! The delivery of the request engine's module to HAProxy.
 
-use std::{fs, os::unix::fs::MetadataExt as _, path::PathBuf, sync::LazyLock, time::Duration};
+use std::{fs, os::unix::fs::MetadataExt as _, sync::LazyLock, time::Duration};
 
 use haptic_agent_api::RequestEngine;
 use haptic_haproxy::engine::{EngineModule, FILE_NAME, INTERFACE, SCRIPT_PATH};
 use haptic_model::FileKind;
+use haptic_test_support::modules;
 
 use crate::common::{Pod, Set, VERSIONS};
 
@@ -19,8 +20,7 @@ core.register_fetches("interface", function() return tostring(engine.interface) 
 "#;
 
 fn module(suffix: &[u8]) -> EngineModule {
-    let directory = PathBuf::from(std::env::var_os("HAPTIC_PLUGINS_DIR").expect("run this test through `make check`"));
-    EngineModule::new([&fs::read(directory.join(FILE_NAME)).unwrap(), suffix].concat().leak())
+    EngineModule::new([&fs::read(modules::request_engine()).unwrap(), suffix].concat().leak())
 }
 
 /// Returns a set that responds with the module's interface.
@@ -52,6 +52,7 @@ async fn restart_reloads(pod: &mut Pod) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn worker_loads_the_module_also_after_its_file_was_removed() {
     for version in VERSIONS {
         let mut pod = pod_with_engine(version).await;
@@ -63,6 +64,7 @@ async fn worker_loads_the_module_also_after_its_file_was_removed() {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn adoption_reloads_only_a_worker_that_runs_another_build() {
     for version in VERSIONS {
         let mut pod = pod_with_engine(version).await;
@@ -83,6 +85,7 @@ async fn adoption_reloads_only_a_worker_that_runs_another_build() {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn corrupt_module_is_reported_and_leaves_the_adopted_worker_running() {
     let mut pod = pod_with_engine("3.4").await;
     pod.reload(&set(&pod)).await;

@@ -86,6 +86,7 @@ async fn until_presented(service: &Service, agent: &Issued, trusts: &str, contro
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn certificate_and_ca_rotation_under_load_fail_no_request() {
     let (old, new) = (Authority::new("old CA").unwrap(), Authority::new("new CA").unwrap());
     let mut service = Service::of(&old).await;
@@ -127,6 +128,7 @@ async fn certificate_and_ca_rotation_under_load_fail_no_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn existing_connection_survives_certificate_rotation() {
     let ca = Authority::new("test CA").unwrap();
     let mut service = Service::of(&ca).await;
@@ -143,6 +145,7 @@ async fn existing_connection_survives_certificate_rotation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn keeps_the_old_certificate_until_the_new_pair_is_complete() {
     let ca = Authority::new("test CA").unwrap();
     let mut service = Service::of(&ca).await;

@@ -33,6 +33,7 @@ fn test_ca() -> Authority {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn controller_connects_to_an_agent_of_the_same_ca() {
     let ca = test_ca();
     let service = Service::of(&ca).await;
@@ -80,6 +81,7 @@ fn handshake_error(error: ClientError) -> HandshakeError {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn controller_distinguishes_agent_certificate_errors() {
     let ca = test_ca();
     let error = rejects_agent(&ca, &Subject::agent().named("haptic-controller")).await;
@@ -120,6 +122,7 @@ async fn rejected_by_agent(service: &Service, pair: &Issued, trusts: &Authority)
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn controller_reports_why_the_agent_rejected_it() {
     let ca = test_ca();
     let service = Service::of(&ca).await;
@@ -154,6 +157,7 @@ async fn alert(service: &Service, client: RawClient<'_>) -> AlertDescription {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn agent_rejects_clients_with_wrong_identity_or_tls_version() {
     let ca = test_ca();
     let service = Service::of(&ca).await;
@@ -182,6 +186,7 @@ async fn agent_rejects_clients_with_wrong_identity_or_tls_version() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn non_tls_peers_and_closed_ports_are_errors() {
     let ca = test_ca();
     let service = Service::of(&ca).await;
@@ -209,6 +214,7 @@ async fn non_tls_peers_and_closed_ports_are_errors() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn idle_unauthenticated_connections_do_not_lock_out_the_controller() {
     let ca = test_ca();
     let service = Service::of(&ca).await;
@@ -228,6 +234,7 @@ async fn idle_unauthenticated_connections_do_not_lock_out_the_controller() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_client_survives_the_restart_of_its_agent() {
     let ca = test_ca();
     let service = Service::of(&ca).await;
@@ -243,6 +250,7 @@ async fn a_client_survives_the_restart_of_its_agent() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn agent_does_not_start_with_an_invalid_certificate() {
     let ca = test_ca();
     let directory = tempfile::tempdir().unwrap();
@@ -279,6 +287,7 @@ fn agent_does_not_start_with_an_invalid_certificate() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn invalid_files_keep_the_current_certificate_and_valid_ones_replace_it() {
     let ca = test_ca();
     let directory = tempfile::tempdir().unwrap();
@@ -306,6 +315,7 @@ fn invalid_files_keep_the_current_certificate_and_valid_ones_replace_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn without_tls_only_loopback_is_served() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);

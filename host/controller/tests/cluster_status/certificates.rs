@@ -157,6 +157,7 @@ fn credentials(secret: &Value) -> Result<Credentials> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn concurrent_replicas_create_one_ca_with_only_named_permissions() -> Result<()> {
     let mut fixture = Fixture::new(90 * 86_400, 3650 * 86_400).await?;
     let configuration = fixture.configuration_name()?.to_owned();
@@ -229,6 +230,7 @@ async fn concurrent_replicas_create_one_ca_with_only_named_permissions() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn forbidden_write_is_reported_with_the_rbac_command() -> Result<()> {
     let mut fixture = Fixture::new(90 * 86_400, 3650 * 86_400).await?;
     for name in SECRETS {
@@ -250,6 +252,7 @@ async fn forbidden_write_is_reported_with_the_rbac_command() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn rotates_short_lived_certificates_and_cas() -> Result<()> {
     let mut fixture = Fixture::new(12, 36).await?;
     for name in SECRETS {

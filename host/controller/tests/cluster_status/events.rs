@@ -34,6 +34,7 @@ fn with(render: &Arc<Render>, findings: Vec<Finding>) -> Arc<Render> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn rejected_object_gets_one_event_with_the_problem_location_and_fix() -> Result<()> {
     let fixture = Fixture::new(json!({})).await?;
     let mut broken = fixture.ingress("broken", "broken.example").await?;
@@ -90,6 +91,7 @@ async fn rejected_object_gets_one_event_with_the_problem_location_and_fix() -> R
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn recurring_finding_increments_its_event_series() -> Result<()> {
     let seconds = Arc::new(AtomicU64::new(1_800_000_000));
     let read = seconds.clone();

@@ -30,6 +30,7 @@ async fn wait_for_no_entries(fixture: &Fixture, name: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn ingress_gets_addresses_once_every_pod_serves_it_and_keeps_foreign_entries() -> Result<()> {
     let fixture = Fixture::new(json!({ "ingressStatus": { "addresses": ["192.0.2.1", "lb.example.com"] } })).await?;
     fixture.ingress("web", "web.example").await?;
@@ -75,6 +76,7 @@ async fn ingress_gets_addresses_once_every_pod_serves_it_and_keeps_foreign_entri
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn keeps_a_shared_address_that_another_controller_wrote() -> Result<()> {
     let fixture = Fixture::new(json!({ "ingressStatus": { "addresses": ["192.0.2.1"] } })).await?;
     fixture.ingress("theirs", "theirs.example").await?;
@@ -98,6 +100,7 @@ async fn keeps_a_shared_address_that_another_controller_wrote() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn next_leader_removes_addresses_that_are_no_longer_configured() -> Result<()> {
     let fixture = Fixture::new(json!({ "ingressStatus": { "addresses": ["192.0.2.1"] } })).await?;
     let web = fixture.ingress("web", "web.example").await?;
@@ -135,6 +138,7 @@ async fn next_leader_removes_addresses_that_are_no_longer_configured() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn reinstallation_removes_the_released_address_and_keeps_foreign_ones() -> Result<()> {
     let (released, new) = (json!({ "ip": "192.0.2.1" }), json!({ "ip": "192.0.2.2" }));
     let theirs = json!({ "ip": "198.51.100.7" });

@@ -9,6 +9,7 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn catches_up_after_an_outage_and_can_end_a_term_during_one() -> Result<()> {
     let cluster = tokio::task::spawn_blocking(|| Cluster::start("status")).await??;
     let fixture = Fixture::in_own_cluster(&cluster).await?;

@@ -72,6 +72,7 @@ pub(crate) async fn account(env: &TestEnv, rules: Vec<Value>) -> Result<(Api, Te
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn documented_permissions_are_sufficient() -> Result<()> {
     let mut fixture = Fixture::new(json!({ "ingressStatus": { "publishService": { "name": "haproxy" } } })).await?;
     let service = json!({

@@ -24,6 +24,7 @@ fn synced(cfg: &Value) -> Option<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn publishes_the_deployed_render_reuses_unchanged_files_and_deletes_unused_ones() -> Result<()> {
     let fixture = Fixture::new(json!({})).await?;
     let web = fixture.ingress("web", "web.example").await?;
@@ -84,6 +85,7 @@ async fn publishes_the_deployed_render_reuses_unchanged_files_and_deletes_unused
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn failure_keeps_the_last_deployment_and_the_next_leader_preserves_it() -> Result<()> {
     let fixture = Fixture::new(json!({})).await?;
     let web = fixture.ingress("web", "web.example").await?;
@@ -140,6 +142,7 @@ async fn failure_keeps_the_last_deployment_and_the_next_leader_preserves_it() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn compresses_large_text_and_reverts_external_changes() -> Result<()> {
     let fixture = Fixture::new(json!({ "compressionThreshold": "100" })).await?;
     let web = fixture.ingress("web", "web.example").await?;
@@ -171,6 +174,7 @@ async fn compresses_large_text_and_reverts_external_changes() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn ended_term_publishes_nothing() -> Result<()> {
     let fixture = Fixture::new(json!({})).await?;
     let web = fixture.ingress("web", "web.example").await?;
@@ -213,6 +217,7 @@ async fn joined(fixture: &Fixture, parts: u64) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn splits_large_text_and_reports_text_over_the_part_limit() -> Result<()> {
     let mut fixture = Fixture::new(json!({})).await?;
     fixture.settings.object_limit = 120;

@@ -12,6 +12,7 @@ use crate::scene::{CONFIG, Fixture, INGRESS, eventually};
 const SECRETS: [&str; 5] = ["kEYmATERIAL0001", "sENSITIVE0005", "pASSWORD0002", "hASH0003", "tOKEN0004"];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn no_written_object_contains_a_key_or_password() -> Result<()> {
     let config = format!(
         "{CONFIG}userlist people\n  user ann insecure-password pASSWORD0002\n  user bob password $6$salt$hASH0003\n\

@@ -31,6 +31,7 @@ fn rejected_state(fixture: &Fixture, generation: i64) -> Arc<ConfigState> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn reports_a_rejected_candidate_and_a_lagging_pod_until_they_are_resolved() -> Result<()> {
     let fixture = Fixture::new(json!({})).await?;
     let theirs = json!({
@@ -93,6 +94,7 @@ async fn reports_a_rejected_candidate_and_a_lagging_pod_until_they_are_resolved(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn reports_a_rejected_pod_with_its_reason_until_it_is_deleted() -> Result<()> {
     let fixture = Fixture::new(json!({})).await?;
     let old = RejectedPod { name: "old".into(), reason: "its agent is from another release".into() };
@@ -113,6 +115,7 @@ async fn reports_a_rejected_pod_with_its_reason_until_it_is_deleted() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn writes_only_on_change_and_restores_overwritten_conditions() -> Result<()> {
     let fixture = Fixture::new(json!({})).await?;
     // Without a grace period, a pass between a render and the pod's report would write `Deploying`.
@@ -147,6 +150,7 @@ async fn writes_only_on_change_and_restores_overwritten_conditions() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn replicas_report_the_configuration_state_while_there_is_no_leader() -> Result<()> {
     let fixture = Fixture::new(json!({})).await?;
     let config_state =
@@ -194,6 +198,7 @@ async fn replicas_report_the_configuration_state_while_there_is_no_leader() -> R
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn plugin_status_reports_progress_and_the_next_step() -> Result<()> {
     let fixture = Fixture::new(json!({})).await?;
     let object = json!({

@@ -58,6 +58,7 @@ fn has_value_of(worker: &Worker, path: &str, size: usize) -> bool {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn long_map_entry_is_not_truncated_as_a_command_or_a_payload() {
     // A space in the value forces a replacement of the map, which uses payloads.
     for start in ["vvv", "v v"] {
@@ -73,6 +74,7 @@ fn long_map_entry_is_not_truncated_as_a_command_or_a_payload() {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn large_changes_are_split_over_requests() {
     for version in VERSIONS {
         for separator in ["-", " "] {
@@ -88,6 +90,7 @@ fn large_changes_are_split_over_requests() {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn long_pattern_is_not_truncated() {
     let mut base = frontend("  bind unix@http.sock\n  http-request deny if { path -f general/p.lst }\n");
     base.file("general/p.lst", "/a\n");
@@ -107,6 +110,7 @@ fn with_backend(name: &str) -> Build {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn last_word_of_a_long_server_command_takes_effect() {
     at_the_limit(
         COMMAND_WORDS..COMMAND_WORDS + 1,
@@ -123,6 +127,7 @@ fn last_word_of_a_long_server_command_takes_effect() {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn many_servers_with_the_longest_names_are_deleted() {
     let base = with_backend(&"b".repeat(600));
     let mut full = base.clone();
@@ -148,6 +153,7 @@ fn add_entry(build: &mut Build, names: impl Iterator<Item = String>) {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn last_name_of_a_long_crt_list_entry_takes_effect() {
     let arrived = |worker: &Worker, _| handshake(worker, "tls", "last.test").is_some();
     let by_words = |build: &mut Build, words| add_entry(build, (2..words).map(|n| format!("n{n}")));
@@ -159,6 +165,7 @@ fn last_name_of_a_long_crt_list_entry_takes_effect() {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn large_certificate_file_is_not_truncated() {
     let (base, renewed) = (with_certificate(), certificate("a.test", &[]));
     let before = handshake(&Worker::load(VERSIONS[0], &base), "tls", "a.test");
@@ -175,6 +182,7 @@ fn large_certificate_file_is_not_truncated() {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn smaller_buffer_causes_an_error_rather_than_truncation() {
     for version in VERSIONS {
         for value in ["one-word-for-a-command", "two words-for-a-payload"] {
@@ -193,6 +201,7 @@ fn smaller_buffer_causes_an_error_rather_than_truncation() {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_deleted_backend_is_reported_as_gone_after_any_amount_of_earlier_messages() {
     let worker = Worker::load(VERSIONS[2], &frontend("  bind unix@http.sock\n"));
     // The length of the names decides whether the messages leave room for the result.

@@ -23,6 +23,7 @@ fn is_denied(worker: &Worker, source: &str, path: &str) -> bool {
 }
 
 #[test]
+#[ignore = "make test"]
 fn a_deny_list_changes_without_a_reload() {
     let many: String = (0..5_000).map(|n| format!("10.{}.{}.0/24\n", n / 256, n % 256)).collect();
     for version in VERSIONS {
@@ -38,6 +39,7 @@ fn a_deny_list_changes_without_a_reload() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn arbitrary_patterns_match_those_of_a_fresh_worker() {
     const PIECES: [&str; 14] = ["a", "/", " ", "\t", ";", "\\", "<<", "#", "@", "\"", "\r", "\n", "\n", "ü"];
     let mut random = fastrand::Rng::with_seed(1);
@@ -58,6 +60,7 @@ fn arbitrary_patterns_match_those_of_a_fresh_worker() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn a_map_file_that_is_used_only_as_patterns_takes_effect() {
     for version in VERSIONS {
         let with = |key| {
@@ -73,6 +76,7 @@ fn a_map_file_that_is_used_only_as_patterns_takes_effect() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn a_file_that_is_also_a_map_takes_effect_by_a_reload() {
     for version in VERSIONS {
         let condition = format!("path -M -f {FILE}");

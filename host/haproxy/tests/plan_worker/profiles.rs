@@ -223,16 +223,19 @@ fn new_backends_equal_their_twin(cases: &[Case], verdict: Verdict) {
 }
 
 #[test]
+#[ignore = "make test"]
 fn a_backend_added_at_run_time_behaves_as_its_loaded_twin() {
     new_backends_equal_their_twin(DYNAMIC, Verdict::Runtime);
 }
 
 #[test]
+#[ignore = "make test"]
 fn a_backend_with_a_load_only_setting_is_added_by_a_reload() {
     new_backends_equal_their_twin(LOADED, Verdict::Reload);
 }
 
 #[test]
+#[ignore = "make test"]
 fn every_profile_keyword_has_a_case() {
     let lines = DYNAMIC.iter().chain(LOADED).flat_map(|(lines, _)| lines.lines());
     let covered: BTreeSet<_> = lines.filter_map(|line| line.split(' ').next()).collect();

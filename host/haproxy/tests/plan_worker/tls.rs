@@ -174,16 +174,19 @@ fn overlapping_names_resolve_as_in_a_fresh_worker(version: MinorVersion) {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn tls_hosts_and_secrets_are_added_and_removed_without_a_reload() {
     VERSIONS.into_iter().for_each(check_host_changes_need_no_reload);
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn overlapping_names_and_the_implicit_default_resolve_as_in_a_fresh_worker() {
     VERSIONS.into_iter().for_each(overlapping_names_resolve_as_in_a_fresh_worker);
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_renewed_default_certificate_keeps_the_names_that_a_later_entry_shares() {
     for version in VERSIONS {
         let mut build = frontend(&format!("  bind unix@tls.sock crt {DEFAULT} crt-list {LIST} ssl\n"));

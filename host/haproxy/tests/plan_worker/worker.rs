@@ -4,7 +4,6 @@ use std::{
     fs,
     io::{Read as _, Write as _},
     os::unix::net::UnixStream,
-    path::PathBuf,
     process::{Child, Command},
     time::{Duration, Instant},
 };
@@ -14,6 +13,7 @@ use haptic_haproxy::{
     runtime::{Deletion, DeletionState, RuntimeClient, RuntimeError},
 };
 use haptic_model::{MinorVersion, Op, Verdict};
+use haptic_test_support::tools;
 
 use crate::plan_build::{Build, Built, diff, settled};
 
@@ -49,7 +49,7 @@ impl Worker {
         let agent = format!("global\n  stats socket {} level admin\n", socket.display());
         fs::write(directory.path().join("agent.cfg"), agent).unwrap();
         let log = fs::File::create(directory.path().join("log")).unwrap();
-        let child = Command::new(binary(version))
+        let child = Command::new(tools::haproxy(version))
             .args(["-db", "-f", "agent.cfg", "-f", "haproxy.cfg"])
             .current_dir(directory.path())
             .stdout(log.try_clone().unwrap())
@@ -170,14 +170,4 @@ fn write(root: &std::path::Path, built: &Built) {
         let content = std::str::from_utf8(&file.content).unwrap();
         fs::write(path, content.replace("unix@", &format!("unix@{}/", root.display()))).unwrap();
     }
-}
-
-fn binary(version: MinorVersion) -> PathBuf {
-    let directory = std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(
-        || PathBuf::from(std::env::var_os("HOME").unwrap()).join(".cache/haptic/haproxy/bin"),
-        PathBuf::from,
-    );
-    let binary = directory.join(format!("haproxy-{version}"));
-    assert!(binary.exists(), "{} is missing; run `make haproxies`", binary.display());
-    binary
 }

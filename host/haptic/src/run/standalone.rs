@@ -107,7 +107,7 @@ impl StandaloneArgs {
         let config = AgentConfig::new(&state.join("haproxy"), &state.join("agent"), &run, binary);
         let mut config = AgentConfig { console: Some(console), metrics, verify_passwords: !self.once, ..config };
         config.request_host = (!self.once).then(|| host_command(log.format()));
-        config.request_engine = Some(&builtin::REQUEST_ENGINE);
+        config.request_engine = Some(builtin::request_engine());
         config.port_check = Some(ports::check_for(&run));
         let agent_metrics = config.metrics.clone();
         let host_metrics: MetricsText = Arc::new(move || agent_metrics.request_host_text());

@@ -42,6 +42,7 @@ async fn mount(env: &TestEnv, directory: &Path) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn watches_permitted_resources_and_reports_forbidden_ones() -> Result<()> {
     let env = TestEnv::new().await?;
     env.create_config_map("a", "1").await?;
@@ -69,6 +70,7 @@ async fn watches_permitted_resources_and_reports_forbidden_ones() -> Result<()> 
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn rejects_server_certificate_from_another_ca() -> Result<()> {
     let env = TestEnv::new().await?;
     let directory = tempfile::tempdir()?;

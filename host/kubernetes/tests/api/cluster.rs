@@ -1,7 +1,7 @@
 //! A real API server that starts once per test binary and stops with it.
 
 use std::{
-    env, fs,
+    fs,
     io::{BufRead as _, BufReader},
     path::{Path, PathBuf},
     process::{self, Child, ChildStdin, Command, Stdio},
@@ -14,6 +14,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail, ensure};
 use haptic_kubernetes::{Access, Api, Backoff, Client, Jitter, Limits, SourceSettings, connect};
+use haptic_test_support::{scratch_path, tools};
 use http::{Method, Request};
 use kube::client::Body;
 use serde_json::{Value, json};
@@ -51,8 +52,8 @@ rm -rf "$2" "$2.log"
 
 impl Cluster {
     pub(crate) fn start(name: &str) -> Result<Self> {
-        let program = program()?;
-        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("kubernetes-{name}-{}", process::id()));
+        let program = tools::program("haptic-cluster", "cluster-tools");
+        let directory = scratch_path(&format!("kubernetes-{name}-{}", process::id()));
         fs::create_dir_all(&directory)?;
         let log = fs::File::create(directory.with_extension("log"))?;
         let mut supervisor = Command::new("sh")
@@ -122,14 +123,6 @@ fn ready(supervisor: &mut Child) -> Result<PathBuf> {
     Ok(message["kubeconfig"].as_str().context("the ready message has no kubeconfig")?.into())
 }
 
-fn program() -> Result<PathBuf> {
-    let directory = env::var_os("HAPTIC_REGISTRY_TOOLS_DIR")
-        .map_or_else(|| env::home_dir().unwrap_or_default().join(".cache/haptic/go/bin"), PathBuf::from);
-    let program = directory.join("haptic-cluster");
-    ensure!(program.exists(), "`{}` is missing; run `make cluster-tools`", program.display());
-    Ok(program)
-}
-
 // === impl TestEnv ===
 
 impl TestEnv {
@@ -186,7 +179,11 @@ impl TestEnv {
 
     /// Runs kubectl against the cluster.
     pub(crate) fn kubectl(&self, args: &[&str]) -> Result<()> {
-        let output = Command::new(program()?).arg("kubectl").args(args).env("KUBECONFIG", &self.kubeconfig).output()?;
+        let output = Command::new(tools::program("haptic-cluster", "cluster-tools"))
+            .arg("kubectl")
+            .args(args)
+            .env("KUBECONFIG", &self.kubeconfig)
+            .output()?;
         ensure!(output.status.success(), "kubectl {args:?}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(())
     }

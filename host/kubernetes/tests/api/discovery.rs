@@ -54,6 +54,7 @@ async fn create_widget(env: &TestEnv, group: &str, name: &str) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn resolves_first_served_version_and_reports_missing_resource() -> Result<()> {
     let env = TestEnv::new().await?;
     let discovery = Discovery::new(env.api());
@@ -78,6 +79,7 @@ async fn resolves_first_served_version_and_reports_missing_resource() -> Result<
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn optional_resource_appears_changes_version_and_disappears() -> Result<()> {
     let env = TestEnv::new().await?;
     let group = format!("{}.example.com", env.namespace);
@@ -112,6 +114,7 @@ async fn optional_resource_appears_changes_version_and_disappears() -> Result<()
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn reports_missing_required_resource_until_it_appears() -> Result<()> {
     let env = TestEnv::new().await?;
     let group = format!("{}.example.com", env.namespace);
@@ -136,6 +139,7 @@ async fn reports_missing_required_resource_until_it_appears() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn resource_recreated_with_another_scope_leaves_no_stale_objects() -> Result<()> {
     let env = TestEnv::new().await?;
     let group = format!("{}.example.com", env.namespace);

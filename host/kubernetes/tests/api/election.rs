@@ -164,6 +164,7 @@ impl Drop for History {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn next_leader_has_higher_epoch_after_release() -> Result<()> {
     let env = TestEnv::new().await?;
     let mut candidates: Vec<Running> =
@@ -191,6 +192,7 @@ async fn next_leader_has_higher_epoch_after_release() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn successor_with_same_identity_takes_over_without_a_gap() -> Result<()> {
     let env = TestEnv::new().await?;
     let history = History::start(&env).await?;
@@ -219,6 +221,7 @@ async fn successor_with_same_identity_takes_over_without_a_gap() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn releases_kept_lease_that_was_never_taken_over() -> Result<()> {
     let env = TestEnv::new().await?;
     let predecessor = start_candidate(env.api(), &env, "a");
@@ -236,6 +239,7 @@ async fn releases_kept_lease_that_was_never_taken_over() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn holder_recreates_deleted_lease_with_same_epoch() -> Result<()> {
     let env = TestEnv::new().await?;
     let leader = start_candidate(env.api(), &env, "a");
@@ -254,6 +258,7 @@ async fn holder_recreates_deleted_lease_with_same_epoch() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn observed_epoch_is_not_reused_after_lease_deletion() -> Result<()> {
     let env = TestEnv::new().await?;
     // The holder is cut off from the API server. It will not recreate the Lease, but may still reach agents.
@@ -271,6 +276,7 @@ async fn observed_epoch_is_not_reused_after_lease_deletion() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn reports_missing_namespace() -> Result<()> {
     let env = TestEnv::new().await?;
     let settings = ElectionSettings::new("no such namespace", "haptic", "a");
@@ -285,6 +291,7 @@ async fn reports_missing_namespace() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn epoch_always_exceeds_the_agents_epoch() -> Result<()> {
     let env = TestEnv::new().await?;
     let settings = ElectionSettings::new(&*env.namespace, "haptic", "a");
@@ -308,6 +315,7 @@ async fn epoch_always_exceeds_the_agents_epoch() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn leader_that_cannot_renew_steps_down_before_failover() -> Result<()> {
     let faults: [fn() -> Fault; 3] =
         [|| Fault::Silence, || Fault::Broken, || Fault::Status(StatusCode::INTERNAL_SERVER_ERROR, None)];
@@ -343,6 +351,7 @@ async fn leader_that_cannot_renew_steps_down_before_failover() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn fails_over_when_lease_of_killed_holder_expires() -> Result<()> {
     let env = TestEnv::new().await?;
     let killed = start_candidate(env.api(), &env, "a");
@@ -356,6 +365,7 @@ async fn fails_over_when_lease_of_killed_holder_expires() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn reopens_immediately_closed_watch_after_a_delay() -> Result<()> {
     let env = TestEnv::new().await?;
     let held = json!({
@@ -387,6 +397,7 @@ async fn reopens_immediately_closed_watch_after_a_delay() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn tolerates_foreign_lease_writes_unless_the_holder_changes() -> Result<()> {
     let env = TestEnv::new().await?;
     let leader = start_candidate(env.api(), &env, "a");
@@ -405,6 +416,7 @@ async fn tolerates_foreign_lease_writes_unless_the_holder_changes() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn reports_missing_permissions_and_recovers() -> Result<()> {
     let env = TestEnv::new().await?;
     let proxy = FaultProxy::start(env.client.clone()).await?;
@@ -423,6 +435,7 @@ async fn reports_missing_permissions_and_recovers() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn epochs_increase_and_have_one_holder_under_faults() -> Result<()> {
     let env = TestEnv::new().await?;
     let history = History::start(&env).await?;

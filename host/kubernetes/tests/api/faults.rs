@@ -86,6 +86,7 @@ impl Fixture {
 const EVERYTHING: [&str; 3] = ["Added c", "Changed b", "Removed a"];
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn broken_watch_resumes_without_relist() -> Result<()> {
     let mut fixture = fixture(Limits::default()).await?;
     fixture.proxy.clear_recorded();
@@ -100,6 +101,7 @@ async fn broken_watch_resumes_without_relist() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn watch_closed_at_its_timeout_resumes_without_relist() -> Result<()> {
     let mut fixture = fixture(Limits { watch: Duration::from_secs(1), ..Limits::default() }).await?;
     fixture.proxy.clear_recorded();
@@ -112,6 +114,7 @@ async fn watch_closed_at_its_timeout_resumes_without_relist() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn idle_watch_is_reopened() -> Result<()> {
     let mut fixture = fixture(Limits { idle: Duration::from_millis(300), ..Limits::default() }).await?;
     fixture.proxy.clear_recorded();
@@ -123,6 +126,7 @@ async fn idle_watch_is_reopened() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn keeps_objects_during_outage_and_catches_up() -> Result<()> {
     let mut fixture = fixture(Limits::default()).await?;
     fixture.proxy.rule(|_| Some(Fault::Broken));
@@ -137,6 +141,7 @@ async fn keeps_objects_during_outage_and_catches_up() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn expired_version_triggers_relist_delivered_as_one_update() -> Result<()> {
     for in_band in [true, false] {
         let mut fixture = fixture(Limits::default()).await?;
@@ -160,6 +165,7 @@ async fn expired_version_triggers_relist_delivered_as_one_update() -> Result<()>
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn accepts_complete_empty_list() -> Result<()> {
     let mut fixture = fixture(Limits::default()).await?;
     fixture.proxy.rule(|request_line| is_watch(request_line).then(|| Fault::Event(GONE.to_owned())));
@@ -170,6 +176,7 @@ async fn accepts_complete_empty_list() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn stale_list_removes_no_objects() -> Result<()> {
     let mut fixture = fixture(Limits::default()).await?;
     // A list from before the objects were created, as a lagging API server would return.
@@ -203,6 +210,7 @@ async fn stale_list_removes_no_objects() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn rejects_truncated_list_response() -> Result<()> {
     for streaming in [true, false] {
         let mut fixture = fixture(Limits { page: 1, ..Limits::default() }).await?;
@@ -238,6 +246,7 @@ async fn rejects_truncated_list_response() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn expired_continue_token_falls_back_to_unpaginated_list() -> Result<()> {
     let env = TestEnv::new().await?;
     for name in ["a", "b", "c"] {
@@ -257,6 +266,7 @@ async fn expired_continue_token_falls_back_to_unpaginated_list() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn honors_retry_after() -> Result<()> {
     let mut fixture = fixture(Limits::default()).await?;
     fixture
@@ -276,6 +286,7 @@ async fn honors_retry_after() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn retries_after_request_timeout() -> Result<()> {
     let limits = Limits { request: Duration::from_millis(300), ..Limits::default() };
     let mut fixture = fixture(limits).await?;
@@ -291,6 +302,7 @@ async fn retries_after_request_timeout() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn transient_not_found_removes_no_objects() -> Result<()> {
     let mut fixture = fixture(Limits::default()).await?;
     fixture
@@ -306,6 +318,7 @@ async fn transient_not_found_removes_no_objects() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn hanging_streaming_list_falls_back_to_pages_and_is_tried_again() -> Result<()> {
     let limits = Limits { request: Duration::from_secs(1), ..Limits::default() };
     let mut fixture = fixture(limits).await?;
@@ -328,6 +341,7 @@ async fn hanging_streaming_list_falls_back_to_pages_and_is_tried_again() -> Resu
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn stalled_receiver_does_not_block_other_lists() -> Result<()> {
     let fixture = fixture(Limits::default()).await?;
     let api = fixture.proxy.api(Limits { lists: 1, ..Limits::default() }).await?;
@@ -345,6 +359,7 @@ async fn stalled_receiver_does_not_block_other_lists() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn any_failure_of_a_streaming_list_falls_back_to_pages() -> Result<()> {
     const FAILED: &str = r#"{"type":"ERROR","object":{"kind":"Status","message":"no progress","code":500}}"#;
     let faults: [fn() -> Fault; 6] = [
@@ -368,6 +383,7 @@ async fn any_failure_of_a_streaming_list_falls_back_to_pages() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn oversized_pages_shrink_down_to_one_object() -> Result<()> {
     let env = TestEnv::new().await?;
     let names = ["a", "b", "c"];

@@ -23,6 +23,7 @@ fn identity(object: &Value) -> DeletePreconditions {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn apply_creates_updates_takes_over_and_removes_fields() -> Result<()> {
     let env = TestEnv::new().await?;
     let objects = config_maps(&env);
@@ -42,6 +43,7 @@ async fn apply_creates_updates_takes_over_and_removes_fields() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn duplicate_create_and_stale_merge_conflict() -> Result<()> {
     let env = TestEnv::new().await?;
     let objects = config_maps(&env);
@@ -58,6 +60,7 @@ async fn duplicate_create_and_stale_merge_conflict() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn replace_overwrites_object_and_checks_version() -> Result<()> {
     let env = TestEnv::new().await?;
     let objects = config_maps(&env);
@@ -70,6 +73,7 @@ async fn replace_overwrites_object_and_checks_version() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn strategic_merge_changes_only_the_named_element() -> Result<()> {
     let env = TestEnv::new().await?;
     let configurations =
@@ -95,6 +99,7 @@ async fn strategic_merge_changes_only_the_named_element() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn status_patch_leaves_spec_unchanged() -> Result<()> {
     let env = TestEnv::new().await?;
     let ingresses = Objects::in_namespace(&env.api(), "networking.k8s.io/v1", "ingresses", &env.namespace);
@@ -108,6 +113,7 @@ async fn status_patch_leaves_spec_unchanged() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn delete_checks_uid_and_version() -> Result<()> {
     let env = TestEnv::new().await?;
     let objects = config_maps(&env);
@@ -124,6 +130,7 @@ async fn delete_checks_uid_and_version() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn list_filters_by_label_and_reads_all_pages() -> Result<()> {
     let env = TestEnv::new().await?;
     for number in 0..7 {
@@ -147,6 +154,7 @@ async fn list_filters_by_label_and_reads_all_pages() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn names_cannot_address_other_objects() -> Result<()> {
     let env = TestEnv::new().await?;
     env.send(Method::POST, &env.path("api/v1", "secrets"), &json!({ "metadata": { "name": "key" } })).await?;
@@ -162,6 +170,7 @@ async fn names_cannot_address_other_objects() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn oversized_request_is_not_sent() -> Result<()> {
     let env = TestEnv::new().await?;
     let object = config_map("a", &json!({ "one": "x".repeat(MAX_REQUEST_BYTES) }));

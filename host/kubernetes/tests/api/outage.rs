@@ -14,6 +14,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn api_server_restart_loses_nothing() -> Result<()> {
     let cluster = tokio::task::spawn_blocking(|| Cluster::start("outage")).await??;
     let env = TestEnv::in_cluster(&cluster).await?;
@@ -45,6 +46,7 @@ async fn api_server_restart_loses_nothing() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn relists_after_cluster_is_restored_from_backup() -> Result<()> {
     let cluster = tokio::task::spawn_blocking(|| Cluster::start("restore")).await??;
     let env = TestEnv::in_cluster(&cluster).await?;

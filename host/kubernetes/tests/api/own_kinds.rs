@@ -1,10 +1,9 @@
 //! Tests that haptic's own kinds decode after a round trip through kubectl and the API server.
 
-use std::path::Path;
-
 use anyhow::{Context as _, Result, bail};
 use haptic_api::{HAProxyPlugin, HAProxyTemplateConfig, HAProxyTemplateLibrary};
 use haptic_store::RawObject;
+use haptic_test_support::repository;
 use http::Method;
 use serde_json::{Value, json};
 
@@ -31,9 +30,10 @@ fn decoded(object: &RawObject) -> Result<(Option<String>, Option<i64>, Option<St
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn applied_objects_decode_strictly_with_server_added_fields() -> Result<()> {
     let env = TestEnv::new().await?;
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = repository();
     let path = |relative: &str| root.join(relative).to_string_lossy().into_owned();
     env.kubectl(&["apply", "-f", &path("crds")])?;
     env.kubectl(&["wait", "--for=condition=Established", "-f", &path("crds")])?;

@@ -100,6 +100,7 @@ async fn request(path: PathBuf) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn connects_through_the_proxy_url_of_the_kubeconfig() -> Result<()> {
     let fixture = Fixture::start().await?;
     for prefix in ["http://user:p%40ss@", "socks5://"] {
@@ -114,6 +115,7 @@ async fn connects_through_the_proxy_url_of_the_kubeconfig() -> Result<()> {
 
 /// Runs itself in a child process, because the environment is shared by all tests.
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn honors_https_proxy_and_no_proxy() -> Result<()> {
     if let Some(path) = env::var_os(CHILD_KUBECONFIG) {
         return request(path.into()).await;

@@ -14,6 +14,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn delivers_a_complete_list_and_then_each_change() -> Result<()> {
     let env = TestEnv::new().await?;
     for name in ["a", "b"] {
@@ -39,6 +40,7 @@ async fn delivers_a_complete_list_and_then_each_change() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn empty_list_completes_the_sync() -> Result<()> {
     let env = TestEnv::new().await?;
     let mut watched = TestSource::start(env.api(), vec![config_maps(&env.namespace)], settings());
@@ -48,6 +50,7 @@ async fn empty_list_completes_the_sync() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn paginates_when_streaming_lists_are_unsupported() -> Result<()> {
     let env = TestEnv::new().await?;
     for name in ["a", "b", "c", "d", "e"] {
@@ -69,6 +72,7 @@ async fn paginates_when_streaming_lists_are_unsupported() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn store_evaluates_field_selectors_that_the_server_rejects() -> Result<()> {
     let env = TestEnv::new().await?;
     env.create_config_map("a", "1").await?;
@@ -90,6 +94,7 @@ async fn store_evaluates_field_selectors_that_the_server_rejects() -> Result<()>
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn lists_each_namespace_and_syncs_after_the_last() -> Result<()> {
     let (one, two, other) = (TestEnv::new().await?, TestEnv::new().await?, TestEnv::new().await?);
     one.create_config_map("a", "1").await?;
@@ -111,6 +116,7 @@ async fn lists_each_namespace_and_syncs_after_the_last() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn metadata_watch_omits_the_body() -> Result<()> {
     let env = TestEnv::new().await?;
     env.create_config_map("a", "secret").await?;
@@ -135,6 +141,7 @@ async fn metadata_watch_omits_the_body() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn ignored_status_write_is_not_a_change() -> Result<()> {
     let env = TestEnv::new().await?;
     let path = env.path("apis/networking.k8s.io/v1", "ingresses");
@@ -165,6 +172,7 @@ async fn ignored_status_write_is_not_a_change() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn managed_fields_change_is_not_delivered() -> Result<()> {
     let env = TestEnv::new().await?;
     env.create_config_map("a", "1").await?;
@@ -183,6 +191,7 @@ async fn managed_fields_change_is_not_delivered() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-cluster"]
 async fn adds_and_removes_resources_while_running() -> Result<()> {
     let env = TestEnv::new().await?;
     env.create_config_map("a", "1").await?;

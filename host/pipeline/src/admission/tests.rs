@@ -6,14 +6,12 @@ mod scoped;
 mod split;
 mod undetermined;
 
-use std::{
-    path::PathBuf,
-    sync::atomic::{AtomicUsize, Ordering},
-};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use haptic_haproxy::config_check::{ConfigCheckLimits, ConfigChecker};
 use haptic_model::{FileSet, MinorVersion};
 use haptic_store::{RawObject, Read};
+use haptic_test_support::tools;
 use serde_json::{Value, json};
 
 use super::*;
@@ -160,10 +158,7 @@ fn compiled_from(main: &str, unit: &str, objects: &[Value]) -> CompiledConfig {
 }
 
 fn real_checker() -> (ConfigCheckers, MinorVersion) {
-    let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
-    let directory =
-        std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(|| home.join(".cache/haptic/haproxy/bin"), PathBuf::from);
-    let checker = ConfigChecker::new(directory.join("haproxy-3.2"), ConfigCheckLimits::STANDARD).unwrap();
+    let checker = ConfigChecker::new(tools::haproxy("3.2"), ConfigCheckLimits::STANDARD).unwrap();
     let version = checker.minor();
     (ConfigCheckers::new([checker]), version)
 }
@@ -216,6 +211,7 @@ fn denied(decision: &AdmissionDecision) -> String {
 }
 
 #[test]
+#[ignore = "make test"]
 fn denial_for_haproxy_error_names_object_template_line_and_hint() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let reason = denied(&fixture.review_one(write(&service("bad", "nonsense"))));
@@ -226,6 +222,7 @@ fn denial_for_haproxy_error_names_object_template_line_and_hint() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn denies_failing_unit_without_running_haproxy() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let reason = denied(&fixture.review_one(write(&with(service("bad", "deny"), "/spec/secret", "absent"))));
@@ -236,6 +233,7 @@ fn denies_failing_unit_without_running_haproxy() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn fetches_objects_missing_from_store() {
     let api_server = FakeApiServer(vec![raw(&with(secret("late"), "/spec/next", "later")), raw(&secret("later"))]);
     let fixture = Fixture::with(&[secret("key"), service("web", "deny")], api_server, &[]);
@@ -246,6 +244,7 @@ fn fetches_objects_missing_from_store() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn denial_names_other_object_that_the_change_breaks() {
     let fixture = Fixture::new(&[secret("key"), secret("unused"), service("web", "deny")]);
     let reason = denied(&fixture.review_one(delete(&secret("key"))));
@@ -255,6 +254,7 @@ fn denial_names_other_object_that_the_change_breaks() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn existing_errors_do_not_deny_other_writes() {
     for quarantined in [&["bad"][..], &[]] {
         let objects = [
@@ -276,6 +276,7 @@ fn existing_errors_do_not_deny_other_writes() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn broken_object_accepts_only_changes_that_add_no_error() {
     let failing = with(service("failing", "deny"), "/spec/secret", "absent");
     for quarantined in [&["bad"][..], &[]] {
@@ -291,6 +292,7 @@ fn broken_object_accepts_only_changes_that_add_no_error() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn allows_change_invisible_to_templates_without_checks() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let managed = with(service("web", "deny"), "/metadata/resourceVersion", "8");
@@ -300,6 +302,7 @@ fn allows_change_invisible_to_templates_without_checks() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn returns_warnings_to_the_proposal_that_causes_them() {
     let fixture = Fixture::new(&[secret("key"), with(service("web", "deny"), "/spec/note", "an old one")]);
     let decisions = fixture.review(&[
@@ -314,6 +317,7 @@ fn returns_warnings_to_the_proposal_that_causes_them() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn denies_only_invalid_proposals_in_batch_of_fifty() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let bad = |number: usize| number % 10 == 3;
@@ -340,6 +344,7 @@ fn denies_only_invalid_proposals_in_batch_of_fifty() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn cancelled_review_is_undetermined() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let cancelled = Cancellation::new();
@@ -349,6 +354,7 @@ fn cancelled_review_is_undetermined() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn review_without_matching_haproxy_is_undetermined() {
     let compiled = ActiveConfig::new(Arc::new(compiled(&[secret("key"), service("web", "deny")])));
     let checker = Arc::new(ConfigCheckers::default());
@@ -366,6 +372,7 @@ fn review_without_matching_haproxy_is_undetermined() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn review_does_not_modify_store() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let compiled = fixture.admission.compiled.get();
@@ -375,6 +382,7 @@ fn review_does_not_modify_store() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn denies_second_object_with_duplicate_name() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let reason = denied(&fixture.review_one(write(&service("entry", "deny"))));
@@ -387,6 +395,7 @@ fn denies_second_object_with_duplicate_name() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn denies_output_over_agent_file_limit() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let with_files = |count| fixture.review_one(write(&with(service("many", "deny"), "/spec/files", count)));

@@ -16,27 +16,37 @@ pub struct BundledLibrary {
     pub summary: &'static str,
     /// The library's name in findings, in place of a path.
     pub file: &'static str,
-    /// The manifest.
-    pub text: &'static str,
+    /// The manifest of an older edition. Those of the current one are in [`CURRENT_MANIFESTS`].
+    frozen_text: Option<&'static str>,
     decoded: OnceLock<Library>,
     /// The keys of the maps in `spec`.
     keys: OnceLock<HashSet<&'static str>>,
 }
 
+/// The name and the manifest of each library.
+type Manifests = &'static [(&'static str, &'static str)];
+
+/// The binary's crate embeds the current edition, so that a template edit recompiles no other crate.
+static CURRENT_MANIFESTS: OnceLock<Manifests> = OnceLock::new();
+
 macro_rules! libraries {
     ($($name:literal: $summary:literal,)*) => {
         /// The libraries in load order.
         pub static BUNDLED_LIBRARIES: [BundledLibrary; 17] =
-            [$(libraries!($name, $summary, "<bundled>/", "../../../../charts/libraries/")),*];
-        static V2: [BundledLibrary; 17] = [$(libraries!($name, $summary, "<bundled-v2>/", "../../editions/v2/")),*];
-        static V1: [BundledLibrary; 17] = [$(libraries!($name, $summary, "<bundled-v1>/", "../../editions/v1/")),*];
+            [$(libraries!($name, $summary, "<bundled>/", None)),*];
+        static V2: [BundledLibrary; 17] = [$(libraries!(
+            $name, $summary, "<bundled-v2>/", Some(include_str!(concat!("../../editions/v2/", $name, ".yaml")))
+        )),*];
+        static V1: [BundledLibrary; 17] = [$(libraries!(
+            $name, $summary, "<bundled-v1>/", Some(include_str!(concat!("../../editions/v1/", $name, ".yaml")))
+        )),*];
     };
-    ($name:literal, $summary:literal, $shown:literal, $directory:literal) => {
+    ($name:literal, $summary:literal, $shown:literal, $text:expr) => {
         BundledLibrary {
             name: $name,
             summary: $summary,
             file: concat!($shown, $name, ".yaml"),
-            text: include_str!(concat!($directory, $name, ".yaml")),
+            frozen_text: $text,
             decoded: OnceLock::new(),
             keys: OnceLock::new(),
         }
@@ -81,9 +91,35 @@ pub(super) fn unchanged(edition: LibraryEdition, (raw, library): &Library) -> Op
     })
 }
 
+/// Reads the manifests for a test, whose binary does not embed them.
+#[cfg(any(test, feature = "testing"))]
+fn read_checkout() -> Manifests {
+    let read = |library: &BundledLibrary| {
+        let path = haptic_test_support::repository_path(format!("charts/libraries/{}.yaml", library.name));
+        (library.name, &*std::fs::read_to_string(path).expect("the checkout has every library").leak())
+    };
+    BUNDLED_LIBRARIES.iter().map(read).collect::<Vec<_>>().leak()
+}
+
 // === impl BundledLibrary ===
 
 impl BundledLibrary {
+    /// Sets the manifests of the current edition. Only the first call has an effect.
+    pub fn register(manifests: Manifests) {
+        CURRENT_MANIFESTS.get_or_init(|| manifests);
+    }
+
+    /// Returns the manifest.
+    pub fn text(&self) -> &'static str {
+        self.frozen_text.unwrap_or_else(|| {
+            #[cfg(any(test, feature = "testing"))]
+            CURRENT_MANIFESTS.get_or_init(read_checkout);
+            let manifests = CURRENT_MANIFESTS.get().expect("the libraries are registered at start-up");
+            let (_, text) = manifests.iter().find(|(name, _)| *name == self.name).expect("every library is registered");
+            text
+        })
+    }
+
     pub fn find(name: &str) -> Option<&'static Self> {
         BUNDLED_LIBRARIES.iter().find(|library| library.name == name)
     }
@@ -127,7 +163,7 @@ impl BundledLibrary {
     fn may_have(&self, name: &str) -> bool {
         let key_of =
             |line: &'static str| line.strip_prefix("    ").filter(|it| !it.starts_with(' '))?.split(':').next();
-        self.keys.get_or_init(|| self.text.lines().filter_map(key_of).collect()).contains(name)
+        self.keys.get_or_init(|| self.text().lines().filter_map(key_of).collect()).contains(name)
     }
 
     /// Returns whether `other` is an exported copy of any release. It may have been edited or renamed.
@@ -147,7 +183,7 @@ impl BundledLibrary {
 
     fn decoded(&self) -> &Library {
         self.decoded.get_or_init(|| {
-            let raw = haptic_store::parse_manifest(self.file, self.text).pop().expect("a bundled library is valid");
+            let raw = haptic_store::parse_manifest(self.file, self.text()).pop().expect("a bundled library is valid");
             let library = raw.decode().expect("a bundled library is valid");
             (Arc::new(raw), library)
         })

@@ -6,6 +6,7 @@ use haptic_api::{
     LibraryEdition::{self, V1, V2, V3},
 };
 use haptic_model::Finding;
+use haptic_test_support::repository_path;
 use serde_json::{Value, json};
 
 use super::{
@@ -42,12 +43,12 @@ fn edition(candidate: &Candidate) -> LibraryEdition {
 
 #[test]
 fn every_library_of_the_chart_is_bundled() {
-    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../charts/libraries");
+    let directory = repository_path("charts/libraries");
     assert_eq!(std::fs::read_dir(directory).unwrap().count(), BUNDLED_LIBRARIES.len());
     for library in &BUNDLED_LIBRARIES {
         assert_eq!(library.editions().map(|it| &*it.object().name), [library.name; 3]);
         assert_eq!(library.object().value()["metadata"]["annotations"]["haptic.rs/library-edition"], V3.name());
-        assert!(!library.text.contains("find_templates"), "{} searches other templates", library.name);
+        assert!(!library.text().contains("find_templates"), "{} searches other templates", library.name);
     }
 }
 
@@ -242,8 +243,7 @@ fn configuration_that_needs_the_current_edition_keeps_it_without_the_engine() {
 }
 
 fn exported(release: &str, name: &str) -> Value {
-    let path =
-        format!("{}/../../tests/cases/compatibility/{release}/libraries/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+    let path = repository_path(format!("tests/cases/compatibility/{release}/libraries/{name}.yaml"));
     haptic_store::parse_manifest("copy.yaml", &std::fs::read_to_string(path).unwrap()).pop().unwrap().value()
 }
 

@@ -62,7 +62,7 @@ impl<'a> Uses<'a> {
             let Some((raw, _)) = own.last_with(&path) else { continue };
             let problem = format!("no template reads spec.extraContext.{name}");
             let library = BUNDLED_LIBRARIES.iter().find(|library| {
-                library.text.contains(&format!("\n    {name}:")) && value_at(library.object(), &path).is_some()
+                library.text().contains(&format!("\n    {name}:")) && value_at(library.object(), &path).is_some()
             });
             let (message, hint) = match (library, nearest(name, &known)) {
                 (Some(library), _) => (problem, format!("add the library `{}`, or remove the setting", library.name)),

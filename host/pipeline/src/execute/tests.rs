@@ -1,10 +1,9 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::path::{Path, PathBuf};
-
 use haptic_haproxy::config_check::{ConfigCheckLimits, ConfigChecker};
 use haptic_model::{MinorVersion, traits::Now};
 use haptic_render::Memo;
+use haptic_test_support::tools;
 
 use crate::{
     config_check::{Cancellation, ConfigCheck, ConfigCheckers},
@@ -17,6 +16,7 @@ const GOOD: &str = "defaults\n  mode http\n  timeout connect 1s\n  timeout clien
     frontend web\n  {{ bind('web', 18080, address='127.0.0.1') }}\n";
 
 #[test]
+#[ignore = "make test"]
 fn strict_path_runs_haproxy_and_reports_template_line() {
     let (checker, version) = real_checker();
     strict(GOOD, &checker, version).unwrap();
@@ -29,6 +29,7 @@ fn strict_path_runs_haproxy_and_reports_template_line() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn reconcile_path_does_not_run_haproxy() {
     let compiled = compile("defaults\n  bogus keyword\n");
     let snapshot = compiled.store.lock().snapshot();
@@ -40,6 +41,7 @@ fn reconcile_path_does_not_run_haproxy() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn template_error_fails_render_phase() {
     let error =
         strict("{{ nothing.at.all }}\n", &*ScriptedChecker::new([passed()]), MinorVersion::new(3, 2)).unwrap_err();
@@ -63,12 +65,7 @@ fn strict(text: &str, checker: &dyn ConfigCheck, version: MinorVersion) -> Resul
 }
 
 fn real_checker() -> (ConfigCheckers, MinorVersion) {
-    let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
-    let directory =
-        std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(|| home.join(".cache/haptic/haproxy/bin"), PathBuf::from);
-    let binary = directory.join("haproxy-3.2");
-    assert!(Path::new(&binary).exists(), "{} is missing; run `make haproxies`", binary.display());
-    let checker = ConfigChecker::new(binary, ConfigCheckLimits::STANDARD).unwrap();
+    let checker = ConfigChecker::new(tools::haproxy("3.2"), ConfigCheckLimits::STANDARD).unwrap();
     let version = checker.minor();
     (ConfigCheckers::new([checker]), version)
 }

@@ -1,10 +1,11 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{path::Path, sync::Arc};
+use std::sync::Arc;
 
 use haptic_model::{MinorVersion, Rendered};
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::{DirectorySource, RawChange, Snapshot, Store};
+use haptic_test_support::repository_path;
 
 use super::*;
 use crate::{
@@ -104,7 +105,7 @@ impl Fixture {
             .replace("crt: CERTIFICATE", &format!("crt: {:?}", pair.cert.pem()))
             .replace("key: KEY", &format!("key: {:?}", pair.signing_key.serialize_pem()));
         std::fs::write(directory.path().join("objects.yaml"), objects).unwrap();
-        let libraries = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../charts/libraries");
+        let libraries = repository_path("charts/libraries");
         let mut source = DirectorySource::open([libraries, directory.path().to_owned()]).unwrap();
         let scan = source.scan();
         assert_eq!(scan.findings, [], "the manifests are valid");

@@ -65,11 +65,13 @@ async fn push_with(identity_token: &str) -> Result<Pushed, FetchError> {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn pushes_with_an_identity_token_and_a_length_on_every_upload_request() {
     assert_eq!(push_with(IDENTITY_TOKEN).await.unwrap().module, haptic_model::Digest::of(MODULE));
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn rejected_identity_token_is_unauthorized_and_not_printed() {
     let error = push_with("hunter2").await.unwrap_err();
     assert_eq!(error.reason, Reason::Unauthorized, "{error}");

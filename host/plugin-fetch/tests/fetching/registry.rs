@@ -8,6 +8,7 @@ use haptic_plugin_fetch::{ComponentNames, Credentials, DockerConfig, Fetcher, Re
 use crate::fixture::{Fixture, MODULE, expect_failure, fetcher, limits, oci, transport, wanted};
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn pulls_pushed_module_by_tag_and_digest() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let pushed = fixture.push("acme/guard:1", MODULE, None).await;
@@ -20,6 +21,7 @@ async fn pulls_pushed_module_by_tag_and_digest() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn makes_no_request_without_a_pin() {
     // The registry is not running, so any request would fail with `Unreachable`.
     let fixture = Fixture::stopped(RegistryAccess::Open);
@@ -30,6 +32,7 @@ async fn makes_no_request_without_a_pin() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn rejects_module_that_does_not_match_the_pin() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     fixture.push("acme/guard:1", b"\0asm another", None).await;
@@ -38,6 +41,7 @@ async fn rejects_module_that_does_not_match_the_pin() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn detects_corrupted_blob() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     fixture.push("acme/guard:1", MODULE, None).await;
@@ -50,6 +54,7 @@ async fn detects_corrupted_blob() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn not_found_error_names_the_image() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     fixture.push("acme/guard:1", MODULE, None).await;
@@ -62,6 +67,7 @@ async fn not_found_error_names_the_image() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn a_module_over_the_limit_is_not_downloaded() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let image = fixture.dir.image("acme/large:1");
@@ -81,6 +87,7 @@ async fn a_module_over_the_limit_is_not_downloaded() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn private_registry_requires_the_matching_pull_secret() {
     let fixture = Fixture::start(RegistryAccess::Private).await;
     let credentials = Credentials::new(USER, PASSWORD);
@@ -108,6 +115,7 @@ async fn private_registry_requires_the_matching_pull_secret() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn pull_secret_with_only_a_credential_helper_is_reported_if_credentials_are_needed() {
     for access in [RegistryAccess::Open, RegistryAccess::Private] {
         let is_open = matches!(access, RegistryAccess::Open);
@@ -128,6 +136,7 @@ async fn pull_secret_with_only_a_credential_helper_is_reported_if_credentials_ar
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn rejects_invalid_reference_without_a_request() {
     for image in ["https://ghcr.io/acme/p", "ghcr.io/ACME/p", "user:secret@ghcr.io/p"] {
         let error = expect_failure(&fetcher(), &oci(image), Reason::InvalidSource).await;

@@ -30,6 +30,7 @@ fn failed_with(reason: Reason) -> impl Fn(&ModuleState) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn retries_until_the_registry_starts() {
     let mut fixture = Fixture::start(RegistryAccess::Open).await;
     fixture.push("acme/guard:1", MODULE, None).await;
@@ -48,6 +49,7 @@ async fn retries_until_the_registry_starts() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn retries_until_the_tag_is_pushed() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let modules = started(fetcher(), QUICK);
@@ -62,6 +64,7 @@ async fn retries_until_the_tag_is_pushed() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn refetches_corrupted_cache_file() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     fixture.push("acme/guard:1", MODULE, None).await;
@@ -79,6 +82,7 @@ async fn refetches_corrupted_cache_file() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn cached_module_needs_no_registry() {
     let mut fixture = Fixture::start(RegistryAccess::Open).await;
     fixture.push("acme/guard:1", MODULE, None).await;
@@ -95,6 +99,7 @@ async fn cached_module_needs_no_registry() {
 
 /// The paused clock advances only while the runtime is idle, so this test is instant and measures the delays exactly.
 #[tokio::test(start_paused = true)]
+#[ignore = "make test-tools"]
 async fn backoff_doubles_up_to_five_minutes() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("m.wasm");
@@ -119,6 +124,7 @@ async fn backoff_doubles_up_to_five_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test-tools"]
 async fn permanent_failure_uses_longer_backoff() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("m.wasm");
@@ -136,6 +142,7 @@ async fn permanent_failure_uses_longer_backoff() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test-tools"]
 async fn requesting_a_module_again_resets_backoff() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("m.wasm");

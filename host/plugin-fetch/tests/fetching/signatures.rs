@@ -74,6 +74,7 @@ fn flip_base64(text: &mut Value, place: usize) {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn accepts_image_signed_by_the_key() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let cosign = Cosign::with_new_key().unwrap();
@@ -97,6 +98,7 @@ async fn accepts_image_signed_by_the_key() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn accepts_p384_key() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let pair = KeyPair::generate_for(&PKCS_ECDSA_P384_SHA384).unwrap();
@@ -109,6 +111,7 @@ async fn accepts_p384_key() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn accepts_ed25519_key() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let new_key = || Cosign::with_key(&KeyPair::generate_for(&PKCS_ED25519).unwrap().serialize_pem()).unwrap();
@@ -124,6 +127,7 @@ async fn accepts_ed25519_key() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn finds_bundle_that_the_fallback_index_lists_with_the_empty_type() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let cosign = Cosign::with_new_key().unwrap();
@@ -138,6 +142,7 @@ async fn finds_bundle_that_the_fallback_index_lists_with_the_empty_type() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn rejects_signature_of_another_image() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let cosign = Cosign::with_new_key().unwrap();
@@ -165,6 +170,7 @@ async fn rejects_signature_of_another_image() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn rejects_attestation_as_signature() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let cosign = Cosign::with_new_key().unwrap();
@@ -177,6 +183,7 @@ async fn rejects_attestation_as_signature() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn signatures_in_a_private_registry_are_read_with_the_pull_secret() {
     let fixture = Fixture::start(RegistryAccess::Private).await;
     let cosign = Cosign::with_new_key().unwrap().signed_in(fixture.address);
@@ -191,6 +198,7 @@ async fn signatures_in_a_private_registry_are_read_with_the_pull_secret() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn detects_modified_payload_or_bundle() {
     for (format, needle) in FORMATS.into_iter().zip(["cosign container image signature", "dsseEnvelope"]) {
         let fixture = Fixture::start(RegistryAccess::Open).await;
@@ -209,6 +217,7 @@ async fn detects_modified_payload_or_bundle() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn cached_signatures_are_verified_on_every_use() {
     for format in FORMATS {
         let mut fixture = Fixture::start(RegistryAccess::Open).await;
@@ -251,6 +260,7 @@ async fn cached_signatures_are_verified_on_every_use() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn rejects_modified_signature_in_the_registry() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let cosign = Cosign::with_new_key().unwrap();
@@ -271,6 +281,7 @@ async fn rejects_modified_signature_in_the_registry() {
 type Damage = fn(&Path);
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn missing_or_oversized_evidence_does_not_mask_valid_signature() {
     let gone: Damage = |path| fs::remove_file(path).unwrap();
     let large: Damage = |path| fs::write(path, vec![b' '; 5 << 20]).unwrap();
@@ -297,6 +308,7 @@ async fn missing_or_oversized_evidence_does_not_mask_valid_signature() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn damaged_simple_signature_does_not_mask_bundle() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let cosign = Cosign::with_new_key().unwrap();
@@ -311,6 +323,7 @@ async fn damaged_simple_signature_does_not_mask_bundle() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn many_referrers_do_not_mask_valid_signature() {
     for format in FORMATS {
         let fixture = Fixture::start(RegistryAccess::Open).await;
@@ -339,6 +352,7 @@ async fn many_referrers_do_not_mask_valid_signature() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn rejects_invalid_key_without_a_request() {
     let fixture = Fixture::stopped(RegistryAccess::Open);
     let keys = ["", "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n", "-----BEGIN PRIVATE KEY-----\n"];
@@ -349,6 +363,7 @@ async fn rejects_invalid_key_without_a_request() {
 }
 
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn rejects_signed_tag_moved_to_another_module() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let cosign = Cosign::with_new_key().unwrap();

@@ -1,9 +1,7 @@
 //! Test fixtures: components built by the same scripts that `make` uses.
 
 use std::{
-    fs::{self, File},
-    path::{Path, PathBuf},
-    process::Command,
+    fs::{self},
     sync::{
         Arc, LazyLock,
         atomic::{AtomicUsize, Ordering},
@@ -16,6 +14,7 @@ use haptic_model::{
     traits::{Now, OutputValidators as _, PluginReport},
 };
 use haptic_plugin_host::{Limits, LoadedPlugin, PluginHost, PluginSet, PluginSettings, PluginUse, ValidatorScope};
+use haptic_test_support::modules;
 use serde_json::Value;
 
 pub(crate) const NOW: Now = Now(1_700_000_000);
@@ -37,17 +36,14 @@ static SHARED: LazyLock<(PluginHost, Arc<LoadedPlugin>)> = LazyLock::new(|| {
     (host, fault)
 });
 
-static PLUGINS: LazyLock<PathBuf> = LazyLock::new(|| build("plugins/build.sh", "HAPTIC_PLUGINS_DIR", "plugins"));
-static GUESTS: LazyLock<PathBuf> = LazyLock::new(|| build("tests/guests/build.sh", "HAPTIC_GUESTS_DIR", "guests"));
-
 /// Reads a first-party plugin.
 pub(crate) fn plugin(name: &str) -> Vec<u8> {
-    fs::read(PLUGINS.join(format!("{name}.wasm"))).unwrap()
+    fs::read(modules::plugin(name)).unwrap()
 }
 
 /// Reads a test guest.
 pub(crate) fn guest(name: &str) -> Vec<u8> {
-    fs::read(GUESTS.join(format!("{name}.wasm"))).unwrap()
+    fs::read(modules::guest(name)).unwrap()
 }
 
 pub(crate) fn host() -> PluginHost {
@@ -100,18 +96,4 @@ pub(crate) fn check_file(set: &PluginSet, path: &str, content: &str) -> PluginRe
     let mut reports = set.validate_auxiliary(&files([(path, content)]), NOW);
     assert_eq!(reports.len(), 1, "{reports:?}");
     reports.remove(0)
-}
-
-/// Runs a build script under a cross-process lock and returns its output directory.
-fn build(script: &str, dir_variable: &str, default: &str) -> PathBuf {
-    let home = std::env::var("HOME").unwrap();
-    let cache = std::env::var("HAPTIC_CACHE").unwrap_or_else(|_| format!("{home}/.cache/haptic"));
-    let output = std::env::var(dir_variable).map_or_else(|_| Path::new(&cache).join(default), PathBuf::from);
-    fs::create_dir_all(&cache).unwrap();
-    let lock = File::create(Path::new(&cache).join("guests.lock")).unwrap();
-    lock.lock().unwrap();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let built = Command::new(root.join(script)).arg(&output).output().unwrap();
-    assert!(built.status.success(), "{script}: {}", String::from_utf8_lossy(&built.stderr));
-    output
 }

@@ -53,6 +53,7 @@ fn assert_replaced(change: impl FnOnce(&mut Vec<u8>)) {
 }
 
 #[test]
+#[ignore = "make test"]
 fn detects_flipped_bit_anywhere_in_the_image() {
     for offset in [0, 31, 32, 4096] {
         assert_replaced(|bytes| bytes[offset] ^= 1);
@@ -65,6 +66,7 @@ fn detects_flipped_bit_anywhere_in_the_image() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn detects_truncated_or_extended_image() {
     assert_replaced(Vec::clear);
     assert_replaced(|bytes| bytes.truncate(20));
@@ -73,6 +75,7 @@ fn detects_truncated_or_extended_image() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn ignores_image_written_with_another_key() {
     let (ours, our_image) = filled();
     let (_theirs, their_image) = filled();
@@ -83,6 +86,7 @@ fn ignores_image_written_with_another_key() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn ignores_image_of_another_module() {
     let (cache, network) = filled();
     let host = PluginHost::new(Some(cache.path().to_owned())).unwrap();
@@ -97,6 +101,7 @@ fn ignores_image_of_another_module() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn directory_key_and_images_are_private() {
     let (cache, image) = filled();
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
@@ -106,6 +111,7 @@ fn directory_key_and_images_are_private() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn rejects_directory_or_key_accessible_to_others() {
     let (cache, _) = filled();
     let dir = cache.path().join("compiled");
@@ -122,6 +128,7 @@ fn rejects_directory_or_key_accessible_to_others() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn new_key_invalidates_existing_images() {
     let (cache, _) = filled();
     fs::remove_file(cache.path().join("compiled/key")).unwrap();

@@ -2,11 +2,13 @@
 
 use haptic_model::traits::{Diagnostic, FilterCall, FilterError, OutputValidators as _, TemplateFilters as _};
 use haptic_plugin_host::{PluginSet, PluginSettings, PluginUse, ValidatorScope};
+use haptic_test_support::repository_path;
 use serde_json::{Value, json};
 
 use crate::built::{NOW, check_file, files, host, plugin, set_of, settings};
 
 #[test]
+#[ignore = "make test, alone"]
 fn error_file_must_be_a_complete_response() {
     let set = set_of([host().load("error-file", &plugin("error-file"), None, &settings(json!({}))).unwrap()]);
     let good = "HTTP/1.0 503 Service Unavailable\r\nContent-Length: 5\r\n\r\nsorry";
@@ -20,6 +22,7 @@ fn error_file_must_be_a_complete_response() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn policy_locates_violation_in_a_large_configuration() {
     let config = json!({
         "forbidden": [{ "directive": "stats socket", "reason": "haptic owns it" }],
@@ -35,6 +38,7 @@ fn policy_locates_violation_in_a_large_configuration() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn policy_checks_crt_lists() {
     let config = json!({ "minTlsVersion": "TLSv1.2" });
     let set = set_of([host().load("policy", &plugin("policy"), None, &settings(config)).unwrap()]);
@@ -46,6 +50,7 @@ fn policy_checks_crt_lists() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn spoe_file_is_checked_against_haproxy_cfg() {
     let set = with_configuration("spoe", "general/spoe-*.conf");
     let config = "backend agents\n  mode tcp\nfrontend f\n  filter spoe engine waf config general/spoe-waf.conf\n";
@@ -63,6 +68,7 @@ fn spoe_file_is_checked_against_haproxy_cfg() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn many_undeclared_spoe_names_fit_the_default_limits() {
     let set = set_of([host().load("spoe", &plugin("spoe"), None, &default_settings(json!({}))).unwrap()]);
     // The worst case for suggestions: the maximum name length and the maximum number of candidates.
@@ -75,6 +81,7 @@ fn many_undeclared_spoe_names_fit_the_default_limits() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn map_validation_depends_on_the_converter() {
     let set = with_configuration("maps", "maps/*");
     let map = ".example one\nshop.example two\n";
@@ -90,6 +97,7 @@ fn map_validation_depends_on_the_converter() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn a_large_map_fits_small_limits() {
     let config = json!({ "rules": [{ "files": ["**"], "match": "end" }] });
     let set = set_of([host().load("maps", &plugin("maps"), None, &settings(config)).unwrap()]);
@@ -102,6 +110,7 @@ fn a_large_map_fits_small_limits() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn filters_return_json_and_reject_invalid_input() {
     let set = set_of_filters();
     let mut session = set.session();
@@ -118,6 +127,7 @@ fn filters_return_json_and_reject_invalid_input() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn filter_results_are_cached_per_session() {
     let set = set_of_filters();
     let call = FilterCall { filter: "ip_version", value: "\"::1\"", positional: &[], named: &[] };
@@ -131,6 +141,7 @@ fn filter_results_are_cached_per_session() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn certificates_are_checked_with_their_keys_and_chains() {
     let set =
         set_of([host().load("certificates", &plugin("certificates"), None, &default_settings(json!({}))).unwrap()]);
@@ -148,6 +159,7 @@ fn certificates_are_checked_with_their_keys_and_chains() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn lua_is_checked_and_cannot_nest_too_deep() {
     let set = set_of([host().load("lua", &plugin("lua"), None, &default_settings(json!({}))).unwrap()]);
     let report = check_file(&set, "lua/shop.lua", &case("lua", "all-syntax", "lua/shop.lua"));
@@ -164,6 +176,7 @@ fn lua_is_checked_and_cannot_nest_too_deep() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn every_hash_fits_the_limits_of_a_call() {
     let set = filters_of([("password", json!({"allowWeak": true}))]);
     let mut session = set.session();
@@ -181,6 +194,7 @@ fn every_hash_fits_the_limits_of_a_call() {
 }
 
 #[test]
+#[ignore = "make test, alone"]
 fn pick_and_semver_filters_work() {
     let set = filters_of([("pick", json!({})), ("semver", json!({}))]);
     let mut session = set.session();
@@ -211,7 +225,7 @@ fn default_settings(config: Value) -> PluginSettings {
 
 /// Reads a file from one of a validator's test cases.
 fn case(plugin: &str, name: &str, file: &str) -> String {
-    let plugins = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/validators");
+    let plugins = repository_path("plugins/validators");
     std::fs::read_to_string(plugins.join(plugin).join("cases").join(name).join("files").join(file)).unwrap()
 }
 

@@ -7,6 +7,7 @@ use haptic_model::{
     traits::{Contract, FilterCall, FilterError, OutputValidators as _, TemplateFilters as _},
 };
 use haptic_plugin_host::{PluginSet, PluginUse, ValidatorScope};
+use haptic_test_support::repository;
 use serde_json::json;
 
 use crate::built::{NOW, files, guest, settings, shared_host, unique};
@@ -20,7 +21,7 @@ const TEXT: [(&str, &str); 4] = [
 ];
 
 fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..")
+    repository()
 }
 
 fn names(dir: &str) -> Vec<String> {

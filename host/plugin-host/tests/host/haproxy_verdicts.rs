@@ -13,6 +13,7 @@ use std::{
     thread,
 };
 
+use haptic_test_support::{repository_path, tools};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -53,10 +54,11 @@ struct VerdictCase {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn recorded_verdicts_match_haproxy() {
     let (_, verdict_cases) = cases();
     let check = |version: &str| -> Vec<String> {
-        let binary = haproxy(version);
+        let binary = tools::haproxy(version);
         verdict_cases.iter().filter_map(|case| case.differs(version, &binary)).collect()
     };
     let mismatches: Vec<String> = thread::scope(|scope| {
@@ -77,7 +79,7 @@ fn every_validator_finds_something_that_haproxy_accepts() {
 
 /// Returns the names of all plugins with validator cases, and the cases that record HAProxy's verdict.
 fn cases() -> (BTreeSet<String>, Vec<VerdictCase>) {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/validators");
+    let root = repository_path("plugins/validators");
     let mut validators = BTreeSet::new();
     let mut verdict_cases = Vec::new();
     for plugin in subdirs(&root).into_iter().filter(|plugin| plugin.join("cases").is_dir()) {
@@ -105,14 +107,6 @@ fn subdirs(parent: &Path) -> Vec<PathBuf> {
     let mut subdirs: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect();
     subdirs.sort();
     subdirs
-}
-
-fn haproxy(version: &str) -> PathBuf {
-    let dir = std::env::var_os("HAPTIC_HAPROXY_DIR")
-        .map_or_else(|| Path::new(&std::env::var_os("HOME").unwrap()).join(".cache/haptic/haproxy/bin"), PathBuf::from);
-    let binary = dir.join(format!("haproxy-{version}"));
-    assert!(binary.exists(), "{} does not exist; run `make haproxies`", binary.display());
-    binary
 }
 
 fn copy(from: &Path, to: &Path) -> io::Result<()> {

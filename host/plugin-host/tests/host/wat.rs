@@ -1,6 +1,8 @@
 //! Assembles the guests in `tests/guests/wat`. Each file defines one guest with a single fault.
 
-use std::{fs, path::Path};
+use std::fs;
+
+use haptic_test_support::repository_path;
 
 /// The functions that a guest may override.
 const FUNCTIONS: [&str; 5] = ["configure", "validate", "declarations", "call", "post"];
@@ -25,6 +27,6 @@ pub(crate) fn parse(text: &str) -> Vec<u8> {
 
 /// Reads a file from `tests/guests/wat`.
 pub(crate) fn text(name: &str) -> String {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../tests/guests/wat/{name}.wat"));
+    let file = repository_path(format!("tests/guests/wat/{name}.wat"));
     fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
 }

@@ -1,36 +1,23 @@
 //! Test fixtures: components built by the same scripts that `make` uses, and projects for them.
 
 use std::{
-    fs::{self, File},
-    path::{Path, PathBuf},
-    process::Command,
-    sync::LazyLock,
+    fs::{self},
+    path::PathBuf,
 };
 
 use haptic_plugin_testing::{Options, Project, Report, Status, Thoroughness, run};
+pub(crate) use haptic_test_support::modules::{guest, plugin};
+use haptic_test_support::{repository, scratch_path};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-static PLUGINS: LazyLock<PathBuf> = LazyLock::new(|| build("plugins/build.sh", "HAPTIC_PLUGINS_DIR", "plugins"));
-static GUESTS: LazyLock<PathBuf> = LazyLock::new(|| build("tests/guests/build.sh", "HAPTIC_GUESTS_DIR", "guests"));
-
-/// Returns the path of a first-party plugin.
-pub(crate) fn plugin(name: &str) -> PathBuf {
-    PLUGINS.join(format!("{name}.wasm"))
-}
-
-/// Returns the path of a test guest.
-pub(crate) fn guest(name: &str) -> PathBuf {
-    GUESTS.join(format!("{name}.wasm"))
-}
-
 pub(crate) fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    repository()
 }
 
 /// Returns options for a quick run with a compilation cache shared between tests.
 pub(crate) fn quick() -> Options {
-    let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("conformance");
+    let cache = scratch_path("conformance");
     Options { thoroughness: Thoroughness::Quick, cache_dir: Some(cache), ..Options::default() }
 }
 
@@ -102,17 +89,4 @@ impl TestProject {
 pub(crate) fn result_of(report: &Report, name: &str) -> (Status, String) {
     let result = report.results.iter().find(|result| result.name == name).unwrap();
     (result.status, result.says.clone())
-}
-
-/// Runs a build script under a cross-process lock and returns its output directory.
-fn build(script: &str, dir_variable: &str, default: &str) -> PathBuf {
-    let home = std::env::var("HOME").unwrap();
-    let cache = std::env::var("HAPTIC_CACHE").unwrap_or_else(|_| format!("{home}/.cache/haptic"));
-    let output = std::env::var(dir_variable).map_or_else(|_| Path::new(&cache).join(default), PathBuf::from);
-    fs::create_dir_all(&cache).unwrap();
-    let lock = File::create(Path::new(&cache).join("guests.lock")).unwrap();
-    lock.lock().unwrap();
-    let built = Command::new(root().join(script)).arg(&output).output().unwrap();
-    assert!(built.status.success(), "{script}: {}", String::from_utf8_lossy(&built.stderr));
-    output
 }

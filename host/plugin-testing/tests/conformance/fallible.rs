@@ -49,6 +49,7 @@ const ARGUMENTS: [(&str, Status, &str); 3] = [
 ];
 
 #[test]
+#[ignore = "make test"]
 fn correct_plugin_passes_every_check() {
     let report = TestProject::new(None).run_blessed(&quick());
     let odd: Vec<_> = report
@@ -62,6 +63,7 @@ fn correct_plugin_passes_every_check() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn each_bug_is_detected_by_its_check() {
     let mut failures = Vec::new();
     let arguments = ARGUMENTS.map(|(error, status, expected)| (error, "filter-arguments", status, expected));
@@ -77,6 +79,7 @@ fn each_bug_is_detected_by_its_check() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn every_check_has_a_failing_guest_or_is_exempt() {
     let shown = BUGS.iter().map(|(_, check, ..)| *check).chain(["filter-arguments", "loads", "imports", "cases"]);
     let shown = shown.chain(requests::BUGS.iter().map(|(_, check, ..)| *check));
@@ -89,6 +92,7 @@ fn every_check_has_a_failing_guest_or_is_exempt() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn load_failure_is_reported_and_skips_other_checks() {
     let project_dir = TestProject::new(None);
     let core = project_dir.path.path().join("core.wasm");
@@ -110,6 +114,7 @@ fn load_failure_is_reported_and_skips_other_checks() {
 
 /// The guest also exports the rendered-output contract, which no case covers.
 #[test]
+#[ignore = "make test"]
 fn generic_sample_uses_an_accepted_config() {
     let project_dir = TestProject::new(None);
     project_dir
@@ -119,6 +124,7 @@ fn generic_sample_uses_an_accepted_config() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn pure_project_fails_with_wasi_imports() {
     let project_dir = TestProject::new(None);
     project_dir.write("plugin.yaml", "name: fallible\nlanguage: rust\npure: true\n");
@@ -128,6 +134,7 @@ fn pure_project_fails_with_wasi_imports() {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn persistent_timeout_fails_the_case() {
     let project_dir = TestProject::new(Some("loop-on-empty"));
     project_dir.write("cases/empty/files/maps/a.map", "");

@@ -7,6 +7,7 @@ use haptic_plugin_testing::{Project, Status, run, text};
 use crate::built::{plugin, quick, root};
 
 #[test]
+#[ignore = "make test-tools"]
 fn every_first_party_plugin_passes() {
     let dirs = ["filters", "handlers", "routing", "validators"]
         .map(|group| fs::read_dir(root().join("plugins").join(group)).unwrap());

@@ -23,6 +23,7 @@ fn all_output_formats_agree() {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn bench_measures_compile_load_start_and_calls() {
     let project_dir = root().join("plugins/validators/error-file");
     let project = Project::open_with_module(&project_dir, &plugin("error-file")).unwrap();
@@ -58,6 +59,7 @@ fn bench_measures_compile_load_start_and_calls() {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn bench_measures_filters_uncached_and_cached() {
     let project_dir = TestProject::new(None);
     let scratch = tempfile::tempdir().unwrap();
@@ -71,6 +73,7 @@ fn bench_measures_filters_uncached_and_cached() {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn bench_input_requires_a_validator() {
     let scratch = tempfile::tempdir().unwrap();
     let project = Project::of_module(&plugin("network"));

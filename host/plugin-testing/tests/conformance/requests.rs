@@ -83,6 +83,7 @@ fn correct_handler_passes_every_listed_check() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn each_bug_of_a_handler_is_detected_by_its_check() {
     for (mistake, check, status, expected) in BUGS {
         let grants =
@@ -150,6 +151,7 @@ fn case_fails_with_the_next_step() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn benchmark_measures_the_start_and_each_request() {
     let (project, scratch) = (HandlerProject::new(json!({})), tempfile::tempdir().unwrap());
     let options = BenchOptions { input: None, scratch: scratch.path().to_owned(), cache_dir: quick().cache_dir };

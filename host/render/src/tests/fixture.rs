@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use haptic_api as api;
 use haptic_model::{MinorVersion, Rendered, traits::NoPlugins};
 use haptic_store::{Store, WatchedResource};
+use haptic_test_support::repository_path;
 use serde_json::Value;
 
 use crate::{FileTemplate, Inputs, MapTemplate, Memo, Quarantined, RawText, Renderer, Template, TemplateSet};
@@ -51,7 +52,7 @@ impl Fixture {
         fixture.resources.clear();
         let mut extra = serde_json::Map::new();
         for name in ["base", "ssl", "ingress"] {
-            let path = format!("{}/../pipeline/editions/v1/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+            let path = repository_path(format!("host/pipeline/editions/v1/{name}.yaml"));
             let text = std::fs::read_to_string(path).unwrap();
             let library: api::HAProxyTemplateLibrary = serde_norway::from_str(&text).unwrap();
             let spec = library.spec;

@@ -23,6 +23,7 @@ fn openssl(script: &str) -> String {
 }
 
 #[test]
+#[ignore = "make test"]
 fn matches_common_key_types_and_encodings_against_the_certificate() {
     let kinds = ["rsa:2048", "ec -pkeyopt ec_paramgen_curve:P-256", "ec -pkeyopt ec_paramgen_curve:P-521", "ed25519"];
     for kind in kinds {

@@ -43,6 +43,7 @@ pub(crate) async fn status_of(jwt: &Jwt, token: &str) -> u16 {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn each_algorithm_accepts_only_its_kind_of_key() {
     let signers = [
         (Signer::rsa(), vec!["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"]),
@@ -310,6 +311,7 @@ async fn the_type_and_the_client_count_only_where_the_policy_names_them() {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn keys_may_have_padding_and_the_standard_alphabet() {
     let key = Signer::rsa();
     let standard = key.jwk("1")["n"].as_str().unwrap().replace('-', "+").replace('_', "/") + "==";

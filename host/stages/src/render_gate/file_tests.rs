@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use haptic_haproxy::config_check::{ConfigCheckLimits, ConfigChecker};
 use haptic_model::{Finding, MinorVersion, Rendered, traits::Now};
@@ -14,6 +14,7 @@ use haptic_pipeline::{
 };
 use haptic_render::Memo;
 use haptic_store::RawChange;
+use haptic_test_support::tools;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -128,11 +129,7 @@ fn put(compiled: &CompiledConfig, objects: &[Value]) {
 }
 
 pub(super) fn real_checker(version: &str) -> (ConfigCheckers, MinorVersion) {
-    let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
-    let directory =
-        std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(|| home.join(".cache/haptic/haproxy/bin"), PathBuf::from);
-    let checker =
-        ConfigChecker::new(directory.join(format!("haproxy-{version}")), ConfigCheckLimits::STANDARD).unwrap();
+    let checker = ConfigChecker::new(tools::haproxy(version), ConfigCheckLimits::STANDARD).unwrap();
     let version = checker.minor();
     (ConfigCheckers::new([checker]), version)
 }
@@ -147,6 +144,7 @@ fn about<'a>(findings: &'a [Finding], object: &str) -> Vec<&'a Finding> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn strict_validation_excludes_only_users_of_bad_certificate() {
     let (own, other) = (pair(), pair());
     let cut = own.0.lines().enumerate().filter(|(number, _)| *number != 3).map(|(_, line)| format!("{line}\n"));
@@ -193,6 +191,7 @@ fn strict_validation_excludes_only_users_of_bad_certificate() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn strict_validation_excludes_many_certificates_that_haproxy_rejects() {
     let mut objects = vec![secret("good", &pair()), site("good", "good")];
     for name in (0..200).map(|number| format!("bad{number}")) {
@@ -213,6 +212,7 @@ fn strict_validation_excludes_many_certificates_that_haproxy_rejects() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn rejected_options_exclude_only_their_crt_list_entry() {
     for (version, options) in
         VERSIONS.into_iter().flat_map(|version| [(version, "nonsense"), (version, "ciphers nonsense")])
@@ -231,6 +231,7 @@ fn rejected_options_exclude_only_their_crt_list_entry() {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn gate_quarantines_users_of_bad_certificate_until_secret_is_fixed() {
     let (own, other) = (pair(), pair());
     let wrong_key = secret("bad", &off_curve());
@@ -265,6 +266,7 @@ async fn gate_quarantines_users_of_bad_certificate_until_secret_is_fixed() {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn gate_quarantines_unit_with_bad_map_entry() {
     let own = pair();
     let mut bad = site("bad", "good");

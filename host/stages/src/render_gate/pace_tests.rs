@@ -98,6 +98,7 @@ struct Fixture {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test"]
 async fn checks_changes_each_second_and_promotes_only_after_the_pause() {
     let mut fixture = Fixture::new(LARGE, SECOND / 4).await;
     // Five changes a second, through two pauses of 5 s.
@@ -121,6 +122,7 @@ async fn checks_changes_each_second_and_promotes_only_after_the_pause() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test"]
 async fn pause_ends_after_30_seconds() {
     let mut fixture = Fixture::new(LARGE, SECOND * 10).await;
     let started = Instant::now();
@@ -131,6 +133,7 @@ async fn pause_ends_after_30_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test"]
 async fn small_output_always_gets_a_full_check() {
     let mut fixture = Fixture::new(1, SECOND).await;
     fixture.change("site-10", "retries", "2");
@@ -139,6 +142,7 @@ async fn small_output_always_gets_a_full_check() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test"]
 async fn scoped_rejection_quarantines_without_a_full_check() {
     let mut fixture = Fixture::new(LARGE, SECOND).await;
     fixture.change("site-10", "retries", "2");
@@ -161,6 +165,7 @@ async fn scoped_rejection_quarantines_without_a_full_check() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test"]
 async fn error_that_the_scope_causes_rejects_nothing() {
     let mut fixture = Fixture::new(LARGE, SECOND).await;
     // An escape sequence hides the reference to `site-30` from the scope.
@@ -170,6 +175,7 @@ async fn error_that_the_scope_causes_rejects_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test"]
 async fn full_check_rejects_a_conflict_that_the_scopes_miss() {
     let mut fixture = Fixture::new(LARGE, SECOND).await;
     for name in ["site-10", "site-20"] {
@@ -182,6 +188,7 @@ async fn full_check_rejects_a_conflict_that_the_scopes_miss() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test"]
 async fn scoped_check_covers_every_user_of_a_changed_backend() {
     let fixture = Fixture::new(LARGE, SECOND).await;
     let set = |name: &str, keyword: &str, value: &str| {
@@ -209,6 +216,7 @@ async fn scoped_check_covers_every_user_of_a_changed_backend() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test"]
 async fn rejected_reload_quarantines_at_once_or_else_ends_the_pause() {
     for (is_attributed, expected) in [(true, vec![]), (false, vec![ConfigCheckKind::Full])] {
         let mut fixture = Fixture::new(LARGE, SECOND).await;
@@ -236,6 +244,7 @@ async fn rejected_reload_quarantines_at_once_or_else_ends_the_pause() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test"]
 async fn changes_get_scoped_checks_while_full_checks_do_not_finish() {
     let mut fixture = Fixture::new(LARGE, SECOND).await;
     fixture.checker.times_out.store(true, Ordering::Relaxed);
@@ -248,6 +257,7 @@ async fn changes_get_scoped_checks_while_full_checks_do_not_finish() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "make test"]
 async fn new_haproxy_version_ends_the_pause() {
     let mut fixture = Fixture::new(LARGE, SECOND).await;
     let pods = [Pod { haproxy: Some(MinorVersion::new(3, 0)), ..pod("b") }].into();

@@ -1,10 +1,11 @@
 //! Starts a cluster with the CRDs, the images and the backend pods of a scenario.
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use haptic_e2e::{
-    cluster::{TestEnv, images_of, tool},
+    cluster::{TestEnv, images_of},
     helm::{Helm, chart, install_crds},
 };
+use haptic_test_support::tools;
 use serde_json::{Map, json};
 
 use super::{
@@ -71,7 +72,7 @@ impl Testbed {
 
 /// Installs the Gateway API CRDs and creates the Gateway. The chart creates its class.
 async fn create_gateway(env: &TestEnv) -> Result<()> {
-    let crds = tool("gateway-conformance").context("run `make conformance-tools`")?.join("crds");
+    let crds = tools::program("gateway-conformance", "conformance-tools").join("crds");
     env.cluster().kubectl(&["apply", "--server-side", "-f", &crds.to_string_lossy()]).await?;
     env.cluster().kubectl(&["wait", "--for=condition=Established", "crd", "--all"]).await?;
     let gateway = json!({

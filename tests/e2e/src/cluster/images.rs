@@ -1,12 +1,13 @@
 //! Maps the image names in the manifests to the binary under test and the installed HAProxy builds.
 
 use std::{
-    env, fs,
+    fs,
     os::unix::fs::chown,
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context, Result};
+use haptic_test_support::{scratch_path, tools};
 use serde_json::{Map, Value, json};
 
 use crate::{HaproxyBuild, binary, builds, cluster::tool};
@@ -24,7 +25,7 @@ pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
         .with_context(|| format!("{} is missing: run `cargo build --workspace --all-targets`", binary().display()))?;
     let mut images = images_of(&haptic)?;
     // Compiling the plugins costs more CPU time than the rest of a controller's start, so all clusters share the result.
-    let cache = haptic.with_file_name("e2e-pod-plugin-cache");
+    let cache = scratch_path("pod-plugin-cache");
     fs::create_dir_all(&cache)
         .and_then(|()| chown(&cache, Some(USER), Some(USER)))
         .context("create the plugin cache")?;
@@ -34,7 +35,7 @@ pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
     if previous.exists() {
         images.extend(images_of(&previous)?.into_iter().map(|(name, image)| (format!("previous/{name}"), image)));
     }
-    let binds = json!({ "/haptic-traffic": tool("haptic-traffic")? });
+    let binds = json!({ "/haptic-traffic": tool("haptic-traffic") });
     images.insert(
         "haptic-traffic".to_owned(),
         json!({ "entrypoint": ["/haptic-traffic"], "user": USER, "binds": binds }),
@@ -44,9 +45,7 @@ pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
 
 /// Returns the directory in which `make previous-release` puts the binary and the charts of the previous release.
 pub fn previous_release() -> PathBuf {
-    env::var_os("HAPTIC_CACHE")
-        .map_or_else(|| env::home_dir().unwrap_or_default().join(".cache/haptic"), PathBuf::from)
-        .join("previous-release")
+    tools::cache().join("previous-release")
 }
 
 /// Returns the controller and HAProxy images of one haptic binary.

@@ -11,6 +11,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use haptic_test_support::repository_path;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -144,7 +145,7 @@ impl TestEnv {
     /// Reads a manifest, or a directory of manifests, under `tests/examples/shop` and moves the objects into this
     /// test's namespaces.
     pub fn example(&self, path: &str) -> Result<Vec<Value>> {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/shop").join(path);
+        let path = repository_path("tests/examples/shop").join(path);
         let mut objects = Vec::new();
         for file in files(&path)? {
             objects.extend(
@@ -280,7 +281,7 @@ impl TestEnv {
 
     /// Installs haptic's CRDs and waits until they are established.
     async fn install_crds(&self) -> Result<()> {
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crds");
+        let directory = repository_path("crds");
         for file in files(&directory)? {
             let text = fs::read_to_string(&file).with_context(|| format!("read {}", file.display()))?;
             let definition: Value = serde_norway::from_str(&text).context("parse a CRD")?;

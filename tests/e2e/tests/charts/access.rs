@@ -92,6 +92,7 @@ fn rbac(rendered: &[Value], binding: &Value) -> Result<Vec<Value>> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn roles_match_haptic_rbac_and_have_no_wildcards() -> Result<()> {
     let helm = Helm::three()?;
     for case in Case::all()? {
@@ -114,6 +115,7 @@ fn roles_match_haptic_rbac_and_have_no_wildcards() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn roles_cover_the_watch_that_an_older_copy_of_ingress_gets() -> Result<()> {
     let copy = documents(include_str!("../../../cases/compatibility/735fefbb/libraries/ingress.yaml"))?.remove(0);
     let values = tempfile::NamedTempFile::new().context("create a temporary file")?;
@@ -172,6 +174,7 @@ fn canonical(value: &Value) -> String {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn webhook_rules_match_haptic_webhook_configuration() -> Result<()> {
     let helm = Helm::three()?;
     let mut compared = 0;

@@ -89,6 +89,7 @@ fn error_page(text: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn rbac_allows_every_request_and_has_no_unused_permission() -> Result<()> {
     let mut release = Release::prepare(Helm::three()?, "asked").await?;
     let values = values(&release);

@@ -8,7 +8,9 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{artifacts::expect, binary, builds, cluster::tool};
+use haptic_e2e::{artifacts::expect, binary, builds};
+use haptic_test_support::repository_path;
+use haptic_test_support::tools;
 use serde_json::Value;
 
 use crate::helm::{Helm, chart, documents, identity, root};
@@ -23,7 +25,7 @@ pub(crate) struct Case {
 
 impl Case {
     pub(crate) fn named(name: &str) -> Self {
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/charts/cases").join(name);
+        let directory = repository_path("tests/e2e/tests/charts/cases").join(name);
         Self { name: name.to_owned(), directory }
     }
 
@@ -83,6 +85,7 @@ fn yaml(objects: &[Value]) -> Result<String> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn both_helm_versions_render_the_golden_files() -> Result<()> {
     let [three, four] = Helm::both()?;
     let mut defaults: Vec<Value> = Vec::new();
@@ -106,6 +109,7 @@ fn both_helm_versions_render_the_golden_files() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn rendered_configuration_is_valid_on_every_haproxy_version() -> Result<()> {
     let helm = Helm::three()?;
     for case in Case::all()? {
@@ -125,6 +129,7 @@ fn rendered_configuration_is_valid_on_every_haproxy_version() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn output_of_helm_template_can_be_piped_into_validate() -> Result<()> {
     let text = Helm::four()?.run(&["template", "haptic", &chart("haptic")])?;
     let mut command = Command::new(binary());
@@ -137,6 +142,7 @@ fn output_of_helm_template_can_be_piped_into_validate() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn alerts_fire_for_the_cases_in_tests_promql() -> Result<()> {
     let flags = ["--set=metrics.prometheusRule.enabled=true"];
     let rendered = Helm::four()?.render_with(&Case::named("defaults").values(), &flags)?;
@@ -145,13 +151,14 @@ fn alerts_fire_for_the_cases_in_tests_promql() -> Result<()> {
     fs::write(directory.path().join("rules.yaml"), rule["spec"].to_string()).context("write the rules")?;
     let cases = directory.path().join("alerts.yaml");
     fs::copy(root().join("tests/promql/alerts.yaml"), &cases).context("copy the cases")?;
-    let promtool = tool("promtool").context("run `make promtool`")?;
+    let promtool = tools::program("promtool", "promtool");
     let output = Command::new(promtool).args(["test", "rules"]).arg(cases).output().context("run promtool")?;
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
     Ok(())
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn chart_sets_the_lease_timings_that_the_crd_has_as_defaults() -> Result<()> {
     let definition = documents(&fs::read_to_string(root().join("crds/haptic.rs_haproxytemplateconfigs.yaml"))?)?;
     let spec = &definition[0]["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
@@ -167,6 +174,7 @@ fn chart_sets_the_lease_timings_that_the_crd_has_as_defaults() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn both_charts_pass_lint_with_both_helm_versions() -> Result<()> {
     for helm in Helm::both()? {
         for name in ["haptic", "haptic-crds"] {
@@ -177,6 +185,7 @@ fn both_charts_pass_lint_with_both_helm_versions() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn values_select_the_annotation_libraries_and_their_plugin() -> Result<()> {
     let native = "routing route-policies route-access route-rules annotation-routes annotations";
     let nginx = format!("base ingress {native} ingress-nginx");
@@ -208,6 +217,7 @@ fn values_select_the_annotation_libraries_and_their_plugin() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn helm_does_not_evaluate_template_text() -> Result<()> {
     let values = tempfile::NamedTempFile::new().context("create a temporary file")?;
     let text = "{{ hook(\"x\") }} {% if a %} {{- include \"haptic.fullname\" . }} %[src] ${HOME} \\ \"'\n";
@@ -235,6 +245,7 @@ fn normalize_numbers(value: Value) -> Value {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn charts_contain_the_current_crds_and_libraries() -> Result<()> {
     let read = |directory: &str| -> Result<Vec<Value>> {
         let mut text = String::new();

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use haptic_e2e::{
     cluster::{SECRET, TestEnv, tool},
     within,
 };
+use haptic_test_support::tools;
 use serde_json::{Map, Value, json};
 
 use crate::{
@@ -19,20 +20,19 @@ use crate::{
 const SECRETS: [&str; 4] = ["haptic-authority", "haptic-controller", "haptic-agent", "haptic-webhook"];
 
 /// Returns the entry for the cluster's image table.
-pub(crate) fn image() -> Result<Value> {
-    let program = tool("cert-manager").context("run `make cert-manager`")?.join("cert-manager");
-    Ok(json!({ "entrypoint": ["/cert-manager"], "user": 65532, "binds": { "/cert-manager": program } }))
+pub(crate) fn image() -> Value {
+    let program = tools::program("cert-manager", "cert-manager").join("cert-manager");
+    json!({ "entrypoint": ["/cert-manager"], "user": 65532, "binds": { "/cert-manager": program } })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-recipes"]
 async fn issues_and_renews_the_certificates_of_the_chart() -> Result<()> {
-    let env = TestEnv::open_with_images("issued", Map::from_iter([("cert-manager".to_owned(), image()?)])).await?;
+    let env = TestEnv::open_with_images("issued", Map::from_iter([("cert-manager".to_owned(), image())])).await?;
     for (directory, name) in
         [("gateway-conformance", "crds"), ("cert-manager", "crds"), ("cert-manager", "deploy.yaml")]
     {
-        env.cluster()
-            .kubectl(&["apply", "--server-side", "-f", &tool(directory)?.join(name).to_string_lossy()])
-            .await?;
+        env.cluster().kubectl(&["apply", "--server-side", "-f", &tool(directory).join(name).to_string_lossy()]).await?;
         env.cluster().kubectl(&["wait", "--for=condition=Established", "crd", "--all"]).await?;
     }
     let mut release = Release::prepare_in(env, Helm::four()?, &chart("haptic-crds")).await?;

@@ -20,6 +20,7 @@ const HOST_PORT: u16 = 18_080;
 const HTTP: u16 = 8080;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn runs_one_pod_per_node_and_serves_on_host_ports() -> Result<()> {
     let mut release = Release::prepare(Helm::four()?, "daemons").await?;
     release.set(&json!({ "haproxy": { "kind": "DaemonSet", "preStopSeconds": 0 }, "controller": { "replicas": 1 } }));

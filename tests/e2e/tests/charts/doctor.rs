@@ -31,6 +31,7 @@ async fn wait_for_failure(env: &TestEnv, words: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn doctor_names_each_broken_part() -> Result<()> {
     let env = TestEnv::open_isolated_bare("doctor").await?;
     let release = Release::prepare_in(env, Helm::four()?, &chart("haptic-crds")).await?;

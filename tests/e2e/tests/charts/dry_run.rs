@@ -24,6 +24,7 @@ const THIRD_PARTY_KINDS: [(&str, &str, &[&str]); 5] = [
 const PRIVILEGED: [(&str, &str); 2] = [("daemon-set", "hostNetwork"), ("ports", "hostPort")];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn api_server_accepts_every_object_and_pods_are_restricted() -> Result<()> {
     let env = shared_env("dry-run").await?;
     let helm = Helm::three()?.with_cluster(env.cluster().kubeconfig());

@@ -9,6 +9,7 @@ const AWS: &str = "service.beta.kubernetes.io/aws-load-balancer";
 const AZURE_INTERNAL: &str = "service.beta.kubernetes.io/azure-load-balancer-internal";
 
 #[test]
+#[ignore = "make test-cluster"]
 fn gateways_inherit_only_what_restricts_the_ingresses() -> Result<()> {
     let annotated = |annotations: Value| json!({ "service": { "annotations": annotations } });
     let (cluster_ip, none) = (json!({ "service": { "type": "ClusterIP" } }), Value::Null);

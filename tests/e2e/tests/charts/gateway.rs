@@ -6,9 +6,10 @@ use std::{path::Path, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
-    cluster::{Kind, SERVICE, TEMPLATE_CONFIG, TestEnv, condition, tool},
+    cluster::{Kind, SERVICE, TEMPLATE_CONFIG, TestEnv, condition},
     within,
 };
+use haptic_test_support::tools;
 use serde_json::{Value, json};
 
 use crate::{
@@ -23,6 +24,7 @@ const CLASS: Kind =
 const OWNED: &str = "haptic.rs/owner";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster, long"]
 async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled() -> Result<()> {
     let release = install().await?;
     let (env, chart) = (&release.env, chart("haptic"));
@@ -98,10 +100,11 @@ async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn api_server_accepts_the_output_of_migrate_convert() -> Result<()> {
     let env = TestEnv::open_isolated_bare("converted").await?;
     let apply = async |path: &Path, flag| env.cluster().kubectl(&["apply", flag, "-f", &path.to_string_lossy()]).await;
-    apply(&tool("gateway-conformance").context("run `make conformance-tools`")?.join("crds"), "--server-side").await?;
+    apply(&tools::program("gateway-conformance", "conformance-tools").join("crds"), "--server-side").await?;
     apply(&root().join("crds/haptic.rs_routepolicies.yaml"), "--server-side").await?;
     env.cluster().kubectl(&["wait", "--for=condition=Established", "crd", "--all"]).await?;
     for namespace in ["blog", "haptic", "office", "shop"] {
@@ -137,7 +140,7 @@ async fn check_rejected_upgrades(release: &Release, renamed: &Value) -> Result<(
 /// the type ClusterIP, and the CRDs of the other routes are missing.
 async fn install() -> Result<Release> {
     let env = TestEnv::open_isolated_bare("gateway").await?;
-    let definitions = tool("gateway-conformance").context("run `make conformance-tools`")?.join("crds");
+    let definitions = tools::program("gateway-conformance", "conformance-tools").join("crds");
     for plural in [CLASS.plural, GATEWAY.plural, "httproutes", "backendtlspolicies"] {
         let file = definitions.join(format!("{GROUP}_{plural}.yaml"));
         env.cluster().kubectl(&["apply", "--server-side", "-f", &file.to_string_lossy()]).await?;

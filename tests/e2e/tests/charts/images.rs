@@ -80,6 +80,7 @@ fn check(name: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn images_are_non_root_and_need_no_base_image() -> Result<()> {
     check("haptic.Containerfile")?;
     check("haptic-haproxy.Containerfile")
@@ -96,6 +97,7 @@ fn run_in_image(image: &Path, arguments: &[&str]) -> Result<String> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn image_root_contains_all_runtime_dependencies() -> Result<()> {
     let world_readable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
     let image =
@@ -131,6 +133,7 @@ fn image_root_contains_all_runtime_dependencies() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn detects_errors_in_a_containerfile() {
     assert!(instructions("FORM debian:12\n").is_err());
     assert_eq!(variables("a ${ONE} ${TWO:-x}").collect::<Vec<_>>(), ["ONE", "TWO"]);

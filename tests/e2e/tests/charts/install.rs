@@ -28,6 +28,7 @@ fn revision(name: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster, long"]
 async fn helm_3_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Result<()> {
     run_lifecycle(prepare(Helm::three()?, "helm3").await?, async |_| Ok(())).await
 }
@@ -35,6 +36,7 @@ async fn helm_3_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Resu
 /// Watches specific namespaces, so that the chart creates Roles. Has a default certificate and the library
 /// `ingress-nginx`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn helm_4_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Result<()> {
     let mut release = prepare(Helm::four()?, "helm4").await?;
     let watched = |resource: &str, version: &str, second: &str| {

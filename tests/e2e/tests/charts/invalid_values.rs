@@ -68,6 +68,7 @@ const TCP_CONFLICTS: [(&str, &[&str]); 4] = [
 ];
 
 #[test]
+#[ignore = "make test-cluster"]
 fn rejects_unknown_or_invalid_values_with_their_path() -> Result<()> {
     for helm in Helm::both()?.into_iter().skip(usize::from(!haptic_e2e::is_long_run())) {
         for &(value, parts) in INVALID_VALUES {

@@ -72,6 +72,7 @@ async fn patch_config(release: &Release, patch: &Value) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn checked_configuration_cannot_access_the_controller_pod() -> Result<()> {
     let mut release = Release::prepare(Helm::three()?, "jail").await?;
     release.set(&json!({ "controller": { "replicas": 1 }, "haproxy": { "preStopSeconds": 0 } }));

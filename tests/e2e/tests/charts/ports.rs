@@ -20,6 +20,7 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn helm_3_adds_http3_and_a_tcp_service_without_losing_https() -> Result<()> {
     let mut release = Release::prepare(Helm::three()?, "ports").await?;
     deploy_backend(&release).await?;

@@ -40,11 +40,13 @@ enum Workload {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-upgrade"]
 async fn helm_3_upgrades_and_rolls_back_with_the_controllers_first() -> Result<()> {
     upgrade_and_roll_back(Helm::three()?, Workload::Controllers, Workload::Agents).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-upgrade"]
 async fn helm_4_upgrades_and_rolls_back_with_the_agents_first() -> Result<()> {
     upgrade_and_roll_back(Helm::four()?, Workload::Agents, Workload::Controllers).await
 }
@@ -80,9 +82,7 @@ async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) ->
         }
         first.wait_for(&release, version).await?;
         check_changes_are_applied(&release, &format!("during-{name}")).await?;
-        if (version, first) == (Version::Current, Workload::Controllers) {
-            check_second_edition_is_active(&release).await?;
-        }
+        wait_for_acceptance(&release, "the current edition", |summary| !summary.contains("edition")).await?;
         load.wait_for_requests(300).await;
         second.wait_for(&release, replaced).await?;
 
@@ -91,9 +91,9 @@ async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) ->
         if version == Version::Current {
             wait_for_acceptance(&release, "the current edition", |summary| !summary.contains("edition")).await?;
             let config = (TEMPLATE_CONFIG, release.env.system(), "haptic");
-            let keeps_ciphers =
-                |config: &Value| (config["spec"]["extraContext"]["legacy_tls_ciphers"] == true).then_some(());
-            release.env.objects.until(config, "the old ciphers to be kept", keeps_ciphers).await?;
+            let has_new_ciphers =
+                |config: &Value| (config["spec"]["extraContext"]["legacy_tls_ciphers"] != true).then_some(());
+            release.env.objects.until(config, "the default ciphers to be kept", has_new_ciphers).await?;
         }
         check_changes_are_applied(&release, &format!("after-{name}")).await?;
         wait_until_deployed(&release).await?;
@@ -157,15 +157,6 @@ async fn check_protection(release: &Release, name: &str) -> Result<()> {
         request().header(&authorization).until(200).await;
     }
     Ok(())
-}
-
-/// Checks that the current controllers render edition v2, and name the older agents' pods as the cause.
-async fn check_second_edition_is_active(release: &Release) -> Result<()> {
-    let pods = release.env.pods(HAPROXIES).await?;
-    let names_pods = |summary: &str| {
-        summary.contains("edition v2 are in use, because") && pods.iter().all(|pod| summary.contains(&pod.name))
-    };
-    wait_for_acceptance(release, "edition v2 for the older agents", names_pods).await
 }
 
 /// Waits until the condition `Accepted` is true, with a matching summary.

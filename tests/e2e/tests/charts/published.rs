@@ -37,6 +37,7 @@ oras() { "$ORAS" "$@" --plain-http; }
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-images"]
 async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
     let _guard = exclusive().await;
     let directory = tempfile::tempdir()?;
@@ -102,7 +103,7 @@ async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
 fn check_signatures(work: &Path, registry: &str) -> Result<()> {
     let page = root().join("docs/releases.md");
     let text = fs::read_to_string(&page)?;
-    let (cosign, oras) = (tool("cosign")?, tool("oras")?);
+    let (cosign, oras) = (tool("cosign"), tool("oras"));
     let follow = |title: &str| {
         let section = crate::quickstart::section(&text, title)?;
         Guide::parse(&page, &format!("{TOOLS_WITHOUT_TLS}{section}"))?.run(|shell| {

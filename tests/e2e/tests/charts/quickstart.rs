@@ -12,6 +12,7 @@ use haptic_e2e::{
     Guide, binary,
     cluster::{Cluster, images_of, tool},
 };
+use haptic_test_support::tools;
 use serde_json::Map;
 
 use crate::{helm::root, published::run};
@@ -31,6 +32,7 @@ kubectl wait --for condition=Established crd --all
 
 /// The test cluster pulls no images, so [`push_the_images`] covers that section.
 #[test]
+#[ignore = "make test-cluster, long"]
 fn the_quick_start_reaches_https_and_a_login() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let [haptic, home] = ["haptic", "home"].map(|name| directory.path().join(name));
@@ -44,10 +46,10 @@ fn the_quick_start_reaches_https_and_a_login() -> Result<()> {
         (format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"), built["haptic-haproxy:3.4"].clone()),
     ]))?;
     fs::create_dir(home.join("bin"))?;
-    symlink(tool("kubectl")?, home.join("bin/kubectl"))?;
-    symlink(tool("helm4")?, home.join("bin/helm"))?;
+    symlink(tool("kubectl"), home.join("bin/kubectl"))?;
+    symlink(tool("helm4"), home.join("bin/helm"))?;
     fs::write(home.join(".curlrc"), format!("proxy = {}\n", cluster.proxy()))?;
-    let definitions = tool("gateway-conformance").context("run `make conformance-tools`")?.join("crds");
+    let definitions = tools::program("gateway-conformance", "conformance-tools").join("crds");
 
     let text = fs::read_to_string(page())?;
     let gateway = section(&text, "Use Gateway API")?;

@@ -40,6 +40,7 @@ const OFFLINE: &str = "Without a cluster";
 const QUICK_START: &str = "The end of the quick start";
 
 #[test]
+#[ignore = "make test-cluster"]
 fn every_recipe_shows_its_result() -> Result<()> {
     let recipes = Recipe::all()?;
     for Recipe { name, page, test } in &recipes {
@@ -62,6 +63,7 @@ fn every_recipe_shows_its_result() -> Result<()> {
 
 /// Validates all recipes in one run, so each form gets a namespace and a host of its own.
 #[test]
+#[ignore = "make test-cluster"]
 fn manifests_and_values_have_no_findings() -> Result<()> {
     let runner = Runner::open(&[PROGRAMS, OFFLINE])?;
     let Runner { shell, setup, .. } = &runner;
@@ -107,6 +109,7 @@ fn manifests_and_values_have_no_findings() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn ci_recipe_runs_without_a_cluster() -> Result<()> {
     let (runner, recipe) = (Runner::open(&[PROGRAMS, OFFLINE])?, Recipe::read("ci")?);
     runner.run(&recipe.start())?;
@@ -114,6 +117,7 @@ fn ci_recipe_runs_without_a_cluster() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-recipes"]
 #[allow(clippy::print_stderr, reason = "the test takes minutes, and reports its progress")]
 fn every_recipe_runs_in_a_cluster() -> Result<()> {
     let selected = env::var("RECIPES").unwrap_or_default();
@@ -156,13 +160,13 @@ fn images(shell: &Shell) -> Result<Map<String, Value>> {
         },
         "quay.io/oauth2-proxy/oauth2-proxy": {
             "entrypoint": ["/oauth2-proxy"], "user": 65532, "env": { "SSL_CERT_FILE": "/ca.crt" },
-            "binds": { "/oauth2-proxy": tool("oauth2-proxy")?, "/ca.crt": shell.path("public-ca.crt") },
+            "binds": { "/oauth2-proxy": tool("oauth2-proxy"), "/ca.crt": shell.path("public-ca.crt") },
         },
         "registry.k8s.io/gateway-api/echo-basic": {
             "entrypoint": ["/echo-basic"], "user": 65532,
-            "binds": { "/echo-basic": tool("gateway-conformance")?.join("echo-basic") },
+            "binds": { "/echo-basic": tool("gateway-conformance").join("echo-basic") },
         },
-        "cert-manager": crate::cert_manager::image()?,
+        "cert-manager": crate::cert_manager::image(),
         "redis": { "entrypoint": ["/redis-server"], "user": 65532, "binds": { "/redis-server": redis } },
     });
     Ok(serde_json::from_value(images)?)

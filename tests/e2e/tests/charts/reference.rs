@@ -81,6 +81,7 @@ fn values_schema() -> Result<Value> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn values_schema_matches_the_crds() -> Result<()> {
     let mut schema = values_schema()?;
     let mut config = spec_schema(
@@ -169,6 +170,7 @@ fn kind(schema: &Value) -> String {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn readme_is_generated_from_the_values_schema() -> Result<()> {
     let schema = values_schema()?;
     let path = root().join("charts/haptic/values.yaml");
@@ -196,6 +198,7 @@ fn table(rows: &[String]) -> String {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn every_value_in_the_schema_has_a_default() -> Result<()> {
     let schema = values_schema()?;
     let path = root().join("charts/haptic/values.yaml");

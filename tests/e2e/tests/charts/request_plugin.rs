@@ -7,11 +7,12 @@ use std::{fs, time::Duration};
 use anyhow::{Context as _, Result};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_e2e::{
-    cluster::{SERVICE, TestEnv, tool},
+    cluster::{SERVICE, TestEnv},
     get, ingress,
     request_plugin::RequestPlugin,
     within,
 };
+use haptic_test_support::tools;
 use serde_json::{Value, json};
 
 use crate::{
@@ -20,11 +21,13 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster, core"]
 async fn plugin_runs_on_an_ingress_and_an_http_route_on_3_4() -> Result<()> {
     plugin_runs("3.4").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster, long"]
 async fn plugin_runs_on_an_ingress_and_an_http_route_on_3_0() -> Result<()> {
     plugin_runs("3.0").await
 }
@@ -68,7 +71,7 @@ async fn plugin_runs(haproxy: &str) -> Result<()> {
 /// Prepares a cluster of its own, because other tests run without the Gateway API.
 async fn prepare() -> Result<Release> {
     let env = TestEnv::open_isolated_bare("checks").await?;
-    let definitions = tool("gateway-conformance").context("run `make conformance-tools`")?.join("crds");
+    let definitions = tools::program("gateway-conformance", "conformance-tools").join("crds");
     for plural in ["gatewayclasses", "gateways", "httproutes"] {
         let file = definitions.join(format!("gateway.networking.k8s.io_{plural}.yaml"));
         env.cluster().kubectl(&["apply", "--server-side", "-f", &file.to_string_lossy()]).await?;

@@ -77,7 +77,7 @@ pub(crate) async fn check_protocols(release: &Release) -> Result<()> {
 }
 
 async fn run_client(arguments: &[&str], address: SocketAddr) -> Result<()> {
-    let mut command = Command::new(tool("haptic-traffic")?);
+    let mut command = Command::new(tool("haptic-traffic"));
     command.args(arguments).args(["--address", &address.to_string()]).kill_on_drop(true);
     let output = command.output().await.context("run haptic-traffic")?;
     ensure!(output.status.success() && output.stdout == b"ok\n", "{}", String::from_utf8_lossy(&output.stderr));

@@ -51,6 +51,7 @@ enum Admission {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster, core"]
 async fn blocks_only_ingresses_of_its_own_classes_while_haptic_is_down() -> Result<()> {
     use Admission::{Admitted, Blocked};
     use Write::{Create, Delete, Update};

@@ -28,6 +28,7 @@ fn running(pod: &Value) -> Option<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn pods_are_unready_before_first_apply_and_accept_only_the_controller_certificate() -> Result<()> {
     let env = TestEnv::open("agent").await?;
     env.apply(&env.example("cluster/namespaces.yaml")?).await?;

@@ -34,6 +34,7 @@ async fn wait_for_event(env: &TestEnv, kind: &str, name: &str, needles: &[&str])
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn bad_input_is_reported_and_affects_nothing_else() -> Result<()> {
     let widgets = |object: &mut Value| {
         one_controller(object);

@@ -133,6 +133,7 @@ fn assert_no_key_logged(stack: &Stack, pods: &[String]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn fills_empty_secrets_and_becomes_ready() -> Result<()> {
     let stack = start("issuing", &[]).await?;
     wait_for_agent_certificates(&stack).await?;
@@ -159,6 +160,7 @@ async fn fills_empty_secrets_and_becomes_ready() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn ca_and_certificate_rotation_fails_no_apply_or_request() -> Result<()> {
     let lifetimes = ["--certificate-lifetime=48s", "--authority-lifetime=144s"].map(str::to_owned);
     let stack = start("rotation", &lifetimes).await?;

@@ -69,6 +69,7 @@ fn revision(number: u32) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn last_accepted_config_stays_active_and_lease_keeps_its_holder() -> Result<()> {
     let numbered = |object: &mut Value| {
         if object["kind"] == "HAProxyTemplateConfig" {

@@ -18,6 +18,7 @@ const UNIT: &str = "{% set url = (item.metadata.annotations or {})['note'] %}\
                     {% if url %}{{ map_entry('notes.map', key=item.metadata.name, value=http.fetch(url) | length) }}{% endif %}";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn content_is_refreshed_and_survives_a_failover_while_its_source_is_down() -> Result<()> {
     let stack = Stack::prepare("fetch").await?;
     let (env, shop) = (&stack.env, stack.env.shop());

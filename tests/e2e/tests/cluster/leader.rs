@@ -35,6 +35,7 @@ pub(crate) fn with_steady_leader(change: impl Fn(&mut Value)) -> impl Fn(&mut Va
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster, core, alone"]
 async fn failover_completes_in_time_without_failed_requests() -> Result<()> {
     // Terminating endpoints keep serving until well after the next leader has seen them.
     let slow_termination = |object: &mut Value| {

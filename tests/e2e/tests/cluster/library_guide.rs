@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 const SITE: Kind = Kind { group: "sites.example.com", version: "v1", kind: "Site", plural: "sites", namespaced: true };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn site_gets_a_route_a_service_and_a_status_across_a_failover() -> Result<()> {
     let guide = LibraryGuide::read();
     let stack = Stack::prepare("library-guide").await?;

@@ -33,6 +33,7 @@ fn version(name: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn startup_serves_probes_immediately_and_waits_for_an_accepted_config() -> Result<()> {
     let no_controllers = |object: &mut Value| {
         if object["kind"] == "Deployment" && object["metadata"]["name"] == "haptic" {
@@ -98,6 +99,7 @@ async fn startup_serves_probes_immediately_and_waits_for_an_accepted_config() ->
 /// After a failure past the hand-over, the controller restarts from the accepted configuration, and traffic is
 /// unaffected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn failure_after_hand_over_tears_down_both_iterations() -> Result<()> {
     let inject_fault = |object: &mut Value| {
         if object["kind"] == "Deployment" && object["metadata"]["name"] == "haptic" {
@@ -132,6 +134,7 @@ async fn failure_after_hand_over_tears_down_both_iterations() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn successor_takes_over_or_leaves_the_active_iteration_running() -> Result<()> {
     let stack = Stack::start("successor", &with_steady_leader(watch_widgets)).await?;
     stack.env.apply_text(MAY_WATCH_WIDGETS).await?;
@@ -246,6 +249,7 @@ async fn successor_takes_over_or_leaves_the_active_iteration_running() -> Result
 
 /// Runs a single controller, so that a second one cannot mask a failure.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn changes_during_iteration_startup_are_not_lost() -> Result<()> {
     let watches = |object: &mut Value| {
         watch_widgets(object);

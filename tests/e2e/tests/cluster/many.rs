@@ -14,6 +14,7 @@ fn host(number: usize) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn many_routes_at_the_start_are_one_deployment() -> Result<()> {
     let count = if is_long_run() { 5_000 } else { 1_000 };
     let scaled_to_zero = |object: &mut Value| {

@@ -94,6 +94,7 @@ pub(crate) async fn scrape_pods(stack: &Stack, labels: &str, port: u16) -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn documented_metrics_are_exported_and_updated() -> Result<()> {
     let stack = Stack::prepare("metrics").await?;
     let webhook = Webhook::prepare(&stack).await?;

@@ -12,6 +12,7 @@ use haptic_e2e::{
     cluster::{INGRESS, TEMPLATE_CONFIG, TestEnv, VALIDATING_WEBHOOK_CONFIGURATION, condition_summary, tool},
     eventually, get, ingress,
 };
+use haptic_test_support::repository_path;
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
 
@@ -27,7 +28,7 @@ fn run(command: &mut Command) -> Result<String> {
 }
 
 fn chart() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../charts/haptic")
+    repository_path("charts/haptic")
 }
 
 /// Returns the objects of an ingress-nginx that has no pods.
@@ -75,6 +76,7 @@ fn ingress_nginx(namespace: &str, class: &str) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn printed_values_pass_helm_and_the_load_gate() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let [dump, values, release] = ["dump.yaml", "values.yaml", "release.yaml"].map(|name| directory.path().join(name));
@@ -85,7 +87,7 @@ async fn printed_values_pass_helm_and_the_load_gate() -> Result<()> {
     fs::write(&dump, json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string())?;
 
     fs::write(&values, run(Command::new(binary()).args(["migrate", "--output=values", "--resources"]).arg(&dump))?)?;
-    let manifests = run(Command::new(tool("helm4")?).args(["template", "haptic"]).arg(chart()).arg("-f").arg(&values))?;
+    let manifests = run(Command::new(tool("helm4")).args(["template", "haptic"]).arg(chart()).arg("-f").arg(&values))?;
     assert!(manifests.contains("https://login.example/check"));
     fs::write(&release, manifests)?;
     let mut validate = Command::new(binary());
@@ -94,6 +96,7 @@ async fn printed_values_pass_helm_and_the_load_gate() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster, long"]
 async fn serves_the_ingresses_of_ingress_nginx_beside_it() -> Result<()> {
     let env = TestEnv::open("migrate").await?;
     env.apply(&ingress_nginx(env.shop(), env.ingress_class())).await?;
@@ -149,7 +152,7 @@ async fn serves_the_ingresses_of_ingress_nginx_beside_it() -> Result<()> {
     let values = directory.path().join("values.yaml");
     fs::write(&values, report["values"].to_string())?;
     let helm = |arguments: &[&str]| {
-        let mut command = Command::new(tool("helm4")?);
+        let mut command = Command::new(tool("helm4"));
         command.env("KUBECONFIG", env.cluster().kubeconfig()).args(["--namespace", env.system()]);
         run(command.args(arguments))
     };

@@ -9,6 +9,7 @@ use haptic_e2e::{
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn kept_connections_reach_the_new_pods_after_a_reload_and_a_rollout() -> Result<()> {
     let stack = Stack::start("old-workers", &one_controller).await?;
     let (host, tunnels) = (HOSTS[0].0, stack.tunnels(HTTP).await?);

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 const ADDRESS: &str = "192.0.2.7";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn on_demand_certificates_are_served_and_renewed() -> Result<()> {
     let on_demand = |object: &mut Value| {
         one_controller(object);

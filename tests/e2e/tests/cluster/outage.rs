@@ -28,6 +28,7 @@ const MAX_CONNECTS_PER_SECOND: u64 = 15;
 const ROUTES: usize = 50;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn routes_keep_working_during_api_server_outage() -> Result<()> {
     let stack = Stack::apply_isolated("outage", &|_| {}).await?;
     stack.ready().await?;
@@ -99,6 +100,7 @@ async fn routes_keep_working_during_api_server_outage() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn controllers_catch_up_after_network_partition() -> Result<()> {
     let stack = Stack::start("cut-off", &|_| {}).await?;
     let env = &stack.env;

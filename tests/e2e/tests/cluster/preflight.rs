@@ -21,6 +21,7 @@ fn preflight(env: &TestEnv, config: &Path) -> Result<(i32, String, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn validates_cluster_objects_without_a_controller() -> Result<()> {
     let env = TestEnv::open("preflight").await?;
     for (name, host) in

@@ -21,6 +21,7 @@ use serde_json::{Value, json};
 use crate::metrics::{CONTROLLER, enable_telemetry};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster, core"]
 async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_render() -> Result<()> {
     // With this configuration, an Ingress named `poison` fails every render.
     let stack = Stack::start("retained", &enable_telemetry).await?;
@@ -86,6 +87,7 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster, long"]
 async fn a_new_pod_gets_the_modules_of_the_retained_checks() -> Result<()> {
     let stack = Stack::start("modules", &one_controller).await?;
     let (env, mut plugin) = (&stack.env, RequestPlugin::new("gate")?);

@@ -18,6 +18,7 @@ use tokio::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn new_pod_serves_all_routes_when_ready_and_scale_down_loses_no_request() -> Result<()> {
     let stack = Stack::start("scale", &one_controller).await?;
     let env = &stack.env;

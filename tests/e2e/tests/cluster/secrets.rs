@@ -26,6 +26,7 @@ const WRITTEN: &str = "haproxytemplateconfigs.haptic.rs,haproxyplugins.haptic.rs
                        ingresses.networking.k8s.io,leases.coordination.k8s.io,events,events.events.k8s.io";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn no_output_contains_a_secret() -> Result<()> {
     let stack = Stack::start("secrets", &enable_telemetry).await?;
     plant(&stack).await?;

@@ -21,6 +21,7 @@ use crate::leader::with_steady_leader;
 const METRICS: u16 = 9090;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn example_serves_traffic_deploys_new_routes_and_rejects_invalid_files() -> Result<()> {
     let change = with_steady_leader(|object: &mut Value| {
         large_secrets::fetch_on_demand(object);

@@ -48,6 +48,7 @@ struct Backend {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn steady_changes_and_restarts_lose_no_request_and_leak_no_memory() -> Result<()> {
     let length = match env::var("HAPTIC_SOAK_SECONDS") {
         Ok(seconds) => Duration::from_secs(seconds.parse().context("HAPTIC_SOAK_SECONDS must be a number")?),

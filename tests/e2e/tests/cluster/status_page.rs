@@ -16,6 +16,7 @@ async fn json(address: SocketAddr, path: &str) -> Option<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn leader_and_follower_report_status_and_answer_explain_queries() -> Result<()> {
     let stack = Stack::start("status", &with_steady_leader(|_| {})).await?;
     let holder = stack.env.watch_lease(LEASE_NAME).until("a leader", |state| state.holder.clone()).await?;

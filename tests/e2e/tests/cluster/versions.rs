@@ -17,6 +17,7 @@ const NEW: &str = "haptic-haproxy:3.4";
 /// HAProxy 3.4 adds a route at run time, while 3.0 reloads. Each version validates the configuration separately, and
 /// the upgrade loses no request.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn mixed_fleet_updates_each_pod_according_to_its_version() -> Result<()> {
     let old_image = |object: &mut Value| {
         one_controller(object);

@@ -110,6 +110,7 @@ fn assert_denied(written: &WriteResult, expected: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn denies_breaking_write_and_reports_the_reason() -> Result<()> {
     let stack = start("admission").await?;
     let webhook = Webhook::prepare(&stack).await?;
@@ -259,6 +260,7 @@ async fn check_metrics(stack: &Stack) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn reviews_every_served_version_of_a_kind() -> Result<()> {
     // The controllers of the other webhook tests would react to the CRD that this test creates.
     let env = TestEnv::open_isolated("admission-versions").await?;
@@ -304,6 +306,7 @@ async fn reviews_every_served_version_of_a_kind() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn valid_writes_succeed_during_rotation_reconfiguration_and_restarts() -> Result<()> {
     let stack = Stack::prepare("admission-life").await?;
     stack.env.apply_text(MAY_WATCH_GADGETS).await?;
@@ -393,6 +396,7 @@ async fn disturb(stack: &Stack, webhook: &Webhook<'_>, writes: &AtomicUsize) -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn fifty_concurrent_writes_each_get_the_correct_decision() -> Result<()> {
     const WRITES: usize = 50;
     let stack = start("admission-fifty").await?;

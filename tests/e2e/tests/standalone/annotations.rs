@@ -6,12 +6,14 @@ mod conversion;
 mod dns;
 mod editions;
 mod expect;
+mod findings;
 mod gateways;
 pub(crate) mod http2;
 mod manifests;
 mod matrix;
 pub(crate) mod message;
 pub(crate) mod mock;
+mod offline;
 mod pairs;
 mod resumption;
 mod run;
@@ -25,12 +27,12 @@ use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     env,
-    path::{Path, PathBuf},
 };
 
 use anyhow::{Result, ensure};
 use futures_util::{StreamExt as _, stream};
 use haptic_e2e::{HaproxyBuild, builds, on_haproxy};
+use haptic_test_support::repository_path;
 
 use self::{
     case::{ANNOTATION_CASES, GATEWAY_CASES, Source},
@@ -48,23 +50,43 @@ const TESTED_ELSEWHERE: [(&str, &str); 5] = [
     ("haptic.rs/firewall", include_str!("request_checks/firewall.rs")),
 ];
 
+/// Needs no program besides HAProxy.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test"]
+async fn cases_pass_as_written() -> Result<()> {
+    let mut sources = case::load(ANNOTATION_CASES, &selection())?;
+    sources.retain(|source| !source.case.oauth2_proxy && !source.mentions("gunicorn"));
+    ensure!(!sources.is_empty(), "HAPTIC_CASES={} selects no case that needs only HAProxy", selection());
+    let sources = sources.into_iter().map(Source::without_nginx).collect::<Result<_>>()?;
+    run_sources(&builds(&["3.4"]).remove(0), sources, &[matrix::AS_WRITTEN]).await
+}
+
 on_haproxy!(cases_pass:
+    #[ignore = "make test-proxy, long"]
     cases_pass_on_3_0 = "3.0",
+    #[ignore = "make test-proxy, long"]
     cases_pass_on_3_2 = "3.2",
+    #[ignore = "make test-proxy"]
     cases_pass_on_3_4 = "3.4",
 );
 on_haproxy!(cases_pass_as_policies:
+    #[ignore = "make test-proxy, long"]
     cases_pass_as_policies_on_3_0 = "3.0",
+    #[ignore = "make test-proxy, long"]
     cases_pass_as_policies_on_3_2 = "3.2",
+    #[ignore = "make test-proxy"]
     cases_pass_as_policies_on_3_4 = "3.4",
 );
 
 on_haproxy!(cases_pass_after_conversion:
+    #[ignore = "make test-proxy, long"]
     cases_pass_after_conversion_on_3_0 = "3.0",
+    #[ignore = "make test-proxy, long"]
     cases_pass_after_conversion_on_3_4 = "3.4",
 );
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn a_sample_of_cases_passes_after_conversion() -> Result<()> {
     let mut sources = conversion::load("ingress-nginx-")?;
     let is_sampled =
@@ -76,7 +98,12 @@ async fn a_sample_of_cases_passes_after_conversion() -> Result<()> {
 mod oauth2_proxy {
     use super::oauth2_proxy_signs_in;
 
-    haptic_e2e::on_haproxy!(oauth2_proxy_signs_in: signs_in_on_3_0 = "3.0", signs_in_on_3_4 = "3.4");
+    haptic_e2e::on_haproxy!(oauth2_proxy_signs_in:
+        #[ignore = "make test-proxy, long"]
+        signs_in_on_3_0 = "3.0",
+        #[ignore = "make test-proxy"]
+        signs_in_on_3_4 = "3.4",
+    );
 }
 
 mod http3 {
@@ -87,6 +114,7 @@ mod http3 {
     const FILES: [&str; 3] = ["native-access", "native-policies", "native-routing"];
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[ignore = "make test-proxy"]
     async fn a_sample_of_cases_passes() -> Result<()> {
         let is_sampled = |source: &Source| {
             source.case.has_default_configuration() && FILES.iter().any(|file| source.label.starts_with(file))
@@ -177,12 +205,7 @@ async fn run_cases(
 
 async fn run_sources(haproxy: &HaproxyBuild, sources: Vec<Source>, variants: &[Variant]) -> Result<()> {
     let keys = vocabulary::keys()?;
-    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for source in sources {
-        groups.entry(source.group()).or_default().push(source);
-    }
-    let mut groups: Vec<_> = groups.into_values().collect();
-    groups.sort_by_key(|group| Reverse(group.len()));
+    let groups = groups_of(sources);
     let runs = groups.iter().map(|group| run::group(haproxy, group, &keys, variants));
     let failures = stream::iter(runs).buffer_unordered(PARALLEL_GROUPS).concat().await;
     ensure!(
@@ -195,7 +218,13 @@ async fn run_sources(haproxy: &HaproxyBuild, sources: Vec<Source>, variants: &[V
     Ok(())
 }
 
-/// Resolves a path that is relative to the root of the repository.
-fn repository(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
+/// Groups the cases that have the same configuration, with the largest group first.
+fn groups_of(sources: Vec<Source>) -> Vec<Vec<Source>> {
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for source in sources {
+        groups.entry(source.group()).or_default().push(source);
+    }
+    let mut groups: Vec<_> = groups.into_values().collect();
+    groups.sort_by_key(|group| Reverse(group.len()));
+    groups
 }

@@ -42,6 +42,7 @@ fn validate_template(main: &str, plural: &str, arguments: &[&str]) -> Result<(Op
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn profile_and_trace_name_templates_and_objects_but_no_values() -> Result<()> {
     let (code, trace) = validate("widgets", &["--trace-templates"])?;
     let lines: Vec<_> = trace.lines().filter_map(|line| Some(line.split_once(" ms  ")?.1)).collect();
@@ -59,6 +60,7 @@ fn profile_and_trace_name_templates_and_objects_but_no_values() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn misspelt_plural_fails_the_validation_and_points_at_the_unread_manifest() -> Result<()> {
     let (code, errors) = validate("widgts", &[])?;
     assert_eq!(code, Some(1), "{errors}");
@@ -67,6 +69,7 @@ fn misspelt_plural_fails_the_validation_and_points_at_the_unread_manifest() -> R
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn rejected_line_with_a_joined_list_suggests_the_filter_that_haproxy_accepts() -> Result<()> {
     let main = |filter: &str| format!("{MAIN}\n  acl office src {{{{ ['10.0.0.0/8', '::1'] | {filter} }}}}\n");
     let (code, errors) = validate_template(&main("join(' ')"), "widgets", &[])?;
@@ -90,4 +93,7 @@ async fn misspelt_resources(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(misspelt_resources: standalone_mode_logs_misspelt_resources = "3.4");
+on_haproxy!(misspelt_resources:
+    #[ignore = "make test-proxy"]
+    standalone_mode_logs_misspelt_resources = "3.4",
+);

@@ -8,7 +8,8 @@ mod second_run;
 use std::process::{Child, Command};
 
 use anyhow::Result;
-use haptic_e2e::{Network, binary, eventually};
+use haptic_e2e::{Network, eventually};
+use haptic_test_support::scratch_path;
 
 use crate::{first_use::Directory, product::help::commands};
 
@@ -30,7 +31,7 @@ fn with_own_address() -> Result<(Directory, Network)> {
     let (directory, network) = (with_manifests()?, Network::claim()?);
     directory.ok(&format!("sed -i 's/127.0.0.1/{}/' m/*.yaml", network.address(1)))?;
     // Compiling the plugins would take longer than the rest of a test.
-    let cache = binary().with_file_name("e2e-plugin-cache");
+    let cache = scratch_path("plugin-cache");
     let link = format!("ln -s '{}' $state/plugin-cache", cache.display());
     directory.ok(&format!("mkdir -p -m 700 '{}' a b && for state in a b; do {link}; done", cache.display()))?;
     Ok((directory, network))
@@ -43,6 +44,7 @@ async fn line_with(directory: &Directory, file: &str, text: &str) -> String {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn every_command_has_json_output_and_takes_its_input_as_a_plain_argument() -> Result<()> {
     let mut without_input = Vec::new();
     // A command whose only usage is `NAME <COMMAND>` just groups others.
@@ -60,6 +62,7 @@ fn every_command_has_json_output_and_takes_its_input_as_a_plain_argument() -> Re
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn plain_arguments_mean_the_same_as_the_flags() -> Result<()> {
     let directory = with_manifests()?;
     directory.ok(

@@ -5,6 +5,7 @@ use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use haptic_e2e::{CONFIG, CommandOutput, Shop, binary, builds, modules};
+use haptic_test_support::repository_path;
 
 fn haptic(arguments: &[&str]) -> Result<CommandOutput> {
     let newest = builds(&["3.4"]).remove(0);
@@ -29,6 +30,7 @@ fn with<'a>(first: &'a str, directories: &'a [String], rest: &[&'a str]) -> Vec<
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn validate_reports_the_same_errors_as_the_controller() -> Result<()> {
     let shop = Shop::open().await?;
     let directories = directories(&shop);
@@ -50,6 +52,7 @@ async fn validate_reports_the_same_errors_as_the_controller() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn explain_shows_object_template_and_route_but_no_secrets() -> Result<()> {
     let shop = Shop::open().await?;
     let directories = directories(&shop);
@@ -88,6 +91,7 @@ async fn explain_shows_object_template_and_route_but_no_secrets() -> Result<()> 
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn preflight_checks_a_configuration_against_a_resource_dump() -> Result<()> {
     let shop = Shop::open().await?;
     let directory = |name: &str| shop.manifests().join(name).to_string_lossy().into_owned();
@@ -123,9 +127,10 @@ fn without_numbers(text: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn status_page_guide_matches_the_output_of_explain() -> Result<()> {
     let shop = Shop::open().await?;
-    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operations/status-page.md");
+    let guide = repository_path("docs/operations/status-page.md");
     let guide = fs::read_to_string(&guide).with_context(|| format!("read {}", guide.display()))?;
     let mut shown = 0;
     for example in guide.split("```\n$ haptic explain DIR ").skip(1) {
@@ -150,6 +155,7 @@ async fn status_page_guide_matches_the_output_of_explain() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn failing_validation_test_is_reported_and_exits_with_1() -> Result<()> {
     let shop = Shop::open().await?;
     let test = "  validationTests:\n    has-a-unicorn:\n      fixtures: {}\n      assertions:\n      \
@@ -163,6 +169,7 @@ async fn failing_validation_test_is_reported_and_exits_with_1() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn render_prints_the_configuration_and_its_files_but_no_key() -> Result<()> {
     let shop = Shop::open().await?;
     let directories = directories(&shop);
@@ -181,6 +188,7 @@ async fn render_prints_the_configuration_and_its_files_but_no_key() -> Result<()
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn diff_prints_the_verdict_first() -> Result<()> {
     let (old, new) = (Shop::open().await?, Shop::open().await?);
     for (path, text) in [(CONFIG, old.read(CONFIG)?), (haptic_e2e::SLICES, old.read(haptic_e2e::SLICES)?)] {
@@ -212,17 +220,19 @@ async fn diff_prints_the_verdict_first() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn inspect_lists_contracts_and_rejects_other_files() -> Result<()> {
-    let path = modules::plugin("policy")?;
+    let path = modules::plugin("policy");
     let policy = haptic(&["plugin", "inspect", &path.to_string_lossy()])?;
     ensure!(policy.code == 0 && policy.out.contains("rendered-output validator"), "{}{}", policy.out, policy.err);
     ensure!(policy.out.contains("sha256 "), "{}", policy.out);
-    let text = haptic(&["plugin", "inspect", concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml")])?;
+    let text = haptic(&["plugin", "inspect", &repository_path("Cargo.toml").to_string_lossy()])?;
     ensure!(text.code == 1 && text.err.contains("is not a plugin"), "{}", text.err);
     Ok(())
 }
 
 #[test]
+#[ignore = "make test"]
 fn rbac_quotes_a_namespace_that_kubernetes_would_read_as_a_boolean() -> Result<()> {
     let config = tempfile::Builder::new().suffix(".yaml").tempfile()?;
     let spec =
@@ -235,6 +245,7 @@ fn rbac_quotes_a_namespace_that_kubernetes_would_read_as_a_boolean() -> Result<(
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn prints_crds_functions_version_and_completions() -> Result<()> {
     let crds = haptic(&["crds"])?;
     ensure!(crds.out.contains("kind: HAProxyTemplateConfig\n"), "{}", crds.out);
@@ -257,8 +268,9 @@ fn block(guide: &Path, heading: &str, language: &str) -> Result<String> {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn template_guide_examples_work() -> Result<()> {
-    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/templates.md");
+    let guide = repository_path("docs/templates.md");
     let shop = Shop::open().await?;
     let records = block(&guide, "## Declarations", "jinja")?;
     let secret = "{% set s = resources.secrets.get_single('shop', 'shop-tls') %}\n\
@@ -278,8 +290,9 @@ async fn template_guide_examples_work() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn each_part_of_the_ingress_snippet_can_be_overridden_alone() -> Result<()> {
-    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/ingress.md");
+    let guide = repository_path("docs/ingress.md");
     let documented = block(&guide, "## Overriding a part", "yaml")?;
     let part = |name: &str, text: &str| format!("templateSnippets:\n  ingress-{name}:\n    template: '{text}'\n");
     let fixed_server = r#"{{ server("fixed", "192.0.2.9", 80) }}"#;
@@ -312,6 +325,7 @@ async fn each_part_of_the_ingress_snippet_can_be_overridden_alone() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test"]
 async fn probe_retries_and_reports_the_last_result() -> Result<()> {
     let shop = Shop::open().await?;
     let url = format!("http://{}:9001/path", shop.address(11));

@@ -118,7 +118,10 @@ fn ingress(name: &str, host: &str, path: &str) -> Value {
 const JSON: [&str; 2] = ["--output", "json"];
 const PLAIN: &str = "<certificate a> return 200;";
 
-on_haproxy!(haptic_equals_nginx_except_for_a_lost_password: haptic_equals_nginx_except_for_a_lost_password_on_3_4 = "3.4");
+on_haproxy!(haptic_equals_nginx_except_for_a_lost_password:
+    #[ignore = "make test-proxy"]
+    haptic_equals_nginx_except_for_a_lost_password_on_3_4 = "3.4",
+);
 
 async fn haptic_equals_nginx_except_for_a_lost_password(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -145,6 +148,7 @@ async fn haptic_equals_nginx_except_for_a_lost_password(haproxy: HaproxyBuild) -
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn each_cause_is_reported_once_for_its_ingress() -> Result<()> {
     let cases = [
         ("status", "return 200;", "return 503;"),
@@ -185,6 +189,7 @@ async fn each_cause_is_reported_once_for_its_ingress() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn another_certificate_and_a_missing_protocol_differ() -> Result<()> {
     let network = Network::claim()?;
     let nginx = Nginx::with_host(&network, PLAIN, "<certificate b> return 200;").await?;
@@ -198,6 +203,7 @@ async fn another_certificate_and_a_missing_protocol_differ() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn volatile_values_and_other_spellings_are_no_difference() -> Result<()> {
     let both = "<certificate a> add_header Set-Cookie id=$request_id always;
         location /login { return 302 https://login.example/?state=$request_id&rd=$uri; }";
@@ -218,6 +224,7 @@ async fn volatile_values_and_other_spellings_are_no_difference() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn requests_are_safe_and_rate_limited() -> Result<()> {
     let network = Network::claim()?;
     let directives = "<certificate a> add_header Set-Cookie id=1; return 302 /followed;";
@@ -239,6 +246,7 @@ async fn requests_are_safe_and_rate_limited() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn exits_with_2_if_it_cannot_compare() -> Result<()> {
     let network = Network::claim()?;
     let nginx = Nginx::with_host(&network, PLAIN, PLAIN).await?;

@@ -6,6 +6,7 @@ mod overrides;
 mod plugin;
 mod settings;
 mod state;
+mod store;
 
 use std::path::PathBuf;
 
@@ -14,7 +15,8 @@ use crate::product::root;
 const FIRST_RELEASE: &str = "64ddbf7";
 const SECOND_RELEASE: &str = "735fefbb";
 const THIRD_RELEASE: &str = "b5dcb922";
-const RELEASES: [&str; 3] = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE];
+const FOURTH_RELEASE: &str = "175f22b6";
+const RELEASES: [&str; 4] = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE];
 
 /// The chart's default image tag is the version. With an equal one, an upgrade would keep the old images.
 #[test]

@@ -24,7 +24,7 @@ fn host(limits: CompileLimits) -> Result<PluginHost> {
 }
 
 fn plugin(name: &str) -> Result<Vec<u8>> {
-    Ok(fs::read(modules::plugin(name)?)?)
+    Ok(fs::read(modules::plugin(name))?)
 }
 
 fn load(host: &PluginHost, name: &str, module: &[u8]) -> Result<Arc<LoadedPlugin>, LoadErrorReason> {
@@ -48,6 +48,7 @@ fn slow_module() -> Result<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn compiled_plugin_runs() -> Result<()> {
     let host = host(CompileLimits::default())?;
     assert_usable(&host)?;
@@ -56,6 +57,7 @@ fn compiled_plugin_runs() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn reports_memory_limit_and_keeps_the_host_usable() -> Result<()> {
     let host = host(CompileLimits { memory_bytes: 48 << 20, ..CompileLimits::default() })?;
     match load(&host, "bomb", &slow_module()?) {
@@ -66,6 +68,7 @@ fn reports_memory_limit_and_keeps_the_host_usable() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn reports_cpu_time_limit_and_keeps_the_host_usable() -> Result<()> {
     // The limit also applies to the real plugin below, which takes up to a second to compile.
     let host = host(CompileLimits { processor_time: Duration::from_secs(3), ..CompileLimits::default() })?;
@@ -77,6 +80,7 @@ fn reports_cpu_time_limit_and_keeps_the_host_usable() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn drops_file_access_and_privileges_before_reading_input() -> Result<()> {
     let mut command = Command::new(binary());
     command.arg("compile-plugin").stdin(Stdio::piped()).stdout(Stdio::piped());

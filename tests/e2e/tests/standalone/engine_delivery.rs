@@ -10,6 +10,7 @@ use crate::first_use::Directory;
 const SCRIPT: &str = "general/request-engine.lua";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn current_edition_runs_with_a_noexec_run_directory() -> Result<()> {
     const MOUNT: &str = r#"mkdir -p "$RUN" && mount -t tmpfs -o noexec,mode=0700 tmpfs "$RUN" && exec "$@""#;
     for haproxy in builds(&["3.0", "3.4"]) {
@@ -27,6 +28,7 @@ async fn current_edition_runs_with_a_noexec_run_directory() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn rendered_directory_loads_in_a_bare_haproxy() -> Result<()> {
     let (shop, directory) = (open().await?, Directory::new()?);
     assert!(directory.ok("haptic doctor")?.contains("ok   request engine: "));
@@ -40,6 +42,7 @@ async fn rendered_directory_loads_in_a_bare_haproxy() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn second_edition_serves_with_a_corrupt_module_and_every_command_gives_the_reason() -> Result<()> {
     const REASON: &str = "undefined symbol";
     let (shop, directory) = (open().await?, Directory::new()?);

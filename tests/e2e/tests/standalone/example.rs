@@ -1,14 +1,10 @@
 //! Checks the example without a cluster.
 
-use std::{
-    ffi::OsStr,
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{ffi::OsStr, fs, path::PathBuf, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{HaproxyBuild, Haptic, Shop, binary, builds, on_haproxy};
+use haptic_test_support::repository;
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -32,9 +28,15 @@ async fn admin_needs_the_password(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(admin_needs_the_password: admin_needs_the_password_on_3_0 = "3.0", admin_needs_the_password_on_3_4 = "3.4");
+on_haproxy!(admin_needs_the_password:
+    #[ignore = "make test, long"]
+    admin_needs_the_password_on_3_0 = "3.0",
+    #[ignore = "make test"]
+    admin_needs_the_password_on_3_4 = "3.4",
+);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test"]
 async fn render_and_diff_print_no_password_hash() -> Result<()> {
     let (before, shop) = (Shop::open().await?, Shop::open_with_admin().await?);
     let secret = shop.read("common/admin/ingress.yaml")?;
@@ -63,8 +65,9 @@ fn documents(text: &str) -> Result<Vec<Value>> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn example_rbac_matches_haptic_rbac() -> Result<()> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = repository();
     let access = root.join("tests/examples/shop/cluster/access.yaml");
     let mut command = Command::new(binary());
     command.current_dir(&root).args(["rbac", "--namespace", "haptic"]);

@@ -14,7 +14,12 @@ use serde_json::{Value, json};
 
 const TOKEN: &str = "s3cr3t-t0ken";
 
-on_haproxy!(refresh: content_is_validated_and_kept_on_3_0 = "3.0", content_is_validated_and_kept_on_3_4 = "3.4");
+on_haproxy!(refresh:
+    #[ignore = "make test-proxy, long"]
+    content_is_validated_and_kept_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    content_is_validated_and_kept_on_3_4 = "3.4",
+);
 
 /// Adds snippets and a source that is refreshed every second. The libraries' tests get a fixture for `/list`.
 fn configure(shop: &Shop, origin: &Origin, snippets: &[(&str, &str)]) -> Result<()> {
@@ -75,6 +80,7 @@ async fn refresh(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn urls_of_objects_are_isolated_and_dropped() -> Result<()> {
     let (shop, origin) = (Shop::open().await?, Origin::start(None)?);
     let unit = "{% set path = (item.metadata.annotations or {})['note'] %}\n\
@@ -127,6 +133,7 @@ async fn urls_of_objects_are_isolated_and_dropped() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn refresh_follows_a_moved_redirect_and_honours_retry_after() -> Result<()> {
     const DELAY: Duration = Duration::from_secs(3);
     let (shop, origin) = (Shop::open().await?, Origin::start(None)?);

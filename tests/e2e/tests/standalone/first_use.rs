@@ -3,12 +3,12 @@
 use std::{
     fs,
     net::SocketAddr,
-    path::Path,
     process::{Command, Stdio},
 };
 
 use anyhow::Result;
 use haptic_e2e::{CommandOutput, Echo, Network, binary, builds, eventually, get, stop_processes_of};
+use haptic_test_support::repository_path;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -91,16 +91,19 @@ async fn serve_new_configuration(sources: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test"]
 async fn new_configuration_serves_requests() -> Result<()> {
     serve_new_configuration("--standalone .").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test"]
 async fn run_watches_a_single_file_next_to_standard_input() -> Result<()> {
     serve_new_configuration("--standalone - --standalone example.yaml").await
 }
 
 #[test]
+#[ignore = "make test"]
 fn every_kind_of_input_renders_the_same() -> Result<()> {
     let directory = Directory::new()?;
     // Plugins would only slow each command down.
@@ -134,11 +137,12 @@ fn every_kind_of_input_renders_the_same() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn library_prints_the_charts_files_and_nothing_is_overwritten() -> Result<()> {
     let directory = Directory::new()?;
     let list = directory.ok("haptic library list")?;
     assert!(list.lines().any(|line| line.split_whitespace().take(2).eq(["ingress", "1"])), "{list}");
-    let chart = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../charts/libraries/ssl.yaml");
+    let chart = repository_path("charts/libraries/ssl.yaml");
     assert_eq!(directory.ok("haptic library show ssl")?, fs::read_to_string(chart)?);
     assert!(directory.ok("haptic library show ssl --snippet global/50-ssl")?.starts_with("ssl-default-bind-options"));
     directory.ok("echo mine | tee ssl.yaml >example.yaml")?;
@@ -156,6 +160,7 @@ fn library_prints_the_charts_files_and_nothing_is_overwritten() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn findings_have_an_excerpt_and_colour_only_on_a_terminal() -> Result<()> {
     let directory = Directory::new()?;
     directory.ok("haptic init m && sed -i '/^  plugins:/,/files: /d' m/config.yaml && sed -i 's/- host:/- hosts:/' m/example.yaml")?;
@@ -184,6 +189,7 @@ error: Ingress default/app: unknown field `hosts` in spec.rules[0]: did you mean
 }
 
 #[test]
+#[ignore = "make test"]
 fn doctor_reports_the_machine_and_how_to_install_haproxy() -> Result<()> {
     let directory = Directory::new()?;
     let report = directory.ok("haptic doctor")?;

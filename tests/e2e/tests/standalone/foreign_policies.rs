@@ -82,6 +82,7 @@ fn items(list: &Value) -> &[Value] {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn validate_reports_the_policies_on_what_haptic_serves() -> Result<()> {
     let (code, found) = findings(&workspace(json!({}))?)?;
     let expected: Vec<_> = policies().filter(|(.., finding)| !finding.is_empty()).collect();
@@ -99,6 +100,7 @@ fn validate_reports_the_policies_on_what_haptic_serves() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn migrate_reports_the_policies_and_extensions_of_a_gateway_class() -> Result<()> {
     let workspace = workspace(json!({}))?;
     let (code, report) = migrate(&workspace, &["--class", "other"])?;
@@ -118,6 +120,7 @@ fn migrate_reports_the_policies_and_extensions_of_a_gateway_class() -> Result<()
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn verdict_changes_only_for_what_names_the_ingress() -> Result<()> {
     let workspace = workspace(json!({}))?;
     let cases = [

@@ -10,6 +10,7 @@ use anyhow::Result;
 use haptic_e2e::{CommandOutput, Shop, binary, builds};
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn a_relative_path_works_and_a_script_is_named_as_the_cause() -> Result<()> {
     let (shop, haproxy) = (Shop::open().await?, builds(&["3.4"]).remove(0));
     let directory = tempfile::tempdir()?;

@@ -11,6 +11,7 @@ fn target() -> [Target; 1] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, long, alone"]
 async fn load_is_clean_and_fast_enough_on_a_good_backend() -> Result<()> {
     let _alone = exclusive().await;
     let network = Network::claim()?;
@@ -27,6 +28,7 @@ async fn load_is_clean_and_fast_enough_on_a_good_backend() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, long, alone"]
 async fn load_counts_a_wrong_backend() -> Result<()> {
     let _alone = exclusive().await;
     let network = Network::claim()?;
@@ -40,6 +42,7 @@ async fn load_counts_a_wrong_backend() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, long, alone"]
 async fn load_counts_resets() -> Result<()> {
     let _alone = exclusive().await;
     let network = Network::claim()?;

@@ -37,4 +37,7 @@ async fn header_blocks(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(header_blocks: haproxy_adds_sets_and_deletes_the_encoded_headers = "3.4");
+on_haproxy!(header_blocks:
+    #[ignore = "make test-proxy"]
+    haproxy_adds_sets_and_deletes_the_encoded_headers = "3.4",
+);

@@ -73,7 +73,9 @@ fn directives(config: &str) -> BTreeSet<String> {
 }
 
 on_haproxy!(hostile_ingress:
+    #[ignore = "make test-proxy, long"]
     skips_hostile_objects_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     skips_hostile_objects_on_3_4 = "3.4",
 );
 
@@ -142,4 +144,7 @@ spec:
   failurePolicyy: Ignore
 ";
 
-on_haproxy!(bad_manifests: reports_bad_manifests_and_continues = "3.4");
+on_haproxy!(bad_manifests:
+    #[ignore = "make test-proxy"]
+    reports_bad_manifests_and_continues = "3.4",
+);

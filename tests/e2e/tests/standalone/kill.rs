@@ -125,4 +125,9 @@ impl Change {
     }
 }
 
-on_haproxy!(killed_at_every_step: converges_after_kill_on_3_0 = "3.0", converges_after_kill_on_3_4 = "3.4");
+on_haproxy!(killed_at_every_step:
+    #[ignore = "make test-proxy"]
+    converges_after_kill_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    converges_after_kill_on_3_4 = "3.4",
+);

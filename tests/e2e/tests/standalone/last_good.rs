@@ -80,13 +80,15 @@ async fn bad_configurations(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(bad_configurations:
+    #[ignore = "make test, long"]
     keeps_the_last_good_configuration_on_3_0 = "3.0",
+    #[ignore = "make test"]
     keeps_the_last_good_configuration_on_3_4 = "3.4",
 );
 
 /// Returns the manifest of a file-based plugin, pinned to the file's digest.
 fn guest(name: &str, fault: &str, timeout: &str, policy: &str) -> Result<String> {
-    let path = modules::guest("fault")?;
+    let path = modules::guest("fault");
     let module = fs::read(&path)?;
     let digest = hex::encode(Sha256::digest(&module));
     Ok(format!(
@@ -137,4 +139,7 @@ async fn plugin_limits(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(plugin_limits: stops_and_reports_plugins_that_exceed_their_limits = "3.4");
+on_haproxy!(plugin_limits:
+    #[ignore = "make test"]
+    stops_and_reports_plugins_that_exceed_their_limits = "3.4",
+);

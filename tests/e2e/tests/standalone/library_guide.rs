@@ -7,6 +7,7 @@ use haptic_e2e::{CONFIG, Haptic, LibraryGuide, Shop, binary, builds, eventually,
 use serde_json::{Value, json};
 
 #[test]
+#[ignore = "make test-proxy"]
 fn commands_of_the_guide_work() -> Result<()> {
     let (guide, directory) = (LibraryGuide::read(), tempfile::tempdir()?);
     let sites = directory.path().join("sites");
@@ -26,6 +27,7 @@ fn commands_of_the_guide_work() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn files_follow_phases_failures_restarts_and_deletions() -> Result<()> {
     let (guide, shop, haproxy) = (LibraryGuide::read(), Shop::open().await?, builds(&["3.4"]).remove(0));
     // Only HAProxy finds the error in a Site for this Service.

@@ -20,6 +20,7 @@ fn example() -> Result<Vec<(&'static str, String)>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn custom_resource_gets_an_address_list_and_a_rewrite_and_a_misspelling_closes_it() -> Result<()> {
     let shop = Shop::open().await?;
     fs::create_dir_all(shop.manifests().join("common/apps/snippets/units"))?;
@@ -44,6 +45,7 @@ async fn custom_resource_gets_an_address_list_and_a_rewrite_and_a_misspelling_cl
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn packed_library_renders_the_same_and_errors_name_the_source_line() -> Result<()> {
     let (source, packed) = (Workspace::new()?, Workspace::new()?);
     fs::create_dir_all(source.path("manifests/apps/snippets/units"))?;
@@ -69,6 +71,7 @@ fn packed_library_renders_the_same_and_errors_name_the_source_line() -> Result<(
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn one_reference_loads_all_that_ingress_nginx_needs() -> Result<()> {
     let workspace = Workspace::new()?;
     let spec =
@@ -85,6 +88,7 @@ fn one_reference_loads_all_that_ingress_nginx_needs() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn overridden_algorithm_wins_over_the_annotations() -> Result<()> {
     let template = "{% set balance, check, settings = 'static-rr', none, [] | words %}";
     let annotations = [("haptic.rs/cors", "true"), ("haptic.rs/load-balance", "source")];
@@ -102,6 +106,7 @@ fn overridden_algorithm_wins_over_the_annotations() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn one_row_adds_an_annotation_for_an_existing_option() -> Result<()> {
     let workspace = Workspace::new()?;
     let keys = json!({

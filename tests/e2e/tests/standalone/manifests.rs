@@ -1,9 +1,10 @@
 //! Manifests from files: exit codes, reports, positions of findings, and broken files across restarts.
 
-use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
+use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use haptic_e2e::{CommandOutput, HaproxyBuild, Haptic, Shop, binary, builds, eventually, get, ingress, on_haproxy};
+use haptic_test_support::repository_path;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -52,7 +53,7 @@ struct Project(TempDir);
 impl Project {
     fn new() -> Result<Self> {
         let project = Self(tempfile::tempdir()?);
-        let libraries = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../charts/libraries");
+        let libraries = repository_path("charts/libraries");
         for directory in ["old", "new"] {
             fs::create_dir(project.0.path().join(directory))?;
             std::os::unix::fs::symlink(&libraries, project.0.path().join(directory).join("libraries"))?;
@@ -93,6 +94,7 @@ fn location(finding: &Value) -> String {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_file_that_does_not_parse_fails_every_command_in_every_format() -> Result<()> {
     let project = Project::new()?;
     let valid = project.run(&["validate", "--output", "json"])?;
@@ -116,6 +118,7 @@ fn a_file_that_does_not_parse_fails_every_command_in_every_format() -> Result<()
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn an_invalid_configuration_is_in_the_report() -> Result<()> {
     let project = Project::new()?;
     project.write("new/config.yaml", &CONFIG.replace("extraContext", "extraContxt"))?;
@@ -125,6 +128,7 @@ fn an_invalid_configuration_is_in_the_report() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn findings_about_an_object_point_at_the_line_of_its_manifest() -> Result<()> {
     let project = Project::new()?;
     for (from, to, needle, expected_code, line) in [
@@ -148,6 +152,7 @@ fn findings_about_an_object_point_at_the_line_of_its_manifest() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn render_and_diff_fail_when_a_template_rejects_an_object() -> Result<()> {
     let project = Project::new()?;
     project.edit_blog("blog.example", "Blog.example")?;
@@ -160,6 +165,7 @@ fn render_and_diff_fail_when_a_template_rejects_an_object() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn equal_text_in_two_templates_is_blamed_on_the_one_that_wrote_it() -> Result<()> {
     const FILES: &str = "apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateConfig
@@ -238,6 +244,8 @@ async fn broken_file_across_a_restart(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(broken_file_across_a_restart:
+    #[ignore = "make test-proxy, long"]
     a_broken_file_keeps_its_routes_across_a_restart_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     a_broken_file_keeps_its_routes_across_a_restart_on_3_4 = "3.4",
 );

@@ -35,6 +35,7 @@ fn pages() -> Result<Vec<String>> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn the_list_has_every_page_once_with_its_own_topic() -> Result<()> {
     let list = json(&[])?;
     let listed = list["pages"].as_array().context("no pages")?;
@@ -55,6 +56,7 @@ fn the_list_has_every_page_once_with_its_own_topic() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn a_page_is_found_by_topic_path_or_last_part() -> Result<()> {
     for (name, path) in [
         ("annotations", "docs/annotations.md"),
@@ -75,6 +77,7 @@ fn a_page_is_found_by_topic_path_or_last_part() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn an_anchor_or_an_alert_selects_one_section() -> Result<()> {
     let section = text("docs/ingress.md#backends")?;
     assert!(section.starts_with("## Backends\n") && section.contains("\n### Protocols\n"), "{section}");
@@ -86,6 +89,7 @@ fn an_anchor_or_an_alert_selects_one_section() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn a_code_or_reason_prints_only_its_entries() -> Result<()> {
     let closed = text("routeclosed")?;
     assert!(closed.starts_with("RouteClosed ") && closed.contains("\n  Cause: ") && closed.contains("\n  Fix: "));
@@ -96,6 +100,7 @@ fn a_code_or_reason_prints_only_its_entries() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn an_unknown_topic_fails_with_suggestions() -> Result<()> {
     for (topic, expected) in [
         ("anotations", "\n  haptic docs annotations\n"),
@@ -117,6 +122,7 @@ fn an_unknown_topic_fails_with_suggestions() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn a_printed_finding_points_to_its_code() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let site = directory.path().join("site");
@@ -137,6 +143,7 @@ fn a_printed_finding_points_to_its_code() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn every_pointer_to_the_manual_resolves() -> Result<()> {
     // A topic has a lower-case letter, which a placeholder such as TOPIC has not.
     let command = Regex::new(r"(?:`|= more: |\(|/)haptic docs ([\w/#.-]*[a-z][\w/#-]*)")?;
@@ -165,6 +172,7 @@ fn every_pointer_to_the_manual_resolves() -> Result<()> {
 
 /// Users of the binary or the chart have no `docs/`.
 #[test]
+#[ignore = "make test"]
 fn messages_name_the_command_instead_of_a_file() -> Result<()> {
     // The libraries of edition v1 are never edited, and the others have the paths as data.
     let exempt = ["host/pipeline/editions", "host/haptic/src/docs", "charts/haptic/alerts"];

@@ -92,6 +92,7 @@ fn ids(report: &Value, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn classes_every_key_and_gives_each_ingress_a_verdict() -> Result<()> {
     let password = [("auth-secret", "users"), ("auth-type", "basic")];
     // The name, the annotations in the order of their keys, the verdict, and the classes.
@@ -140,6 +141,7 @@ fn classes_every_key_and_gives_each_ingress_a_verdict() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn shares_references_to_other_namespaces_and_never_prints_a_secret() -> Result<()> {
     let password = |name| [("auth-type", "basic"), ("auth-secret", name)];
     let mut objects = vec![
@@ -180,6 +182,7 @@ fn shares_references_to_other_namespaces_and_never_prints_a_secret() -> Result<(
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn translates_the_config_map_and_the_flags() -> Result<()> {
     let data = json!({
         "proxy-body-size": "20m", "hsts-max-age": "600", "hsts-preload": "True", "proxy-read-timeout": "120",
@@ -252,6 +255,7 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn skips_a_bad_setting_unless_that_would_open_routes() -> Result<()> {
     let data = json!({
         "proxy-body-size": "lots", "ssl-ciphers": "HIGH", "keep-alive": "soon", "add-headers": "edge/absent",
@@ -266,6 +270,7 @@ fn skips_a_bad_setting_unless_that_would_open_routes() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn selects_the_ingresses_and_the_installation_by_class() -> Result<()> {
     let mut internal = on_own_host("internal", &[("kubernetes.io/ingress.class", "internal")]);
     internal["spec"]["ingressClassName"] = Value::Null;
@@ -296,6 +301,7 @@ fn selects_the_ingresses_and_the_installation_by_class() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn fails_if_an_ingress_of_the_dump_was_not_checked() -> Result<()> {
     let mut invalid = on_own_host("invalid", &[]);
     invalid["spec"]["rules"] = "none".into();
@@ -310,6 +316,7 @@ fn fails_if_an_ingress_of_the_dump_was_not_checked() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn no_format_prints_control_characters() -> Result<()> {
     let hostile = "x\u{1b}[2J\u{9b}\u{202e}\r\nIngress shop/forged: works";
     let mut web = on_own_host("web", &[("proxy-body-size", hostile), ("configuration-snippet", hostile)]);
@@ -334,6 +341,7 @@ fn no_format_prints_control_characters() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn loads_only_the_vocabularies_that_the_objects_use() -> Result<()> {
     for (key, library) in [
         ("haptic.rs/https-redirect", "annotations"),

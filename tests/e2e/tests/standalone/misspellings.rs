@@ -47,6 +47,7 @@ fn libraries() -> Value {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn only_unused_settings_and_snippets_get_a_warning() -> Result<()> {
     let own = "{% include 'part' %}{% include 'tier/' ~ tier %}{{ hook('mine') }}# {{ extraContext.team }}\n";
     let mut snippets = json!({ "global/90-own": { "template": own } });
@@ -72,6 +73,7 @@ fn only_unused_settings_and_snippets_get_a_warning() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn two_frontends_cannot_share_a_port() -> Result<()> {
     for (settings, expected) in [
         (json!({ "http_port": 8080, "https_port": 8080 }), Some("\"https_port\"")),
@@ -88,6 +90,7 @@ fn two_frontends_cannot_share_a_port() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn misspelt_routes_and_policies_are_reported_at_their_line() -> Result<()> {
     const ROUTE: [&str; 2] = ["gateway.networking.k8s.io/v1", "HTTPRoute"];
     const POLICY: [&str; 2] = ["haptic.rs/v1alpha1", "RoutePolicy"];
@@ -141,6 +144,7 @@ fn misspelt_routes_and_policies_are_reported_at_their_line() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn setting_with_a_dot_gets_the_nested_form_as_its_next_step() -> Result<()> {
     let directory = crate::first_use::Directory::new()?;
     directory

@@ -25,6 +25,7 @@ const USERS: &str = r#"    sections/60-staff:
 "#;
 
 #[test]
+#[ignore = "make test-proxy"]
 fn queries_use_only_documented_metrics_and_labels() -> Result<()> {
     let mut metrics = documented("Metrics of the controller")?;
     metrics.extend(documented("Metrics of the agent")?);
@@ -56,6 +57,7 @@ fn queries_use_only_documented_metrics_and_labels() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn every_alert_has_a_runbook_and_every_runbook_an_alert() -> Result<()> {
     let page = page()?;
     let runbooks: BTreeSet<_> = page.lines().filter_map(|line| line.strip_prefix("### ")).map(str::to_owned).collect();
@@ -129,7 +131,10 @@ async fn a_change_is_a_trace(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(a_change_is_a_trace: a_change_is_one_trace_from_the_watch_to_the_acknowledgement = "3.4");
+on_haproxy!(a_change_is_a_trace:
+    #[ignore = "make test-proxy"]
+    a_change_is_one_trace_from_the_watch_to_the_acknowledgement = "3.4",
+);
 
 async fn haproxy_metrics(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -163,7 +168,10 @@ async fn haproxy_metrics(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(haproxy_metrics:
+    #[ignore = "make test-proxy"]
     haproxy_3_0_exports_the_metrics_of_the_traffic_dashboard = "3.0",
+    #[ignore = "make test-proxy"]
     haproxy_3_2_exports_the_metrics_of_the_traffic_dashboard = "3.2",
+    #[ignore = "make test-proxy"]
     haproxy_3_4_exports_the_metrics_of_the_traffic_dashboard = "3.4",
 );

@@ -46,4 +46,7 @@ async fn rendered(shop: &Shop, haproxy: &HaproxyBuild) -> Result<BTreeMap<PathBu
     Ok(set)
 }
 
-on_haproxy!(file_order: same_input_in_another_order_gives_the_same_bytes = "3.4");
+on_haproxy!(file_order:
+    #[ignore = "make test-proxy"]
+    same_input_in_another_order_gives_the_same_bytes = "3.4",
+);

@@ -67,7 +67,12 @@ async fn password_hashes(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(password_hashes: haproxy_accepts_every_format_on_3_0 = "3.0", haproxy_accepts_every_format_on_3_4 = "3.4");
+on_haproxy!(password_hashes:
+    #[ignore = "make test-proxy, long"]
+    haproxy_accepts_every_format_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    haproxy_accepts_every_format_on_3_4 = "3.4",
+);
 
 async fn status(shop: &Shop, credentials: Option<(&str, &str)>) -> Result<u16> {
     let authorization = credentials.map_or_else(String::new, |(user, password)| {

@@ -8,6 +8,7 @@ use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use haptic_e2e::{CommandOutput, binary, modules};
+use haptic_test_support::repository_path;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -18,17 +19,17 @@ fn plugin(directory: &TempDir, arguments: &[&str]) -> Result<CommandOutput> {
     CommandOutput::of(&mut command)
 }
 
-fn module() -> Result<String> {
-    Ok(modules::plugin("error-file")?.to_string_lossy().into_owned())
+fn module() -> String {
+    modules::plugin("error-file").to_string_lossy().into_owned()
 }
 
 /// Creates a project with a `plugin.yaml` and a copy of a first-party plugin's cases.
 fn project() -> Result<TempDir> {
     let directory = tempfile::tempdir()?;
-    let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/validators/error-file/cases");
+    let cases = repository_path("plugins/validators/error-file/cases");
     copy(&cases, &directory.path().join("cases"))?;
     fs::create_dir(directory.path().join("dist"))?;
-    fs::copy(module()?, directory.path().join("dist/error-file.wasm"))?;
+    fs::copy(module(), directory.path().join("dist/error-file.wasm"))?;
     fs::write(directory.path().join("plugin.yaml"), "name: error-file\nlanguage: rust\n")?;
     Ok(directory)
 }
@@ -48,10 +49,11 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn runs_all_checks_in_the_current_project() -> Result<()> {
     let project = project()?;
     // With an empty custom section, the module differs from the built-in one, which needs no compilation.
-    fs::write(project.path().join("dist/error-file.wasm"), [&fs::read(module()?)?[..], b"\0\x02\x01x"].concat())?;
+    fs::write(project.path().join("dist/error-file.wasm"), [&fs::read(module())?[..], b"\0\x02\x01x"].concat())?;
     let tested = plugin(&project, &["test"])?;
     let failed: Vec<_> = tested.out.lines().filter(|line| line.starts_with("  FAIL")).collect();
     ensure!(tested.code == 0, "{failed:#?}\n{}{}", tested.out, tested.err);
@@ -64,12 +66,13 @@ fn runs_all_checks_in_the_current_project() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn tests_a_directory_without_a_manifest_if_a_module_is_given() -> Result<()> {
     let project = project()?;
     fs::remove_file(project.path().join("plugin.yaml"))?;
     let rejected = plugin(&project, &["test", "--quick"])?;
     ensure!(rejected.code == 2 && rejected.err.contains("contains no `plugin.yaml`"), "{}", rejected.err);
-    let tested = plugin(&project, &["test", ".", "--quick", "--module", &module()?, "--output", "json"])?;
+    let tested = plugin(&project, &["test", ".", "--quick", "--module", &module(), "--output", "json"])?;
     ensure!(tested.code == 0, "{}{}", tested.out, tested.err);
     let report: Value = serde_json::from_str(&tested.out)?;
     ensure!(report["summary"]["failed"] == 0 && report["module"]["generation"] == "1.2.0", "{report}");
@@ -77,6 +80,7 @@ fn tests_a_directory_without_a_manifest_if_a_module_is_given() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn failing_case_exits_with_1_in_every_output_format() -> Result<()> {
     let project = project()?;
     let case = project.path().join("cases/empty/case.json");
@@ -102,6 +106,7 @@ fn failing_case_exits_with_1_in_every_output_format() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn setup_errors_exit_with_2_and_give_the_next_step() -> Result<()> {
     let project = project()?;
     fs::write(project.path().join("plugin.yaml"), "name: error-file\nlanguage: rust\nlimits:\n  tmeout: 1s\n")?;
@@ -117,6 +122,7 @@ fn setup_errors_exit_with_2_and_give_the_next_step() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn new_pull_and_inspect_print_json() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let json = |arguments: &[&str]| -> Result<Value> {
@@ -136,6 +142,7 @@ fn new_pull_and_inspect_print_json() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn bench_prints_a_table_or_json() -> Result<()> {
     let project = project()?;
     let benched = plugin(&project, &["bench"])?;
@@ -145,7 +152,7 @@ fn bench_prints_a_table_or_json() -> Result<()> {
     }
     ensure!(benched.out.contains("wasmtime"), "the versions must be printed: {}", benched.out);
     let input = project.path().join("cases/complete-response/files/general/errors/503.http");
-    let one = ["bench", &module()?, "--output", "json", "--input", &input.to_string_lossy()];
+    let one = ["bench", &module(), "--output", "json", "--input", &input.to_string_lossy()];
     let benched = plugin(&project, &one)?;
     let costs: Value = serde_json::from_str(&benched.out)?;
     let last = costs["rows"].as_array().and_then(|rows| rows.last()).context("the report has no rows")?;
@@ -154,6 +161,7 @@ fn bench_prints_a_table_or_json() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_large_module_is_announced_only_before_it_is_compiled() -> Result<()> {
     let project = project()?;
     let module = project.path().join("dist/error-file.wasm");

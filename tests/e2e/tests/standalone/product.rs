@@ -16,10 +16,11 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{binary, builds};
+use haptic_test_support::repository;
 
 /// Returns the root of this repository.
 pub(crate) fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    repository()
 }
 
 pub(crate) fn read(path: &Path) -> Result<String> {

@@ -15,6 +15,7 @@ fn block(language: &str) -> Result<&'static str> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn library_routes_a_custom_resource_without_a_reload() -> Result<()> {
     let directory = Directory::new()?;
     fs::write(directory.0.path().join("sites.yaml"), block("yaml")?)?;

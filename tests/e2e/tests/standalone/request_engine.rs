@@ -256,8 +256,11 @@ async fn equals_the_previous_edition(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(equals_the_previous_edition:
+    #[ignore = "make test-proxy, long"]
     responds_like_the_previous_edition_on_3_0 = "3.0",
+    #[ignore = "make test-proxy, long"]
     responds_like_the_previous_edition_on_3_2 = "3.2",
+    #[ignore = "make test-proxy"]
     responds_like_the_previous_edition_on_3_4 = "3.4",
 );
 
@@ -302,6 +305,8 @@ async fn input_beyond_a_buffer_is_whole_and_errors_close_one_request(haproxy: Ha
 }
 
 on_haproxy!(input_beyond_a_buffer_is_whole_and_errors_close_one_request:
+    #[ignore = "make test-proxy, long"]
     large_or_broken_input_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     large_or_broken_input_on_3_4 = "3.4",
 );

@@ -20,7 +20,12 @@ use crate::product::{
 
 const LUA_AND_SOCKETS: &str = include_str!("request_tests/lua_and_sockets.yaml");
 
-on_haproxy!(features: requests_pass_through_lua_and_sockets_on_3_0 = "3.0", requests_pass_through_lua_and_sockets_on_3_4 = "3.4");
+on_haproxy!(features:
+    #[ignore = "make test-proxy, long"]
+    requests_pass_through_lua_and_sockets_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    requests_pass_through_lua_and_sockets_on_3_4 = "3.4",
+);
 
 fn validate(command: &mut Command, directory: impl AsRef<Path>, haproxy: impl AsRef<Path>) -> Result<(Output, Value)> {
     command.args(["--output", "json", "--standalone"]).arg(directory.as_ref()).arg("--haproxy").arg(haproxy.as_ref());
@@ -89,6 +94,7 @@ async fn features(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn skipped_requests_are_reported_and_fail_only_if_required() -> Result<()> {
     let workspace = workspace(9)?;
     let run = |mut command: Command| validate(command.args(["--test", "passes"]), workspace.path(MANIFESTS), haproxy());
@@ -111,6 +117,7 @@ fn skipped_requests_are_reported_and_fail_only_if_required() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn requests_run_beside_the_live_haproxy_and_the_load_gate_skips_them() -> Result<()> {
     let shop = Shop::open().await?;
     let server = shop.address(31);

@@ -210,7 +210,12 @@ async fn traces(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(traces: requests_become_spans_on_3_0 = "3.0", requests_become_spans_on_3_4 = "3.4");
+on_haproxy!(traces:
+    #[ignore = "make test-proxy, long"]
+    requests_become_spans_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    requests_become_spans_on_3_4 = "3.4",
+);
 
 async fn stalled_collector(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -234,7 +239,10 @@ async fn stalled_collector(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(stalled_collector: a_stalled_collector_costs_only_spans = "3.4");
+on_haproxy!(stalled_collector:
+    #[ignore = "make test-proxy"]
+    a_stalled_collector_costs_only_spans = "3.4",
+);
 
 async fn without_export(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -258,4 +266,7 @@ async fn without_export(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(without_export: serves_with_an_invalid_endpoint = "3.4");
+on_haproxy!(without_export:
+    #[ignore = "make test-proxy"]
+    serves_with_an_invalid_endpoint = "3.4",
+);

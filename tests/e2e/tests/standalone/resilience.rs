@@ -14,7 +14,9 @@ const OWN_ROUTE: &str = r#"{% from "route-declarations" import declare_backend, 
 {% endif %}"#;
 
 on_haproxy!(prefers_nearby_endpoints:
+    #[ignore = "make test-proxy"]
     requests_prefer_nearby_endpoints_and_new_ones_start_slowly_on_3_4 = "3.4",
+    #[ignore = "make test-proxy, long"]
     requests_prefer_nearby_endpoints_and_new_ones_start_slowly_on_3_0 = "3.0",
 );
 

@@ -10,6 +10,7 @@ const PAGE_SIZE: usize = 25;
 const MAX_PAGE_BYTES: usize = 100_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn view_reads_one_page_of_backends_from_a_list_that_is_built_once() -> Result<()> {
     let count = if is_long_run() { 20_000 } else { 300 };
     let shop = Shop::open().await?;

@@ -84,4 +84,9 @@ async fn secrets_stay_in_their_files(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(secrets_stay_in_their_files: content_is_never_shown_on_3_0 = "3.0", content_is_never_shown_on_3_4 = "3.4");
+on_haproxy!(secrets_stay_in_their_files:
+    #[ignore = "make test-proxy, long"]
+    content_is_never_shown_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    content_is_never_shown_on_3_4 = "3.4",
+);

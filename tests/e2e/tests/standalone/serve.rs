@@ -43,7 +43,14 @@ async fn shop_is_served(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(shop_is_served: serves_the_shop_on_3_0 = "3.0", serves_the_shop_on_3_2 = "3.2", serves_the_shop_on_3_4 = "3.4");
+on_haproxy!(shop_is_served:
+    #[ignore = "make test"]
+    serves_the_shop_on_3_0 = "3.0",
+    #[ignore = "make test"]
+    serves_the_shop_on_3_2 = "3.2",
+    #[ignore = "make test"]
+    serves_the_shop_on_3_4 = "3.4",
+);
 
 async fn statuses_are_written(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -59,7 +66,10 @@ async fn statuses_are_written(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(statuses_are_written: writes_status_files = "3.4");
+on_haproxy!(statuses_are_written:
+    #[ignore = "make test"]
+    writes_status_files = "3.4",
+);
 
 async fn error_page_is_served(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -75,7 +85,10 @@ async fn error_page_is_served(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(error_page_is_served: serves_the_error_page_of_the_config = "3.4");
+on_haproxy!(error_page_is_served:
+    #[ignore = "make test"]
+    serves_the_error_page_of_the_config = "3.4",
+);
 
 /// Shutdown drains connections, so every accepted request gets its response.
 async fn stop_breaks_no_request(haproxy: HaproxyBuild) -> Result<()> {
@@ -97,9 +110,15 @@ async fn stop_breaks_no_request(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(stop_breaks_no_request: stops_cleanly_under_load_on_3_0 = "3.0", stops_cleanly_under_load_on_3_4 = "3.4");
+on_haproxy!(stop_breaks_no_request:
+    #[ignore = "make test"]
+    stops_cleanly_under_load_on_3_0 = "3.0",
+    #[ignore = "make test"]
+    stops_cleanly_under_load_on_3_4 = "3.4",
+);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test"]
 async fn once_leaves_haproxy_serving() -> Result<()> {
     let haproxy = builds(&["3.4"]).remove(0);
     let shop = Shop::open().await?;
@@ -112,6 +131,7 @@ async fn once_leaves_haproxy_serving() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test"]
 async fn once_reports_a_failed_render() -> Result<()> {
     let haproxy = builds(&["3.4"]).remove(0);
     let shop = Shop::open().await?;

@@ -81,7 +81,9 @@ async fn replace_backends(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(replace_backends:
+    #[ignore = "make test-proxy, long"]
     composite_entry_never_names_a_missing_backend_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     composite_entry_never_names_a_missing_backend_on_3_4 = "3.4",
 );
 
@@ -103,6 +105,8 @@ async fn special_values(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(special_values:
+    #[ignore = "make test-proxy, long"]
     special_and_long_values_are_set_without_a_reload_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     special_and_long_values_are_set_without_a_reload_on_3_4 = "3.4",
 );

@@ -11,7 +11,10 @@ use tokio::{
 
 use crate::product::root;
 
-on_haproxy!(streams_pass: streams_pass_on_3_0 = "3.0");
+on_haproxy!(streams_pass:
+    #[ignore = "make test-proxy"]
+    streams_pass_on_3_0 = "3.0",
+);
 
 async fn streams_pass(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;

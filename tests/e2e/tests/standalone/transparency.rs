@@ -16,8 +16,11 @@ const GATEWAY_PORT: u16 = 8090;
 const OLD_CIPHER: [&str; 5] = ["--insecure", "--tls-max", "1.2", "--ciphers", "ECDHE-ECDSA-AES128-SHA"];
 
 on_haproxy!(traffic_is_unchanged:
+    #[ignore = "make test-proxy, long"]
     traffic_is_unchanged_on_3_0 = "3.0",
+    #[ignore = "make test-proxy, long"]
     traffic_is_unchanged_on_3_2 = "3.2",
+    #[ignore = "make test-proxy"]
     traffic_is_unchanged_on_3_4 = "3.4",
 );
 
@@ -43,6 +46,7 @@ async fn traffic_is_unchanged(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn only_an_upgraded_installation_keeps_old_ciphers_and_warns() -> Result<()> {
     let (shop, haproxy) = (Shop::open().await?, builds(&["3.4"]).remove(0));
     let old_client = shop.curl_tls("shop.localhost", "/").arguments(&OLD_CIPHER);
@@ -65,6 +69,7 @@ async fn only_an_upgraded_installation_keeps_old_ciphers_and_warns() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn a_gateway_can_require_tls_1_3() -> Result<()> {
     let shop = Shop::open().await?;
     shop.add_libraries(&["gateway"])?;
@@ -93,6 +98,7 @@ async fn a_gateway_can_require_tls_1_3() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn a_listener_set_and_its_gateway_report_overlapping_names() -> Result<()> {
     let shop = Shop::open().await?;
     shop.add_libraries(&["gateway"])?;

@@ -105,6 +105,7 @@ fn objects(rng: &mut Rng, number: usize, options: &[(&str, &Value)]) -> [Value; 
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn every_spelling_renders_as_its_plain_form_in_annotations_and_policies() -> Result<()> {
     let (directory, mut rng) = (site()?, Rng::with_seed(1));
     let cases: Vec<_> = (0..25).map(|_| spellings(&mut rng)).collect();
@@ -124,6 +125,7 @@ fn every_spelling_renders_as_its_plain_form_in_annotations_and_policies() -> Res
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn input_without_effect_gets_a_finding_and_fails_a_strict_validation() -> Result<()> {
     let directory = site()?;
     assert!(directory.ok("haptic validate --strict site")?.contains("0 closed routes, 0 policies"));
@@ -175,6 +177,7 @@ fn input_without_effect_gets_a_finding_and_fails_a_strict_validation() -> Result
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_new_library_runs_its_test_and_its_errors_name_the_field_and_the_line() -> Result<()> {
     let directory = site()?;
     directory.ok(
@@ -203,6 +206,7 @@ fn a_new_library_runs_its_test_and_its_errors_name_the_field_and_the_line() -> R
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_setting_takes_any_duration_and_its_error_has_no_pattern() -> Result<()> {
     let directory = site()?;
     directory.ok(r"sed -i 's/^  extraContext:/&\n    server_timeout: 1m30s/' site/config.yaml")?;

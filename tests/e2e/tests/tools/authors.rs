@@ -18,6 +18,7 @@ use haptic_e2e::{
     CommandOutput, Guide, Network, PASSWORD, RegistryAccess, RegistryStorage, USER, binary, builds, docker_config,
     modules, stop_processes_of,
 };
+use haptic_test_support::{repository_path, scratch_path, tools};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
@@ -33,8 +34,7 @@ struct Author {
 
 impl Author {
     fn new() -> Result<Self> {
-        let home = PathBuf::from(env::var_os("HOME").context("HOME is not set")?);
-        let cache = env::var_os("HAPTIC_CACHE").map_or_else(|| home.join(".cache/haptic"), PathBuf::from);
+        let cache = tools::cache();
         let directory = tempfile::Builder::new()
             .prefix("a")
             .rand_bytes(6)
@@ -55,7 +55,7 @@ impl Author {
     /// Sets the working directory and environment of a command.
     fn configure<'a>(&self, command: &'a mut Command) -> &'a mut Command {
         command.current_dir(self.directory.path());
-        command.env("HAPTIC_CACHE", &self.cache).env("XDG_CACHE_HOME", self.cache.join("authors"));
+        command.env("HAPTIC_CACHE", &self.cache).env("XDG_CACHE_HOME", scratch_path("authors"));
         command.env("CARGO_TARGET_DIR", self.cache.join("authors/target")).env("DOCKER_CONFIG", self.at("docker"));
         command.env_remove("HAPTIC_REGISTRY_PASSWORD");
         if let Some(path) = &self.path {
@@ -94,7 +94,7 @@ async fn run_guide(guide: &str) -> Result<()> {
     let directory = RegistryStorage::new((network.address(1), PORT).into(), RegistryAccess::Open)?;
     let _registry = directory.start().await?;
     let image = directory.image("acme/line-length:1.0.0");
-    let pages = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/plugins");
+    let pages = repository_path("docs/plugins");
     let read = |page: &str| fs::read_to_string(pages.join(page)).with_context(|| format!("read {page}"));
     let workflow = read("workflow.md")?.replace("127.0.0.1", &network.address(2).to_string());
     let page = read(guide)?;
@@ -116,16 +116,19 @@ async fn run_guide(guide: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools, long"]
 async fn rust_guide_works() -> Result<()> {
     run_guide("rust.md").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools, long"]
 async fn python_guide_works() -> Result<()> {
     run_guide("python.md").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools, long"]
 async fn javascript_guide_works() -> Result<()> {
     run_guide("javascript.md").await
 }
@@ -151,22 +154,26 @@ fn other_contracts(language: &str, native_test: &[&str]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn rust_templates_build_and_pass_unmodified() -> Result<()> {
     // The native tests run as part of the SDK workspace.
     other_contracts("rust", &[])
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn python_templates_build_and_pass_unmodified() -> Result<()> {
     other_contracts("python", &["python3", "-m", "unittest", "discover", "-s", "tests"])
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn javascript_templates_build_and_pass_unmodified() -> Result<()> {
     other_contracts("javascript", &["node", "--test"])
 }
 
 #[test]
+#[ignore = "make test-tools, long"]
 fn rust_builds_are_reproducible_and_wasi_is_opt_in() -> Result<()> {
     let (one, other) = (Author::new()?, Author::new()?);
     for author in [&one, &other] {
@@ -195,6 +202,7 @@ fn rust_builds_are_reproducible_and_wasi_is_opt_in() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn rejects_invalid_names_without_writing_files() -> Result<()> {
     let author = Author::new()?;
     for name in ["Upper", "1st", "a_b", "a/b", "../up", "a b", "-a", "a-", "é", "", "a;b", &"x".repeat(64)] {
@@ -211,6 +219,7 @@ fn rejects_invalid_names_without_writing_files() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn does_not_overwrite_a_non_empty_directory() -> Result<()> {
     let author = Author::new()?;
     fs::create_dir(author.at("mine"))?;
@@ -231,6 +240,7 @@ fn does_not_overwrite_a_non_empty_directory() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn reports_a_missing_tool_with_the_next_step() -> Result<()> {
     let empty = tempfile::tempdir()?;
     let author = Author { cache: empty.path().join("cache"), ..Author::with_path(empty.path())? };
@@ -274,6 +284,7 @@ fn reports_a_missing_tool_with_the_next_step() -> Result<()> {
 
 /// Uses fake installers that report success but install nothing.
 #[test]
+#[ignore = "make test-tools"]
 fn does_not_cache_a_broken_tool_installation() -> Result<()> {
     let programs = tempfile::tempdir()?;
     let program = |name: &str, script: &str| -> Result<()> {
@@ -300,6 +311,7 @@ fn does_not_cache_a_broken_tool_installation() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn failed_build_keeps_the_previous_component() -> Result<()> {
     let author = Author::new()?;
     author.run_ok(&["new", "broken", "--language", "rust", "."])?;
@@ -317,11 +329,12 @@ fn failed_build_keeps_the_previous_component() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn push_authenticates_and_reports_errors() -> Result<()> {
     let network = Network::claim()?;
     let directory = RegistryStorage::new((network.address(1), PORT).into(), RegistryAccess::Private)?;
     let author = Author::new()?;
-    let module = modules::plugin("error-file")?;
+    let module = modules::plugin("error-file");
     let digest = sha256(&module)?;
     let module = module.to_string_lossy().into_owned();
     let image = directory.image("acme/error-file:1");

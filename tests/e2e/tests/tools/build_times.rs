@@ -21,7 +21,7 @@ fn a_build_is_announced_unless_its_binary_is_current() -> Result<()> {
         ensure!(ran.code == 0, "{ran:?}");
         Ok(ran.err.contains(" minutes"))
     };
-    for profile in ["quick", "release", "dist", "debug"] {
+    for profile in ["release", "dist", "debug"] {
         assert!(announces(profile)?, "the first {profile} build");
         fs::create_dir(target.path().join(profile))?;
         let binary = File::create(target.path().join(profile).join("haptic"))?;

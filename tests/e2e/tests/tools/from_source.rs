@@ -9,11 +9,13 @@ use std::{
 };
 
 use anyhow::Result;
+use haptic_test_support::modules::{BuiltinPlugin, builtin_plugins};
 
-use crate::new_user::{built_plugins, cache, outside_the_checkout, repository, succeed, take_first_steps};
+use crate::new_user::{cache, outside_the_checkout, repository, succeed, take_first_steps};
 
 /// Installs the last commit, without uncommitted changes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-install"]
 async fn cargo_install_gives_a_complete_program() -> Result<()> {
     let root = tempfile::tempdir()?;
     let commit = succeed(Command::new("git").args(["rev-parse", "HEAD"]).current_dir(repository()))?;
@@ -22,14 +24,14 @@ async fn cargo_install_gives_a_complete_program() -> Result<()> {
     invalidate_own_crates(&target)?;
     let started = SystemTime::now();
     let mut cargo = Command::new("cargo");
-    cargo.args(["install", "--locked", "--profile=quick", "--git", &url, "--rev", commit.trim(), "haptic", "--root"]);
+    cargo.args(["install", "--locked", "--debug", "--git", &url, "--rev", commit.trim(), "haptic", "--root"]);
     cargo.arg(root.path()).arg("--target-dir").arg(&target).current_dir(root.path());
     succeed(outside_the_checkout(&mut cargo))?;
 
     let haptic = root.path().join("bin/haptic");
     assert!(haptic.metadata()?.modified()? > started, "cargo reused an earlier binary");
     let program = fs::read(&haptic)?;
-    for (name, module) in built_plugins()? {
+    for &BuiltinPlugin { name, module, .. } in builtin_plugins() {
         let is_embedded = program.windows(module.len()).any(|window| window[1..4] == *b"asm" && window == module);
         assert!(is_embedded, "the binary has a different {name} than `make plugins` built");
     }
@@ -51,6 +53,7 @@ fn invalidate_own_crates(target: &Path) -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-install"]
 fn plugins_do_not_depend_on_the_checkout_or_cargo_home() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let [checkout, home, out] = ["checkout", "home", "out"].map(|name| directory.path().join(name));
@@ -65,8 +68,8 @@ fn plugins_do_not_depend_on_the_checkout_or_cargo_home() -> Result<()> {
 
     let mut build = Command::new(checkout.join("plugins/build.sh"));
     succeed(build.arg(&out).arg(directory.path().join("target")).env("CARGO_HOME", home))?;
-    for (name, module) in built_plugins()? {
-        assert!(fs::read(out.join(&name))? == module, "{name} differs");
+    for &BuiltinPlugin { name, module, .. } in builtin_plugins() {
+        assert!(fs::read(out.join(format!("{name}.wasm")))? == module, "{name} differs");
     }
     Ok(())
 }

@@ -8,4 +8,5 @@ mod from_source;
 mod new_user;
 mod packaging;
 mod protocols;
+mod shared_target;
 mod sources;

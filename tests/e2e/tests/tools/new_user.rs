@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{Guide, Network, builds, get, stop_processes_of, within};
+pub(crate) use haptic_test_support::{repository, tools::cache};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
@@ -54,28 +55,6 @@ pub(crate) fn succeed(command: &mut Command) -> Result<String> {
     let stdout = String::from_utf8_lossy(&stdout).into_owned();
     ensure!(status.success(), "{command:?}: {status}\n{stdout}{}", String::from_utf8_lossy(&stderr));
     Ok(stdout)
-}
-
-pub(crate) fn repository() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in tests/e2e").to_owned()
-}
-
-pub(crate) fn cache() -> PathBuf {
-    env::var_os("HAPTIC_CACHE").map_or_else(|| env::home_dir().unwrap_or_default().join(".cache/haptic"), PathBuf::from)
-}
-
-/// Returns the Wasm modules that `make plugins` built, with their file names.
-pub(crate) fn built_plugins() -> Result<Vec<(String, Vec<u8>)>> {
-    let directory = env::var_os("HAPTIC_PLUGINS_DIR").context("HAPTIC_PLUGINS_DIR is not set")?;
-    let mut modules = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if entry.path().extension().is_some_and(|extension| extension == "wasm") {
-            modules.push((entry.file_name().to_string_lossy().into_owned(), fs::read(entry.path())?));
-        }
-    }
-    ensure!(!modules.is_empty(), "no plugins are built: run `make plugins`");
-    Ok(modules)
 }
 
 /// Removes the variables that the Makefile and a checkout provide.

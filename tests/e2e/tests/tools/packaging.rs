@@ -9,8 +9,9 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::binary;
+use haptic_test_support::modules::{BuiltinPlugin, builtin_plugins};
 
-use crate::new_user::{built_plugins, follow_the_quick_start, repository, succeed, take_first_steps};
+use crate::new_user::{follow_the_quick_start, repository, succeed, take_first_steps};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const FILES: [&str; 9] = [
@@ -65,6 +66,7 @@ fn write_script(path: &Path, body: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn the_archive_is_reproducible_and_works_for_a_new_user() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let haptic = stripped(directory.path())?;
@@ -82,6 +84,7 @@ async fn the_archive_is_reproducible_and_works_for_a_new_user() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn make_install_honours_prefix_and_destdir() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let haptic = stripped(directory.path())?;
@@ -102,6 +105,7 @@ fn make_install_honours_prefix_and_destdir() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn the_binary_has_its_allocator_settings() -> Result<()> {
     let output = Command::new(binary()).arg("version").env("_RJEM_MALLOC_CONF", "confirm_conf:true").output()?;
     let settings = String::from_utf8_lossy(&output.stderr);
@@ -110,18 +114,19 @@ fn the_binary_has_its_allocator_settings() -> Result<()> {
 }
 
 #[test]
-fn plugins_contain_no_path_of_the_builder() -> Result<()> {
+#[ignore = "make test-tools"]
+fn plugins_contain_no_path_of_the_builder() {
     let checkout = format!("{}/sdk/", repository().display());
-    for (name, module) in built_plugins()? {
-        let text = String::from_utf8_lossy(&module);
+    for &BuiltinPlugin { name, module, .. } in builtin_plugins() {
+        let text = String::from_utf8_lossy(module);
         for path in [&checkout, "/registry/src/", "/lib/rustlib/", "/release/build/"] {
             assert!(!text.contains(path), "{name} contains {path}");
         }
     }
-    Ok(())
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn building_plugins_without_the_wasm_target_names_the_fix() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let rustc = directory.path().join("rustc");
@@ -133,6 +138,7 @@ fn building_plugins_without_the_wasm_target_names_the_fix() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn a_push_with_a_key_rejects_images_that_are_not_a_signed_release() -> Result<()> {
     let out = tempfile::tempdir()?;
     fs::create_dir(out.path().join("images"))?;
@@ -144,6 +150,7 @@ fn a_push_with_a_key_rejects_images_that_are_not_a_signed_release() -> Result<()
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn images_reject_an_haproxy_that_is_not_pinned() -> Result<()> {
     let directory = tempfile::tempdir()?;
     write_script(&directory.path().join("3.0/haproxy"), "echo HAProxy version 3.0.1-1 2024/06/10")?;

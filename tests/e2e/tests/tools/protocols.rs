@@ -1,12 +1,13 @@
 //! Backend protocols, TLS passthrough and HTTP/3, with the real clients and servers of `haptic-traffic`.
 
-use std::{env, fs, net::SocketAddr, path::PathBuf, process::Stdio};
+use std::{fs, net::SocketAddr, process::Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
     Authority, HaproxyBuild, Haptic, Shop, Subject, eventually, ingress, on_haproxy, service,
     tls::{self, Sni},
 };
+use haptic_test_support::tools;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{
@@ -23,17 +24,16 @@ struct Servers {
     _directory: TempDir,
 }
 
-fn traffic() -> Result<Command> {
-    let directory = env::var_os("HAPTIC_REGISTRY_TOOLS_DIR").context("run this test with `make test`")?;
-    let mut command = Command::new(PathBuf::from(directory).join("haptic-traffic"));
+fn traffic() -> Command {
+    let mut command = Command::new(tools::program("haptic-traffic", "traffic-tool"));
     command.kill_on_drop(true);
-    Ok(command)
+    command
 }
 
 /// Runs a client and returns its output.
 async fn client(protocol: &str, address: SocketAddr, host: &str, options: &[&str]) -> Result<String> {
     let arguments = [protocol, "--address", &address.to_string(), "--host", host];
-    let output = traffic()?.args(arguments).args(options).output().await.context("run `make cluster-tools`")?;
+    let output = traffic().args(arguments).args(options).output().await.context("run `make cluster-tools`")?;
     ensure!(output.status.success(), "{protocol} to {host}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)
 }
@@ -72,7 +72,7 @@ impl Servers {
         for (address, options) in
             [(plain, ""), (tls, "--cert tls --key tls"), (mtls, "--cert mtls --key mtls --client-ca ca")]
         {
-            let mut command = traffic()?;
+            let mut command = traffic();
             command.args(["serve", "--listen", &address.to_string()]).args(options.split_whitespace());
             let mut child = command.current_dir(&directory).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
             let output = BufReader::new(child.stdout.as_mut().context("no standard output")?);
@@ -155,7 +155,12 @@ async fn backend_protocols(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(backend_protocols: reaches_each_backend_protocol_on_3_0 = "3.0", reaches_each_backend_protocol_on_3_4 = "3.4");
+on_haproxy!(backend_protocols:
+    #[ignore = "make test-proxy, long"]
+    reaches_each_backend_protocol_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    reaches_each_backend_protocol_on_3_4 = "3.4",
+);
 
 async fn passthrough(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -203,7 +208,12 @@ async fn passthrough(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(passthrough: passes_tls_through_by_sni_on_3_0 = "3.0", passes_tls_through_by_sni_on_3_4 = "3.4");
+on_haproxy!(passthrough:
+    #[ignore = "make test-proxy, long"]
+    passes_tls_through_by_sni_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    passes_tls_through_by_sni_on_3_4 = "3.4",
+);
 
 async fn http3(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -225,4 +235,9 @@ async fn http3(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(http3: serves_http3_on_3_0 = "3.0", serves_http3_on_3_4 = "3.4");
+on_haproxy!(http3:
+    #[ignore = "make test-proxy, long"]
+    serves_http3_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    serves_http3_on_3_4 = "3.4",
+);

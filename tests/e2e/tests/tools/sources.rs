@@ -17,7 +17,7 @@ const PORT: u16 = 5000;
 
 /// Reads the module of a first-party plugin.
 fn module(name: &str) -> Result<Vec<u8>> {
-    Ok(fs::read(modules::plugin(name)?)?)
+    Ok(fs::read(modules::plugin(name))?)
 }
 
 fn sha256(bytes: &[u8]) -> String {
@@ -110,7 +110,10 @@ async fn from_a_registry(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(from_a_registry: waits_for_a_registry_plugin_and_runs_it = "3.4");
+on_haproxy!(from_a_registry:
+    #[ignore = "make test-tools"]
+    waits_for_a_registry_plugin_and_runs_it = "3.4",
+);
 
 async fn ignored(haproxy: HaproxyBuild) -> Result<()> {
     let network = Network::claim()?;
@@ -136,7 +139,10 @@ async fn ignored(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(ignored: skips_an_optional_plugin_until_it_is_fetched = "3.4");
+on_haproxy!(ignored:
+    #[ignore = "make test-tools"]
+    skips_an_optional_plugin_until_it_is_fetched = "3.4",
+);
 
 async fn signed(haproxy: HaproxyBuild) -> Result<()> {
     let network = Network::claim()?;
@@ -177,7 +183,10 @@ async fn signed(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(signed: a_signed_plugin_is_verified_and_an_unsigned_one_never_runs = "3.4");
+on_haproxy!(signed:
+    #[ignore = "make test-tools"]
+    a_signed_plugin_is_verified_and_an_unsigned_one_never_runs = "3.4",
+);
 
 async fn config_map(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -208,7 +217,10 @@ async fn config_map(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(config_map: watches_a_module_in_a_config_map = "3.4");
+on_haproxy!(config_map:
+    #[ignore = "make test-tools"]
+    watches_a_module_in_a_config_map = "3.4",
+);
 
 /// Runs `haptic render` on the shop. Returns whether it succeeded, and its stderr.
 fn render(shop: &Shop, haproxy: &HaproxyBuild) -> Result<(bool, String)> {
@@ -261,10 +273,14 @@ async fn offline(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(offline: offline_commands_fetch_once_and_report_the_same_errors = "3.4");
+on_haproxy!(offline:
+    #[ignore = "make test-tools"]
+    offline_commands_fetch_once_and_report_the_same_errors = "3.4",
+);
 
 /// The schema rejects an unpinned module before the registry is contacted.
 #[tokio::test]
+#[ignore = "make test-tools"]
 async fn rejects_a_module_without_a_digest() -> Result<()> {
     let shop = Shop::open().await?;
     shop.edit(PLUGINS, BUILTIN, "    oci: {image: \"127.0.0.1:1/p:1\"}\n")?;

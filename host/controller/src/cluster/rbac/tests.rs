@@ -1,10 +1,11 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{env, fs, path::Path};
+use std::{env, fs};
 
 use haptic_certificates::WebhookCertificate;
 use haptic_kubernetes::kinds::to_json;
 use haptic_pipeline::testing::raw;
+use haptic_test_support::repository_path;
 use serde_json::{Value, json};
 
 use super::*;
@@ -34,7 +35,7 @@ fn access(objects: impl IntoIterator<Item = std::sync::Arc<RawObject>>, names: A
 }
 
 fn compare(file: &str, found: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/cluster/rbac/tests").join(file);
+    let path = repository_path("host/controller/src/cluster/rbac/tests").join(file);
     if env::var_os("HAPTIC_BLESS").is_some() {
         fs::write(&path, found).unwrap();
     }

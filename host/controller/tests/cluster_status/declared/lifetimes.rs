@@ -64,6 +64,7 @@ fn reconfigure(widgets: &mut Widgets, mut spec: Value) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn leader_with_a_lagging_watch_prunes_only_what_the_api_server_confirms() -> Result<()> {
     let (widgets, term, services) = serve(["gone", "outdated", "unseen", "withdrawn"]).await?;
     term.end().await?;
@@ -86,6 +87,7 @@ async fn leader_with_a_lagging_watch_prunes_only_what_the_api_server_confirms() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn kept_object_stays_until_its_source_is_deleted() -> Result<()> {
     let (widgets, term, services) = serve(["kept", "withdrawn"]).await?;
     widgets.patch("kept", json!({ "spec": { "served": false, "kept": true } })).await?;
@@ -102,6 +104,7 @@ async fn kept_object_stays_until_its_source_is_deleted() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn objects_that_leave_the_configuration_stay_and_are_reported() -> Result<()> {
     let (mut widgets, term, services) = serve(["a"]).await?;
     term.end().await?;
@@ -120,6 +123,7 @@ async fn objects_that_leave_the_configuration_stay_and_are_reported() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn object_that_only_the_configuration_owns_is_adopted_and_outlasts_it() -> Result<()> {
     let (widgets, term, services) = serve(["a"]).await?;
     term.end().await?;
@@ -151,6 +155,7 @@ async fn object_that_only_the_configuration_owns_is_adopted_and_outlasts_it() ->
 
 /// Argo CD does not manage Leases, so its uninstallation leaves the one that the controller created.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn object_is_deleted_with_the_configuration_and_the_workload_although_the_lease_stays() -> Result<()> {
     let (widgets, term, services) = serve(["a"]).await?;
     term.end().await?;
@@ -186,6 +191,7 @@ async fn object_is_deleted_with_the_configuration_and_the_workload_although_the_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn key_that_is_added_to_a_selector_is_removed() -> Result<()> {
     let (widgets, term, services) = serve(["a"]).await?;
     let patch = json!({ "metadata": { "labels": { "theirs": "1" } }, "spec": { "selector": { "extra": "1" } } });
@@ -205,6 +211,7 @@ async fn key_that_is_added_to_a_selector_is_removed() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn object_that_keeps_being_deleted_returns_with_backoff() -> Result<()> {
     let (widgets, term, mut services) = serve(["a"]).await?;
     let (compiled, mut seq) = (widgets.fixture.compiled.get(), 1);

@@ -33,6 +33,7 @@ async fn config_map(widgets: &Widgets, wanted: &str, data: Value) -> Result<Valu
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn objects_are_applied_repaired_kept_and_pruned() -> Result<()> {
     let widgets = Widgets::new(UNIT, owned).await?;
     for name in ["changed", "deleted", "failing"] {
@@ -70,6 +71,7 @@ async fn objects_are_applied_repaired_kept_and_pruned() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn foreign_rejected_and_unserved_objects_are_reported() -> Result<()> {
     let widgets = Widgets::new(UNIT, owned).await?;
     let foreign = widgets.fixture.room.create_config_map("foreign", "theirs").await?;
@@ -101,6 +103,7 @@ async fn foreign_rejected_and_unserved_objects_are_reported() -> Result<()> {
 
 /// The writer relies on this to never overwrite an object that appears between its read and its apply.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn apply_with_an_unused_resource_version_only_creates() -> Result<()> {
     let room = crate::cluster::TestEnv::new().await?;
     let object =

@@ -28,6 +28,7 @@ fn condition(kind: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn phases_follow_the_pods_and_foreign_entries_survive() -> Result<()> {
     let widgets = Widgets::new(UNIT, |_| json!({})).await?;
     widgets.create("a", ours(1)).await?;
@@ -65,6 +66,7 @@ async fn phases_follow_the_pods_and_foreign_entries_survive() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn requests_follow_the_change_and_a_new_leader_lists_once() -> Result<()> {
     let count = if std::env::var_os("HAPTIC_LONG_TESTS").is_some_and(|value| value == "1") { 5_000 } else { 40 };
     let widgets = Widgets::new(UNIT, |_| json!({})).await?;
@@ -105,6 +107,7 @@ async fn requests_follow_the_change_and_a_new_leader_lists_once() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn rejected_and_recreated_objects_do_not_affect_others() -> Result<()> {
     let widgets = Widgets::new(UNIT, |_| json!({})).await?;
     for (name, size) in [("a-recreated", 1), ("b-rejected", 10), ("c-valid", 1)] {
@@ -131,6 +134,7 @@ async fn rejected_and_recreated_objects_do_not_affect_others() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn full_shared_list_gets_no_entry_until_it_has_room() -> Result<()> {
     let widgets = Widgets::new(UNIT, |_| json!({})).await?;
     widgets.create("a", ours(1)).await?;
@@ -148,6 +152,7 @@ async fn full_shared_list_gets_no_entry_until_it_has_room() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn statuses_of_unseen_objects_and_of_other_installations_stay() -> Result<()> {
     let widgets = Widgets::new(UNIT, |_| json!({})).await?;
     for name in ["unseen", "withdrawn"] {

@@ -20,6 +20,7 @@ impl OutputValidators for CountingValidators {
 }
 
 #[test]
+#[ignore = "make test"]
 fn repeated_write_reaches_haproxy_and_the_validators_again() {
     let validators = Arc::new(CountingValidators::default());
     let mut compiled = compiled(&[secret("key"), service("web", "deny")]);
@@ -35,6 +36,7 @@ fn repeated_write_reaches_haproxy_and_the_validators_again() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn rejected_output_is_checked_every_time() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     for checks in [2, 4] {
@@ -44,6 +46,7 @@ fn rejected_output_is_checked_every_time() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn review_reuses_the_units_that_reconciliations_rendered() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let (admission, compiled) = (&fixture.admission, fixture.admission.compiled.get());

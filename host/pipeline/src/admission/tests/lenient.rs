@@ -23,6 +23,7 @@ fn reporting(name: &str, reason: &str) -> Value {
 }
 
 #[test]
+#[ignore = "make test"]
 fn only_errors_of_the_object_itself_deny_it() {
     let fixture = fixture();
     let early = fixture.review_one(lenient(&reporting("early", "NoParent")));
@@ -34,6 +35,7 @@ fn only_errors_of_the_object_itself_deny_it() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn leniency_does_not_extend_to_the_other_writes_of_a_batch() {
     let decisions = fixture().review(&[
         lenient(&reporting("early", "NoParent")),

@@ -114,6 +114,7 @@ fn numbered(site: &Value, count: usize) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "make test"]
 fn denies_bad_backend_and_entries_with_the_findings_of_the_full_check() {
     let site = site();
     let mut sites = Sites::new(&numbered(&site, 40));
@@ -127,6 +128,7 @@ fn denies_bad_backend_and_entries_with_the_findings_of_the_full_check() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn reports_name_clash_with_a_core_section() {
     let site = site();
     let mut sites = Sites::new(&numbered(&site, 40));
@@ -138,6 +140,7 @@ fn reports_name_clash_with_a_core_section() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn allows_good_writes_renewals_and_deletions() {
     let (site, renewed) = (site(), site());
     let mut sites = Sites::new(&numbered(&site, 40));
@@ -150,6 +153,7 @@ fn allows_good_writes_renewals_and_deletions() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn renewal_loads_the_new_certificate_and_ca_file() {
     let (site, renewed) = (site(), site());
     let mut sites = Sites::new(&numbered(&site, 40));
@@ -159,6 +163,7 @@ fn renewal_loads_the_new_certificate_and_ca_file() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn denies_deletion_of_a_backend_that_is_in_use() {
     let site = site();
     let mut objects = numbered(&site, 40);
@@ -170,6 +175,7 @@ fn denies_deletion_of_a_backend_that_is_in_use() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn denies_a_write_that_breaks_an_unchanged_backend() {
     let site = site();
     let mut owner = named(&site, "owner");
@@ -188,6 +194,7 @@ fn denies_a_write_that_breaks_an_unchanged_backend() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn existing_error_in_the_scope_does_not_deny_other_writes() {
     let site = site();
     let mut objects = numbered(&site, 40);
@@ -201,6 +208,7 @@ fn existing_error_in_the_scope_does_not_deny_other_writes() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn checks_everything_in_a_small_cluster_and_a_constant_amount_in_large_ones() {
     let site = site();
     let checked = |count| {

@@ -30,6 +30,7 @@ impl OutputValidators for TimeoutValidator {
 }
 
 #[test]
+#[ignore = "make test"]
 fn validator_failing_on_both_states_allows_only_deletions() {
     let fixture = |policy| {
         let mut compiled = compiled(&[secret("key"), service("web", "deny")]);
@@ -47,6 +48,7 @@ fn validator_failing_on_both_states_allows_only_deletions() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn unavailable_api_server_does_not_deny_write() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
     let decisions = fixture.review(&[

@@ -105,7 +105,7 @@ impl Libraries {
         let tables = entries(&layer.spec["extraContext"]["annotation_vocabularies"]).filter(|_| reads_annotations);
         let finishing = tables.filter_map(|(name, table)| {
             let is_own =
-                |it: &&str| !BUNDLED_LIBRARIES.iter().any(|known| known.text.contains(&format!("finish: {it}\n")));
+                |it: &&str| !BUNDLED_LIBRARIES.iter().any(|known| known.text().contains(&format!("finish: {it}\n")));
             let snippet = table["finish"].as_str().filter(is_own)?;
             Some((path(&["extraContext", "annotation_vocabularies", name, "finish"]), snippet.to_owned()))
         });

@@ -22,6 +22,7 @@ const REJECTED: [(&str, &str, &str); 8] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster, long"]
 async fn upgrade_that_would_interrupt_traffic_is_rejected_with_a_next_step() -> Result<()> {
     let env = shared_env("rejected").await?;
     let helm = Helm::four()?.with_cluster(env.cluster().kubeconfig());

@@ -16,6 +16,7 @@ const MOVED: &str =
 const PRIVILEGED: &str = "haproxy.bindPrivilegedPorts=true";
 
 #[test]
+#[ignore = "make test-cluster, long"]
 fn haproxy_listens_on_the_ports_of_old_and_new_pods() -> Result<()> {
     let helm = Helm::four()?;
     let render = |values: &str| helm.render_with(&Case::named("ports").values(), &["--set", values]);

@@ -3,10 +3,11 @@
 //! This shows that the binary, its embedded machine code and the request engine's module fit that architecture. It cannot
 //! show the sandboxes, because qemu-user has neither seccomp nor Landlock, nor a weaker memory ordering, nor speed.
 
-use std::{env, path::PathBuf, process::Command};
+use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use haptic_e2e::{HaproxyBuild, Haptic, RunOptions, Shop, exclusive, ingress, request_plugin::RequestPlugin};
+use haptic_test_support::tools;
 use serde_json::json;
 
 use super::{VERSION, release_directory, run};
@@ -27,12 +28,13 @@ exec "$0" "$@"
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-images"]
 async fn the_archive_serves_requests_through_the_engine_and_a_plugin() -> Result<()> {
     let _guard = exclusive().await;
     let directory = tempfile::tempdir()?;
     let archive = release_directory()?.join(format!("haptic-{VERSION}-linux-{ARCHITECTURE}.tar.gz"));
     run(Command::new("tar").args(["--strip-components=1", "-xf"]).arg(archive).current_dir(&directory))?;
-    let cache = PathBuf::from(env::var_os("HAPTIC_CACHE").context("HAPTIC_CACHE is not set")?);
+    let cache = tools::cache();
     let haproxy =
         HaproxyBuild { version: "3.4", path: cache.join(format!("image-haproxy/{ARCHITECTURE}/3.4/haproxy")) };
 

@@ -35,7 +35,7 @@ impl Shell {
         fs::write(shell.path(".state"), "")?;
         symlink(root().join("charts"), shell.path("charts"))?;
         shell.set("HAPTIC_BIN", &fs::canonicalize(binary())?)?;
-        shell.set("TOOLS", tool("haptic-cluster")?.parent().context("the tools have no directory")?)?;
+        shell.set("TOOLS", tool("haptic-cluster").parent().context("the tools have no directory")?)?;
         for name in ["KUBECONFIG", "KUBECACHEDIR", "HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"] {
             shell.set(name, &shell.path(&name.to_lowercase()))?;
         }

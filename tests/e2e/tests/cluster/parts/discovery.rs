@@ -71,6 +71,7 @@ async fn discovered(events: &mut Subscription) -> Result<Arc<[Discovered]>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn discovers_pods_by_label_probes_them_over_tls_and_keeps_them_during_outage() -> Result<()> {
     let mut pod = Pod::start(&[]).await?;
     let cluster = spawn_blocking(Cluster::start).await??;

@@ -129,6 +129,7 @@ fn haptic(arguments: &[&str], directory: &Path) -> Result<(Option<i32>, String, 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-cluster"]
 async fn generated_rbac_grants_only_what_the_controller_needs() -> Result<()> {
     let directory = tempfile::tempdir()?;
     fs::write(directory.path().join("config.yaml"), CONFIG)?;
@@ -156,6 +157,7 @@ async fn generated_rbac_grants_only_what_the_controller_needs() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-cluster"]
 fn invalid_configuration_generates_no_rbac() -> Result<()> {
     let directory = tempfile::tempdir()?;
     fs::write(directory.path().join("broken.yaml"), "kind: [")?;

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tokio::task::block_in_place;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn api_server_validates_the_fields() -> Result<()> {
     let env = TestEnv::open("policy-schema").await?;
     let apply = async |spec: &Value| {
@@ -57,6 +58,7 @@ async fn api_server_validates_the_fields() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn migrate_finds_policies_by_their_definition() -> Result<()> {
     let env = TestEnv::open("policy-kinds").await?;
     let (group, any) =

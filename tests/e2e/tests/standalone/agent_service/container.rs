@@ -59,6 +59,7 @@ fn container(pod: &Pod) -> Result<Command> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn runs_as_pid_1_in_a_read_only_container_and_reaps_orphans() -> Result<()> {
     let mut pod = Pod::prepare()?;
     pod.run(container(&pod)?)?;
@@ -105,6 +106,7 @@ async fn runs_as_pid_1_in_a_read_only_container_and_reaps_orphans() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn pid_1_exits_with_the_status_of_the_agent() -> Result<()> {
     let mut pod = Pod::prepare()?;
     pod.run(container(&pod)?)?;

@@ -69,7 +69,12 @@ async fn fallback_certificate(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(fallback_certificate: serves_the_fallback_certificate_on_3_0 = "3.0", serves_the_fallback_certificate_on_3_4 = "3.4");
+on_haproxy!(fallback_certificate:
+    #[ignore = "make test-proxy, long"]
+    serves_the_fallback_certificate_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    serves_the_fallback_certificate_on_3_4 = "3.4",
+);
 
 async fn shutdown_delay(haproxy: HaproxyBuild) -> Result<()> {
     let mut pod = Pod::start_with(haproxy, &["--shutdown-delay=600"]).await?;
@@ -94,7 +99,12 @@ async fn shutdown_delay(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(shutdown_delay: serves_during_the_shutdown_delay_on_3_0 = "3.0", serves_during_the_shutdown_delay_on_3_4 = "3.4");
+on_haproxy!(shutdown_delay:
+    #[ignore = "make test-proxy, long"]
+    serves_during_the_shutdown_delay_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    serves_during_the_shutdown_delay_on_3_4 = "3.4",
+);
 
 fn port_list(addresses: &[SocketAddr]) -> String {
     let ports: BTreeSet<_> = addresses.iter().map(SocketAddr::port).collect();
@@ -102,6 +112,7 @@ fn port_list(addresses: &[SocketAddr]) -> String {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn own_ports_include_the_api_and_the_probes() -> Result<()> {
     let mut pod = Pod::start(&[]).await?;
     pod.reload(&config(&pod, "one")).await?;
@@ -140,4 +151,9 @@ async fn standalone_variables(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(standalone_variables: standalone_sets_the_variables_on_3_0 = "3.0", standalone_sets_the_variables_on_3_4 = "3.4");
+on_haproxy!(standalone_variables:
+    #[ignore = "make test-proxy, long"]
+    standalone_sets_the_variables_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    standalone_sets_the_variables_on_3_4 = "3.4",
+);

@@ -100,7 +100,12 @@ async fn relays_output(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(relays_output: relays_output_on_3_0 = "3.0", relays_output_on_3_4 = "3.4");
+on_haproxy!(relays_output:
+    #[ignore = "make test-proxy, long"]
+    relays_output_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    relays_output_on_3_4 = "3.4",
+);
 
 async fn blocked_reader(haproxy: HaproxyBuild) -> Result<()> {
     let mut pod = Pod::prepare()?;
@@ -126,7 +131,12 @@ async fn blocked_reader(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(blocked_reader: blocked_reader_stalls_nothing_on_3_0 = "3.0", blocked_reader_stalls_nothing_on_3_4 = "3.4");
+on_haproxy!(blocked_reader:
+    #[ignore = "make test-proxy, long"]
+    blocked_reader_stalls_nothing_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    blocked_reader_stalls_nothing_on_3_4 = "3.4",
+);
 
 async fn reattaches(haproxy: HaproxyBuild) -> Result<()> {
     const SENT: u32 = 200;
@@ -150,7 +160,12 @@ async fn reattaches(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(reattaches: next_agent_accounts_for_every_line_on_3_0 = "3.0", next_agent_accounts_for_every_line_on_3_4 = "3.4");
+on_haproxy!(reattaches:
+    #[ignore = "make test-proxy, long"]
+    next_agent_accounts_for_every_line_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    next_agent_accounts_for_every_line_on_3_4 = "3.4",
+);
 
 async fn adopts_log_file(haproxy: HaproxyBuild) -> Result<()> {
     let mut pod = Pod::start_with(haproxy, &[]).await?;
@@ -192,4 +207,9 @@ async fn adopts_log_file(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(adopts_log_file: adopts_a_haproxy_with_a_log_file_on_3_0 = "3.0", adopts_a_haproxy_with_a_log_file_on_3_4 = "3.4");
+on_haproxy!(adopts_log_file:
+    #[ignore = "make test-proxy, long"]
+    adopts_a_haproxy_with_a_log_file_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    adopts_a_haproxy_with_a_log_file_on_3_4 = "3.4",
+);

@@ -20,6 +20,7 @@ fn startup_error(pod: &Pod, options: &[&str]) -> Result<String> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn rejects_invalid_listener_and_tls_options() -> Result<()> {
     let pod = Pod::prepare()?;
     let file = |name: &str| pod.volume.path(name).to_string_lossy().into_owned();

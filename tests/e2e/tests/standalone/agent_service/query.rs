@@ -14,6 +14,7 @@ fn run_query(pod: &Pod, subcommand: &str) -> Result<Output> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn reports_state_and_health_over_the_local_socket() -> Result<()> {
     let mut pod = Pod::prepare()?;
     let unreachable = run_query(&pod, "health")?;

@@ -52,6 +52,7 @@ fn request(pod: &Pod) -> JoinHandle<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn completes_in_flight_request_before_exiting() -> Result<()> {
     let mut pod = Pod::start(&[]).await?;
     let backend = slow_backend(&pod).await?;
@@ -87,6 +88,7 @@ async fn completes_in_flight_request_before_exiting() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn aborts_stuck_request_after_the_drain_timeout() -> Result<()> {
     let mut pod = Pod::start(&["--drain", "1"]).await?;
     let backend = slow_backend(&pod).await?;
@@ -104,6 +106,7 @@ async fn aborts_stuck_request_after_the_drain_timeout() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn exits_cleanly_before_the_first_apply() -> Result<()> {
     let mut pod = Pod::start(&[]).await?;
     signal(pod.pid(), Signal::TERM)?;
@@ -113,6 +116,7 @@ async fn exits_cleanly_before_the_first_apply() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn performs_the_scheduled_reload_before_it_stops_haproxy() -> Result<()> {
     let mut pod = Pod::start(&[]).await?;
     let config = pod.config(pod.backend());

@@ -139,7 +139,12 @@ async fn defaults(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(defaults: configuration_overrides_the_default_size_on_3_0 = "3.0", configuration_overrides_the_default_size_on_3_4 = "3.4");
+on_haproxy!(defaults:
+    #[ignore = "make test-proxy, long"]
+    configuration_overrides_the_default_size_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    configuration_overrides_the_default_size_on_3_4 = "3.4",
+);
 
 async fn count_limit(haproxy: HaproxyBuild) -> Result<()> {
     let mut pod = Pod::start_with(haproxy, &["--max-old-workers=2"]).await?;
@@ -176,7 +181,12 @@ async fn count_limit(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(count_limit: stops_only_the_oldest_worker_on_3_0 = "3.0", stops_only_the_oldest_worker_on_3_4 = "3.4");
+on_haproxy!(count_limit:
+    #[ignore = "make test-proxy, long"]
+    stops_only_the_oldest_worker_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    stops_only_the_oldest_worker_on_3_4 = "3.4",
+);
 
 async fn memory_limit(haproxy: HaproxyBuild) -> Result<()> {
     let (limit, reloads, pace) = if is_long_run() { (512_u64 << 20, 60, 2000) } else { (320 << 20, 7, 1) };
@@ -215,4 +225,9 @@ async fn memory_limit(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(memory_limit: reloads_stay_within_the_memory_limit_on_3_0 = "3.0", reloads_stay_within_the_memory_limit_on_3_4 = "3.4");
+on_haproxy!(memory_limit:
+    #[ignore = "make test-proxy, long"]
+    reloads_stay_within_the_memory_limit_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    reloads_stay_within_the_memory_limit_on_3_4 = "3.4",
+);

@@ -13,6 +13,7 @@ use haptic_model::{MinorVersion, Mode};
 use super::pod::{Pod, controller};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn applies_over_tls_and_updates_readiness() -> Result<()> {
     let mut pod = Pod::start(&["--reload-interval-min", "0"]).await?;
     let healthy = pod.probe("/healthz").await?;
@@ -60,6 +61,7 @@ async fn applies_over_tls_and_updates_readiness() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn stays_ready_while_a_reload_is_pending() -> Result<()> {
     let mut pod = Pod::start(&["--reload-interval-min", "3600000"]).await?;
     let _echo = Echo::start("web-1", pod.backend()).await?;
@@ -79,6 +81,7 @@ async fn stays_ready_while_a_reload_is_pending() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn rotates_the_ca_without_a_restart() -> Result<()> {
     let mut pod = Pod::start(&[]).await?;
     let before = pod.pid();
@@ -123,6 +126,7 @@ async fn rotates_the_ca_without_a_restart() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn waits_for_a_missing_certificate_at_startup() -> Result<()> {
     let mut pod = Pod::prepare()?;
     let (data, later) = (pod.volume.path("..data"), pod.volume.path("..later"));
@@ -143,6 +147,7 @@ async fn waits_for_a_missing_certificate_at_startup() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn client_and_probe_command_reach_an_agent_over_ipv6() -> Result<()> {
     let mut pod = Pod::prepare()?;
     let free = [std::net::TcpListener::bind("[::1]:0")?, std::net::TcpListener::bind("[::1]:0")?];

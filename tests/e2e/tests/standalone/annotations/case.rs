@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use super::{
     client::Request,
     gateways::{Policy, Route},
-    repository,
+    repository_path,
 };
 
 /// A case before its addresses and certificates are known.
@@ -30,6 +30,8 @@ pub(super) struct Case {
     pub(super) ingresses: Vec<Ingress>,
     /// Why the case does not also run with RoutePolicies.
     pub(super) annotations_only: Option<String>,
+    /// Why the case does not also run offline.
+    pub(super) needs_haproxy: Option<String>,
     pub(super) gateway: Option<Map<String, Value>>,
     pub(super) routes: Vec<Route>,
     pub(super) policies: Vec<Policy>,
@@ -156,9 +158,9 @@ pub(super) fn load(directory: &str, selection: &str) -> Result<Vec<Source>> {
     Ok(sources)
 }
 
-/// Lists the YAML files in a directory of the repository, sorted by name.
+/// Lists the YAML files in a directory of the repository_path, sorted by name.
 pub(super) fn yaml_files(directory: &str) -> Result<Vec<PathBuf>> {
-    let entries = fs::read_dir(repository(directory)).with_context(|| format!("list {directory}"))?;
+    let entries = fs::read_dir(repository_path(directory)).with_context(|| format!("list {directory}"))?;
     let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "yaml"));
     paths.sort();
@@ -217,6 +219,18 @@ impl Source {
     pub(super) fn with_document(&self, label: &str, document: Value) -> Result<Self> {
         let case = Case::deserialize(&document)?;
         Ok(Self { label: label.to_owned(), namespace: self.namespace.clone(), case, document })
+    }
+
+    /// Removes the comparison with nginx, and the requests that have no other expectation.
+    pub(super) fn without_nginx(mut self) -> Result<Self> {
+        if self.case.nginx.is_some() {
+            self.document["nginx"] = Value::Null;
+            if let Some(requests) = self.document["requests"].as_array_mut() {
+                requests.retain(|request| !request["expect"].is_null());
+            }
+            self.case = Case::deserialize(&self.document)?;
+        }
+        Ok(self)
     }
 
     pub(super) fn host(&self) -> String {

@@ -11,6 +11,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use haptic_e2e::tls;
+use haptic_test_support::tools;
 use parking_lot::Mutex;
 use rustls::{ClientConfig, HandshakeKind, client::Resumption, pki_types::ServerName};
 use serde::Deserialize;
@@ -31,7 +32,7 @@ use super::{
     message::Message,
     mock::{ID_HEADER, Role, Seen},
     resumption::LatestTicket,
-    stage::{Stage, go_tool},
+    stage::Stage,
 };
 
 #[derive(Default, Deserialize)]
@@ -150,6 +151,14 @@ impl Request {
         self.controls_tls() || self.expects(&["http:", "https", "\"http\"", "secure", "strict-transport"])
     }
 
+    /// Returns whether a trace can describe the request, and the mocks respond as usual.
+    pub(super) fn is_traceable(&self) -> bool {
+        let has_plain_connection = !self.controls_tls() && self.port.is_none() && self.proxy_protocol.is_none();
+        let is_special = |name: &String| name.contains("Mock-") || name.eq_ignore_ascii_case("host");
+        let has_plain_message = self.head.is_empty() && self.body.is_none() && !self.headers.keys().any(is_special);
+        has_plain_connection && has_plain_message && !self.needs_previous()
+    }
+
     pub(super) fn controls_tls(&self) -> bool {
         self.sni.is_some() || self.certificate.is_some() || self.resume
     }
@@ -195,7 +204,7 @@ impl Call<'_> {
         Exchange { status, response, elapsed: start.elapsed(), id, log_position, namespace: self.namespace.to_owned() }
     }
 
-    fn header_lines(&self, id: &str, client: &Client) -> Vec<String> {
+    pub(super) fn header_lines(&self, id: &str, client: &Client) -> Vec<String> {
         let mut lines = vec![format!("{ID_HEADER}: {id}")];
         for (name, value) in &self.request.headers {
             let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
@@ -228,7 +237,7 @@ impl Call<'_> {
         })
     }
 
-    fn source(&self, stage: &Stage) -> String {
+    pub(super) fn source(&self, stage: &Stage) -> String {
         stage.shop.address(self.request.source.unwrap_or(DEFAULT_SOURCE))
     }
 
@@ -340,7 +349,7 @@ impl Call<'_> {
     }
 
     async fn send_http3(&self, stage: &Stage, address: SocketAddr, headers: Vec<String>) -> Result<Message> {
-        let mut command = Command::new(go_tool("haptic-traffic"));
+        let mut command = Command::new(tools::program("haptic-traffic", "traffic-tool"));
         command.args(["http3-relay", "--address", &address.to_string(), "--host", self.server_name()]);
         command.args(["--source", &self.source(stage)]).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().context("start haptic-traffic; `make cluster-tools` builds it")?;

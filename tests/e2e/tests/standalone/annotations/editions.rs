@@ -11,12 +11,14 @@ use super::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, long"]
 async fn second_edition_passes_all_cases() -> Result<()> {
     run("v2", |source| Some(source.document.clone())).await
 }
 
 /// This edition lacks many features, and may close their routes instead.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, long"]
 async fn first_edition_serves_no_request_that_must_be_denied() -> Result<()> {
     run("v1", |source| {
         let mut document = source.document.clone();

@@ -85,6 +85,10 @@ pub(super) fn is_denial(request: &Request) -> bool {
         && !request.headers.keys().any(|it| it.eq_ignore_ascii_case("mock-status"))
 }
 
+fn mismatch(subject: &str, matcher: &Value, found: Option<&str>) -> Option<String> {
+    (!is_match(matcher, found).unwrap_or(false)).then(|| format!("{subject}: expected {matcher}, got {found:?}"))
+}
+
 // === impl Expectation ===
 
 impl<'de> Deserialize<'de> for Expectation {
@@ -110,6 +114,46 @@ impl Expectation {
     pub(super) fn checks_an_edit(&self) -> bool {
         let checks = &self.checks;
         matches!(checks.status, None | Some(Statuses::All(200))) && (checks.saw.is_some() || !checks.headers.is_empty())
+    }
+
+    fn single_status(&self) -> Option<u16> {
+        match self.checks.status {
+            None => Some(200),
+            Some(Statuses::All(status)) => Some(status),
+            Some(_) => None,
+        }
+    }
+
+    /// Returns the expectations that a reply of the engine does not meet, or `None` if the repetitions must differ.
+    pub(super) fn check_reply(&self, status: u16, location: Option<&str>) -> Option<Vec<String>> {
+        let expected = self.single_status()?;
+        if status != expected {
+            return Some(vec![format!("expected {expected}, got {status}")]);
+        }
+        let matcher = self.checks.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("location"));
+        Some(matcher.and_then(|(_, matcher)| mismatch("location", matcher, location)).into_iter().collect())
+    }
+
+    /// Returns the expectations that a request to one of `mocks` does not meet, or `None` if HAProxy must fail it.
+    pub(super) fn check_forward(&self, mocks: &[&str], target: &str) -> Option<Vec<String>> {
+        match self.single_status()? {
+            200 => {}
+            expected @ (300..=399 | 401 | 403..=405) => {
+                return Some(vec![format!("expected {expected}, but it is forwarded")]);
+            }
+            _ => return None,
+        }
+        let mut problems = Vec::new();
+        if let (Some(Backends::All(expected)), [mock]) = (&self.checks.backend, mocks) {
+            problems.extend(mismatch("backend", &json!(expected), Some(mock)));
+        }
+        // A trace masks the query parameters that a route adds.
+        if let Some(matcher) = self.checks.saw.as_ref().and_then(|saw| saw.path.as_ref())
+            && !target.contains("***")
+        {
+            problems.extend(mismatch("path", matcher, Some(target)));
+        }
+        Some(problems)
     }
 
     /// Returns the unmet expectations. `previous` is the backend that served the case's previous request.

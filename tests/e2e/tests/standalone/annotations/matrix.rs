@@ -44,6 +44,7 @@ const TCP: [Variant; 6] = [
     variant(Version::Http2, "http", Bodies::AsWritten),
     variant(Version::Http1, "https", Bodies::AsWritten),
 ];
+pub(super) const AS_WRITTEN: Variant = TCP[0];
 /// The headers that only HTTP/1.1 has, or that the other versions derive from the request.
 const HTTP1_HEADERS: [&str; 7] =
     ["connection", "content-length", "host", "keep-alive", "te", "transfer-encoding", "upgrade"];
@@ -84,6 +85,10 @@ pub(super) fn is_timed(source: &Source) -> bool {
     ["Mock-Delay", "milliseconds"].iter().any(|word| source.mentions(word))
 }
 
+pub(super) fn is_origin_form(path: &str) -> bool {
+    path.starts_with('/') && path.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#')
+}
+
 // === impl Variant ===
 
 impl Variant {
@@ -97,11 +102,10 @@ impl Variant {
             None => vec![self.scheme],
         };
         let has_header = |names: &[&str]| request.headers.keys().any(|it| names.contains(&&*it.to_ascii_lowercase()));
-        let is_origin_form = path.starts_with('/') && path.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#');
         let version = |scheme| match request.http2 {
             Some(true) => Version::Http2,
             Some(false) => Version::Http1,
-            None if has_header(&HTTP1_HEADERS) || !is_origin_form || !request.head.is_empty() => Version::Http1,
+            None if has_header(&HTTP1_HEADERS) || !is_origin_form(path) || !request.head.is_empty() => Version::Http1,
             // HAProxy resets an HTTP/2 stream instead, if it had reused the connection to the backend.
             None if has_header(&["mock-close"]) && request.expects(&["502"]) => Version::Http1,
             None if self.version == Version::Http3 && (scheme == "http" || request.controls_tls()) => Version::Http1,

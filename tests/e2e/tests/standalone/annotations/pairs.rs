@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     case::{Case, Source, merge, text},
-    matrix, repository, run_sources,
+    matrix, repository_path, run_sources,
 };
 use crate::product::libraries::libraries_in;
 
@@ -32,13 +32,21 @@ const REPLACED: u16 = 500;
 /// The headers of the backend that options edit.
 const BACKEND_HEADERS: [&str; 3] = ["X-Hidden: 1", "Location: /inner/a", "Set-Cookie: a=b; Path=/inner"];
 
-on_haproxy!(pairs_pass: pairs_pass_on_3_0 = "3.0", pairs_pass_on_3_2 = "3.2", pairs_pass_on_3_4 = "3.4");
+on_haproxy!(pairs_pass:
+    #[ignore = "make test-proxy, long"]
+    pairs_pass_on_3_0 = "3.0",
+    #[ignore = "make test-proxy, long"]
+    pairs_pass_on_3_2 = "3.2",
+    #[ignore = "make test-proxy"]
+    pairs_pass_on_3_4 = "3.4",
+);
 
 /// `txn:done(reply)` runs the scripts for responses, and HAProxy crashes if one of them has the caller's Lua context.
 #[test]
+#[ignore = "make test-proxy"]
 fn no_script_for_responses_shares_a_context_with_one_that_responds() -> Result<()> {
     for directory in ["charts/libraries", "host/pipeline/editions/v1"] {
-        let libraries = libraries_in(&repository(directory))?;
+        let libraries = libraries_in(&repository_path(directory))?;
         let entries = |field: &'static str| {
             let all = libraries.iter().filter_map(move |library| library["spec"][field].as_object()).flatten();
             all.map(|(name, entry)| (name.as_str(), entry["template"].as_str().unwrap_or_default()))
@@ -62,7 +70,7 @@ fn no_script_for_responses_shares_a_context_with_one_that_responds() -> Result<(
 }
 
 async fn pairs_pass(haproxy: HaproxyBuild) -> Result<()> {
-    let options: Vec<ResponseOption> = serde_norway::from_str(&fs::read_to_string(repository(OPTIONS))?)?;
+    let options: Vec<ResponseOption> = serde_norway::from_str(&fs::read_to_string(repository_path(OPTIONS))?)?;
     let mut sources = Vec::new();
     for (index, first) in options.iter().enumerate() {
         // Only one option can respond to a request.

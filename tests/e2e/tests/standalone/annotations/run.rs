@@ -19,6 +19,7 @@ use super::{
     client::{Call, Client, Exchange, Proxy},
     conversion::Conversion,
     expect::{Expectation, differences, is_denial, is_match, violations},
+    findings::{Finding, check_findings},
     gateways, manifests,
     matrix::{self, Bodies, Variant, Version},
     mock::Role,
@@ -99,14 +100,14 @@ async fn try_group(
     variants: &[Variant],
     failures: &mut Vec<String>,
 ) -> Result<()> {
-    let mut stage = Stage::open(haproxy).await?;
+    let mut stage = Stage::open().await?;
     let expanded = sources.iter().map(|source| Ok((source, source.expand(&stage.placeholders)?)));
     let expanded = expanded.collect::<Result<Vec<_>>>()?;
     stage.configure(&expanded[0].1)?;
     if variants.iter().any(|variant| variant.version == Version::Http3) {
         stage.shop.configure(&json!({ "http3": { "enabled": true } }))?;
     }
-    stage.start_programs(&expanded).await?;
+    stage.start_programs(haproxy, &expanded).await?;
     let has_routes = sources.iter().any(|source| !source.case.routes.is_empty());
     let ingress_proxy = if has_routes { stage.add_gateways()? } else { stage.haptic() };
     let names = keys.iter().filter(|key| key.row["reload"] == true).flat_map(|key| &key.names);
@@ -438,48 +439,6 @@ impl Run<'_> {
         }
         Ok(())
     }
-}
-
-struct Finding {
-    reasons: Vec<String>,
-    is_error: bool,
-    /// The severity, reason, object, message and next step.
-    line: String,
-}
-
-// === impl Finding ===
-
-impl Finding {
-    fn new(object: &str, finding: &Value) -> Self {
-        let field = |name: &str| finding[name].as_str().unwrap_or_default();
-        let reason = finding["reason"].as_str().unwrap_or(field("code")).to_owned();
-        let line = format!("{} {reason} on {object}: {} ({})", field("severity"), field("message"), field("nextStep"));
-        // A Gateway API route reports this under the reason of a condition.
-        if field("message").contains("is closed, because") && object.contains("Route ") {
-            return Self { reasons: vec![reason, "RouteClosed".to_owned()], is_error: false, line };
-        }
-        Self { reasons: vec![reason], is_error: field("severity") == "error", line }
-    }
-
-    /// Matches `REASON` or `REASON TEXT`. ` ... ` separates several texts.
-    fn matches(&self, pattern: &str) -> bool {
-        let (reason, texts) = pattern.split_once(' ').unwrap_or((pattern, ""));
-        self.reasons.iter().any(|own| own == reason) && texts.split(" ... ").all(|text| self.line.contains(text))
-    }
-}
-
-fn check_findings(case: &Case, findings: &[Finding]) -> Vec<String> {
-    let missing = case.findings.iter().filter(|pattern| !findings.iter().any(|finding| finding.matches(pattern)));
-    let mut problems: Vec<_> = missing.map(|pattern| format!("missing finding: {pattern}")).collect();
-    let is_incomplete = !problems.is_empty();
-    for finding in findings {
-        let is_in = |patterns: &[String]| patterns.iter().any(|pattern| finding.matches(pattern));
-        // A warning is shown if it may be the missing finding in other words.
-        if is_in(&case.forbidden_findings) || (!is_in(&case.findings) && (finding.is_error || is_incomplete)) {
-            problems.push(format!("unexpected {}", finding.line));
-        }
-    }
-    problems
 }
 
 /// Describes the files that differ after annotations were set and removed again.

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    env,
     fs::{self, File},
     net::SocketAddr,
     path::PathBuf,
@@ -11,6 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use haptic_e2e::{Authority, CONFIG, HaproxyBuild, Issued, SLICES, Shop, Subject, Validity, eventually};
+use haptic_test_support::tools;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -24,7 +24,7 @@ use super::{
     client::{Proxy, Request},
     gateways,
     mock::Mocks,
-    repository,
+    repository_path,
 };
 
 pub(super) struct Stage {
@@ -75,7 +75,7 @@ const BACKEND_NAME: &str = "backend.test";
 // === impl Stage ===
 
 impl Stage {
-    pub(super) async fn open(haproxy: &HaproxyBuild) -> Result<Self> {
+    pub(super) async fn open() -> Result<Self> {
         let fixtures: Fixtures = serde_norway::from_str(&fixture("fixtures.yaml")?).context("read fixtures.yaml")?;
         let (shop, directory) = (Shop::open().await?, tempfile::tempdir()?);
         let (server_ca, client_ca) = (Authority::new("server-ca")?, Authority::new("client-ca")?);
@@ -113,12 +113,7 @@ impl Stage {
         let zones = fixtures.zones.iter().map(|(zone, last)| Ok((zone.clone(), shop.address(*last).parse()?)));
         mocks.start_dns(placeholders.expand("<dns>").parse()?, zones.collect::<Result<_>>()?).await?;
         let processes = Vec::new();
-        let mut stage =
-            Self { shop, fixtures, mocks, placeholders, server_ca, client_certificates, processes, directory };
-        let mut command = Command::new(&haproxy.path);
-        command.args(["-db", "-f"]).arg(stage.write_fixture("backends.cfg", "")?);
-        stage.spawn("backends", command, "<auth_tls>").await?;
-        Ok(stage)
+        Ok(Self { shop, fixtures, mocks, placeholders, server_ca, client_certificates, processes, directory })
     }
 
     /// Replaces the shop's configuration and objects. Any case of a group has the group's settings.
@@ -171,7 +166,10 @@ impl Stage {
     }
 
     /// Starts the programs that these cases need.
-    pub(super) async fn start_programs(&mut self, cases: &[(&Source, Case)]) -> Result<()> {
+    pub(super) async fn start_programs(&mut self, haproxy: &HaproxyBuild, cases: &[(&Source, Case)]) -> Result<()> {
+        let mut command = Command::new(&haproxy.path);
+        command.args(["-db", "-f"]).arg(self.write_fixture("backends.cfg", "")?);
+        self.spawn("backends", command, "<auth_tls>").await?;
         let mut servers = String::new();
         for (source, case) in cases {
             let Some(directives) = &case.nginx else { continue };
@@ -195,13 +193,13 @@ impl Stage {
             let mut command = Command::new("gunicorn");
             // Unlike the default worker, one with threads exits within a second after its parent is killed.
             command.args(["--threads", "4", "--keep-alive", "0", "--bind", &self.placeholders.expand("<gunicorn>")]);
-            command.arg("--chdir").arg(repository("tests/tools")).arg("wsgi_echo:application");
+            command.arg("--chdir").arg(repository_path("tests/tools")).arg("wsgi_echo:application");
             command.env("PYTHONDONTWRITEBYTECODE", "1");
             self.spawn("gunicorn", command, "<gunicorn>").await?;
         }
         if cases.iter().any(|(_, case)| case.oauth2_proxy) {
             self.write_fixture("oauth2-proxy.htpasswd", "")?;
-            let mut command = Command::new(go_tool("oauth2-proxy"));
+            let mut command = Command::new(tools::program("oauth2-proxy", "oauth2-proxy"));
             command.env_clear().arg("--config").arg(self.write_fixture("oauth2-proxy.cfg", "")?);
             self.spawn("oauth2-proxy", command, "<oauth2_proxy>").await?;
         }
@@ -225,6 +223,12 @@ impl Stage {
         Ok(proxy)
     }
 
+    /// Returns the name of the mock behind `ADDRESS:PORT`.
+    pub(super) fn mock_at(&self, server: &str) -> Option<&str> {
+        let (address, _) = server.split_once(':')?;
+        self.fixtures.mocks.iter().find(|(_, last)| self.shop.address(**last) == address).map(|(name, _)| name.as_str())
+    }
+
     pub(super) fn client_certificate(&self, name: &str) -> Result<&Issued> {
         self.client_certificates.get(name).with_context(|| format!("there is no client certificate {name}"))
     }
@@ -246,7 +250,7 @@ impl Stage {
         let log_path = self.directory.path().join(format!("{name}.log"));
         let log = File::create(&log_path)?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).kill_on_drop(true);
-        let mut child = command.spawn().with_context(|| format!("start {name}; `make test-tools` installs it"))?;
+        let mut child = command.spawn().with_context(|| format!("start {name}; `make test-proxy` installs it"))?;
         let description = format!("{name} on {address}");
         let exit = eventually(&description, async || match child.try_wait() {
             Ok(None) => TcpStream::connect(address).await.is_ok().then_some(None),
@@ -260,12 +264,7 @@ impl Stage {
     }
 }
 
-pub(super) fn go_tool(name: &str) -> PathBuf {
-    let home = PathBuf::from(env::var_os("HOME").unwrap_or_default());
-    env::var_os("HAPTIC_REGISTRY_TOOLS_DIR").map_or(home.join(".cache/haptic/go/bin"), PathBuf::from).join(name)
-}
-
 fn fixture(name: &str) -> Result<String> {
-    fs::read_to_string(repository("tests/cases/annotations/fixtures").join(name))
+    fs::read_to_string(repository_path("tests/cases/annotations/fixtures").join(name))
         .with_context(|| format!("read {name}"))
 }

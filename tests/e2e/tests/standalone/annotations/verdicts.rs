@@ -3,7 +3,7 @@
 use std::{fs, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{CommandOutput, binary, builds};
+use haptic_e2e::{CommandOutput, binary};
 use serde_json::{Value, json};
 
 use super::{
@@ -22,11 +22,12 @@ const DEFAULT_CONTROLLER: &str = "k8s.io/ingress-nginx";
 
 /// `cases_pass` fails for a request that nginx answers differently unless it has `differs`, so these are all of them.
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn no_ingress_works_where_a_response_differs() -> Result<()> {
     let mut sources = case::load(case::ANNOTATION_CASES, "")?;
     sources.retain(|source| source.case.requests.iter().any(|request| request.differs.is_some()));
     ensure!(!sources.is_empty(), "no request has `differs`");
-    let stage = Stage::open(&builds(&["3.4"]).remove(0)).await?;
+    let stage = Stage::open().await?;
     let mut failures = Vec::new();
     for source in &sources {
         let case = source.expand(&stage.placeholders)?;

@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::with_manifests;
 
 #[test]
+#[ignore = "make test-proxy"]
 fn every_bad_input_is_reported_once() -> Result<()> {
     let directory = with_manifests()?;
     directory.ok("ln -s gone link.yaml && echo 'a: [' >$'broken\\xff.yaml'")?;
@@ -32,6 +33,7 @@ fn every_bad_input_is_reported_once() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn migrate_reports_the_other_files() -> Result<()> {
     let directory = with_manifests()?;
     let outcome = directory.run("haptic migrate missing.yaml m/example.yaml -o json")?;
@@ -42,6 +44,7 @@ fn migrate_reports_the_other_files() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_skipped_file_fails_the_command() -> Result<()> {
     let directory = with_manifests()?;
     let outcome = directory.run("haptic run m policy.yaml other.yaml --once --state \"$PWD/s\"; test ! -e s")?;

@@ -21,6 +21,7 @@ fn write(directory: &Directory, file: &str, ingresses: &[(&str, &str)]) -> Resul
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn offline_commands_warn() -> Result<()> {
     let directory = with_manifests()?;
     directory.ok("sed -i 's/default-class: \"true/default-class: \"false/' m/config.yaml")?;
@@ -54,6 +55,7 @@ fn offline_commands_warn() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn run_logs_each_ingress_once() -> Result<()> {
     let (directory, _network) = with_own_address()?;
     let names: Vec<_> = (10..60).map(|number| format!("old-{number}")).collect();

@@ -2,11 +2,13 @@
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::get;
+use haptic_test_support::repository_path;
 use serde_json::{Value, json};
 
 use super::{Running, line_with, with_manifests, with_own_address};
 
 #[test]
+#[ignore = "make test-proxy"]
 fn results_are_one_json_object() -> Result<()> {
     let directory = with_manifests()?;
     for (command, pointer, expected) in [
@@ -26,7 +28,7 @@ fn results_are_one_json_object() -> Result<()> {
         ("library show ssl --snippet global/50-ssl", "/name", json!("global/50-ssl")),
         ("library export libraries ssl", "/written", json!(["libraries/ssl.yaml"])),
         (
-            concat!("library pack ", env!("CARGO_MANIFEST_DIR"), "/../../charts/library-sources/tcp"),
+            &format!("library pack {}", repository_path("charts/library-sources/tcp").display()),
             "/metadata/name",
             json!("tcp"),
         ),
@@ -44,6 +46,7 @@ fn results_are_one_json_object() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn failures_are_one_json_object_and_one_message() -> Result<()> {
     let (directory, network) = with_own_address()?;
     directory.ok("echo 'a: [' >broken.yaml")?;
@@ -83,6 +86,7 @@ fn failures_are_one_json_object_and_one_message() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn long_running_commands_write_only_json_lines() -> Result<()> {
     let (directory, network) = with_own_address()?;
     let ip = network.address(1);

@@ -21,6 +21,7 @@ async fn wait_for_body(address: SocketAddr, body: &str) {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn names_the_port_and_the_first_haptic() -> Result<()> {
     let (directory, network) = with_own_address()?;
     let ip = network.address(1);
@@ -58,6 +59,7 @@ async fn names_the_port_and_the_first_haptic() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn restart_waits_until_its_port_is_free() -> Result<()> {
     let (directory, network) = with_own_address()?;
     let http = SocketAddr::from((network.address(1), 8080));

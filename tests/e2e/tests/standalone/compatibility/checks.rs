@@ -1,16 +1,15 @@
 //! Sends requests to the routes of `manifests/policies.yaml`, with the release's session cookie and request plugin.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, path::Path};
 
 use anyhow::Result;
 use haptic_e2e::Curl;
 use serde_json::{Value, json};
 
-use super::fixture;
 use crate::product::read;
 
-pub(super) async fn assert_session_continues(release: &str, address: SocketAddr) -> Result<()> {
-    let cookie = read(&fixture(release, "session-cookie.txt"))?;
+pub(super) async fn assert_session_continues(cookie: &Path, address: SocketAddr) -> Result<()> {
+    let cookie = read(cookie)?;
     let request = |cookie: &str| Curl::new(address, "http://account.localhost/").header(&format!("Cookie: {cookie}"));
     let cookie = cookie.trim();
     request(&cookie[..cookie.len() - 4]).until(401).await;
@@ -31,5 +30,12 @@ pub(super) async fn assert_plugin_handles_requests(address: SocketAddr) -> Resul
     let seen: Value = serde_json::from_str(&response.body)?;
     let fields = ["method", "authority", "target", "body"].map(|name| &seen[name]);
     assert_eq!(json!(fields), json!(["POST", "plugin.localhost", "/echo?item=1", "order"]));
+    Ok(())
+}
+
+/// Reads the value and the counter that the release's plugin has stored.
+pub(super) async fn assert_plugin_keeps_its_state(address: SocketAddr) -> Result<()> {
+    let response = Curl::new(address, "http://plugin.localhost/read").send().await?;
+    assert_eq!(response.header("x-steps"), Some("recorded|7"));
     Ok(())
 }

@@ -30,6 +30,7 @@ fn assert_kept(file: &str, current: &BTreeSet<String>) -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy, core"]
 fn conditions_and_event_reasons_are_kept() -> Result<()> {
     fn names<T: ToString>(kind: &str, all: &[T]) -> Vec<String> {
         all.iter().map(|name| format!("{kind} {}", name.to_string())).collect()
@@ -47,6 +48,7 @@ fn conditions_and_event_reasons_are_kept() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn metrics_keep_their_types_and_labels() -> Result<()> {
     let mut page = documented("Metrics of the controller")?;
     page.extend(documented("Metrics of certificates")?);

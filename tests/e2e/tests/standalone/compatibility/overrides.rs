@@ -10,7 +10,7 @@ use haptic_e2e::{CONFIG, Curl, Haptic, HttpResponse, Shop, builds, eventually, g
 use haptic_pipeline::config::REPLACEABLE_SNIPPETS;
 use serde_json::{Value, json};
 
-use super::{FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, fixture};
+use super::{FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, fixture};
 use crate::{
     example::ADMIN,
     product::{libraries::libraries_in, read, root, templates::manifest},
@@ -62,33 +62,51 @@ struct Bench {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn first_release_works_with_the_default_libraries() -> Result<()> {
     check_release(FIRST_RELEASE, LibrarySet::Default).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn first_release_works_with_all_libraries() -> Result<()> {
     check_release(FIRST_RELEASE, LibrarySet::Full).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn second_release_works_with_the_default_libraries() -> Result<()> {
     check_release(SECOND_RELEASE, LibrarySet::Default).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn second_release_works_with_all_libraries() -> Result<()> {
     check_release(SECOND_RELEASE, LibrarySet::Full).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn third_release_works_with_the_default_libraries() -> Result<()> {
     check_release(THIRD_RELEASE, LibrarySet::Default).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, long"]
 async fn third_release_works_with_all_libraries() -> Result<()> {
     check_release(THIRD_RELEASE, LibrarySet::Full).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn fourth_release_works_with_the_default_libraries() -> Result<()> {
+    check_release(FOURTH_RELEASE, LibrarySet::Default).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn fourth_release_works_with_all_libraries() -> Result<()> {
+    check_release(FOURTH_RELEASE, LibrarySet::Full).await
 }
 
 async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
@@ -97,9 +115,14 @@ async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
     let load =
         |directory: PathBuf| anyhow::Ok(libraries_in(&directory)?.into_iter().filter(is_loaded).collect::<Vec<_>>());
     let (released, editions) = (load(fixture(release, "libraries"))?, root().join("host/pipeline/editions"));
-    let mut pending = batches(&released, &load(editions.join("v2"))?, &load(editions.join("v1"))?);
-    let mut bench = Bench::start(load(root().join("charts/libraries"))?).await?;
-    bench.keeps_paths = release == THIRD_RELEASE && set == LibrarySet::Full;
+    let current = load(root().join("charts/libraries"))?;
+    let mut pending = if release == FOURTH_RELEASE {
+        batches_of_current_edition(&released, &current)
+    } else {
+        batches(&released, &load(editions.join("v2"))?, &load(editions.join("v1"))?)
+    };
+    let mut bench = Bench::start(current).await?;
+    bench.keeps_paths = [THIRD_RELEASE, FOURTH_RELEASE].contains(&release) && set == LibrarySet::Full;
     ensure!(bench.check(&[]).await? == Protection::Enforced, "the current libraries close a protected Ingress");
     let mut failures = Vec::new();
     while let Some(batch) = pending.pop() {
@@ -151,6 +174,16 @@ fn batches(released: &[Value], second: &[Value], first: &[Value]) -> Vec<Vec<Rel
     let mut batches = changed.concat();
     batches.extend(unchanged.into_iter().filter(|parts| !parts.is_empty()));
     batches.extend(released.iter().map(|library| vec![Released::Library(library.clone())]));
+    batches
+}
+
+/// Returns the public snippets together, and each library that has changed. That edition's other snippets are private.
+fn batches_of_current_edition(released: &[Value], current: &[Value]) -> Vec<Vec<Released>> {
+    let is_public = |path: &[String]| path.last().is_some_and(|name| REPLACEABLE_SNIPPETS.contains(&name.as_str()));
+    let public = released.iter().flat_map(templates).filter(|(path, _)| is_public(path));
+    let mut batches = vec![public.map(|(path, value)| Released::Template(path, value.clone())).collect()];
+    let changed = released.iter().filter(|library| !current.contains(library));
+    batches.extend(changed.map(|library| vec![Released::Library(library.clone())]));
     batches
 }
 

@@ -41,6 +41,7 @@ fn run(workspace: &Workspace, arguments: &[&str]) -> Result<(Option<i32>, String
 }
 
 #[test]
+#[ignore = "make test-proxy, core"]
 fn released_plugin_provides_a_filter() -> Result<()> {
     let workspace = with_note("{{ 1 | arguments('two', n=true) | tojson }}")?;
     let (code, output) = run(&workspace, &["render", "--file", "general/note"])?;
@@ -49,6 +50,7 @@ fn released_plugin_provides_a_filter() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy, core"]
 fn released_plugin_validates_files() -> Result<()> {
     let (code, output) = run(&with_note("one two\n")?, &["validate"])?;
     assert_eq!(code, Some(0), "{output}");

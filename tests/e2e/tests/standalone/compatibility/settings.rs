@@ -18,6 +18,7 @@ fn spec(settings: &Value, expression: &str) -> Value {
 }
 
 #[test]
+#[ignore = "make test-proxy, core"]
 fn own_keys_reach_only_the_users_templates() -> Result<()> {
     let settings = json!({ "compression": true, "hsts": { "age": 60 }, "threads": "many" });
     let mut spec = spec(&settings, "{{ 'on' if compression == true }} {{ hsts.age }} {{ extraContext.threads }}");
@@ -39,6 +40,7 @@ fn own_keys_reach_only_the_users_templates() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy, core"]
 fn own_library_keeps_its_setting_and_schema() -> Result<()> {
     let library = json!({
         "revision": "1",
@@ -59,6 +61,7 @@ fn own_library_keeps_its_setting_and_schema() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy, core"]
 fn invalid_value_for_a_library_is_still_an_error() -> Result<()> {
     for (settings, expression) in [
         (json!({ "threads": "many" }), "threads {% set threads = 1 %}{{ threads }}"),
@@ -72,6 +75,7 @@ fn invalid_value_for_a_library_is_still_an_error() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy, core"]
 fn no_newer_function_or_variable_takes_a_users_key() -> Result<()> {
     let first = super::names::released(super::FIRST_RELEASE, "templates.txt")?;
     let mut newer = names()?.globals;

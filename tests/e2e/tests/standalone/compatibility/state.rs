@@ -9,11 +9,12 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{Curl, Echo, Load, Network, Target, binary, eventually, get, within};
+use haptic_e2e::{Curl, Echo, Load, Network, Target, eventually, get, within};
+use haptic_test_support::scratch_path;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::{FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, checks, fixture};
+use super::{FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, checks, fixture, store};
 use crate::{
     example::ADMIN,
     product::{
@@ -37,28 +38,45 @@ async fn served_by(path: &str) -> Option<String> {
 const RECORDED_MANIFESTS: &str = "/manifests/";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn state_of_the_first_release_is_served_until_a_change_replaces_it() -> Result<()> {
     serve_until_replaced(FIRST_RELEASE).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn state_of_the_second_release_is_served_until_a_change_replaces_it() -> Result<()> {
     serve_until_replaced(SECOND_RELEASE).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn state_session_cookie_and_request_plugin_of_the_third_release_work_before_and_after_a_change() -> Result<()> {
     serve_until_replaced(THIRD_RELEASE).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn last_good_manifests_of_the_second_release_replace_a_broken_file() -> Result<()> {
     replace_a_broken_file(SECOND_RELEASE).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn last_good_manifests_of_the_third_release_replace_a_broken_file() -> Result<()> {
     replace_a_broken_file(THIRD_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn state_sessions_and_request_plugin_of_the_fourth_release_work_before_and_after_a_change() -> Result<()> {
+    serve_until_replaced(FOURTH_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn last_good_manifests_of_the_fourth_release_replace_a_broken_file() -> Result<()> {
+    replace_a_broken_file(FOURTH_RELEASE).await
 }
 
 async fn replace_a_broken_file(release: &str) -> Result<()> {
@@ -81,7 +99,7 @@ async fn replace_a_broken_file(release: &str) -> Result<()> {
 
 /// Links the compiled plugins that the standalone tests share into the state directory, which must exist.
 fn link_plugin_cache(workspace: &Workspace) -> Result<()> {
-    let shared = binary().with_file_name("e2e-plugin-cache");
+    let shared = scratch_path("plugin-cache");
     DirBuilder::new().recursive(true).mode(0o700).create(&shared)?;
     symlink(fs::canonicalize(shared)?, workspace.path("state/plugin-cache")).context("link the plugin cache")
 }
@@ -93,9 +111,13 @@ async fn check_protection(release: &str) -> Result<()> {
         assert_eq!(admin.send().await?.status, 401);
         assert_eq!(admin.arguments(&["--user", ADMIN]).send().await?.served_by(), Some("web"));
     }
-    if release == THIRD_RELEASE {
-        checks::assert_session_continues(release, address(1, 8080)).await?;
+    if [THIRD_RELEASE, FOURTH_RELEASE].contains(&release) {
+        checks::assert_session_continues(&fixture(release, "session-cookie.txt"), address(1, 8080)).await?;
         checks::assert_plugin_handles_requests(address(1, 8080)).await?;
+    }
+    if release == FOURTH_RELEASE {
+        checks::assert_session_continues(&fixture(release, "stored-session-cookie.txt"), address(1, 8080)).await?;
+        checks::assert_plugin_keeps_its_state(address(1, 8080)).await?;
     }
     Ok(())
 }
@@ -109,6 +131,11 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
         backends.push(Echo::start(name, address(last, 9000)).await?);
     }
     let mut workspace = Workspace::new()?;
+    let mut stores = Vec::new();
+    if release == FOURTH_RELEASE {
+        stores.push(store::restore(&fixture("store.txt"), address(41, 6379)).await?);
+        workspace.set_variable("HAPTIC_RATE_LIMIT_STORE", format!("redis://{}", address(41, 6379)));
+    }
     let (stored, state) = (fixture("state"), workspace.path("state"));
     for file in files(&stored)? {
         let target = Path::new(&state).join(&file);
@@ -145,7 +172,7 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
     }
     workspace
         .write_manifest("shop.yaml", &read(&fixture("manifests/shop.yaml"))?.replace("127.63.0.21", "127.63.0.22"))?;
-    if release == THIRD_RELEASE {
+    if [THIRD_RELEASE, FOURTH_RELEASE].contains(&release) {
         fs::copy(fixture("request-plugin.wasm"), workspace.path("request-plugin.wasm"))?;
         workspace.write_manifest("policies.yaml", &read(&fixture("manifests/policies.yaml"))?)?;
     }

@@ -37,6 +37,7 @@ fn assert_result((code, output): (i32, String), expected: i32, needle: &str) {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn only_allowed_urls_are_requested_even_after_a_redirect() -> Result<()> {
     let (origin, other) = (Origin::start(None)?, Origin::start(None)?);
     origin.set("/lists/a", text("one two"));
@@ -60,6 +61,7 @@ fn only_allowed_urls_are_requested_even_after_a_redirect() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn credentials_reach_only_the_first_url_over_verified_tls() -> Result<()> {
     let authority = Authority::new("origin")?;
     let secure = Origin::start(Some(&authority.issue(&Subject::agent().named("localhost"))?))?;
@@ -82,6 +84,7 @@ fn credentials_reach_only_the_first_url_over_verified_tls() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn bad_responses_fail_a_critical_fetch_and_only_warn_otherwise() -> Result<()> {
     let origin = Origin::start(None)?;
     let sources = json!([{ "url": origin.url("/"), "maxSize": 16 }, { "url": origin.url("/5"), "timeout": "200ms" }]);
@@ -106,6 +109,7 @@ fn bad_responses_fail_a_critical_fetch_and_only_warn_otherwise() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn validate_checks_dependent_content_with_haproxy_and_tests_use_fixtures() -> Result<()> {
     let origin = Origin::start(None)?;
     origin.set("/index", text("/networks"));
@@ -137,6 +141,7 @@ fn validate_checks_dependent_content_with_haproxy_and_tests_use_fixtures() -> Re
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn gzip_responses_are_decoded_within_the_limit() -> Result<()> {
     // `one` with a file name, `two`, and 1,000 times `a`.
     const ONE: &[u8] =
@@ -162,6 +167,7 @@ fn gzip_responses_are_decoded_within_the_limit() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn content_of_all_urls_is_limited() -> Result<()> {
     let origin = Origin::start(None)?;
     origin.set("/large", Reply::Raw([&b"HTTP/1.1 200 OK\r\n\r\n"[..], &vec![b'a'; 10 << 20]].concat()));

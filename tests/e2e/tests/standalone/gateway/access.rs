@@ -40,7 +40,9 @@ async fn access_annotation_closes_a_route(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(access_annotation_closes_a_route:
+    #[ignore = "make test-proxy, long"]
     access_annotation_closes_a_route_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     access_annotation_closes_a_route_on_3_4 = "3.4",
 );
 
@@ -63,11 +65,14 @@ async fn default_access_rules_apply_to_routes(haproxy: HaproxyBuild) -> Result<(
 }
 
 on_haproxy!(default_access_rules_apply_to_routes:
+    #[ignore = "make test-proxy, long"]
     default_access_rules_apply_to_routes_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     default_access_rules_apply_to_routes_on_3_4 = "3.4",
 );
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn untrusted_tenants_gives_a_host_to_its_oldest_namespace() -> Result<()> {
     let mut listeners = http_listener();
     listeners[0]["allowedRoutes"] = json!({ "namespaces": { "from": "All" } });

@@ -138,9 +138,15 @@ async fn hosts_move(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(hosts_move: hosts_move_on_3_0 = "3.0", hosts_move_on_3_4 = "3.4");
+on_haproxy!(hosts_move:
+    #[ignore = "make test-proxy, long"]
+    hosts_move_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    hosts_move_on_3_4 = "3.4",
+);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn routes_take_no_host_by_accident() -> Result<()> {
     let (shop, wide) = open_shared(&json!({})).await?;
     shop.add_libraries(&["annotations"])?;
@@ -259,11 +265,14 @@ async fn untrusted_tenants_keep_their_hosts_across_both_kinds(haproxy: HaproxyBu
 }
 
 on_haproxy!(untrusted_tenants_keep_their_hosts_across_both_kinds:
+    #[ignore = "make test-proxy, long"]
     untrusted_tenants_keep_their_hosts_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     untrusted_tenants_keep_their_hosts_on_3_4 = "3.4",
 );
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn a_listener_set_of_a_tenant_replaces_no_certificate() -> Result<()> {
     let listeners = json!([listener("own", "HTTPS", PORT, Some("own.wide.test"), &["rsa"])]);
     let shop = open(listeners.clone()).await?;
@@ -332,11 +341,14 @@ async fn newer_ingresses_leave_policies_and_routes(haproxy: HaproxyBuild) -> Res
 }
 
 on_haproxy!(newer_ingresses_leave_policies_and_routes:
+    #[ignore = "make test-proxy, long"]
     newer_ingresses_leave_policies_and_routes_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     newer_ingresses_leave_policies_and_routes_on_3_4 = "3.4",
 );
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn defaults_and_overrides_give_no_request_to_the_ingresses() -> Result<()> {
     let defaults = json!({ "haptic.rs/deny-list": "192.0.2.1" });
     let (shop, _) = open_shared(&json!({ "default_annotations": defaults, "http3": { "enabled": true } })).await?;

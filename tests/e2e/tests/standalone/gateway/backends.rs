@@ -22,6 +22,7 @@ const TLS_PORT: u16 = 9443;
 const CERTIFIED: &str = "backend.test";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn backends_follow_their_services_and_policies_and_report_their_problems() -> Result<()> {
     let shop = open(http_listener()).await?;
     shop.add_libraries(&["annotations"])?;

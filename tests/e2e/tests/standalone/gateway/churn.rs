@@ -11,6 +11,7 @@ const ROUTES: usize = 4;
 
 /// Every version of a route serves `/`, so each request must succeed whichever version it meets.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn random_route_changes_cause_no_reload_and_no_failed_request() -> Result<()> {
     let shop = open(http_listener()).await?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;

@@ -228,4 +228,9 @@ async fn backends_get_the_verified_identity(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(validates_clients: validates_clients_on_3_0 = "3.0", validates_clients_on_3_4 = "3.4");
+on_haproxy!(validates_clients:
+    #[ignore = "make test-proxy, long"]
+    validates_clients_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    validates_clients_on_3_4 = "3.4",
+);

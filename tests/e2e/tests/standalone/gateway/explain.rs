@@ -26,6 +26,7 @@ const CASES: [Case; 11] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn explain_predicts_the_response_of_haproxy() -> Result<()> {
     let shop = open(http_listener()).await?;
     shop.add_libraries(&["annotations"])?;

@@ -138,10 +138,16 @@ async fn mirrors_whole_requests(shop: &Shop) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(filters: applies_filters_on_3_0 = "3.0", applies_filters_on_3_4 = "3.4");
+on_haproxy!(filters:
+    #[ignore = "make test-proxy, long"]
+    applies_filters_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    applies_filters_on_3_4 = "3.4",
+);
 
 /// The layer is not tied to Gateways: a value in the maps of `base` can have weights and filters too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn routes_of_the_ingress_ports_can_have_filters() -> Result<()> {
     let shop = open(http_listener()).await?;
     let snippet = r#"  templateSnippets:
@@ -163,6 +169,7 @@ async fn routes_of_the_ingress_ports_can_have_filters() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn explain_lists_the_candidates_in_order() -> Result<()> {
     let shop = open(http_listener()).await?;
     let token = json!({ "type": "RequestHeaderModifier", "requestHeaderModifier": { "set": [{ "name": "Authorization", "value": "x" }] } });

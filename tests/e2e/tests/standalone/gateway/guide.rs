@@ -10,6 +10,7 @@ use super::{address, expect_condition};
 const GUIDE: &str = include_str!("../../../../../docs/gateway-api.md");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn example_serves_the_shop() -> Result<()> {
     let shop = Shop::open().await?;
     shop.edit(CONFIG, "  plugins:\n", "    - {name: gateway, bundled: true}\n  plugins:\n")?;

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::{PORT, address, apply, backends, curl, expect_condition, gateway, http_listener, object, open, route};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn invalid_objects_become_conditions() -> Result<()> {
     let shop = open(http_listener()).await?;
     let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
@@ -76,6 +77,7 @@ async fn invalid_objects_become_conditions() -> Result<()> {
 
 /// HAProxy rejects a weak key at the bind line that the ListenerSet shares with its Gateway.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn listener_sets_cannot_break_their_gateway() -> Result<()> {
     let https = |host: &str| {
         json!({ "name": "https", "protocol": "HTTPS", "port": PORT + 1, "hostname": format!("{host}.test"),

@@ -23,10 +23,18 @@ const ENFORCED: [(&str, &str); 5] = [
     ("client-certificate", "required"),
 ];
 
-on_haproxy!(gateway_cases_pass: cases_pass_on_3_0 = "3.0", cases_pass_on_3_4 = "3.4");
+on_haproxy!(gateway_cases_pass:
+    #[ignore = "make test-proxy, long"]
+    cases_pass_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    cases_pass_on_3_4 = "3.4",
+);
 on_haproxy!(first_edition_denies_for_every_restriction:
+    #[ignore = "make test-proxy, long"]
     first_edition_denies_for_every_restriction_on_3_0 = "3.0",
-    first_edition_denies_for_every_restriction_on_3_4 = "3.4");
+    #[ignore = "make test-proxy"]
+    first_edition_denies_for_every_restriction_on_3_4 = "3.4",
+);
 
 async fn first_edition_denies_for_every_restriction(haproxy: HaproxyBuild) -> Result<()> {
     let shop = open(http_listener()).await?;

@@ -62,6 +62,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(3);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn random_policy_changes_cause_no_reload_no_failed_request_and_no_open_moment() -> Result<()> {
     let shop = open(http_listener()).await?;
     shop.add_libraries(&["annotations"])?;

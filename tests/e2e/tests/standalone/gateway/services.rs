@@ -17,6 +17,7 @@ fn services(shop: &Shop) -> Result<Vec<Value>> {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn gateways_keep_their_pod_ports_and_services() -> Result<()> {
     let shop = open(http_listener()).await?;
     let settings = json!({ "enabled": true, "selector": { "app": "haproxy" } });
@@ -43,6 +44,7 @@ async fn gateways_keep_their_pod_ports_and_services() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn existing_service_keeps_its_name_and_ports_with_another_controller_name() -> Result<()> {
     let shop = open(http_listener()).await?;
     shop.configure(&json!({ "gateway_services": { "enabled": true } }))?;
@@ -62,6 +64,7 @@ async fn existing_service_keeps_its_name_and_ports_with_another_controller_name(
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn services_get_the_network_settings_except_for_immutable_fields() -> Result<()> {
     let shop = open(http_listener()).await?;
     let mut edge = gateway("edge", json!([listener("https", "HTTPS", 443, None, &["missing"])]));
@@ -89,6 +92,7 @@ async fn services_get_the_network_settings_except_for_immutable_fields() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn shared_gateway_has_the_service_of_the_ingresses() -> Result<()> {
     let listeners =
         json!([80, PORT].map(|port| json!({ "name": format!("p{port}"), "protocol": "HTTP", "port": port })));
@@ -111,6 +115,7 @@ async fn shared_gateway_has_the_service_of_the_ingresses() -> Result<()> {
 
 /// The unit of a port declares the failure only for its oldest listeners.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn every_listener_set_reports_a_port_that_cannot_be_bound() -> Result<()> {
     let shop = open(http_listener()).await?;
     let _busy = TcpListener::bind(address(&shop, PORT + 1))?;

@@ -8,6 +8,7 @@ use super::{PORT, backends, curl, expect_condition, label, object, open, route};
 use crate::misspellings::{findings, gateway_workspace};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn a_route_reports_what_it_does_not_serve() -> Result<()> {
     let listeners = json!([
         { "name": "http", "protocol": "HTTP", "port": PORT },
@@ -56,6 +57,7 @@ async fn a_route_reports_what_it_does_not_serve() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn an_http_route_and_an_older_grpc_route_share_a_host() -> Result<()> {
     let shop = open(super::http_listener()).await?;
     let labelled = |name: &str| route(name, json!([{ "filters": [label(name)], "backendRefs": backends("web-1") }]));
@@ -81,6 +83,7 @@ async fn an_http_route_and_an_older_grpc_route_share_a_host() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_route_is_reported_unless_a_route_with_its_login_takes_the_callback() -> Result<()> {
     for (targets, expected) in [
         (vec![("Gateway", "edge")], vec!["alone"]),

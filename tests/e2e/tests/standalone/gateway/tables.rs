@@ -148,7 +148,9 @@ async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> 
 }
 
 on_haproxy!(large_routes_fit_and_change_without_a_reload:
+    #[ignore = "make test-proxy, long"]
     large_routes_fit_and_change_without_a_reload_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     large_routes_fit_and_change_without_a_reload_on_3_4 = "3.4",
 );
 
@@ -162,6 +164,7 @@ const WEIGHTED: &str = r#"
                 {"backend": "haptic-unavailable", "policy": {"addresses": [["deny", networks | string]]}}]}) }}"#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn patterns_rank_with_their_prefix_and_keep_guards() -> Result<()> {
     let shop = open(http_listener()).await?;
     shop.add_libraries(&["annotations"])?;

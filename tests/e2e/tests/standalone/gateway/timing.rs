@@ -45,7 +45,12 @@ async fn timing(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(timing: meets_deadlines_and_retries_on_3_0 = "3.0", meets_deadlines_and_retries_on_3_4 = "3.4");
+on_haproxy!(timing:
+    #[ignore = "make test-proxy, long"]
+    meets_deadlines_and_retries_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    meets_deadlines_and_retries_on_3_4 = "3.4",
+);
 
 fn scripted_route(name: &str, mut rule: Value) -> Value {
     rule["backendRefs"] = backends("scripted");
@@ -260,6 +265,7 @@ impl Scene {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn a_route_with_a_deadline_is_served_at_the_connection_limit() -> Result<()> {
     const LIMIT: usize = 12;
     let shop = super::open(super::http_listener()).await?;

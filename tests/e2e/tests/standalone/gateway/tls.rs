@@ -1,7 +1,7 @@
 //! Certificates of listeners, mTLS, HTTP/3, and ports that mix termination with passthrough.
 
 use std::{
-    env, fs,
+    fs,
     net::{SocketAddr, UdpSocket},
     path::Path,
     process::Stdio,
@@ -12,6 +12,7 @@ use haptic_e2e::{
     Authority, Certificate, HaproxyBuild, Haptic, Shop, Subject, eventually, on_haproxy, service,
     tls::{self, Sni},
 };
+use haptic_test_support::tools;
 use serde_json::{Value, json};
 use tokio::{io::AsyncWriteExt as _, process::Command};
 
@@ -87,7 +88,12 @@ async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(listeners_share_a_port: shares_a_port_on_3_0 = "3.0", shares_a_port_on_3_4 = "3.4");
+on_haproxy!(listeners_share_a_port:
+    #[ignore = "make test-proxy, long"]
+    shares_a_port_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    shares_a_port_on_3_4 = "3.4",
+);
 
 /// Two Gateways trust different CAs. A session of one must not open the other.
 async fn sessions_do_not_bypass_mtls(haproxy: HaproxyBuild) -> Result<()> {
@@ -136,7 +142,12 @@ pub(super) async fn s_client(shop: &Shop, directory: &Path, port: u16, arguments
     Ok(String::from_utf8_lossy(&child.wait_with_output().await?.stdout).into_owned())
 }
 
-on_haproxy!(sessions_do_not_bypass_mtls: isolates_sessions_on_3_0 = "3.0", isolates_sessions_on_3_4 = "3.4");
+on_haproxy!(sessions_do_not_bypass_mtls:
+    #[ignore = "make test-proxy, long"]
+    isolates_sessions_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    isolates_sessions_on_3_4 = "3.4",
+);
 
 async fn listeners_serve_http3(haproxy: HaproxyBuild) -> Result<()> {
     const VALIDATED: u16 = PORT + 1;
@@ -169,8 +180,7 @@ async fn listeners_serve_http3(haproxy: HaproxyBuild) -> Result<()> {
         assert_eq!((response.status, response.header("alt-svc")), (200, advertised));
     }
     UdpSocket::bind(address(&shop, VALIDATED)).context("a port that validates clients has no QUIC socket")?;
-    let tools = env::var_os("HAPTIC_REGISTRY_TOOLS_DIR").context("run this test with `make test`")?;
-    let mut command = Command::new(Path::new(&tools).join("haptic-traffic"));
+    let mut command = Command::new(tools::program("haptic-traffic", "traffic-tool"));
     command.args(["http3-relay", "--host", "quic.test", "--address", &address(&shop, MIXED).to_string()]);
     let mut child =
         command.args(["--source", &shop.address(99)]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
@@ -181,4 +191,9 @@ async fn listeners_serve_http3(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(listeners_serve_http3: serves_http3_on_3_0 = "3.0", serves_http3_on_3_4 = "3.4");
+on_haproxy!(listeners_serve_http3:
+    #[ignore = "make test-proxy, long"]
+    serves_http3_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    serves_http3_on_3_4 = "3.4",
+);

@@ -41,6 +41,7 @@ fn is_closed(result: &Value) -> bool {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn the_examples_give_their_expected_output() -> Result<()> {
     for (name, code) in [("ingresses", 0), ("remarks", 1), ("envoy-gateway", 1)] {
         let directory = crate::product::root().join("tests/cases/convert");
@@ -52,6 +53,7 @@ fn the_examples_give_their_expected_output() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn the_order_of_the_input_does_not_matter() -> Result<()> {
     let directory = crate::product::root().join("tests/cases/convert");
     let text = fs::read_to_string(directory.join("ingresses.yaml"))?;
@@ -63,6 +65,7 @@ fn the_order_of_the_input_does_not_matter() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn the_older_of_two_ingresses_keeps_a_path_whatever_their_names() -> Result<()> {
     let mut objects = [
         ingress("a-open", "shop.example", "/admin", &[]),
@@ -75,6 +78,7 @@ fn the_older_of_two_ingresses_keeps_a_path_whatever_their_names() -> Result<()> 
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_protected_pattern_that_gateway_api_lacks_closes_its_prefix() -> Result<()> {
     let annotations = [("use-regex", "true"), ("allowlist-source-range", "10.0.0.0/8")];
     let objects = [
@@ -88,6 +92,7 @@ fn a_protected_pattern_that_gateway_api_lacks_closes_its_prefix() -> Result<()> 
 
 /// A route with the pattern of another namespace would win by its name, although the Ingress does not.
 #[test]
+#[ignore = "make test-proxy"]
 fn a_pattern_that_may_take_the_protected_path_of_another_namespace_is_closed() -> Result<()> {
     let mut protected = ingress(
         "admin",
@@ -105,6 +110,7 @@ fn a_pattern_that_may_take_the_protected_path_of_another_namespace_is_closed() -
 
 /// The newer Ingress is closed, because the host has another CA. Only the comparison of the decisions shows that.
 #[test]
+#[ignore = "make test-proxy"]
 fn the_check_closes_a_route_that_admits_a_denied_request() -> Result<()> {
     let mut older = ingress("older", "shop.example", "/a", &[("auth-tls-secret", "team/ca")]);
     older["metadata"]["namespace"] = json!("team");
@@ -120,6 +126,7 @@ fn the_check_closes_a_route_that_admits_a_denied_request() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_closed_ingress_stays_closed_and_names_its_cause() -> Result<()> {
     let protected = on_own_host("web", &[("auth-type", "basic"), ("auth-secret", "missing")]);
     let result = result_for("web", &[protected, object("Secret", "shop", "other", "data", json!({}))], 1)?;
@@ -128,6 +135,7 @@ fn a_closed_ingress_stays_closed_and_names_its_cause() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_plugin_that_cannot_be_loaded_closes_only_its_ingresses() -> Result<()> {
     let libraries = ["base", "ssl", "ingress", "annotations"].map(|name| json!({ "name": name, "bundled": true }));
     let config = json!({
@@ -156,8 +164,9 @@ fn a_plugin_that_cannot_be_loaded_closes_only_its_ingresses() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_validator_that_fails_during_a_call_is_named() -> Result<()> {
-    let path = modules::guest("fault")?;
+    let path = modules::guest("fault");
     let sha256 = hex::encode(Sha256::digest(fs::read(&path)?));
     let plugin = json!({
         "module": { "file": { "path": path } }, "sha256": sha256,
@@ -182,6 +191,7 @@ fn a_validator_that_fails_during_a_call_is_named() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_named_port_needs_its_service() -> Result<()> {
     let (mut named, mut web) = (on_own_host("web", &[]), service("shop", "web"));
     named["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["port"] = json!({ "name": "http" });
@@ -193,6 +203,7 @@ fn a_named_port_needs_its_service() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn an_existing_object_is_not_replaced() -> Result<()> {
     let existing = json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": { "name": "web", "namespace": "shop" }, "spec": {},
@@ -202,6 +213,7 @@ fn an_existing_object_is_not_replaced() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_value_cannot_end_its_comment() -> Result<()> {
     let output = convert(&[on_own_host("web", &[("limit-rps", "x\n---\nkind: Injected\u{1b}[2J")])], &[])?;
     assert_eq!(output.code, 1, "{}", output.err);
@@ -215,6 +227,7 @@ fn a_value_cannot_end_its_comment() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn an_invalid_file_gives_no_output() -> Result<()> {
     let directory = tempfile::tempdir()?;
     fs::write(directory.path().join("open.json"), on_own_host("web", &[]).to_string())?;

@@ -21,6 +21,7 @@ fn request<'a>(report: &'a Value, name: &str) -> &'a str {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn the_values_decide_whether_an_ingress_differs() -> Result<()> {
     let cases: [(&str, Annotations<'_>, &str); 10] = [
         ("round-robin", &[("load-balance", "round_robin")], ""),
@@ -46,6 +47,7 @@ fn the_values_decide_whether_an_ingress_differs() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn host_wide_keys_differ_only_between_namespaces() -> Result<()> {
     let deny = [("server-snippet", "location /admin {\n deny all;\n}")];
     let mut tls = tenant("tls", 0, "tls.example/", &[]);
@@ -91,6 +93,7 @@ fn host_wide_keys_differ_only_between_namespaces() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_path_that_relied_on_the_client_certificates_of_its_host_is_less_protected() -> Result<()> {
     let client = [("auth-tls-secret", "ca")];
     let mut other_class = tenant("other-class", 3, "mtls.example/other", &[]);
@@ -117,6 +120,7 @@ fn a_path_that_relied_on_the_client_certificates_of_its_host_is_less_protected()
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn differences_of_the_controller_are_listed_once() -> Result<()> {
     let data = json!({ "load-balance": "ewma", "block-cidrs": "198.51.100.0/24", "server-snippet": "add_header A b;" });
     let objects = [
@@ -147,6 +151,7 @@ fn differences_of_the_controller_are_listed_once() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_snippet_differs_if_the_installed_version_ignores_it_by_default() -> Result<()> {
     for (version, expected) in [("1.8.4", ""), ("1.11.2", "snippets-disabled")] {
         let mut controller = workload("edge", &["--configmap=edge/settings"]);

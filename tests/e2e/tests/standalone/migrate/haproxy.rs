@@ -45,6 +45,7 @@ fn reasons(report: &Value, name: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn the_printed_values_enforce_a_global_allow_list() -> Result<()> {
     for is_parameter in [false, true] {
         let shop = Shop::open().await?;
@@ -70,6 +71,7 @@ async fn the_printed_values_enforce_a_global_allow_list() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn reports_global_protection_that_the_values_lack() -> Result<()> {
     for (key, text) in [
         ("client-ca", "edge/ca"),
@@ -87,6 +89,7 @@ fn reports_global_protection_that_the_values_lack() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn an_invalid_global_list_stays_in_the_values() -> Result<()> {
     let objects = [haproxytech(json!({ "allow-list": "patterns/office" })), vec![of_class("haproxy", "web", &[])]];
     let report = report(&objects.concat(), &[], 1)?;
@@ -95,6 +98,7 @@ fn an_invalid_global_list_stays_in_the_values() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn reports_an_own_list_that_replaces_the_global_one() -> Result<()> {
     let mut objects = haproxytech(json!({ "allow-list": OFFICE }));
     let mut unprefixed = of_class("haproxy", "unprefixed", &[]);
@@ -113,6 +117,7 @@ fn reports_an_own_list_that_replaces_the_global_one() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_restriction_without_a_prefix_loads_its_library() -> Result<()> {
     let mut web = of_class("unknown", "web", &[]);
     web["metadata"]["annotations"] = json!({ "allow-list": "office", "owner": "shop" });
@@ -124,6 +129,7 @@ fn a_restriction_without_a_prefix_loads_its_library() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn reports_classes_whose_parameters_differ_from_the_values() -> Result<()> {
     let objects = [
         class("public", HAPROXY_INGRESS, None),
@@ -151,6 +157,7 @@ fn reports_classes_whose_parameters_differ_from_the_values() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn reports_parameters_that_were_not_read() -> Result<()> {
     let objects = [class("haproxy", HAPROXY_INGRESS, Some("internal")), of_class("haproxy", "web", &[])];
     let report = report(&objects, &[], 1)?;
@@ -160,6 +167,7 @@ fn reports_parameters_that_were_not_read() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn the_flag_selects_a_config_map_that_nothing_names() -> Result<()> {
     let objects = [
         class("haproxy", HAPROXYTECH, None),
@@ -173,6 +181,7 @@ fn the_flag_selects_a_config_map_that_nothing_names() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn reports_a_path_that_relied_on_the_client_certificates_of_its_host() -> Result<()> {
     let mut objects = [
         ingress("mtls", "a.example", "/", &[("haproxy-ingress.github.io/auth-tls-secret", "ca")]),
@@ -186,6 +195,7 @@ fn reports_a_path_that_relied_on_the_client_certificates_of_its_host() -> Result
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn carries_every_translatable_key_and_reports_the_others() -> Result<()> {
     let data = json!({
         "timeout-client": "10s", "timeout-server": "90000", "maxconn": "5000", "proxy-protocol": "10.0.0.0/8, 192.0.2.1",
@@ -208,6 +218,7 @@ fn carries_every_translatable_key_and_reports_the_others() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn the_controller_selects_the_library_whatever_the_keys() -> Result<()> {
     let objects = [
         class("haproxy", HAPROXYTECH, None),
@@ -221,6 +232,7 @@ fn the_controller_selects_the_library_whatever_the_keys() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn reports_a_key_that_applied_to_the_whole_backend() -> Result<()> {
     let mut other_service = of_class("haproxy", "other-service", &[]);
     other_service["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["name"] = "other".into();

@@ -12,6 +12,7 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use haptic_agent_api::{AgentClient, ApplyResult, WorkerIdentity};
 use haptic_e2e::{Shop, eventually};
+use haptic_test_support::modules;
 
 use super::{
     Run,
@@ -121,7 +122,7 @@ impl FreshHaproxy {
         let child = Command::new(&run.haproxy.path)
             .args(["-db", "-n", "100", "-f", "socket.cfg", "-f", "haproxy.cfg"])
             .current_dir(root)
-            .env("HAPTIC_REQUEST_ENGINE", format!("{}/request-engine.so", std::env::var("HAPTIC_PLUGINS_DIR")?))
+            .env("HAPTIC_REQUEST_ENGINE", modules::request_engine())
             .stdout(Stdio::null())
             .stderr(fs::File::create(root.join("log"))?)
             .spawn()?;

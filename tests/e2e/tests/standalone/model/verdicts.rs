@@ -51,6 +51,7 @@ fn verdict(from: &str, to: &str) -> Result<Value> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_changed_file_takes_effect_unless_its_author_opts_out() -> Result<()> {
     assert_eq!(verdict("first", "edited")?, "reload");
     assert_eq!(verdict("192.0.2.1", "192.0.2.2")?, "runtime");
@@ -59,6 +60,7 @@ fn a_changed_file_takes_effect_unless_its_author_opts_out() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn a_new_backend_reloads_if_it_compresses_or_caches() -> Result<()> {
     for (name, expected) in [("plain", "runtime"), ("own", "reload"), ("inherited", "reload"), ("cached", "reload")] {
         assert_eq!(verdict(&format!("\"{name}-1\""), &format!("\"{name}-1\", \"{name}-2\""))?, expected, "{name}");

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{plugin, project};
 
 #[test]
+#[ignore = "make test-proxy"]
 fn run_validates_the_files_after_a_bad_one() -> Result<()> {
     let project = project()?;
     for name in ["good.http", ".hidden.http"] {
@@ -31,6 +32,7 @@ fn run_validates_the_files_after_a_bad_one() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn test_runs_the_cases_beside_an_unreadable_one() -> Result<()> {
     let project = project()?;
     fs::create_dir(project.path().join("cases/complete-nonsense"))?;
@@ -43,6 +45,7 @@ fn test_runs_the_cases_beside_an_unreadable_one() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn every_command_reports_a_broken_manifest_once() -> Result<()> {
     let directory = tempfile::tempdir()?;
     fs::write(directory.path().join("plugin.yaml"), "name: a\nlanguage: rust\ntypo: 1\n")?;

@@ -11,13 +11,14 @@ const VALID: &str = "HTTP/1.1 503 Busy\r\nContent-Length: 2\r\n\r\nno";
 const WRONG_LENGTH: &str = "HTTP/1.1 503 Busy\r\nContent-Length: 9\r\n\r\nno";
 
 #[test]
+#[ignore = "make test-proxy"]
 fn validates_files_with_a_project_a_component_or_a_built_in_plugin() -> Result<()> {
     let project = project()?;
     fs::write(project.path().join("good.http"), VALID)?;
     fs::write(project.path().join("bad.http"), WRONG_LENGTH)?;
     // A directory that is not a project does not hide the built-in plugin.
     fs::create_dir(project.path().join("error-file"))?;
-    for source in [".", &module()?, "error-file"] {
+    for source in [".", &module(), "error-file"] {
         let valid = plugin(&project, &["run", source, "good.http", "--limits", "timeout=30s"])?;
         ensure!(valid.code == 0 && valid.out == "good.http: valid\n", "{source}: {}{}", valid.out, valid.err);
         let invalid = plugin(&project, &["run", source, "./bad.http", "good.http", "--limits", "timeout=30s"])?;
@@ -28,6 +29,7 @@ fn validates_files_with_a_project_a_component_or_a_built_in_plugin() -> Result<(
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn passes_any_file_as_the_configuration_and_reports_it_by_its_own_name() -> Result<()> {
     let directory = tempfile::tempdir()?;
     fs::write(directory.path().join("mine.cfg"), "defaults\n  stats enable\n")?;
@@ -41,6 +43,7 @@ fn passes_any_file_as_the_configuration_and_reports_it_by_its_own_name() -> Resu
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn calls_a_filter_with_json_or_plain_arguments() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let call = ["run", "pick", "--limits", "timeout=30s", "--filter", "json_pointer", "--value", r#"{"a": [1, "x"]}"#];
@@ -54,6 +57,7 @@ fn calls_a_filter_with_json_or_plain_arguments() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn errors_give_the_next_step() -> Result<()> {
     let project = project()?;
     fs::write(project.path().join("a.http"), VALID)?;

@@ -19,6 +19,7 @@ fn touch(path: &Path, hours: u64) -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn only_a_source_of_the_language_makes_the_module_stale() -> Result<()> {
     let languages: [(&str, &[&str], &[&str]); 4] = [
         ("rust", &["src/lib.rs", "Cargo.toml", "vendor/sdk/src/a.rs"], &["target/out.rs", "tests/a.rs", "src/.a.swp"]),
@@ -50,6 +51,7 @@ fn only_a_source_of_the_language_makes_the_module_stale() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn commands_warn_once_and_keep_their_result() -> Result<()> {
     let project = project()?;
     touch(&project.path().join("src/lib.rs"), 1)?;

@@ -49,7 +49,7 @@ pub(crate) fn names() -> Result<TemplateNames> {
 /// Returns the name and component of each built-in plugin that provides filters.
 pub(crate) fn filter_plugins() -> Result<Vec<(String, Vec<u8>)>> {
     let mut found = Vec::new();
-    for path in list(plugin("network")?.parent().context("the plugin has no directory")?)? {
+    for path in list(plugin("network").parent().context("the plugin has no directory")?)? {
         let Some(name) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".wasm")) else { continue };
         let component = fs::read(&path).with_context(|| format!("read {}", path.display()))?;
         if component.windows(FILTER_INTERFACE.len()).any(|window| window == FILTER_INTERFACE) {

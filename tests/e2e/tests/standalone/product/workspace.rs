@@ -21,6 +21,7 @@ const LOG: &str = "log";
 pub(crate) struct Workspace {
     directory: TempDir,
     children: Vec<Child>,
+    variables: Vec<(&'static str, String)>,
 }
 
 // === impl Workspace ===
@@ -30,7 +31,7 @@ impl Workspace {
         // Keep the path short: a Unix socket path is limited to 97 bytes.
         let directory = tempfile::Builder::new().prefix("h").tempdir_in("/tmp").context("create a directory")?;
         fs::create_dir(directory.path().join(MANIFESTS)).context("create the manifest directory")?;
-        Ok(Self { directory, children: Vec::new() })
+        Ok(Self { directory, children: Vec::new(), variables: Vec::new() })
     }
 
     /// Returns an absolute path in the workspace, as a command-line argument.
@@ -58,11 +59,16 @@ impl Workspace {
         Ok((output.status.code(), String::from_utf8(output.stdout)?))
     }
 
+    /// Sets an environment variable for [`Self::spawn`].
+    pub(crate) fn set_variable(&mut self, name: &'static str, value: String) {
+        self.variables.push((name, value));
+    }
+
     /// Starts haptic in the background.
     pub(crate) fn spawn(&mut self, arguments: &[&str]) -> Result<()> {
         let log = File::options().create(true).append(true).open(self.path(LOG)).context("open the log")?;
         let mut command = Command::new(binary());
-        command.args(arguments).args(["--haproxy", &haproxy()]);
+        command.args(arguments).args(["--haproxy", &haproxy()]).envs(self.variables.clone());
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         self.children.push(command.spawn().with_context(|| format!("start {command:?}"))?);
         Ok(())

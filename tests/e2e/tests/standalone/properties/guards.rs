@@ -42,10 +42,18 @@ const KINDS: [Kind; 3] = [Kind::Ingress, Kind::Ingress, Kind::HttpRoute];
 const REQUEST_INTERVAL: Duration = Duration::from_millis(4);
 const SPELLINGS_PER_ROUND: usize = 60;
 
-on_haproxy!(with_first_edition: first_edition_passes_no_request_on_3_0 = "3.0", first_edition_passes_no_request_on_3_4 = "3.4");
+on_haproxy!(with_first_edition:
+    #[ignore = "make test-proxy, long"]
+    first_edition_passes_no_request_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    first_edition_passes_no_request_on_3_4 = "3.4",
+);
 on_haproxy!(with_current:
+    #[ignore = "make test-proxy, core"]
     no_request_without_credentials_passes_on_3_0 = "3.0",
+    #[ignore = "make test-proxy, long"]
     no_request_without_credentials_passes_on_3_2 = "3.2",
+    #[ignore = "make test-proxy"]
     no_request_without_credentials_passes_on_3_4 = "3.4",
 );
 

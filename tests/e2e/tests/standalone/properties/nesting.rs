@@ -51,11 +51,19 @@ const FORGED: &str = "forged-user";
 const VARYING: [&str; 3] = ["date", "x-request-id", "traceparent"];
 
 on_haproxy!(with_current:
+    #[ignore = "make test-proxy, long"]
     inner_options_change_nothing_on_3_0 = "3.0",
+    #[ignore = "make test-proxy, long"]
     inner_options_change_nothing_on_3_2 = "3.2",
+    #[ignore = "make test-proxy"]
     inner_options_change_nothing_on_3_4 = "3.4",
 );
-on_haproxy!(with_first_edition: first_edition_opens_nothing_on_3_0 = "3.0", first_edition_opens_nothing_on_3_4 = "3.4");
+on_haproxy!(with_first_edition:
+    #[ignore = "make test-proxy, long"]
+    first_edition_opens_nothing_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    first_edition_opens_nothing_on_3_4 = "3.4",
+);
 
 async fn with_current(haproxy: HaproxyBuild) -> Result<()> {
     let Tally { routes, served, .. } = play(&haproxy, Libraries::Current, if is_long_run() { 30 } else { 4 }).await?;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::server::{LIMITS, Server, first_path, general_errors, request};
 
 async fn served() -> Result<Server> {
-    Server::start(&plugin("error-file")?, &["--limits", LIMITS]).await
+    Server::start(&plugin("error-file"), &["--limits", LIMITS]).await
 }
 
 /// Sends raw bytes on a new connection and returns the response and the client.
@@ -32,6 +32,7 @@ async fn is_open(client: &mut Client) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn invalid_json_returns_an_error_and_closes_the_connection() -> Result<()> {
     let served = served().await?;
     let not_utf8 = b"{\"protocol_version\":1,\"files\":[{\"path\":\"a\",\"content\":\"\xff\"}]}";
@@ -46,6 +47,7 @@ async fn invalid_json_returns_an_error_and_closes_the_connection() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn invalid_request_returns_an_error_and_keeps_the_connection_open() -> Result<()> {
     let served = served().await?;
     let file = json!([{ "path": "general/errors/a.http", "content": "" }]);
@@ -80,6 +82,7 @@ async fn invalid_request_returns_an_error_and_keeps_the_connection_open() -> Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn ignores_unknown_fields() -> Result<()> {
     let served = served().await?;
     let file = json!({ "path": "general/errors/a.http", "content": "", "mode": "0600", "kind": null });
@@ -91,6 +94,7 @@ async fn ignores_unknown_fields() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn oversized_frame_returns_an_error_even_if_the_client_keeps_writing() -> Result<()> {
     let served = served().await?;
     let expected = "request frame exceeds maximum size of 8388608 bytes";
@@ -111,6 +115,7 @@ async fn oversized_frame_returns_an_error_even_if_the_client_keeps_writing() -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn limits_requests_to_exactly_8_mib() -> Result<()> {
     let served = served().await?;
     let empty = serde_json::to_vec(&request("general/errors/a.http", "", &[]))?.len();
@@ -127,6 +132,7 @@ async fn limits_requests_to_exactly_8_mib() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn truncated_frame_gets_no_response() -> Result<()> {
     let mut served = served().await?;
     let whole = frame(&serde_json::to_vec(&request("general/errors/a.http", "", &[]))?)?;
@@ -162,6 +168,7 @@ async fn truncated_frame_gets_no_response() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn accepts_a_request_sent_byte_by_byte() -> Result<()> {
     let served = served().await?;
     let mut client = served.client().await?;
@@ -179,6 +186,7 @@ async fn accepts_a_request_sent_byte_by_byte() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn responds_to_pipelined_requests_in_order() -> Result<()> {
     let served = served().await?;
     let mut client = served.client().await?;

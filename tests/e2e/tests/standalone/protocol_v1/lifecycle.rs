@@ -14,9 +14,10 @@ use serde_json::json;
 use super::server::{LIMITS, Server, first_path, general_errors, request, run_to_failure};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn socket_is_private_and_removed_on_shutdown() -> Result<()> {
     for signal in [Signal::TERM, Signal::INT] {
-        let mut served = Server::start(&plugin("error-file")?, &["--limits", LIMITS]).await?;
+        let mut served = Server::start(&plugin("error-file"), &["--limits", LIMITS]).await?;
         let mode = fs::metadata(served.socket())?.permissions().mode();
         ensure!(mode & 0o7777 == 0o600, "{mode:o}");
         // Shutdown does not wait for idle clients or partially sent requests.
@@ -32,9 +33,10 @@ async fn socket_is_private_and_removed_on_shutdown() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn replaces_a_stale_socket_but_not_a_live_one() -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let (module, socket) = (plugin("error-file")?, directory.path().join("v1.sock"));
+    let (module, socket) = (plugin("error-file"), directory.path().join("v1.sock"));
     let mut killed = Server::start_at(&module, &socket, &["--limits", LIMITS]).await?;
     let second = run_to_failure(&module, &socket, &["--limits", LIMITS])?;
     let stderr = String::from_utf8_lossy(&second.stderr);
@@ -59,22 +61,23 @@ async fn replaces_a_stale_socket_but_not_a_live_one() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn startup_errors_give_the_next_step() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let socket = directory.path().join("v1.sock");
     let text = directory.path().join("text.wasm");
     fs::write(&text, "not a component")?;
     for (module, arguments, expected) in [
-        (plugin("network")?, &["--limits", LIMITS][..], "exports only template filters"),
-        (guest("fault")?, &["--limits", LIMITS], "select one with --contract"),
+        (plugin("network"), &["--limits", LIMITS][..], "exports only template filters"),
+        (guest("fault"), &["--limits", LIMITS], "select one with --contract"),
         (
-            plugin("policy")?,
+            plugin("policy"),
             &["--limits", LIMITS, "--contract", "auxiliary-file"],
             "exports no auxiliary-file validator",
         ),
-        (plugin("policy")?, &["--limits", LIMITS, "--config", "{\"forbiden\":[]}"], "unknown field `forbiden`"),
-        (plugin("policy")?, &["--config", "[]"], "not a JSON object"),
-        (plugin("policy")?, &["--limits", "memroy=1Mi"], "unknown field `memroy`"),
+        (plugin("policy"), &["--limits", LIMITS, "--config", "{\"forbiden\":[]}"], "unknown field `forbiden`"),
+        (plugin("policy"), &["--config", "[]"], "not a JSON object"),
+        (plugin("policy"), &["--limits", "memroy=1Mi"], "unknown field `memroy`"),
         (text, &[], "the module is not a valid component"),
         (directory.path().join("absent.wasm"), &[], "absent.wasm: No such file"),
     ] {
@@ -87,10 +90,11 @@ async fn startup_errors_give_the_next_step() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn project_manifest_provides_defaults_for_the_command_line() -> Result<()> {
     let directory = tempfile::tempdir()?;
     fs::create_dir(directory.path().join("dist"))?;
-    fs::copy(guest("fault")?, directory.path().join("dist/own-name.wasm"))?;
+    fs::copy(guest("fault"), directory.path().join("dist/own-name.wasm"))?;
     let manifest = "name: own-name\nlanguage: rust\nconfig: {on_call: error}\nlimits: {timeout: 20s}\n";
     fs::write(directory.path().join("plugin.yaml"), manifest)?;
     let contract = ["--contract", "rendered-output"];
@@ -116,10 +120,11 @@ async fn project_manifest_provides_defaults_for_the_command_line() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn completes_in_flight_request_on_shutdown() -> Result<()> {
     let config = json!({ "on_call": "loop" }).to_string();
     let arguments = ["--contract", "auxiliary-file", "--config", &config, "--limits", "timeout=2s"];
-    let mut served = Server::start(&guest("fault")?, &arguments).await?;
+    let mut served = Server::start(&guest("fault"), &arguments).await?;
     let mut client = served.client().await?;
     client.send(&request("general/a.txt", "", &[])).await?;
     served.wait_for_log("handling a request", 1).await;
@@ -134,10 +139,11 @@ async fn completes_in_flight_request_on_shutdown() -> Result<()> {
 
 /// A client may pipeline several requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn completes_all_pipelined_requests_on_shutdown() -> Result<()> {
     let config = json!({ "on_call": "loop" }).to_string();
     let arguments = ["--contract", "auxiliary-file", "--config", &config, "--limits", "timeout=1s"];
-    let mut served = Server::start(&guest("fault")?, &arguments).await?;
+    let mut served = Server::start(&guest("fault"), &arguments).await?;
     let mut client = served.client().await?;
     let one = frame(&serde_json::to_vec(&request("general/a.txt", "", &[]))?)?;
     client.send_bytes(&one.repeat(3)).await?;
@@ -156,8 +162,9 @@ async fn completes_all_pipelined_requests_on_shutdown() -> Result<()> {
 /// Clients send requests continuously while the server stops. Its request count must equal the number of responses that
 /// they received.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "make test-proxy"]
 async fn shutdown_under_load_loses_no_response() -> Result<()> {
-    let mut served = Server::start(&plugin("error-file")?, &["--limits", LIMITS]).await?;
+    let mut served = Server::start(&plugin("error-file"), &["--limits", LIMITS]).await?;
     let mut tasks = Vec::new();
     for number in 0..16 {
         let mut client = served.client().await?;

@@ -20,6 +20,7 @@ use haptic_model::{
 };
 use haptic_plugin_host::{Limits, LoadErrorReason, LoadedPlugin, PluginHost, PluginSettings, ValidatorRequest};
 use haptic_protocol_v1::{RequestFile, RequestFileKind, Response, VERSION, ValidationRequest};
+use haptic_test_support::repository;
 use serde_json::{Value, json};
 
 use super::server::{LIMITS, Server, cache, first_path, request, run_to_failure};
@@ -43,7 +44,7 @@ struct ServerOptions {
 }
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    repository()
 }
 
 /// Returns the cases of all first-party validators, and the number skipped because protocol v1 cannot carry their
@@ -105,7 +106,7 @@ fn collect(base: &Path, directory: &Path, files: &mut BTreeMap<String, String>) 
 }
 
 fn load(host: &PluginHost, options: &ServerOptions) -> Result<Result<Arc<LoadedPlugin>, LoadErrorReason>> {
-    let bytes = fs::read(plugin(&options.plugin)?)?;
+    let bytes = fs::read(plugin(&options.plugin))?;
     let limits = Limits { timeout: std::time::Duration::from_secs(20), ..Limits::default() };
     let settings =
         PluginSettings { config: serde_json::from_str(&options.config)?, limits, ..PluginSettings::default() };
@@ -149,7 +150,7 @@ impl Case {
 /// Starts a server. If the plugin rejected its config in process, checks that the server fails with the same message
 /// and returns `None`.
 async fn serve(options: &ServerOptions, loaded: &Result<Arc<LoadedPlugin>, LoadErrorReason>) -> Result<Option<Server>> {
-    let (module, now) = (plugin(&options.plugin)?, options.now.to_string());
+    let (module, now) = (plugin(&options.plugin), options.now.to_string());
     let contract = if options.rendered_output { "rendered-output" } else { "auxiliary-file" };
     let arguments = ["--config", &options.config, "--now", &now, "--limits", LIMITS, "--contract", contract];
     match loaded {
@@ -166,6 +167,7 @@ async fn serve(options: &ServerOptions, loaded: &Result<Arc<LoadedPlugin>, LoadE
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn every_case_gets_the_same_report_as_in_process() -> Result<()> {
     let host = PluginHost::new(Some(cache()))?;
     let (groups, skipped) = cases()?;
@@ -202,6 +204,7 @@ async fn every_case_gets_the_same_report_as_in_process() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn python_client_gets_the_same_responses() -> Result<()> {
     let (groups, _) = cases()?;
     let host = PluginHost::new(Some(cache()))?;
@@ -245,6 +248,7 @@ async fn python(socket: &Path, lines: Vec<u8>) -> Result<Vec<Value>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn failure_names_the_plugin_and_limit_and_keeps_the_connection_open() -> Result<()> {
     for (fault, limits, expected) in [
         (
@@ -260,7 +264,7 @@ async fn failure_names_the_plugin_and_limit_and_keeps_the_connection_open() -> R
     ] {
         let config = json!({ "on_call": fault }).to_string();
         let arguments = ["--contract", "auxiliary-file", "--config", &config, "--limits", limits];
-        let mut served = Server::start(&guest("fault")?, &arguments).await?;
+        let mut served = Server::start(&guest("fault"), &arguments).await?;
         let mut client = served.client().await?;
         for _ in 0..2 {
             let response = client.call(&request("general/a.txt", "text", &[])).await?;
@@ -279,11 +283,12 @@ async fn failure_names_the_plugin_and_limit_and_keeps_the_connection_open() -> R
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn oversized_response_becomes_an_error() -> Result<()> {
     let config = json!({ "on_call": "huge-output" }).to_string();
     let limits = "timeout=20s,memory=256Mi,outputBytes=64Mi";
     let arguments = ["--contract", "rendered-output", "--config", &config, "--limits", limits];
-    let mut served = Server::start(&guest("fault")?, &arguments).await?;
+    let mut served = Server::start(&guest("fault"), &arguments).await?;
     let mut client = served.client().await?;
     for _ in 0..2 {
         let response = client.call(&request("haproxy.cfg", "global\n", &[("maps/a.map", "")])).await?;
@@ -300,8 +305,9 @@ async fn oversized_response_becomes_an_error() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "make test-proxy"]
 async fn serves_many_connections_concurrently() -> Result<()> {
-    let mut served = Server::start(&plugin("error-file")?, &["--limits", LIMITS]).await?;
+    let mut served = Server::start(&plugin("error-file"), &["--limits", LIMITS]).await?;
     let (clients, requests) = (32, 20);
     let mut tasks = Vec::new();
     for number in 0..clients {
@@ -327,8 +333,9 @@ async fn serves_many_connections_concurrently() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn closes_idle_connections_for_waiting_clients() -> Result<()> {
-    let served = Server::start(&plugin("error-file")?, &["--limits", LIMITS]).await?;
+    let served = Server::start(&plugin("error-file"), &["--limits", LIMITS]).await?;
     let mut idle = Vec::new();
     for _ in 0..32 {
         let mut client = served.client().await?;

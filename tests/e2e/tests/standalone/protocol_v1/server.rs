@@ -12,6 +12,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use haptic_e2e::{binary, eventually, within};
 use haptic_protocol_v1::{Client, RequestFile, RequestFileKind, Response, VERSION, ValidationRequest};
+use haptic_test_support::scratch_path;
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -32,7 +33,7 @@ pub(crate) struct Server {
 
 /// Returns the compilation cache that tests share.
 pub(crate) fn cache() -> PathBuf {
-    Path::new(env!("CARGO_TARGET_TMPDIR")).join("compiled-plugins")
+    scratch_path("compiled-plugins")
 }
 
 /// Runs `haptic plugin serve` until it exits, for tests that expect startup to fail.

@@ -11,9 +11,10 @@ use tokio::time::{interval, timeout};
 use super::server::{LIMITS, Server, request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn closes_connection_if_request_is_not_complete_in_time() -> Result<()> {
     let arguments = ["--limits", LIMITS, "--transfer-timeout", "300ms"];
-    let mut served = Server::start(&plugin("error-file")?, &arguments).await?;
+    let mut served = Server::start(&plugin("error-file"), &arguments).await?;
     let whole = frame(&serde_json::to_vec(&request("general/errors/a.http", "", &[]))?)?;
     for length in [1, 4, whole.len() - 1] {
         let mut client = served.client().await?;
@@ -51,9 +52,10 @@ async fn delay() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn closes_idle_connection_silently() -> Result<()> {
     let arguments = ["--limits", LIMITS, "--idle-timeout", "1s"];
-    let mut served = Server::start(&plugin("error-file")?, &arguments).await?;
+    let mut served = Server::start(&plugin("error-file"), &arguments).await?;
     let mut silent = served.client().await?;
     ensure!(silent.receive_body().await?.is_none());
     let mut client = served.client().await?;
@@ -64,10 +66,11 @@ async fn closes_idle_connection_silently() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn closes_connection_if_response_is_not_read_in_time() -> Result<()> {
     let config = json!({ "forbidden": [{ "directive": "server", "reason": "r".repeat(500) }] }).to_string();
     let arguments = ["--limits", LIMITS, "--transfer-timeout", "2s", "--config", &config];
-    let mut served = Server::start(&plugin("policy")?, &arguments).await?;
+    let mut served = Server::start(&plugin("policy"), &arguments).await?;
     let text = format!("backend b\n{}", "  server s 192.0.2.1:80\n".repeat(50));
     let config_request = request("haproxy.cfg", &text, &[]);
     // This client sends requests but never reads. Once the socket buffer is full, the server blocks on it.

@@ -1,10 +1,11 @@
 //! Checks the transcript in the protocol v1 guide against a real server.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use haptic_e2e::modules::plugin;
 use haptic_protocol_v1::HEADER_BYTES;
+use haptic_test_support::repository_path;
 use serde_json::Value;
 
 use super::server::{LIMITS, Server};
@@ -16,7 +17,7 @@ struct Message {
 }
 
 fn messages() -> Result<Vec<Message>> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/plugins/protocol-v1.md");
+    let path = repository_path("docs/plugins/protocol-v1.md");
     let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
     let transcript = text.split_once("\n## Example exchange\n").context("heading not found")?.1;
     let transcript = transcript.split("\n## ").next().context("section not found")?;
@@ -40,6 +41,7 @@ fn messages() -> Result<Vec<Message>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn guide_transcript_matches_the_server() -> Result<()> {
     let messages = messages()?;
     ensure!(messages.len() == 2, "{} messages", messages.len());
@@ -48,7 +50,7 @@ async fn guide_transcript_matches_the_server() -> Result<()> {
         ensure!(header == u32::try_from(body.len())?.to_be_bytes());
         ensure!(serde_json::from_slice::<Value>(body)? == *value, "{value:#}");
     }
-    let served = Server::start(&plugin("error-file")?, &["--limits", LIMITS]).await?;
+    let served = Server::start(&plugin("error-file"), &["--limits", LIMITS]).await?;
     let mut client = served.client().await?;
     for pair in messages.chunks(2) {
         let [request, response] = pair else { anyhow::bail!("each request needs a response") };

@@ -27,6 +27,7 @@ fn is_tested_with_requests(key: &str) -> bool {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn table_marks_exactly_the_annotations_that_the_library_reads() -> Result<()> {
     let (keys, source) = (basic_keys()?, read(&root().join("plugins/routing/routes/src/annotations/basic.rs"))?);
     let constant = |start| between(&source, start, "];\n").next().context("basic.rs lacks a list of annotations");
@@ -37,6 +38,7 @@ fn table_marks_exactly_the_annotations_that_the_library_reads() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn table_lists_exactly_the_balancing_algorithms() -> Result<()> {
     let (keys, source) = (basic_keys()?, read(&root().join("plugins/routing/routes/src/annotations/basic.rs"))?);
     let (_, entry) = keys.iter().find(|(key, _)| key == "load-balance").context("no load-balance key")?;
@@ -49,6 +51,7 @@ fn table_lists_exactly_the_balancing_algorithms() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn documented_values_change_the_output_unless_they_are_the_default() -> Result<()> {
     let plain = libraries::render(&root(), json!({}), &[])?;
     for (key, entry) in basic_keys()?.into_iter().filter(|(key, _)| !is_tested_with_requests(key)) {

@@ -62,6 +62,7 @@ const VARIABLES: [[&str; 3]; 18] = [
 ];
 
 #[test]
+#[ignore = "make test"]
 fn page_matches_the_help() -> Result<()> {
     let commands = commands()?;
     let (top, commands) = commands.split_first().context("there is no help")?;
@@ -80,6 +81,7 @@ fn page_matches_the_help() -> Result<()> {
 
 /// The help does not list every variable, so this test searches the sources of the binary.
 #[test]
+#[ignore = "make test"]
 fn page_lists_exactly_the_variables_that_the_binary_reads() -> Result<()> {
     // The TLS library reads this one.
     let mut names = BTreeSet::from(["SSL_CERT_FILE".to_owned()]);

@@ -32,6 +32,7 @@ const LIMITS: [(&str, &str, &str); 8] = [
 const NAMED_TYPES: [(&str, &str); 2] = [("duration", "[smhdw]"), ("quantity", "[kmgtpe]")];
 
 #[test]
+#[ignore = "make test"]
 fn page_matches_the_schemas() -> Result<()> {
     let (mut overview, mut sections) = (Vec::new(), String::new());
     for crd in crds()? {

@@ -34,6 +34,7 @@ struct Explanation {
 }
 
 #[test]
+#[ignore = "make test"]
 fn page_explains_exactly_the_codes_in_the_sources() -> Result<()> {
     let sections: Vec<Section> =
         serde_norway::from_str(include_str!("../../../../../docs/reference/src/findings.yaml"))

@@ -47,6 +47,7 @@ const METHODS: [(&str, &str); 3] = [
 ];
 
 #[test]
+#[ignore = "make test-proxy"]
 fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
     let notes: Notes = serde_norway::from_str(include_str!("../../../../../docs/reference/src/functions.yaml"))
         .context("parse functions.yaml")?;

@@ -30,6 +30,7 @@ struct MetricRow {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test"]
 async fn page_matches_the_exported_metrics() -> Result<()> {
     let sections: Vec<Section> = serde_norway::from_str(include_str!("../../../../../docs/reference/src/metrics.yaml"))
         .context("parse metrics.yaml")?;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use haptic_agent_api::{ApplyManifest, ApplyMode, ApplyResult, ManifestFile};
 use haptic_e2e::{
     CONFIG, CommandOutput, Haptic, RunOptions, Scrape, Shop, binary, builds, eventually, get, ingress, is_alive,
-    is_long_run, request_plugin::RequestPlugin, within,
+    request_plugin::RequestPlugin, within,
 };
 use haptic_model::{Digest, FileKind, FilePath, Mode, ModuleCode, PlanId, RequestModules};
 use haptic_stages::{
@@ -46,6 +46,7 @@ struct CheckedPod {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     let mut checked = CheckedPod::start().await?;
     checked.apply(ApplyMode::Reload, "").await?;
@@ -99,9 +100,6 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     eventually("the host to exit with its agent", async || (!is_alive(host)).then_some(())).await;
     checked.pod.restart(&[]).await?;
     checked.wait_for("a", 202).await;
-    if !is_long_run() {
-        return Ok(());
-    }
 
     let hung = checked.host().context("no host runs")?;
     signal(hung, Signal::STOP)?;
@@ -115,6 +113,7 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn host_keeps_an_installed_module_and_tries_a_rejected_one_again() -> Result<()> {
     let (mut checked, broken) = (CheckedPod::start().await?, Digest::of(b"broken"));
     Arc::make_mut(&mut checked.modules).insert(broken, ModuleCode::uncompiled("broken"));
@@ -136,6 +135,7 @@ async fn host_keeps_an_installed_module_and_tries_a_rejected_one_again() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn status_shows_the_decisions_of_checks_and_those_that_are_not_deployed() -> Result<()> {
     let (shop, plugin) = (Shop::open().await?, RequestPlugin::new("gate")?);
     plugin.install(&shop)?;
@@ -191,6 +191,7 @@ async fn status_shows_the_decisions_of_checks_and_those_that_are_not_deployed() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn request_assertions_run_checks_without_a_network() -> Result<()> {
     let (shop, plugin) = (Shop::open().await?, RequestPlugin::new("gate")?);
     plugin.install(&shop)?;

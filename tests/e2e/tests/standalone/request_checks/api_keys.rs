@@ -5,6 +5,7 @@ use haptic_e2e::{Haptic, Shop, builds, ingress};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn a_key_changes_without_a_reload_and_reaches_no_file() -> Result<()> {
     let shop = Shop::open().await?;
     shop.add_libraries(&["annotations"])?;

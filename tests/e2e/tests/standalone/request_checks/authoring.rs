@@ -11,6 +11,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{CommandOutput, Echo, Guide, Network, binary, builds, stop_processes_of};
+use haptic_test_support::{scratch_path, tools};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -48,6 +49,7 @@ struct Author {
 
 /// The build is slow, so one test covers both versions of HAProxy.
 #[test]
+#[ignore = "make test-tools"]
 fn rust_handler_runs_on_an_ingress_and_an_http_route() -> Result<()> {
     let author = Author::new()?;
     author.follow("", &["Write the handler", "Build and try it", "Test it"], "3.4")?;
@@ -56,6 +58,7 @@ fn rust_handler_runs_on_an_ingress_and_an_http_route() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-tools, long"]
 fn templates_pass_unmodified() -> Result<()> {
     let languages: [(&str, &[&str]); 3] = [
         ("rust", &["cargo", "test"]),
@@ -75,11 +78,13 @@ fn templates_pass_unmodified() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools, long"]
 async fn python_handler_runs_on_an_ingress_and_an_http_route() -> Result<()> {
     interpreted_handler("The handler in Python", "src/plugin.py", PYTHON_FETCH).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools, long"]
 async fn javascript_handler_runs_on_an_ingress_and_an_http_route() -> Result<()> {
     interpreted_handler("The handler in JavaScript", "src/plugin.js", JAVASCRIPT_FETCH).await
 }
@@ -106,8 +111,7 @@ async fn interpreted_handler(heading: &str, source: &str, fetch: &str) -> Result
 
 impl Author {
     fn new() -> Result<Self> {
-        let home = PathBuf::from(env::var_os("HOME").context("HOME is not set")?);
-        let cache = env::var_os("HAPTIC_CACHE").map_or_else(|| home.join(".cache/haptic"), PathBuf::from);
+        let cache = tools::cache();
         // Keep the path short: a Unix socket path is limited to 97 characters.
         let directory = tempfile::Builder::new().prefix("a").rand_bytes(6).tempdir_in("/tmp")?;
         Ok(Self { directory, cache, network: Network::claim()? })
@@ -134,7 +138,7 @@ impl Author {
     }
 
     fn configure<'c>(&self, command: &'c mut Command) -> &'c mut Command {
-        command.env("HAPTIC_CACHE", &self.cache).env("XDG_CACHE_HOME", self.cache.join("authors"));
+        command.env("HAPTIC_CACHE", &self.cache).env("XDG_CACHE_HOME", scratch_path("authors"));
         command.env("CARGO_TARGET_DIR", self.cache.join("authors/target"))
     }
 
@@ -144,7 +148,7 @@ impl Author {
         let relocate = format!("```sh\nsed -i s/127.0.0.1/{address}/ config.yaml example.yaml\n```\n");
         let text = sections(&["Load it"])? + &relocate + &sections(&["Send requests"])?.replace("127.0.0.1", &address);
         // Use the compiled plugins that all tests share, as a `Shop` does.
-        let plugin_cache = binary().with_file_name("e2e-plugin-cache");
+        let plugin_cache = scratch_path("plugin-cache");
         for directory in [&plugin_cache, &self.at("state")] {
             DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
         }

@@ -50,7 +50,12 @@ struct Site {
     haptic: Haptic,
 }
 
-on_haproxy!(changes_whole: a_policy_changes_whole_on_3_4 = "3.4", a_policy_changes_whole_on_3_0 = "3.0");
+on_haproxy!(changes_whole:
+    #[ignore = "make test-proxy"]
+    a_policy_changes_whole_on_3_4 = "3.4",
+    #[ignore = "make test-proxy, long"]
+    a_policy_changes_whole_on_3_0 = "3.0",
+);
 
 async fn changes_whole(haproxy: HaproxyBuild) -> Result<()> {
     let staff = Policy { secret: "keys", users: &[STAFF], options: &[] };
@@ -81,7 +86,9 @@ async fn changes_whole(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(waiting:
+    #[ignore = "make test-proxy"]
     a_waiting_request_gets_no_later_credentials_on_3_4 = "3.4",
+    #[ignore = "make test-proxy, long"]
     a_waiting_request_gets_no_later_credentials_on_3_0 = "3.0",
 );
 
@@ -109,7 +116,12 @@ async fn waiting(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(rotation: a_rotation_fails_no_request_on_3_4 = "3.4", a_rotation_fails_no_request_on_3_0 = "3.0");
+on_haproxy!(rotation:
+    #[ignore = "make test-proxy"]
+    a_rotation_fails_no_request_on_3_4 = "3.4",
+    #[ignore = "make test-proxy, long"]
+    a_rotation_fails_no_request_on_3_0 = "3.0",
+);
 
 async fn rotation(haproxy: HaproxyBuild) -> Result<()> {
     let policy = Policy { secret: "keys", users: &[STAFF], options: &[] };
@@ -140,7 +152,9 @@ async fn rotation(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(first_and_last:
+    #[ignore = "make test-proxy"]
     the_first_and_the_last_check_need_no_reload_on_3_4 = "3.4",
+    #[ignore = "make test-proxy, long"]
     the_first_and_the_last_check_need_no_reload_on_3_0 = "3.0",
 );
 
@@ -164,7 +178,12 @@ async fn first_and_last(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(crash: a_crash_reopens_no_route_on_3_4 = "3.4", a_crash_reopens_no_route_on_3_0 = "3.0");
+on_haproxy!(crash:
+    #[ignore = "make test-proxy"]
+    a_crash_reopens_no_route_on_3_4 = "3.4",
+    #[ignore = "make test-proxy, long"]
+    a_crash_reopens_no_route_on_3_0 = "3.0",
+);
 
 async fn crash(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;

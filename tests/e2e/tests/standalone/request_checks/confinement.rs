@@ -5,7 +5,9 @@ use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, Shop, eventually, ingress, on_hap
 use serde_json::{Value, json};
 
 on_haproxy!(confined:
+    #[ignore = "make test-proxy"]
     checks_of_a_confined_worker_are_reported_on_3_4 = "3.4",
+    #[ignore = "make test-proxy, long"]
     checks_of_a_confined_worker_are_reported_on_3_0 = "3.0",
 );
 

@@ -15,7 +15,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 on_haproxy!(faults_close_only_their_routes:
+    #[ignore = "make test-proxy, long"]
     faults_close_only_their_routes_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     faults_close_only_their_routes_on_3_4 = "3.4",
 );
 
@@ -87,6 +89,7 @@ async fn faults_close_only_their_routes(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn memory_is_flat() -> Result<()> {
     const CONNECTIONS: usize = 8;
     let requests = if is_long_run() { 100_000 } else { 2_000 };

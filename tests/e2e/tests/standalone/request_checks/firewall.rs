@@ -13,7 +13,9 @@ const GATEWAY_PORT: u16 = 9200;
 const AGENT_PORT: u16 = 9300;
 
 on_haproxy!(inspects_requests:
+    #[ignore = "make test-proxy"]
     firewall_inspects_selected_routes_and_fails_closed_on_3_4 = "3.4",
+    #[ignore = "make test-proxy, long"]
     firewall_inspects_selected_routes_and_fails_closed_on_3_0 = "3.0",
 );
 

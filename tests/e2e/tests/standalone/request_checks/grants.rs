@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 const MARKER: &str = "hunter";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn plugins_get_only_their_grants_and_an_error_closes_only_its_routes() -> Result<()> {
     let (shop, haproxy) = (Shop::open().await?, builds(&["3.4"]).remove(0));
     // This validator would reject the files of checks if it got them.

@@ -39,7 +39,12 @@ struct Rotation {
     is_done: bool,
 }
 
-on_haproxy!(only_valid_tokens_pass: only_valid_tokens_pass_on_3_4 = "3.4", only_valid_tokens_pass_on_3_0 = "3.0");
+on_haproxy!(only_valid_tokens_pass:
+    #[ignore = "make test-proxy"]
+    only_valid_tokens_pass_on_3_4 = "3.4",
+    #[ignore = "make test-proxy, long"]
+    only_valid_tokens_pass_on_3_0 = "3.0",
+);
 
 async fn only_valid_tokens_pass(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;

@@ -2,10 +2,11 @@
 
 mod keycloak;
 
-use std::{env, net::SocketAddr, path::PathBuf, process::Stdio, sync::Arc};
+use std::{net::SocketAddr, process::Stdio, sync::Arc};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{Browser, Haptic, Scripts, Shop, builds, eventually, ingress, is_alive, service};
+use haptic_test_support::tools;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::{
@@ -26,6 +27,7 @@ struct Provider {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn a_session_survives_other_pods_restarts_and_refreshes_until_its_logout() -> Result<()> {
     let (first, second) = (Shop::open().await?, Shop::open().await?);
     // Chromium resolves `*.localhost` to this address.
@@ -179,8 +181,7 @@ async fn balance(listener: TcpListener, selected: watch::Receiver<SocketAddr>) -
 impl Provider {
     /// Starts a provider with short access tokens, which revokes a session if a refresh token is used twice.
     async fn start(origin: &str) -> Result<Self> {
-        let home = || PathBuf::from(env::var_os("HOME").unwrap_or_default()).join(".cache/haptic");
-        let script = env::var_os("HAPTIC_CACHE").map_or_else(home, PathBuf::from).join("oidc-provider/provider.mjs");
+        let script = tools::cache().join("oidc-provider/provider.mjs");
         ensure!(script.exists(), "{} is missing: run `make oidc-provider`", script.display());
         let configuration = json!({
             "clients": [{

@@ -18,6 +18,7 @@ const OWN_ROUTES: &str = r#"{% from "route-declarations" import declare_route %}
 {% endfor %}"#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn checks_of_every_level_apply_in_order() -> Result<()> {
     let shop = open().await?;
     let guard = json!({ "name": "guest", "settings": { "when": "/denied", "respond": { "status": 451 } } });
@@ -86,7 +87,9 @@ async fn checks_of_every_level_apply_in_order() -> Result<()> {
 }
 
 on_haproxy!(keeps_outer_edits:
+    #[ignore = "make test-proxy, long"]
     edits_of_an_outer_check_precede_and_outlast_the_route_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     edits_of_an_outer_check_precede_and_outlast_the_route_on_3_4 = "3.4",
 );
 
@@ -118,6 +121,7 @@ async fn keeps_outer_edits(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
     let shop = open().await?;
     // The request host fetches keys at once, and this provider never responds.
@@ -206,6 +210,7 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn a_login_is_reported_while_a_route_without_it_takes_its_redirect_path() -> Result<()> {
     let (shop, listener) = (open().await?, TcpListener::bind("127.0.0.1:0")?);
     let provider = &*format!("https://{}", listener.local_addr()?);

@@ -19,6 +19,7 @@ use super::jwt::{ISSUER, key_set, token};
 const HOST: &str = "id.localhost";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn a_self_signed_provider_is_trusted_only_by_the_policies_that_name_it() -> Result<()> {
     let shop = Shop::open().await?;
     let (provider, ca) = serve_keys(2100).await?;

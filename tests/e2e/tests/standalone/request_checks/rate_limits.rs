@@ -31,6 +31,7 @@ struct Pod {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn three_pods_share_a_limit_and_keep_their_own_while_the_store_is_down() -> Result<()> {
     let shops = [Shop::open().await?, Shop::open().await?, Shop::open().await?];
     let store = Store::new(shops[0].address(41))?;

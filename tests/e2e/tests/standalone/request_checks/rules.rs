@@ -5,7 +5,9 @@ use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, Shop, ingress, on_haproxy, reques
 use serde_json::{Value, json};
 
 on_haproxy!(applies_decisions:
+    #[ignore = "make test-proxy"]
     decisions_reach_backends_clients_and_logs_on_3_4 = "3.4",
+    #[ignore = "make test-proxy, long"]
     decisions_reach_backends_clients_and_logs_on_3_0 = "3.0",
 );
 

@@ -87,11 +87,14 @@ async fn large_objects_stay_protected(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(large_objects_stay_protected:
+    #[ignore = "make test-proxy, long, alone"]
     large_objects_stay_protected_on_3_0 = "3.0",
+    #[ignore = "make test-proxy, alone"]
     large_objects_stay_protected_on_3_4 = "3.4",
 );
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn ingress_that_runs_out_of_fuel_is_closed() -> Result<()> {
     let shop = open("annotations").await?;
     let exhaust = "{% if \"exhaust\" in annotations %}{% for _ in range(9999) %}{{ (\"x\" * 1000000) | length }}{% endfor %}{% endif %}";
@@ -155,11 +158,14 @@ async fn sessions_of_a_removed_ca_do_not_resume(haproxy: HaproxyBuild) -> Result
 }
 
 on_haproxy!(sessions_of_a_removed_ca_do_not_resume:
+    #[ignore = "make test-proxy, long"]
     sessions_of_a_removed_ca_do_not_resume_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     sessions_of_a_removed_ca_do_not_resume_on_3_4 = "3.4",
 );
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn hanging_mirror_does_not_stop_those_of_other_namespaces() -> Result<()> {
     let shop = open("annotations").await?;
     shop.configure(&json!({ "threads": 1 }))?;
@@ -184,6 +190,7 @@ async fn hanging_mirror_does_not_stop_those_of_other_namespaces() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn endpoint_slice_without_the_services_port_is_reported() -> Result<()> {
     let shop = Shop::open().await?;
     let objects = service("odd", SocketAddr::new(shop.address(31).parse()?, 9003), None);

@@ -64,7 +64,9 @@ async fn bad_secrets(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(bad_secrets:
+    #[ignore = "make test-proxy, long"]
     two_hundred_bad_secrets_affect_only_their_certificates_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     two_hundred_bad_secrets_affect_only_their_certificates_on_3_4 = "3.4",
 );
 
@@ -80,7 +82,9 @@ async fn empty_default(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(empty_default:
+    #[ignore = "make test-proxy, long"]
     starts_with_an_empty_default_certificate_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     starts_with_an_empty_default_certificate_on_3_4 = "3.4",
 );
 
@@ -121,4 +125,7 @@ async fn expired_certificates(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(expired_certificates: certificate_rejected_by_a_validator_blocks_nothing_else = "3.4");
+on_haproxy!(expired_certificates:
+    #[ignore = "make test-proxy"]
+    certificate_rejected_by_a_validator_blocks_nothing_else = "3.4",
+);

@@ -73,7 +73,12 @@ async fn default_format(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(default_format: logs_each_request_as_json_on_3_0 = "3.0", logs_each_request_as_json_on_3_4 = "3.4");
+on_haproxy!(default_format:
+    #[ignore = "make test-proxy, long"]
+    logs_each_request_as_json_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    logs_each_request_as_json_on_3_4 = "3.4",
+);
 
 async fn other_formats(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -113,7 +118,12 @@ async fn other_formats(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(other_formats: log_format_is_configurable_on_3_0 = "3.0", log_format_is_configurable_on_3_4 = "3.4");
+on_haproxy!(other_formats:
+    #[ignore = "make test-proxy, long"]
+    log_format_is_configurable_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    log_format_is_configurable_on_3_4 = "3.4",
+);
 
 async fn own_logging(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -129,4 +139,7 @@ async fn own_logging(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(own_logging: logging_snippets_keep_their_format = "3.4");
+on_haproxy!(own_logging:
+    #[ignore = "make test-proxy"]
+    logging_snippets_keep_their_format = "3.4",
+);

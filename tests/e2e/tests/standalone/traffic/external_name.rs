@@ -98,7 +98,12 @@ async fn resolved_names(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(resolved_names: names_resolve_across_reloads_on_3_0 = "3.0", names_resolve_across_reloads_on_3_4 = "3.4");
+on_haproxy!(resolved_names:
+    #[ignore = "make test-proxy, long"]
+    names_resolve_across_reloads_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    names_resolve_across_reloads_on_3_4 = "3.4",
+);
 
 async fn default_settings(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -116,7 +121,12 @@ async fn default_settings(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(default_settings: needs_no_setting_on_3_0 = "3.0", needs_no_setting_on_3_4 = "3.4");
+on_haproxy!(default_settings:
+    #[ignore = "make test-proxy, long"]
+    needs_no_setting_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    needs_no_setting_on_3_4 = "3.4",
+);
 
 async fn without_resolv_conf(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -129,4 +139,9 @@ async fn without_resolv_conf(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(without_resolv_conf: starts_without_resolv_conf_on_3_0 = "3.0", starts_without_resolv_conf_on_3_4 = "3.4");
+on_haproxy!(without_resolv_conf:
+    #[ignore = "make test-proxy, long"]
+    starts_without_resolv_conf_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    starts_without_resolv_conf_on_3_4 = "3.4",
+);

@@ -47,7 +47,9 @@ async fn sizes_and_retries(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(sizes_and_retries:
+    #[ignore = "make test-proxy, long"]
     large_headers_pass_and_safe_requests_are_retried_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     large_headers_pass_and_safe_requests_are_retried_on_3_4 = "3.4",
 );
 
@@ -84,4 +86,9 @@ async fn idle_connections(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(idle_connections: idle_connections_stay_open_on_3_0 = "3.0", idle_connections_stay_open_on_3_4 = "3.4");
+on_haproxy!(idle_connections:
+    #[ignore = "make test-proxy, long"]
+    idle_connections_stay_open_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    idle_connections_stay_open_on_3_4 = "3.4",
+);

@@ -27,7 +27,12 @@ async fn both_families(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(both_families: listens_on_ipv4_and_ipv6_on_3_0 = "3.0", listens_on_ipv4_and_ipv6_on_3_4 = "3.4");
+on_haproxy!(both_families:
+    #[ignore = "make test-proxy, long"]
+    listens_on_ipv4_and_ipv6_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    listens_on_ipv4_and_ipv6_on_3_4 = "3.4",
+);
 
 async fn socket_types(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -53,4 +58,9 @@ async fn socket_types(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(socket_types: binds_ranges_and_local_sockets_on_3_0 = "3.0", binds_ranges_and_local_sockets_on_3_4 = "3.4");
+on_haproxy!(socket_types:
+    #[ignore = "make test-proxy, long"]
+    binds_ranges_and_local_sockets_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    binds_ranges_and_local_sockets_on_3_4 = "3.4",
+);

@@ -121,7 +121,9 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(plain_route:
+    #[ignore = "make test-proxy, long"]
     passes_few_rules_and_no_lua_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     passes_few_rules_and_no_lua_on_3_4 = "3.4",
 );
 

@@ -53,7 +53,12 @@ async fn policies_do_little_work(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(policies_do_little_work: policies_do_little_work_on_3_0 = "3.0", policies_do_little_work_on_3_4 = "3.4");
+on_haproxy!(policies_do_little_work:
+    #[ignore = "make test-proxy, long"]
+    policies_do_little_work_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    policies_do_little_work_on_3_4 = "3.4",
+);
 
 async fn open() -> Result<Shop> {
     let shop = Shop::open().await?;

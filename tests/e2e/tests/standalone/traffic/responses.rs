@@ -54,7 +54,12 @@ async fn redirects(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(redirects: redirect_and_hsts_are_opt_in_on_3_0 = "3.0", redirect_and_hsts_are_opt_in_on_3_4 = "3.4");
+on_haproxy!(redirects:
+    #[ignore = "make test-proxy, long"]
+    redirect_and_hsts_are_opt_in_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    redirect_and_hsts_are_opt_in_on_3_4 = "3.4",
+);
 
 async fn bodies(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -102,4 +107,9 @@ async fn bodies(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(bodies: compresses_and_serves_error_pages_on_3_0 = "3.0", compresses_and_serves_error_pages_on_3_4 = "3.4");
+on_haproxy!(bodies:
+    #[ignore = "make test-proxy, long"]
+    compresses_and_serves_error_pages_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    compresses_and_serves_error_pages_on_3_4 = "3.4",
+);

@@ -43,7 +43,10 @@ async fn wrong_values(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(wrong_values: wrong_values_are_rejected_with_their_paths = "3.4");
+on_haproxy!(wrong_values:
+    #[ignore = "make test-proxy"]
+    wrong_values_are_rejected_with_their_paths = "3.4",
+);
 
 async fn without_quic(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
@@ -56,4 +59,9 @@ async fn without_quic(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(without_quic: http3_without_quic_is_rejected_on_3_0 = "3.0", http3_without_quic_is_rejected_on_3_4 = "3.4");
+on_haproxy!(without_quic:
+    #[ignore = "make test-proxy, long"]
+    http3_without_quic_is_rejected_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    http3_without_quic_is_rejected_on_3_4 = "3.4",
+);

@@ -66,4 +66,9 @@ async fn tcp_services(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(tcp_services: proxies_tcp_services_on_3_0 = "3.0", proxies_tcp_services_on_3_4 = "3.4");
+on_haproxy!(tcp_services:
+    #[ignore = "make test-proxy, long"]
+    proxies_tcp_services_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    proxies_tcp_services_on_3_4 = "3.4",
+);

@@ -62,7 +62,12 @@ async fn fallback(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(fallback: serves_a_fallback_certificate_on_3_0 = "3.0", serves_a_fallback_certificate_on_3_4 = "3.4");
+on_haproxy!(fallback:
+    #[ignore = "make test-proxy, long"]
+    serves_a_fallback_certificate_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    serves_a_fallback_certificate_on_3_4 = "3.4",
+);
 
 async fn algorithms(haproxy: HaproxyBuild) -> Result<()> {
     const RSA: &str = "ECDHE-RSA-AES128-GCM-SHA256";
@@ -100,6 +105,8 @@ async fn algorithms(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(algorithms:
+    #[ignore = "make test-proxy, long"]
     serves_rsa_and_ecdsa_with_the_configured_ciphers_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     serves_rsa_and_ecdsa_with_the_configured_ciphers_on_3_4 = "3.4",
 );

@@ -12,6 +12,7 @@ const NATIVE_TEST: [&str; 3] =
     ["sh", "-ec", r#"test -z "$(gofmt -l .)"; GOOS=wasip1 GOARCH=wasm go vet; go test ./..."#];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn go_plugins_work() -> Result<()> {
     runtime_works_in_the_sandbox()?;
     if is_long_run() {
@@ -51,6 +52,7 @@ fn runtime_works_in_the_sandbox() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn go_request_handler_uses_the_whole_contract() -> Result<()> {
     let author = Author::new()?;
     author.run_ok(&["new", "handler", "--language", "go", "--contract", "request", "."])?;

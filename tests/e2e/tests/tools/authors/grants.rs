@@ -10,6 +10,7 @@ use super::Author;
 const GRANTS: &str = "grants: {responses: true, state: true, target: true, counters: 1, logFields: [note]}";
 
 #[test]
+#[ignore = "make test-tools"]
 fn python_handler_uses_every_grant() -> Result<()> {
     uses_every_grant(
         "python",
@@ -20,11 +21,13 @@ fn python_handler_uses_every_grant() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn javascript_handler_uses_every_grant() -> Result<()> {
     uses_every_grant("javascript", "src/plugin.js", include_str!("grants/plugin.js"), "node --test")
 }
 
 #[test]
+#[ignore = "make test-tools"]
 fn go_handler_uses_every_grant() -> Result<()> {
     uses_every_grant(
         "go",

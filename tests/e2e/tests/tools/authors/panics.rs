@@ -7,6 +7,7 @@ use anyhow::{Context, Result, ensure};
 use super::Author;
 
 #[test]
+#[ignore = "make test-tools"]
 fn rust_panic_is_reported_with_its_location_with_and_without_wasi() -> Result<()> {
     let author = Author::new()?;
     author.run_ok(&["new", "panics", "--language", "rust", "."])?;

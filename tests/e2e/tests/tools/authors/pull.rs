@@ -8,6 +8,7 @@ use haptic_e2e::{Cosign, Network, PASSWORD, RegistryAccess, RegistryStorage, Sig
 use super::{Author, PORT, sha256};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn pull_writes_only_a_verified_module() -> Result<()> {
     let network = Network::claim()?;
     let storage = RegistryStorage::new((network.address(1), PORT).into(), RegistryAccess::Open)?;
@@ -48,6 +49,7 @@ async fn pull_writes_only_a_verified_module() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn push_and_pull_use_docker_credential_helpers() -> Result<()> {
     let network = Network::claim()?;
     let address = std::net::SocketAddr::from((network.address(1), PORT));

@@ -58,6 +58,7 @@ return wrong;
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn has_sufficient_contrast_and_accessible_names() -> Result<()> {
     let fixture = Fixture::open(Scripts::On).await?;
     let annotations = [("haptic.rs/backend-protocol", "dice")];
@@ -89,6 +90,7 @@ async fn has_sufficient_contrast_and_accessible_names() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn fits_a_phone_screen_without_horizontal_scrolling() -> Result<()> {
     let fixture = Fixture::open(Scripts::On).await?;
     fixture.browser.resize(360, 740).await?;

@@ -9,6 +9,7 @@ pub(super) const MARKUP: &str =
     r#"<img src=x onerror="document.title='owned'"><script>document.title='owned'</script>"#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn escapes_markup_in_objects_and_searches() -> Result<()> {
     let fixture = Fixture::open(Scripts::On).await?;
     let browser = &fixture.browser;
@@ -39,6 +40,7 @@ pub(super) async fn check_no_injection(fixture: &Fixture) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn page_and_debug_endpoints_do_not_leak_secrets() -> Result<()> {
     let shop = Shop::open().await?;
     let people = "  templateSnippets:\n    sections/10-people:\n      template: |\n        userlist people\n          \

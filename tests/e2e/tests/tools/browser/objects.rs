@@ -8,6 +8,7 @@ use super::Fixture;
 const BAD: &str = "#objects article.error";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn shows_a_rejected_object_with_its_location_until_it_is_fixed() -> Result<()> {
     let fixture = Fixture::open(Scripts::On).await?;
     let browser = &fixture.browser;
@@ -60,6 +61,7 @@ async fn shows_a_rejected_object_with_its_location_until_it_is_fixed() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn shows_a_rejected_configuration_while_the_last_good_one_is_active() -> Result<()> {
     let fixture = Fixture::open(Scripts::Off).await?;
     fixture.shop.edit(

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::Fixture;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn shows_the_status_without_javascript() -> Result<()> {
     let fixture = Fixture::open(Scripts::Off).await?;
     ensure!(fixture.browser.count("#live").await? == 0, "live refresh must not be offered without JavaScript");
@@ -14,6 +15,7 @@ async fn shows_the_status_without_javascript() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn javascript_adds_live_refresh_and_relative_times() -> Result<()> {
     let fixture = Fixture::open(Scripts::On).await?;
     ensure!(fixture.browser.count("#live").await? == 1, "live refresh must be offered");

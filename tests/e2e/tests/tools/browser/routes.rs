@@ -47,6 +47,7 @@ return [...document.querySelectorAll("html, .scroll, .route th, .route td")]
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn lists_every_kind_of_route_with_its_health_and_traffic() -> Result<()> {
     let fixture = Fixture::with_shop(shop().await?, Scripts::On).await?;
     let first = fixture.browser.execute("return document.querySelector('main section').id").await?;

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::Fixture;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn finds_a_line_by_number_and_by_text() -> Result<()> {
     let fixture = Fixture::open(Scripts::Off).await?;
     let config = fixture.haptic.config()?;
@@ -37,6 +38,7 @@ async fn finds_a_line_by_number_and_by_text() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
 async fn page_and_explain_predict_the_route_of_a_request() -> Result<()> {
     let fixture = Fixture::open(Scripts::On).await?;
     let manifest = format!(

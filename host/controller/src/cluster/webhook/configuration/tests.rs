@@ -1,8 +1,9 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{env, fs, path::Path};
+use std::{env, fs};
 
 use haptic_pipeline::testing::raw;
+use haptic_test_support::repository_path;
 use serde_json::{Value, json};
 
 use super::*;
@@ -27,7 +28,7 @@ fn configuration(watched: &Value, names: WebhookNames) -> WebhookConfiguration {
 }
 
 fn compare(file: &str, found: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/cluster/webhook/configuration/tests").join(file);
+    let path = repository_path("host/controller/src/cluster/webhook/configuration/tests").join(file);
     if env::var_os("HAPTIC_BLESS").is_some() {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, found).unwrap();

@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 rules:
 - apiGroups:
   - admissionregistration.k8s.io
@@ -269,9 +269,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   module:
     builtin:
@@ -286,9 +286,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   controller:
     ingressStatus:
@@ -389,8 +389,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: gateway
   namespace: edge
 spec: see charts/libraries
@@ -405,8 +405,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: gateway-listeners
   namespace: edge
 spec: see charts/libraries
@@ -421,8 +421,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: gateway-routes
   namespace: edge
 spec: see charts/libraries
@@ -437,8 +437,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: haproxy-ingress
   namespace: edge
 spec: see charts/libraries
@@ -453,8 +453,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: haproxytech
   namespace: edge
 spec: see charts/libraries
@@ -469,8 +469,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: ingress-nginx
   namespace: edge
 spec: see charts/libraries
@@ -484,9 +484,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -705,9 +705,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
   annotations:
     admissions.enforcer/disabled: 'true'
 webhooks:

@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 rules:
 - apiGroups:
   - apiextensions.k8s.io
@@ -93,9 +93,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -147,7 +147,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haptic
-        image: haptic:0.3.0
+        image: haptic:0.4.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -236,9 +236,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -291,7 +291,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.3.0-3.4
+        image: haptic-haproxy:0.4.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -393,9 +393,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   controller:
     ingressStatus:
@@ -467,9 +467,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -643,9 +643,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
   annotations:
     admissions.enforcer/disabled: 'true'
 webhooks:

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -62,7 +62,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haptic
-        image: haptic:0.3.0
+        image: haptic:0.4.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -137,9 +137,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -192,7 +192,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.3.0-3.4
+        image: haptic-haproxy:0.4.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -290,9 +290,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   controller:
     leaderElection:

@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 rules:
 - apiGroups:
   - admissionregistration.k8s.io
@@ -94,9 +94,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
     rbac.authorization.k8s.io/aggregate-to-edit: 'true'
 rules:
 - apiGroups:
@@ -121,9 +121,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
     rbac.authorization.k8s.io/aggregate-to-view: 'true'
 rules:
 - apiGroups:
@@ -143,9 +143,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -164,9 +164,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -218,7 +218,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haptic
-        image: haptic:0.3.0
+        image: haptic:0.4.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -316,9 +316,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -371,7 +371,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.3.0-3.4
+        image: haptic-haproxy:0.4.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -473,9 +473,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   module:
     builtin:
@@ -490,9 +490,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   controller:
     ingressStatus:
@@ -666,8 +666,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: annotation-routes
   namespace: edge
 spec: see charts/libraries
@@ -682,8 +682,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: annotations
   namespace: edge
 spec: see charts/libraries
@@ -698,8 +698,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: base
   namespace: edge
 spec: see charts/libraries
@@ -714,8 +714,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: ingress
   namespace: edge
 spec: see charts/libraries
@@ -730,8 +730,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: metrics
   namespace: edge
 spec: see charts/libraries
@@ -746,8 +746,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: route-access
   namespace: edge
 spec: see charts/libraries
@@ -762,8 +762,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: route-policies
   namespace: edge
 spec: see charts/libraries
@@ -778,8 +778,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: route-rules
   namespace: edge
 spec: see charts/libraries
@@ -794,8 +794,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: routing
   namespace: edge
 spec: see charts/libraries
@@ -810,8 +810,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: ssl
   namespace: edge
 spec: see charts/libraries
@@ -824,9 +824,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   controller: haptic.rs/front
 ---
@@ -839,9 +839,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 ---
 apiVersion: v1
 kind: Pod
@@ -852,9 +852,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -870,7 +870,7 @@ spec:
       type: RuntimeDefault
   containers:
   - name: probe
-    image: haptic:0.3.0
+    image: haptic:0.4.0
     imagePullPolicy: IfNotPresent
     args:
     - probe
@@ -897,9 +897,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -918,9 +918,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -939,9 +939,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 rules:
 - apiGroups:
   - discovery.k8s.io
@@ -995,9 +995,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -1223,9 +1223,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 rules:
 - apiGroups:
   - ''
@@ -1245,9 +1245,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 rules:
 - apiGroups:
   - discovery.k8s.io
@@ -1333,9 +1333,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1354,9 +1354,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1375,9 +1375,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1396,9 +1396,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1417,9 +1417,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1431,9 +1431,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1445,9 +1445,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1459,9 +1459,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1473,9 +1473,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   type: LoadBalancer
   selector:
@@ -1499,9 +1499,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1523,9 +1523,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   selector:
     app.kubernetes.io/name: door
@@ -1545,9 +1545,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 automountServiceAccountToken: false
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1558,9 +1558,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
   annotations:
     admissions.enforcer/disabled: 'true'
 webhooks:

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -63,7 +63,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.3.0-3.4
+        image: haptic-haproxy:0.4.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -178,9 +178,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   controller:
     ingressStatus:
@@ -270,8 +270,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: haptic-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: haptic-0.4.0
   name: tcp
   namespace: edge
 spec: see charts/libraries
@@ -285,9 +285,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   podSelector:
     matchLabels:
@@ -343,9 +343,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   podSelector:
     matchLabels:
@@ -393,9 +393,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.3.0
+    helm.sh/chart: haptic-0.4.0
 spec:
   type: LoadBalancer
   selector:

@@ -38,6 +38,7 @@ fn configured(object: &mut Value) {
 
 /// One scenario, because deleting the CRD needs a cluster of its own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
 async fn routes_stay_protected_without_their_policies() -> Result<()> {
     let stack = Stack::prepare_in(TestEnv::open_isolated("policy-absence").await?).await?;
     let env = &stack.env;

@@ -66,6 +66,7 @@ fn text(value: &Value) -> &str {
 }
 
 #[test]
+#[ignore = "make test-proxy, core"]
 fn commands_and_flags_are_kept() -> Result<()> {
     let mut names = BTreeSet::new();
     for command in help::commands()? {
@@ -81,6 +82,7 @@ fn commands_and_flags_are_kept() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy, core"]
 fn crd_fields_are_kept() -> Result<()> {
     let mut names = BTreeSet::new();
     for crd in schema::crds()? {
@@ -97,6 +99,7 @@ fn crd_fields_are_kept() -> Result<()> {
 
 /// Helm rejects any value that is not in the chart's schema.
 #[test]
+#[ignore = "make test-proxy, core"]
 fn chart_values_are_kept() -> Result<()> {
     let mut names = BTreeSet::new();
     for chart in ["haptic", "haptic-crds"] {
@@ -107,6 +110,7 @@ fn chart_values_are_kept() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy, core"]
 fn template_functions_are_kept() -> Result<()> {
     let found = templates::names()?;
     let kinds = [("global", found.globals), ("filter", found.filters), ("test", found.tests)];
@@ -115,6 +119,7 @@ fn template_functions_are_kept() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy, core"]
 fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
     let mut names = BTreeSet::new();
     let mut hooks = BTreeSet::new();
@@ -164,6 +169,7 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
 
 /// Each line of the list is `KEY: VALUE => TEXT`, where the annotation adds the text to haproxy.cfg.
 #[test]
+#[ignore = "make test-proxy, core"]
 fn annotations_keep_their_effect() -> Result<()> {
     let plain = libraries::render(&checkout(), json!({}), &[])?;
     for line in expected("annotations.txt")? {
@@ -177,6 +183,7 @@ fn annotations_keep_their_effect() -> Result<()> {
 
 /// Covers the label values that exist from the start, which dashboards and alerts match on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn metric_label_values_are_kept() -> Result<()> {
     let listeners = Listeners::start().await?;
     let mut scrape = listeners.controller_metrics().await?;
@@ -192,6 +199,7 @@ async fn metric_label_values_are_kept() -> Result<()> {
 
 /// Each line of the list is `LISTENER METHOD PATH`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
 async fn http_routes_are_kept() -> Result<()> {
     let listeners = Listeners::start().await?;
     for line in expected("routes.txt")? {

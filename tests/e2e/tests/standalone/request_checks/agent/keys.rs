@@ -32,6 +32,7 @@ enum State {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn keys_outlast_restarts_during_an_outage_and_a_check_without_keys_is_reported() -> Result<()> {
     let (shop, provider, haproxy) = (Shop::open().await?, Provider::start().await?, builds(&["3.4"]).remove(0));
     shop.add_libraries(&["annotations"])?;
@@ -80,6 +81,7 @@ async fn keys_outlast_restarts_during_an_outage_and_a_check_without_keys_is_repo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn only_the_first_readiness_waits_for_keys_and_not_for_long() -> Result<()> {
     let (mut checked, provider) = (CheckedPod::start().await?, Provider::start().await?);
     let check = |path: &str| {

@@ -18,6 +18,7 @@ const NEVER_MS: u64 = 600_000;
 const CONTINUE: &str = "guest=continue";
 
 #[tokio::test]
+#[ignore = "make test-proxy"]
 async fn looping_tenant_starves_nobody_and_host_exits_with_its_agent() -> Result<()> {
     let mut host = Host::start(1 << 30)?;
     for id in ["a", "b", "c"] {
@@ -50,6 +51,7 @@ async fn looping_tenant_starves_nobody_and_host_exits_with_its_agent() -> Result
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn expensive_tokens_do_not_delay_another_tenant() -> Result<()> {
     const TOKENS: usize = 50;
     let encode = |bytes: &[u8]| BASE64_URL_SAFE_NO_PAD.encode(bytes);
@@ -78,6 +80,7 @@ fn expensive_tokens_do_not_delay_another_tenant() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn leaking_tenant_loses_only_its_own_instances() -> Result<()> {
     // Instances get 256 MiB, and those of one tenant 192 MiB.
     let mut host = Host::start(512 << 20)?;
@@ -109,6 +112,7 @@ fn leaking_tenant_loses_only_its_own_instances() -> Result<()> {
 }
 
 #[test]
+#[ignore = "make test-proxy"]
 fn confined_host_nets_edits_and_fails_closed() -> Result<()> {
     let mut host = Host::start(1 << 30)?;
     let process = format!("/proc/{}", host.process.id());

@@ -1,12 +1,13 @@
 //! Logins in Chromium at a real Keycloak that accepts each refresh token once, through two instances.
 
-use std::{env, fs, path::PathBuf, process::Stdio, time::Duration};
+use std::{fs, process::Stdio, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_e2e::{
     Browser, CommandOutput, Curl, Haptic, RunOptions, Scripts, Shop, binary, builds, eventually, ingress, within,
 };
+use haptic_test_support::tools;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -28,11 +29,13 @@ struct Keycloak {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-logins"]
 async fn a_session_in_the_store_survives_two_pods_back_and_a_second_tab() -> Result<()> {
     run(true).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-logins"]
 async fn a_session_in_cookies_survives_two_pods_back_and_a_second_tab() -> Result<()> {
     run(false).await
 }
@@ -174,7 +177,7 @@ async fn wait_for_page(browser: &Browser, start: &str) -> Result<()> {
 
 impl Keycloak {
     async fn start(address: &str, origin: &str) -> Result<Self> {
-        let script = PathBuf::from(env::var_os("HAPTIC_CACHE").unwrap_or_default()).join("keycloak/bin/kc.sh");
+        let script = tools::cache().join("keycloak/bin/kc.sh");
         ensure!(script.exists(), "{} is missing: run `make test-logins`", script.display());
         let (directory, groups) = (tempfile::tempdir()?, (0..GROUPS).map(group).collect::<Vec<_>>());
         let mapper = |kind: &str, config: Value| json!({ "name": kind, "protocol": "openid-connect", "protocolMapper": kind, "config": config });

@@ -10,7 +10,9 @@ const LIMIT: usize = 1 << 20;
 const CHUNKED: &str = "Transfer-Encoding: chunked";
 
 on_haproxy!(plugins_read_whole_bodies:
+    #[ignore = "make test-proxy, long"]
     plugins_read_whole_bodies_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     plugins_read_whole_bodies_on_3_4 = "3.4",
 );
 

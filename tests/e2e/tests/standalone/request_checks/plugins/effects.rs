@@ -12,7 +12,9 @@ use super::{Site, both_routes, ingress_with, policy, route, select};
 const EVENTS: &str = "haptic_request_plugin_events_total";
 
 on_haproxy!(plugins_have_effects:
+    #[ignore = "make test-proxy, long"]
     plugins_have_effects_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     plugins_have_effects_on_3_4 = "3.4",
 );
 

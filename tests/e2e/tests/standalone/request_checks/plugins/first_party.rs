@@ -1,9 +1,10 @@
 //! The plugins `webhook-signature`, `country` and `ban`.
 
-use std::{fs, path::Path, time::SystemTime};
+use std::{fs, time::SystemTime};
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::{Curl, HaproxyBuild, Scrape, builds, eventually, on_haproxy};
+use haptic_test_support::repository_path;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -12,7 +13,9 @@ use super::{Site, both_routes, ingress_with, random_bytes, select, summary, with
 use crate::request_checks::rate_limits::{PASSWORD, Store};
 
 on_haproxy!(first_party_plugins_work:
+    #[ignore = "make test-proxy, long"]
     first_party_plugins_work_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     first_party_plugins_work_on_3_4 = "3.4",
 );
 
@@ -77,6 +80,7 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn pods_share_state_through_the_store() -> Result<()> {
     let sites = [Site::open().await?, Site::open().await?];
     let store = Store::new(sites[0].shop.address(41))?;
@@ -128,7 +132,7 @@ async fn pods_share_state_through_the_store() -> Result<()> {
 
 /// Installs a built-in plugin with the `request` of its `plugin.yaml`.
 fn install(site: &Site, name: &str) -> Result<()> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins/handlers").join(name);
+    let directory = repository_path("plugins/handlers").join(name);
     let mut manifest: Value = serde_norway::from_str(&fs::read_to_string(directory.join("plugin.yaml"))?)?;
     let mut request = manifest["request"].take();
     request["timeout"] = json!("5s");

@@ -18,6 +18,7 @@ const UPLOADS: usize = 200;
 const MAX_GROWTH_KIB: u32 = 96 << 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
 async fn a_namespace_exhausts_only_its_own_budgets() -> Result<()> {
     let site = Site::open().await?;
     site.install("guest", &json!({ "bodyBytes": LIMIT, "grants": { "state": true, "responses": true } }))?;

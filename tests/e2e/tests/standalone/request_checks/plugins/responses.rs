@@ -7,7 +7,9 @@ use serde_json::{Value, json};
 use super::{Site, both_routes, ingress_with, policy, random_bytes, route_with, select, with_body};
 
 on_haproxy!(plugins_see_responses:
+    #[ignore = "make test-proxy, long"]
     plugins_see_responses_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
     plugins_see_responses_on_3_4 = "3.4",
 );
 

@@ -20,6 +20,7 @@ struct Servers {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-logins"]
 async fn pods_follow_the_primary_of_a_sentinel() -> Result<()> {
     let shops = [Shop::open().await?, Shop::open().await?];
     let mut servers = Servers::new(shops[0].address(41))?;
@@ -45,6 +46,7 @@ async fn pods_follow_the_primary_of_a_sentinel() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-logins"]
 async fn pods_follow_the_slots_of_a_cluster() -> Result<()> {
     let shops = [Shop::open().await?, Shop::open().await?];
     let mut servers = Servers::new(shops[0].address(41))?;

@@ -1,4 +1,9 @@
-//! Embeds the manual for `haptic docs`, and links the settings of the allocator.
+//! Embeds the manual, the template libraries and the plugins, and links the settings of the allocator.
+//!
+//! These files are in this crate because no other depends on it, so an edit of one recompiles nothing else.
+#![allow(clippy::print_stdout, reason = "Cargo reads the output of a build script")]
+
+mod plugins;
 
 use std::{
     env,
@@ -14,6 +19,11 @@ fn main() {
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     let repository = Path::new("../..").canonicalize().expect("the repository root exists");
     embed_manual(&repository, &out);
+    embed_libraries(&repository.join("charts/libraries"), &out);
+    match plugins::embed(&repository, &out) {
+        Ok(code) => fs::write(out.join("plugins.rs"), code).expect("OUT_DIR is writable"),
+        Err(message) => message.lines().for_each(|line| println!("cargo::error={line}")),
+    }
     configure_allocator();
 }
 
@@ -25,7 +35,20 @@ fn configure_allocator() {
     }
 }
 
-/// The pages are in this crate because no other depends on it, so an edit of a page recompiles nothing else.
+fn embed_libraries(directory: &Path, out: &Path) {
+    println!("cargo::rerun-if-changed={}", directory.display());
+    let mut rows = Vec::new();
+    for entry in fs::read_dir(directory).expect("repository directories are readable").flatten() {
+        let file = entry.file_name().display().to_string();
+        if let Some(name) = file.strip_suffix(".yaml").filter(|name| !name.starts_with('.')) {
+            rows.push(format!("    ({name:?}, include_str!({:?})),\n", entry.path().display().to_string()));
+        }
+    }
+    rows.sort();
+    let table = format!("static LIBRARIES: &[(&str, &str)] = &[\n{}];\n", rows.concat());
+    fs::write(out.join("libraries.rs"), table).expect("OUT_DIR is writable");
+}
+
 fn embed_manual(repository: &Path, out: &Path) {
     println!("cargo::rerun-if-changed={}", repository.join("docs").display());
     let mut pages = OTHER_PAGES.map(str::to_owned).to_vec();

@@ -1,0 +1,72 @@
+#!/usr/bin/env bash
+# Builds all that the binary embeds from this directory: the plugins, their machine code and the request engine's module.
+# Does nothing if OUTPUT_DIR was built from the same sources, also in another checkout. Intermediate files go to
+# OUTPUT_DIR/../plugins.
+#
+# usage: plugins/build-all.sh OUTPUT_DIR [--profile NAME] [--target TRIPLE] [--nested | --check]
+#
+#   --profile   the Cargo profile of the binary, with which the plugins' compiler shares Wasmtime; default: dev
+#   --nested    for a build script, during which the target directory is locked: builds that compiler separately
+#   --check     builds nothing, and fails if OUTPUT_DIR is outdated
+set -euo pipefail
+usage='usage: plugins/build-all.sh OUTPUT_DIR [--profile NAME] [--target TRIPLE] [--nested | --check]'
+output=$(mkdir -p "${1:?$usage}" && cd "$1" && pwd -P)
+shift
+cd "$(dirname "$0")/.."
+rust=$("${RUSTC:-rustc}" -vV)
+host=$(sed -n 's/^host: //p' <<<"$rust")
+work=$(dirname "$output")/plugins profile=dev triple=$host mode=shared
+while (($#)); do
+  case $1 in
+    --profile) profile=$2 && shift ;;
+    --target) triple=$2 && shift ;;
+    --nested | --check) mode=${1#--} ;;
+    *) echo "$usage" >&2 && exit 2 ;;
+  esac
+  shift
+done
+
+digest_inputs() {
+  {
+    echo "$rust $triple"
+    grep '^wasmtime' Cargo.toml
+    grep -A 1 -x 'name = "wasmtime"' Cargo.lock
+    find plugins sdk/Cargo.toml sdk/src wit host/wasm-engine \( -name target -o -name cases \) -prune \
+      -o -type f ! -name '*.md' ! -name '.*' -print0 | LC_ALL=C sort -z | xargs -0 sha256sum
+  } | sha256sum
+}
+
+is_current() { [ "$(cat "$output/inputs" 2>/dev/null)" = "$inputs" ]; }
+
+# Selects the same packages as the build of the binary, because the selection determines the features of dependencies.
+build_shared_compiler() {
+  local packages=(--workspace)
+  [ "$profile" = dev ] || packages=(--package haptic --package haptic-wasm-engine)
+  "${CARGO:-cargo}" build --locked --profile "$profile" "${packages[@]}" --bin haptic-precompile
+}
+
+inputs=$(digest_inputs)
+is_current && exit 0
+[ "$mode" != check ] || exit 1
+mkdir -p "$work"
+exec 9>"$work/lock"
+flock 9
+is_current && exit 0
+rm -f "$output/inputs"
+
+echo "building the built-in plugins in $output; the first build takes several minutes" >&2
+# The builds run concurrently, because each ends with a long step that uses one core.
+plugins/build.sh "$output" "$work" &
+builds=($!)
+plugins/build-module.sh "$output" "$work" "$triple" &
+builds+=($!)
+if [ "$mode" = shared ] && [ "$triple" = "$host" ]; then
+  build_shared_compiler &
+  builds+=($!)
+  export HAPTIC_PRECOMPILER=${CARGO_TARGET_DIR:-$PWD/target}/${profile/dev/debug}/haptic-precompile
+fi
+status=0
+for build in "${builds[@]}"; do wait "$build" || status=$?; done
+[ "$status" = 0 ] || exit "$status"
+plugins/precompile.sh "$output" "$work" "$triple"
+echo "$inputs" >"$output/inputs"

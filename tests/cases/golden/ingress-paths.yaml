@@ -1,0 +1,15 @@
+# Each path type has its own map.
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  name: shop
+  namespace: shop
+spec:
+  ingressClassName: haptic
+  rules:
+    - host: shop.example
+      http:
+        paths:
+          - {path: /, pathType: Prefix, backend: {service: {name: app, port: {number: 80}}}}
+          - {path: /cart, pathType: Prefix, backend: {service: {name: app, port: {number: 80}}}}
+          - {path: /health, pathType: Exact, backend: {service: {name: app, port: {number: 80}}}}

@@ -1,0 +1,111 @@
+# The targets that run tests. The Makefile includes this file, and docs/development/testing.md describes the layers.
+
+RUN_TESTS := HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py
+SELECTION = $(strip $(FILTER:%=--filter %) $(SUITES))
+# One Gateway API conformance test for each kind of route, and one for addresses. `make conformance` runs them all.
+GATEWAY_SAMPLE := GatewayStaticAddresses GRPCExactMethodMatching HTTPRouteSimpleSameNamespace TCPRouteReferenceGrant \
+  TLSRouteSimpleSameNamespace
+
+.PHONY: build-tests
+build-tests: toolchain announce-test plugins guests
+	$(CARGO) build --all-targets
+	@$(RECORD_SOURCES)
+
+.PHONY: test
+test: test-prerequisites haproxies build-tests $(if $(SELECTION),,test-side) ## Run `cargo test`, the plugins' tests and the main job on HAProxy; SUITES and FILTER select
+	$(RUN_TESTS) --layer unit --layer test $(SELECTION)
+
+.PHONY: test-side
+test-side: toolchain
+	@for side in plugins sdk; do echo "== testing $$side"; (cd $$side && $(CARGO) test --quiet --workspace); done
+	@$(RECORD_SOURCES)
+
+.PHONY: check
+check: lint check-generated test ## Run the lints and `make test`, and check the generated files
+
+.PHONY: test-libraries
+test-libraries: test-prerequisites haproxies libraries build-tests ## Pack the libraries, and run the golden renders and the request cases
+	$(RUN_TESTS) --filter golden:: --filter annotations::cases_pass_as_written e2e/standalone
+
+.PHONY: test-proxy
+test-proxy: proxy-prerequisites haproxies oauth2-proxy traffic-tool build-tests ## Run the other tests with HAProxy
+	$(RUN_TESTS) --layer $@ $(SELECTION)
+
+.PHONY: test-cluster
+test-cluster: cluster-prerequisites haproxies cluster-tools registry-tools helm-tools promtool conformance-tools build-tests ## Run the tests in a cluster and those of the charts (needs root)
+	$(if $(SELECTION),,cd tests/promql && $(CARGO) test --quiet)
+	$(if $(SELECTION),,HAPTIC_BIN=$(DEBUG) tests/tools/conformance.sh run $(GATEWAY_SAMPLE))
+	$(RUN_TESTS) --layer $@ $(SELECTION)
+
+.PHONY: test-tools
+test-tools: tools-prerequisites haproxies browser registry-tools oidc-provider build-tests authors-tools ## Run the tests with other languages, a browser and a registry
+	$(RUN_TESTS) --layer $@ $(SELECTION)
+
+.PHONY: test-core
+test-core: cluster-prerequisites haproxies cluster-tools helm-tools gateway-crds build-tests ## Run the tests of the slower layers that CI runs (needs root)
+	$(RUN_TESTS) --core $(SELECTION)
+
+.PHONY: test-counts
+test-counts: test-prerequisites toolchain ## Print the number of tests in each layer
+	@$(RUN_TESTS) --count $(SELECTION)
+
+.PHONY: test-long
+test-long: ## Run every test, on every HAProxy version and at full length (needs root)
+	@echo "the seed of this run is HAPTIC_SEED=$(HAPTIC_SEED)"
+	HAPTIC_LONG_TESTS=1 $(MAKE) test test-proxy test-cluster test-tools
+	$(CARGO) test --doc
+	$(MAKE) test-soak test-cluster-tool test-recipes test-applications test-logins test-upgrade test-install test-images
+
+# Nothing runs beside the soak, because its load leaves other tests too little CPU time for their timeouts.
+.PHONY: test-soak
+test-soak: cluster-prerequisites haproxies cluster-tools build-tests ## Change routes under load for 30 minutes (needs root)
+	HAPTIC_SOAK_SECONDS=$(or $(HAPTIC_SOAK_SECONDS),1800) $(RUN_TESTS) --filter soak:: e2e/cluster
+
+.PHONY: test-recipes
+test-recipes: cluster-prerequisites proxy-prerequisites haproxies oauth2-proxy oidc-provider cluster-tools helm-tools conformance-tools cert-manager build-tests ## Run docs/recipes in a cluster (needs root); RECIPES="jwt tcp" selects
+	tests/tools/install/grpcurl.sh $(TOOLS_ROOT)
+	RECIPES="$(RECIPES)" $(RUN_TESTS) --show-output --layer $@ $(if $(RECIPES),--filter recipes::) $(SELECTION)
+
+.PHONY: test-applications
+test-applications: tools-prerequisites test-images-prerequisites haproxies registry-tools browser build-tests ## Run a registry, git, S3, gRPC and a browser through haptic; needs micromamba
+	HAPTIC_BIN=$(DEBUG) tests/applications/run.sh
+
+.PHONY: test-logins
+test-logins: tools-prerequisites haproxies browser build-tests ## Log in at Keycloak, and fail over Sentinel and cluster stores; needs Maven and Java 17
+	tests/tools/install/keycloak.sh $(HAPTIC_CACHE)/keycloak
+	$(RUN_TESTS) --layer $@ $(SELECTION)
+
+.PHONY: test-cluster-tool
+test-cluster-tool: cluster-prerequisites ## Run the Go tests of the test cluster itself (needs root)
+	tests/tools/install/cluster.sh $(TOOLS_ROOT) test
+
+.PHONY: test-upgrade
+test-upgrade: cluster-prerequisites haproxies cluster-tools helm-tools build-tests previous-release ## Upgrade from the previous release under load, and roll back (needs root)
+	$(RUN_TESTS) --layer $@ $(SELECTION)
+
+.PHONY: test-images
+test-images: cluster-prerequisites test-images-prerequisites haproxies cluster-tools release-tools build-tests ## Build a release with a test key, verify it, and run it in podman and qemu-user (needs root)
+	rm -rf $(TEST_RELEASE) && mkdir -p $(TEST_RELEASE)
+	COSIGN_PASSWORD= $(COSIGN) generate-key-pair --output-key-prefix $(TEST_RELEASE)/cosign
+	COSIGN_PASSWORD= $(MAKE) release OUT=$(TEST_RELEASE) COSIGN_KEY=$(TEST_RELEASE)/cosign.key COSIGN_SIGNING_CONFIG=
+	$(if $(OTHER_ARCH),,@echo "skipped: the test under qemu-user, because ARCHITECTURES is only $(HOST_ARCH)")
+	HAPTIC_TEST_RELEASE=$(TEST_RELEASE) ARCHITECTURES="$(ARCHITECTURES)" $(RUN_TESTS) \
+	  --filter published::$(if $(OTHER_ARCH),,the_pushed_release) e2e/charts
+
+HAPROXY_VERSION ?= 3.4
+.PHONY: conformance
+conformance: cluster-prerequisites haproxies cluster-tools helm-tools conformance-tools build-tests ## Run the Gateway API conformance suite (needs root); TESTS and HAPROXY_VERSION select
+	HAPTIC_BIN=$(DEBUG) HAPROXY_VERSION=$(HAPROXY_VERSION) tests/tools/conformance.sh run $(TESTS)
+
+.PHONY: test-install
+test-install: test-prerequisites haproxies build-tests ## Try `cargo install --git` on the last commit, and check that the plugins are reproducible
+	$(RUN_TESTS) --layer $@ $(SELECTION)
+
+.PHONY: test-model
+test-model: haproxies build-tests ## Run 10,000 steps of the model test
+	HAPTIC_MODEL_STEPS=10000 $(RUN_TESTS) --show-output --filter model:: e2e/standalone
+
+FUZZ_SECONDS ?= 40
+.PHONY: fuzz
+fuzz: toolchain ## Fuzz the sinks and parsers, each for FUZZ_SECONDS
+	tests/tools/fuzz.sh $(FUZZ_SECONDS)
