@@ -15,6 +15,8 @@ use crate::{offline::render, product::list};
 
 const CASES: &str = "tests/cases/golden";
 const BASE: &str = "base";
+/// The backend of an Ingress without annotations.
+const USUAL_BACKEND: &str = "backend shop_existing_app_80 ";
 
 /// The text of each file, of each section of haproxy.cfg and of the findings.
 type Parts = BTreeMap<String, String>;
@@ -72,15 +74,36 @@ fn parts_of(rendered: &Rendered) -> Parts {
     parts
 }
 
+/// A backend gets the unusual lines of its profile in place of the profile's name, which changes with any shared line.
 fn add_sections(parts: &mut Parts, config: &str) {
-    let mut section = "";
+    let sections = sections_of(config);
+    let profile_lines = |header: &str| {
+        let parent = header.split_once(" from ").map(|(_, parent)| format!("defaults {parent} "));
+        let profile = parent.filter(|parent| parent.starts_with("defaults profile-"));
+        let found = profile.and_then(|profile| sections.iter().find(|(header, _)| header.starts_with(&profile)));
+        found.map_or(&[][..], |(_, lines)| lines)
+    };
+    let usual = sections.keys().find(|header| header.starts_with(USUAL_BACKEND)).expect("the base has this backend");
+    let usual = profile_lines(usual);
+    for (header, lines) in &sections {
+        let name = header.split(" from profile-").next().unwrap_or_default();
+        let inherited = profile_lines(header).iter().filter(|line| !usual.contains(line));
+        parts
+            .insert(format!("{CONFIG_PATH}: {name}"), inherited.chain(lines).map(|line| format!("{line}\n")).collect());
+    }
+}
+
+/// Returns the lines below each section header, without comments.
+fn sections_of(config: &str) -> BTreeMap<&str, Vec<&str>> {
+    let (mut sections, mut header) = (BTreeMap::<_, Vec<_>>::new(), "");
     for line in config.lines().filter(|line| !line.trim().is_empty() && !line.trim_start().starts_with('#')) {
         if line.starts_with(char::is_alphabetic) {
-            section = line;
+            header = line;
         } else {
-            *parts.entry(format!("{CONFIG_PATH}: {section}")).or_default() += &format!("{}\n", line.trim());
+            sections.entry(header).or_default().push(line.trim());
         }
     }
+    sections
 }
 
 /// Omits the location, because that of a template moves with every edit.
