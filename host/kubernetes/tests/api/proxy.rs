@@ -125,7 +125,7 @@ async fn honors_https_proxy_and_no_proxy() -> Result<()> {
     let local = format!("127.1:{}", fixture.env.address()?.1);
     for (server, no_proxy, proxied) in [(SERVER, "127.0.0.1", true), (&local, "", true), (&local, "a,127.1", false)] {
         let output = Command::new(env::current_exe()?)
-            .args(["--exact", "proxy::honors_https_proxy_and_no_proxy"])
+            .args(["--include-ignored", "--exact", "proxy::honors_https_proxy_and_no_proxy"])
             .env(CHILD_KUBECONFIG, fixture.kubeconfig(server, None)?)
             .env("HTTPS_PROXY", format!("http://user:p%40ss@{}", fixture.proxy))
             .env("NO_PROXY", no_proxy)
