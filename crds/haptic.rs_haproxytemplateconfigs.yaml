@@ -235,6 +235,39 @@ spec:
                 required:
                 - template
                 type: object
+              haproxyPod:
+                description: The files and environment variables of the HAProxy pods that haproxy.cfg uses.
+                nullable: true
+                properties:
+                  files:
+                    description: The files and directories that haproxy.cfg names and that no template renders.
+                    items:
+                      description: A file of the HAProxy pods, or a directory with all its files.
+                      properties:
+                        path:
+                          description: The absolute path.
+                          maxLength: 4096
+                          minLength: 2
+                          pattern: ^/
+                          type: string
+                        standIn:
+                          description: |-
+                            The content that the check reads instead, such as a Lua script that registers the same actions. Default: a
+                            minimal file of the kind that the line needs.
+                          nullable: true
+                          type: string
+                      required:
+                      - path
+                      type: object
+                    maxItems: 1024
+                    type: array
+                  variables:
+                    additionalProperties:
+                      type: string
+                    description: The environment variables, each with an example value for the check. This does not set them in the pods.
+                    maxProperties: 256
+                    type: object
+                type: object
               httpSources:
                 description: 'The URLs that templates may read with `http.fetch`. The longest matching entry sets the limits. Default: none.'
                 items:

@@ -419,6 +419,12 @@ spec:
           {% set later = (hook("routed", after="60-filters") ~ hook("frontend", after="50-routing") ~ own) | regex_findall("(?m)^\\s*(\\S+)") %}
           {% set skips = ["http-request", "http-response", "http-after-response"] | reject("in", later) | list %}
           {% set rules = hook("frontend", variables=dict(variables, _skips=skips)) ~ own %}
+          {# The access log has one target and one format. It takes another form if a snippet adds more. #}
+          {% set log = {"_has_log_target": rules | regex_findall("(?m)^\\s*log\\s") | length > 1,
+              "_has_log_format": rules | regex_findall("(?m)^\\s*(?:log-format|option\\s+(?:https?|tcp)log)\\s") | length > 1} %}
+          {% if log._has_log_target or log._has_log_format %}
+            {% set rules = hook("frontend", variables=dict(variables, _skips=skips, **log)) ~ own %}
+          {% endif %}
           {# Beside an SPOE filter, HAProxy requires a declaration for a cache and for compression. #}
           {% set filters = rules | regex_findall("(?m)^\\s*filter\\s+(spoe|cache|comp)") %}
           {% for name in rules | regex_findall("(?m)^\\s*http-\\S+\\s+cache-(?:use|store)\\s+(\\S+)") | unique if "spoe" in filters and "cache" not in filters %}
@@ -574,11 +580,27 @@ spec:
           {% endfor %}
         {% endif %}
         {% set labels = "namespace=" ~ owner.namespace ~ ",ingress=" ~ owner.ingress ~ ",service=" ~ owner.service %}
+        {# A span is a second line of the message, so tracing keeps the plain form unless the configuration replaces that. #}
+        {% if _own_log.is_inherited or _own_log.has_format or _own_log.has_target and not request_tracing.enabled %}
+          {% if request_tracing.enabled %}
+        {{ warn("the spans of requests are off, because a snippet configures logging",
+            hint="remove that snippet, or set extraContext.request_tracing.enabled to false") }}
+          {% endif %}
+          {% set prints = "yes" if access_log.enabled and not _own_log.is_inherited else "no" %}
+        {{ log_target() | replace("raw", "rfc5424") }}
+        log-format-sd {{ ('[haptic@32473 record="%ST %Ta ' ~ labels ~ '" print="' ~ prints ~ '"]') | literal }}
+          {% if not _own_log.has_format and access_log.enabled %}
+        log-format {{ access_log.log_format | literal if access_log.log_format else log_line(line.fields) }}
+          {% elif not _own_log.has_format %}
+        option httplog
+          {% endif %}
+        {% else %}
         {# The limit covers both records. #}
         {{ log_target() | replace("16384", "24576") if request_tracing.enabled else log_target() }}
         log-format {% if request_tracing.enabled %}{{ span_record(labels) }}{% endif %}\x1e{{ ("%ST %Ta " ~ labels) | literal }}
           {%- if access_log.enabled %}\ {{ access_log.log_format | literal if access_log.log_format else log_line(line.fields) }}{% endif +%}
         {{ log_errors() }}
+        {% endif %}
     defaults/20-error-pages:
       template: |
         {% for status, page in error_pages | dictsort %}
@@ -602,16 +624,16 @@ spec:
         {% endif %}
     frontend/00-access-log:
       template: |
-        {# A frontend has one format for all its log targets, so the built-in log would replace that of the configuration's own. #}
-        {% if not (hook("global") ~ hook("defaults")) | regex_match("(?m)^\\s*(?:log|log-format|option\\s+httplog)\\s") %}
+        {# A frontend has one format for all its log targets. Beside those of the configuration, the agent's record moves out of it. #}
+        {% set defaults = hook("defaults") %}
+        {% set _own_log = {"is_inherited": defaults | regex_match("(?m)^\\s*log\\s"), "has_target": _has_log_target | default(false),
+            "has_format": _has_log_format | default(false) or defaults | regex_match("(?m)^\\s*(?:log-format|option\\s+(?:https?|tcp)log)\\s")} %}
+        {% if defaults | regex_match("(?m)^\\s*log-format-sd\\s") and _own_log.is_inherited %}
+        {{ warn("the access log, the traffic metrics and the spans of requests are off, because the hook defaults sets log-format-sd",
+            hint="remove that line") }}
+        {% else %}
         # The access log and the traffic metrics.
         {% include "access-log" %}
-        {% elif request_tracing.enabled %}
-        {{ warn("the access log, the traffic metrics and the spans of requests are off, because a snippet of the hook global or defaults configures logging",
-            hint="remove that snippet, or set extraContext.request_tracing.enabled to false") }}
-        {% elif access_log.enabled %}
-        {{ warn("the access log and the traffic metrics are off, because a snippet of the hook global or defaults configures logging",
-            hint="remove that snippet, or set extraContext.access_log.enabled to false") }}
         {% endif %}
     frontend/00-allow-raw-urls:
       template: |

@@ -213,7 +213,7 @@ spec:
         pattern: (?m)^test\.example
         expected: '1'
       - type: match_count
-        pattern: backend shop_web_web_.*\n  server web-a 192\.0\.2\.1:8080 weight
+        pattern: 'backend shop_web_web_.*\n(?:  .*\n)*?  server web-a 192\.0\.2\.1:8080 weight'
         expected: '2'
     ingress-renders-the-same-twice:
       extraContext:
@@ -725,7 +725,12 @@ spec:
         {% macro declare(used) %}
           {% call try_part(field=used.field) %}
             {% set wanted = used.backend %}
-            {% set own_rules %}{% if wanted | dig("kind") != "tcp" %}{% with backend = wanted %}{% include "ingress-backend-rules" %}{% endwith %}{% endif %}{% endset %}
+            {% set own_rules %}
+              {% if wanted | dig("kind") != "tcp" %}
+                {{- hook("ingress-backend-lines", variables={"item": item, "backend": wanted}) }}
+                {%- with backend = wanted %}{% include "ingress-backend-rules" %}{% endwith %}
+              {% endif %}
+            {% endset %}
             {% include "_backend" %}{{ returns(true) }}
           {% endcall %}
         {% endmacro %}

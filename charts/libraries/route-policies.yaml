@@ -242,6 +242,7 @@ spec:
           {{ bind("haptic-" ~ name ~ "-requests", address=socket | string | replace("mirror", name)) }}
           {% if name == "metered" %}
           filter lua.limit_body abort
+          {% include "_inherited-compression" ignore missing %}
           {% endif %}
           http-request deny unless { {{ field(1) }},strcmp(proc.mirror_token) eq 0 }
           http-request set-var(txn.backend) {{ field(2) }}
@@ -264,6 +265,7 @@ spec:
         backend haptic-metered from haptic
           filter lua.limit_body mark
           filter bwlim-out bandwidth default-limit 1m default-period 1s
+          {% include "_inherited-compression" ignore missing %}
           {{ read_report() }}
           {# A filter cannot send a complete response. The one behind the hop aborts the request, and these rules respond. #}
           http-request set-var(txn.failure) 'str("the request body is too large, or the backend failed")' unless {{ is_grpc() }}

@@ -240,6 +240,12 @@ spec:
             "restores_nginx_paths": nginx_defaults is undefined or nginx_defaults.original_path is not false,
             "forwards_trailers": annotation_vocabularies is defined and not haproxy.at_least(3, 2),
             "has_header_blocks": haproxy.at_least(3, 4)} | tojson -}}
+    _inherited-compression:
+      template: |
+        {# Beside another filter, HAProxy requires a declaration for the compression that a section inherits. #}
+        {% if not compression.enabled and hook("defaults") | regex_match("(?m)^\\s*compression\\s") %}
+        filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
+        {% endif %}
     _listener-lookup:
       template: |
         {% from "_routing-rules" import find_route, http_rule %}
@@ -495,6 +501,7 @@ spec:
         frontend haptic-timed-requests from haptic
           {{ bind("haptic-timed-requests", address=socket) }}
           filter lua.deadlines
+          {% include "_inherited-compression" %}
           {# Any local process can connect to the socket, so each request carries the worker's token. #}
           http-request set-var(req.sent) req.fhdr(x-haptic-internal)
           http-request deny unless { {{ field(1) }},strcmp(proc.mirror_token) eq 0 }

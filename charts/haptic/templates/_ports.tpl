@@ -6,7 +6,12 @@ hostPort, and `paths`, which names the value that each field comes from.
 */ -}}
 {{- define "haptic.trafficPorts" -}}
 {{- $haproxy := .Values.haproxy -}}
-{{- $ports := list (include "haptic.webPort" (list $haproxy "http" "http" "TCP") | fromYaml) -}}
+{{- $ports := list -}}
+{{- if $haproxy.ports.http -}}
+{{- $ports = append $ports (include "haptic.webPort" (list $haproxy "http" "http" "TCP") | fromYaml) -}}
+{{- else if has "base" .Values.libraries -}}
+{{- fail "haproxy.ports.http: the library `base` needs this port; set it, or remove the library" -}}
+{{- end -}}
 {{- if has "ssl" .Values.libraries -}}
 {{- $ports = append $ports (include "haptic.webPort" (list $haproxy "https" "https" "TCP") | fromYaml) -}}
 {{- end -}}

@@ -111,7 +111,7 @@ spec:
         - {type: match_count, target: "map:path-prefix.map", pattern: "(?m)^test\\.example", expected: "1"}
         - {type: contains, target: "map:path-exact.map", pattern: "(?m)^test\\.example/bar shop_web_web_80(?:\\|.*)?$"}
         - {type: match_count, target: "map:path-exact.map", pattern: "(?m)^test\\.example", expected: "1"}
-        - {type: match_count, pattern: "backend shop_web_web_.*\\n  server web-a 192\\.0\\.2\\.1:8080 weight", expected: "2"}
+        - {type: match_count, pattern: "backend shop_web_web_.*\\n(?:  .*\\n)*?  server web-a 192\\.0\\.2\\.1:8080 weight", expected: "2"}
     ingress-renders-the-same-twice:
       extraContext: {ingress_controller: haptic.rs/ingress}
       fixtures: *shop

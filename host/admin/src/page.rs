@@ -90,6 +90,7 @@ pub(crate) fn router(health: Health, overview: Overview) -> Router {
         .route("/icon.svg", get(|| async { asset("image/svg+xml", include_str!("page/icon.svg")) }))
         .route("/debug/status", get(status))
         .route("/debug/routes", get(routes))
+        .route("/debug/haproxy.cfg", get(config))
         .route("/debug/explain", get(explain))
         .with_state(PageState { health, overview })
 }
@@ -163,6 +164,17 @@ async fn explain(State(state): State<PageState>, Query(search): Query<Search>) -
         Ok(Ok(Some(answers))) => Json(answers).into_response(),
         Ok(Ok(None)) => nothing_rendered(),
         Ok(Err(error)) => (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
+        Err(error) => internal_error(&error),
+    }
+}
+
+async fn config(State(state): State<PageState>) -> Response {
+    match spawn_blocking(move || state.overview.explain(|explainer, _| explainer.config())).await {
+        Ok(Some(Some(text))) => ([(header::X_CONTENT_TYPE_OPTIONS, "nosniff")], text).into_response(),
+        Ok(Some(None)) => {
+            (StatusCode::FORBIDDEN, "haproxy.cfg is withheld, because it has a private key\n").into_response()
+        }
+        Ok(None) => nothing_rendered(),
         Err(error) => internal_error(&error),
     }
 }

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::{
-    Bytes, Condition, Duration, FileTemplate, HttpSource, MapTemplate, OwnedResource, TemplateText, ValidationTest,
-    WatchedResource, schema,
+    Bytes, Condition, Duration, FileTemplate, HAProxyPod, HttpSource, MapTemplate, OwnedResource, TemplateText,
+    ValidationTest, WatchedResource, schema,
     status::conditions,
     templates::{Named, is_false},
 };
@@ -64,6 +64,9 @@ pub struct HAProxyTemplateConfigSpec {
     /// The template for `haproxy.cfg`. May be omitted if a library provides it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub haproxy_config: Option<TemplateText>,
+    /// The files and environment variables of the HAProxy pods that haproxy.cfg uses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub haproxy_pod: Option<HAProxyPod>,
     /// Templates for map files, keyed by file name.
     #[serde(default, skip_serializing_if = "Named::is_empty")]
     pub maps: Named<MapTemplate>,

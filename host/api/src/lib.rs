@@ -21,6 +21,7 @@ mod http_source;
 mod library;
 mod ownership;
 mod plugin;
+mod pod;
 mod published;
 mod request_test;
 mod rules;
@@ -46,6 +47,7 @@ pub use plugin::{
     HttpModule, OciModule, PartialBody, PluginConditionType, PluginDataFile, PluginGrants, PluginLimits, PluginModule,
     PluginReason, PluginRequest,
 };
+pub use pod::{HAProxyPod, PodFile};
 pub use published::{
     AuxiliaryFiles, HAProxyCRTListFile, HAProxyCRTListFileSpec, HAProxyCRTListFileStatus, HAProxyCfg, HAProxyCfgSpec,
     HAProxyCfgStatus, HAProxyGeneralFile, HAProxyGeneralFileSpec, HAProxyGeneralFileStatus, HAProxyMapFile,

@@ -10,10 +10,11 @@ mod fallback;
 mod jail;
 mod loader;
 mod output;
+mod pod;
 mod prelude;
 mod progress;
-mod resolvers;
 mod sandbox;
+mod stand_ins;
 mod starter;
 mod tree;
 mod watch;
@@ -33,6 +34,7 @@ pub use crate::config_check::{
     cancellation::Cancellation,
     jail::{Enforcement, JailReport},
     output::{ConfigCheckMessage, ConfigCheckSeverity, NamedFile, load_messages},
+    pod::PodContents,
     sandbox::{Sandbox, SandboxSpec},
     starter::{Starter, start_for_parent},
 };
@@ -69,14 +71,6 @@ pub struct ConfigCheckLimits {
     pub open_files: u64,
     /// Maximum amount of HAProxy's output to keep. The rest is read and discarded.
     pub output_bytes: usize,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ConfigCheckMode {
-    /// A server name that does not resolve is an error. There is no network in the jail, so no name resolves.
-    Strict,
-    /// Passes `-dr`, so a server whose name does not resolve starts without an address. The render gate uses this mode.
-    TolerateUnresolved,
 }
 
 /// The result of a completed configuration check.
@@ -222,12 +216,7 @@ impl ConfigChecker {
 
     /// Runs `haproxy -c` on `files`. Cancellation kills the process, and a cancelled check never passes, even if
     /// HAProxy had already exited successfully.
-    pub fn check(
-        &self,
-        files: &FileSet,
-        mode: ConfigCheckMode,
-        cancellation: &Cancellation,
-    ) -> Result<ConfigCheckVerdict, ConfigCheckError> {
+    pub fn check(&self, files: &FileSet, cancellation: &Cancellation) -> Result<ConfigCheckVerdict, ConfigCheckError> {
         let started = Instant::now();
         if cancellation.is_cancelled() {
             return Err(ConfigCheckError::Cancelled);
@@ -251,7 +240,7 @@ impl ConfigChecker {
         let engine = self.engine.and_then(|engine| {
             engine.descriptor().inspect_err(|error| tracing::debug!(%error, "cannot share the request engine")).ok()
         });
-        let request = JailRequest { binary: self.binary.clone(), tree: tree.path().to_owned(), mode, limits, engine };
+        let request = JailRequest { binary: self.binary.clone(), tree: tree.path().to_owned(), limits, engine };
         let started_check = self.starter.start(&request).map_err(failed)?;
         let watched = watch::until_exit(started_check.child, limits.wall, limits.output_bytes, cancellation)
             .map_err(ConfigCheckError::Watch)?;
@@ -275,7 +264,7 @@ impl ConfigChecker {
         };
         let redaction = Redaction { tree: tree.path(), files, confined: report.landlock.is_enforced() };
         Ok(ConfigCheckVerdict {
-            passed: status.success(),
+            passed: status.success() && !String::from_utf8_lossy(output).lines().any(output::is_invalid_address),
             haproxy_version: self.version.clone(),
             messages: output::messages(output, &redaction),
             elapsed: started.elapsed(),

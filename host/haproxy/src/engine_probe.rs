@@ -12,8 +12,7 @@ use haptic_model::{CONFIG_PATH, Digest, File, FileKind, FilePath, FileSet};
 
 use crate::{
     config_check::{
-        Cancellation, ConfigCheckError, ConfigCheckMessage, ConfigCheckMode, ConfigCheckSeverity, ConfigChecker,
-        load_messages,
+        Cancellation, ConfigCheckError, ConfigCheckMessage, ConfigCheckSeverity, ConfigChecker, load_messages,
     },
     engine::{EngineModule, FILE_NAME, INTERFACE, PATH_VARIABLE},
 };
@@ -44,7 +43,7 @@ pub fn check_failure(checker: &ConfigChecker) -> Result<Option<String>, ConfigCh
         let path = FilePath::new(path).expect("the path is valid");
         (path.clone(), File::new(path, kind, text))
     });
-    match checker.check(&FileSet::from_iter(files), ConfigCheckMode::Strict, &Cancellation::default()) {
+    match checker.check(&FileSet::from_iter(files), &Cancellation::default()) {
         Ok(verdict) if verdict.passed => Ok(None),
         Ok(verdict) => Ok(Some(first_error(&verdict.messages).unwrap_or_else(|| "HAProxy gave no reason".to_owned()))),
         Err(ConfigCheckError::Killed { signal, .. }) => Ok(Some(format!("HAProxy was killed by signal {signal}"))),

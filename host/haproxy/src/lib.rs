@@ -9,6 +9,7 @@
 pub mod config_check;
 pub mod engine;
 pub mod engine_probe;
+pub mod file_uses;
 pub mod inspect;
 pub mod plan;
 pub mod process;

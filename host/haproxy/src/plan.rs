@@ -11,7 +11,6 @@ mod align;
 mod backends;
 mod certificates;
 mod crt_lists;
-mod defaults;
 mod files;
 mod guards;
 mod keywords;
@@ -20,6 +19,7 @@ mod maps;
 mod references;
 mod script;
 mod sections;
+mod server_order;
 mod servers;
 mod sni;
 

@@ -5,13 +5,14 @@
 //! of its master being killed. [`Launch::leftovers`] still checks for orphans, because two processes that share a port
 //! through `SO_REUSEPORT` silently split the traffic.
 //!
-//! The command line is `haproxy -W -S RUN/master.sock,… -f RUN/agent.cfg -f BASE/haproxy.cfg -f BASE/.agent.cfg`.
+//! The command line is `haproxy -W -db -dr -S RUN/master.sock,… -f RUN/agent.cfg -f BASE/haproxy.cfg -f BASE/.agent.cfg`.
 //! The agent owns `agent.cfg`, which declares the worker's stats socket and the [`ProcessSettings`]. `.agent.cfg` loads
 //! its command for old workers, and comes last because the Lua settings of `haproxy.cfg` must precede every script.
 //! With `default-path config` in `haproxy.cfg`, every path is relative to the file that contains it, so the two
 //! directories do not interfere, even after a reload.
 
 mod bind;
+mod hosts;
 mod master;
 mod pipes;
 mod ports;
@@ -109,12 +110,11 @@ pub struct Exit {
     fd: Option<AsyncFd<OwnedFd>>,
 }
 
-/// Returns whether the output of a failed start or reload is about the files, rather than about the machine's ports,
-/// resolver or memory.
+/// Returns whether the output of a failed start or reload is about the files, rather than about the machine's ports
+/// or memory.
 pub fn is_rejection(output: &str) -> bool {
     let text = output.to_lowercase();
-    text.contains("[alert]")
-        && !["cannot bind", "could not resolve", "out of memory"].iter().any(|it| text.contains(it))
+    text.contains("[alert]") && !["cannot bind", "out of memory"].iter().any(|it| text.contains(it))
 }
 
 // === impl Launch ===
@@ -156,12 +156,14 @@ impl Launch {
     }
 
     /// Writes the agent's files for the `haproxy.cfg` on disk. They take effect at the next start or reload.
-    pub fn configure(&self, settings: &ProcessSettings) -> Result<(), StartError> {
+    pub async fn configure(&self, settings: &ProcessSettings) -> Result<(), StartError> {
         // HAProxy reports a missing or unreadable configuration itself.
         let config = std::fs::read(&self.config).unwrap_or_default();
         let (config, script) = (String::from_utf8_lossy(&config), self.run_dir.join("agent.lua"));
+        let previous = std::fs::read_to_string(self.agent_config()).unwrap_or_default();
+        let hosts = hosts::assignments(&config, &previous).await;
         for (path, text) in [
-            (self.agent_config(), settings.render(&self.worker_socket(), &config)),
+            (self.agent_config(), settings.render(&self.worker_socket(), &config) + &hosts),
             (self.script_config(), settings::load_script(&script, &config)),
             (script, include_str!("process/agent.lua").to_owned()),
         ] {

@@ -15,6 +15,7 @@
 //! after starts and reloads). A [`FilePath`] is therefore used in commands unchanged.
 
 mod command;
+mod describe;
 mod execute;
 mod limits;
 pub(crate) mod lines;
@@ -38,6 +39,7 @@ use tokio::{
 
 use crate::process::Running;
 
+pub use describe::describe;
 pub use limits::{BATCH_BYTES, COMMAND_WORDS, CRT_LIST_WORDS, REQUEST_BYTES, check_limits};
 pub use old_worker::{OldWorker, OldWorkerError};
 pub use response::RuntimeResponse;

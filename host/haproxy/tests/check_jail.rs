@@ -5,8 +5,8 @@
 use std::{fmt, fs, net::TcpListener, sync::LazyLock, thread, time::Duration};
 
 use haptic_haproxy::config_check::{
-    Cancellation, ConfigCheckError, ConfigCheckLimits, ConfigCheckMode, ConfigCheckSeverity, ConfigCheckVerdict,
-    ConfigChecker, Enforcement, Starter, TimeoutCause,
+    Cancellation, ConfigCheckError, ConfigCheckLimits, ConfigCheckSeverity, ConfigCheckVerdict, ConfigChecker,
+    Enforcement, Starter, TimeoutCause,
 };
 use haptic_haproxy::{engine::EngineModule, engine_probe::check_failure};
 use haptic_model::{File, FileKind, FilePath, FileSet};
@@ -77,7 +77,7 @@ impl fmt::Display for Case {
 }
 
 fn check(case: &Case, files: &FileSet) -> ConfigCheckVerdict {
-    case.checker(ConfigCheckLimits::STANDARD).check(files, ConfigCheckMode::Strict, &Cancellation::new()).unwrap()
+    case.checker(ConfigCheckLimits::STANDARD).check(files, &Cancellation::new()).unwrap()
 }
 
 fn texts(verdict: &ConfigCheckVerdict) -> String {
@@ -211,20 +211,18 @@ fn check_cannot_connect_to_a_local_listener() {
 
 #[test]
 #[ignore = "make test"]
-fn names_never_resolve_and_fail_fast() {
+fn a_name_need_not_resolve_but_an_address_must_be_valid() {
     let text = config("", "").replace("127.0.0.1:80", "name.invalid:80");
     let files = set(&[("haproxy.cfg", FileKind::Config, &text)]);
     for case in &cases() {
-        let strict = check(case, &files);
-        assert!(!strict.passed);
-        assert!(strict.elapsed < Duration::from_secs(3), "{case}: {:?}", strict.elapsed);
-        let error = strict.messages.iter().find(|message| message.text.contains("could not resolve")).unwrap();
+        let verdict = check(case, &files);
+        assert!(verdict.passed, "{case}: {:?}", verdict.messages);
+        assert!(verdict.elapsed < Duration::from_secs(3), "{case}: {:?}", verdict.elapsed);
+        let mistyped = text.replace("name.invalid", "10.0.0.256");
+        let verdict = check(case, &set(&[("haproxy.cfg", FileKind::Config, &mistyped)]));
+        assert!(!verdict.passed);
+        let error = verdict.messages.iter().find(|message| message.severity == ConfigCheckSeverity::Error).unwrap();
         assert_eq!((error.file.as_deref(), error.line), (Some("haproxy.cfg"), 12));
-        let tolerant = case
-            .checker(ConfigCheckLimits::STANDARD)
-            .check(&files, ConfigCheckMode::TolerateUnresolved, &Cancellation::new())
-            .unwrap();
-        assert!(tolerant.passed, "{case}: {:?}", tolerant.messages);
     }
 }
 
@@ -277,8 +275,7 @@ fn endless_script_hits_the_timeout() {
     let limits = ConfigCheckLimits { wall: Duration::from_millis(700), ..ConfigCheckLimits::STANDARD };
     for case in &cases() {
         let checker = case.checker(limits);
-        let error =
-            checker.check(&lua("while true do end"), ConfigCheckMode::Strict, &Cancellation::new()).unwrap_err();
+        let error = checker.check(&lua("while true do end"), &Cancellation::new()).unwrap_err();
         assert!(matches!(error, ConfigCheckError::TimedOut { cause: TimeoutCause::Lua, .. }), "{case}: {error}");
     }
 }
@@ -303,9 +300,7 @@ fn waiting_for_a_busy_cpu_does_not_count_against_the_time_limit() {
             });
         }
         let outcomes = std::panic::catch_unwind(|| {
-            cases_of(NEWEST).map(|case| {
-                case.checker(limits).check(&files, ConfigCheckMode::TolerateUnresolved, &Cancellation::new())
-            })
+            cases_of(NEWEST).map(|case| case.checker(limits).check(&files, &Cancellation::new()))
         });
         done.cancel();
         outcomes
@@ -322,8 +317,7 @@ fn a_check_without_lua_that_runs_out_of_time_does_not_blame_lua() {
     let text = config("", "  use_backend %[req.hdr(host),map_reg(maps/large.map)]\n");
     let files = set(&[("haproxy.cfg", FileKind::Config, &text), ("maps/large.map", FileKind::Map, &map)]);
     let limits = ConfigCheckLimits { wall: Duration::from_millis(50), ..ConfigCheckLimits::STANDARD };
-    let error =
-        cases_of(NEWEST)[0].checker(limits).check(&files, ConfigCheckMode::Strict, &Cancellation::new()).unwrap_err();
+    let error = cases_of(NEWEST)[0].checker(limits).check(&files, &Cancellation::new()).unwrap_err();
     assert!(
         matches!(
             error,
@@ -341,8 +335,7 @@ fn cpu_time_is_bounded() {
         ConfigCheckLimits { wall: Duration::from_secs(30), cpu: Duration::from_secs(1), ..ConfigCheckLimits::STANDARD };
     for case in &cases_of(NEWEST) {
         let checker = case.checker(limits);
-        let error =
-            checker.check(&lua("while true do end"), ConfigCheckMode::Strict, &Cancellation::new()).unwrap_err();
+        let error = checker.check(&lua("while true do end"), &Cancellation::new()).unwrap_err();
         assert!(matches!(error, ConfigCheckError::Killed { signal: 9, .. }), "{error}");
     }
 }
@@ -354,7 +347,7 @@ fn memory_is_bounded() {
     for case in &cases() {
         let checker = case.checker(limits);
         let script = "local t = {}\nfor i = 1, 100 do t[i] = string.rep(tostring(i), 32 * 1024 * 1024) end";
-        let outcome = checker.check(&lua(script), ConfigCheckMode::Strict, &Cancellation::new());
+        let outcome = checker.check(&lua(script), &Cancellation::new());
         assert!(!outcome.as_ref().is_ok_and(|verdict| verdict.passed), "{case}: {outcome:?}");
         assert!(!matches!(outcome, Err(ConfigCheckError::TimedOut { .. })), "{case}: {outcome:?}");
     }
@@ -367,7 +360,7 @@ fn output_is_bounded() {
     for case in &cases_of(NEWEST) {
         let checker = case.checker(limits);
         let script = "for i = 1, 20000 do io.stderr:write(string.rep('x', 100), '\\n') end";
-        let verdict = checker.check(&lua(script), ConfigCheckMode::Strict, &Cancellation::new()).unwrap();
+        let verdict = checker.check(&lua(script), &Cancellation::new()).unwrap();
         assert!(verdict.passed);
         assert!(texts(&verdict).len() <= 4096);
     }
@@ -383,15 +376,14 @@ fn cancelled_check_is_killed_and_never_passes() {
         let cancellation = Cancellation::new();
         let canceller = cancellation.clone();
         let error = thread::scope(|scope| {
-            let running =
-                scope.spawn(|| checker.check(&lua("while true do end"), ConfigCheckMode::Strict, &cancellation));
+            let running = scope.spawn(|| checker.check(&lua("while true do end"), &cancellation));
             canceller.cancel();
             running.join().unwrap().unwrap_err()
         });
         assert!(matches!(error, ConfigCheckError::Cancelled), "{error}");
 
         let good = set(&[("haproxy.cfg", FileKind::Config, &config("", ""))]);
-        let error = checker.check(&good, ConfigCheckMode::Strict, &cancellation).unwrap_err();
+        let error = checker.check(&good, &cancellation).unwrap_err();
         assert!(matches!(error, ConfigCheckError::Cancelled), "{error}");
     }
 }
@@ -405,10 +397,8 @@ fn set_without_listener_or_configuration_does_not_pass() {
         assert!(!verdict.passed);
         assert!(texts(&verdict).contains("no listener"), "{case}: {:?}", verdict.messages);
     }
-    let error = cases_of(NEWEST)[0]
-        .checker(ConfigCheckLimits::STANDARD)
-        .check(&set(&[]), ConfigCheckMode::Strict, &Cancellation::new())
-        .unwrap_err();
+    let error =
+        cases_of(NEWEST)[0].checker(ConfigCheckLimits::STANDARD).check(&set(&[]), &Cancellation::new()).unwrap_err();
     assert!(matches!(error, ConfigCheckError::NoConfig));
 }
 
@@ -421,11 +411,7 @@ fn missing_or_broken_helper_is_an_error() {
         [("/nowhere/haptic", "No such file"), ("/bin/true", "unexpected output from the check helper process: ``")]
     {
         let starter = Starter::Process { program: program.into(), arguments: Vec::new() };
-        let error = checker
-            .clone()
-            .with_starter(starter)
-            .check(&good, ConfigCheckMode::Strict, &Cancellation::new())
-            .unwrap_err();
+        let error = checker.clone().with_starter(starter).check(&good, &Cancellation::new()).unwrap_err();
         assert!(matches!(error, ConfigCheckError::Spawn { .. }) && error.to_string().contains(expected), "{error}");
     }
 }
@@ -503,8 +489,7 @@ fn checks_work_without_pidfd_open() {
             assert!(!rejected.passed && texts(&rejected).contains("bogus"), "{case}: {:?}", rejected.messages);
             let checker =
                 case.checker(ConfigCheckLimits { wall: Duration::from_millis(100), ..ConfigCheckLimits::STANDARD });
-            let error =
-                checker.check(&lua("while true do end"), ConfigCheckMode::Strict, &Cancellation::new()).unwrap_err();
+            let error = checker.check(&lua("while true do end"), &Cancellation::new()).unwrap_err();
             assert!(
                 matches!(error, ConfigCheckError::TimedOut { .. } | ConfigCheckError::Starved { .. }),
                 "{case}: {error}"
@@ -539,7 +524,7 @@ fn loads_the_request_engine_and_cannot_change_it() {
          assert(not (file and file:write('broken') and file:flush()), 'the module was changed')\n");
     for case in &cases() {
         let checker = case.checker(ConfigCheckLimits::STANDARD).with_engine(&ENGINE);
-        let verdict = checker.check(&overwrite, ConfigCheckMode::Strict, &Cancellation::new()).unwrap();
+        let verdict = checker.check(&overwrite, &Cancellation::new()).unwrap();
         assert!(verdict.passed && verdict.jail.landlock.is_enforced(), "{case}: {verdict:?}");
         assert_eq!(check_failure(&checker).unwrap(), None, "{case}");
     }

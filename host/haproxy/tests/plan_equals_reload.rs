@@ -30,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The `default-server` line of every backend. Backend `b1` also has `OWN_DEFAULTS`.
 const DEFAULTS: &str = "default-server maxqueue 9 maxconn 7\n";
-const OWN_DEFAULTS: &str = "  default-server maxqueue 8 backup\n";
+const OWN_DEFAULTS: &str = "  option allbackups\n  default-server maxqueue 8 backup\n";
 
 /// Maps a server's number to the last byte of its address, its weight and whether it is disabled.
 type Servers = BTreeMap<u8, (u8, u16, bool)>;

@@ -252,7 +252,7 @@ fn unsupported_server_changes_need_a_reload() {
             "is a hostname",
         ),
         (|b| b.add_server(0, |s| s.port = 0), ReasonCode::ServerNotDynamic, "no port"),
-        (|b| b.add_server_with(0, "resolvers", Some("dns")), ReasonCode::ServerNotDynamic, "`resolvers`"),
+        (|b| b.add_server_with(0, "track", Some("a/b")), ReasonCode::ServerNotDynamic, "`track`"),
         (
             |b| b.add_server_with(0, "init-state", Some("down")),
             ReasonCode::ServerNotDynamic,
@@ -289,7 +289,7 @@ fn added_server_inherits_default_server_keywords() {
         next.add_server_with(0, "inter", Some("9s"));
         run(&old, &next, MinorVersion::new(3, 0))
     };
-    let decided = added("  default-server backup\n");
+    let decided = added("  option allbackups\n  default-server \"backup\" # spare\n");
     runtime(&decided, &["server_add b1/new 10.0.0.77:80 100", "enable b1/new health=true"]);
     let Op::ServerAdd { keywords, .. } = &decided.ops[0] else { panic!() };
     let words: Vec<_> = keywords.iter().map(|word| (&*word.name, word.value.as_deref())).collect();
@@ -297,7 +297,7 @@ fn added_server_inherits_default_server_keywords() {
 
     for (body, words) in [
         ("  default-server source 10.0.0.1\n", "`source`"),
-        ("  default-server sni \"str(a)\"\n", "`default-server`"),
+        ("  default-server backup\n", "allbackups"),
         ("  balance source\n", "static"),
         ("  balance hdr(x)\n", "static"),
     ] {

@@ -12,8 +12,8 @@ use crate::{
     agent::AgentOptions, crds::CrdsOptions, demo_secret::DemoSecret, diff::DiffOptions, docs::DocsOptions,
     doctor::DoctorOptions, echo::EchoBackend, explain::ExplainOptions, init::InitOptions, library::LibraryCommand,
     preflight::PreflightOptions, probe::ProbeOptions, rbac::RbacOptions, render::RenderOptions,
-    request_host::RequestHostOptions, request_test::SandboxCommand, run::RunOptions, validate::ValidateOptions,
-    webhook_configuration::WebhookConfigurationOptions,
+    request_host::RequestHostOptions, request_test::SandboxCommand, run::RunOptions, show::ShowOptions,
+    validate::ValidateOptions, webhook_configuration::WebhookConfigurationOptions,
 };
 
 /// Renders HAProxy configuration from Kubernetes resources, validates it, and deploys it without a reload whenever
@@ -34,7 +34,7 @@ pub(crate) struct Cli {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
-    /// Write a small working configuration and an example route
+    /// Write a small working configuration and an example route, or wrap an existing haproxy.cfg
     Init(InitOptions),
     /// Run the controller, in a cluster or standalone with a local HAProxy
     Run(Box<RunOptions>),
@@ -48,6 +48,8 @@ pub(crate) enum Command {
     Diff(DiffOptions),
     /// Show which object and template produced a configuration line, or how a request is routed
     Explain(ExplainOptions),
+    /// Run a `show` command of the running HAProxy, such as `show stat` or `show table`
+    Show(ShowOptions),
     /// Test a configuration against existing cluster objects before installing it
     Preflight(PreflightOptions),
     /// Report how haptic would serve the Ingresses of ingress-nginx or another controller, and print the chart values

@@ -10,7 +10,10 @@ use haptic_command::{
     offline::{self, HaproxyChoice, Manifests},
     output::{self, OutputOption},
 };
-use haptic_haproxy::plan::{Baseline, Diff, Inventory, diff};
+use haptic_haproxy::{
+    plan::{Baseline, Diff, Inventory, diff},
+    runtime::describe,
+};
 use haptic_model::{FileKind, Finding, MinorVersion, Plan, Rendered};
 use haptic_pipeline::redact::without_hashes;
 
@@ -155,9 +158,8 @@ fn text(difference: &Diff) -> String {
     for reason in difference.reasons.iter().chain(&difference.notes) {
         let _ = writeln!(text, "  because {reason}");
     }
-    for op in &difference.ops {
-        let op = serde_json::to_string(op).unwrap_or_default();
-        let _ = writeln!(text, "  run {op}");
+    for command in difference.ops.iter().flat_map(describe) {
+        let _ = writeln!(text, "  run {command}");
     }
     for path in &difference.changed_files {
         let _ = writeln!(text, "  write {path}");

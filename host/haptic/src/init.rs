@@ -1,8 +1,13 @@
 //! `haptic init`.
 
+mod files;
+mod import;
+mod manifests;
+
 use std::{
     fs::{self, File},
     io::Write as _,
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     process::ExitCode,
 };
@@ -20,6 +25,12 @@ pub(crate) struct InitOptions {
     /// Directory for the manifests; existing files are never replaced
     #[arg(value_name = "DIR")]
     directory: PathBuf,
+    /// Wrap this haproxy.cfg and the files that it names; run the command where HAProxy runs, with its environment
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
+    /// Namespace of the Helm release for which --from writes values
+    #[arg(long, value_name = "NAME", default_value = "haptic", requires = "from")]
+    namespace: String,
     #[command(flatten)]
     output: OutputOption,
 }
@@ -28,6 +39,9 @@ pub(crate) struct InitOptions {
 
 impl InitOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
+        if let Some(config) = &self.from {
+            return self.wrap(config);
+        }
         let written = create_files(&self.directory, &FILES)?;
         let next_steps = format!(
             "\nStart HAProxy with this configuration:\n  haptic run {}\n\
@@ -36,6 +50,19 @@ impl InitOptions {
             shell_word(&self.directory.to_string_lossy())
         );
         self.output.print(&json!({ "written": written }), || list_written(&written) + &next_steps)?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn wrap(&self, config: &Path) -> anyhow::Result<ExitCode> {
+        let import = import::Import::read(config)?;
+        let files = manifests::files(&import, &self.namespace)?;
+        let files: Vec<_> = files.iter().map(|(name, text)| (name, text.as_str())).collect();
+        let written = create_files(&self.directory, &files)?;
+        let next_steps =
+            manifests::next_steps(&import, &shell_word(&self.directory.to_string_lossy()), &self.namespace);
+        let notes: String = import.notes.iter().flat_map(|note| [note, "\n"]).collect();
+        let result = json!({ "written": written, "notes": import.notes });
+        self.output.print(&result, || list_written(&written) + &notes + &next_steps)?;
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -48,7 +75,9 @@ pub(crate) fn create_files(directory: &Path, files: &[(impl AsRef<Path>, &str)])
     }
     fs::create_dir_all(directory).with_context(|| format!("creating {}", directory.display()))?;
     for (path, (_, text)) in paths.iter().zip(files) {
-        let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| File::create_new(path));
+        let mode = if path.ends_with(manifests::SECRETS_FILE) { 0o600 } else { 0o666 };
+        let create = || File::options().write(true).create_new(true).mode(mode).open(path);
+        let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| create());
         let written = written.and_then(|mut file| file.write_all(text.as_bytes()));
         written.with_context(|| format!("writing {}", path.display()))?;
     }

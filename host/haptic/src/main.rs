@@ -23,6 +23,7 @@ mod render;
 mod request_host;
 mod request_test;
 mod run;
+mod show;
 mod validate;
 mod webhook_configuration;
 
@@ -73,6 +74,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Validate(options) => options.run(),
         Command::Render(options) => options.run(),
         Command::Diff(options) => blocking(options.run()),
+        Command::Show(options) => blocking(options.run()),
         Command::Explain(options) => options.run(),
         Command::Preflight(options) => options.run(),
         Command::Migrate(options) => options.run(),

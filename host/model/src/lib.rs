@@ -5,7 +5,10 @@
 //! It performs no I/O, generates no HAProxy text, and uses neither a Kubernetes client nor a template engine. Every
 //! other crate depends on it, and it depends on none of them.
 
+pub mod host_names;
 pub mod profile;
+pub mod servers;
+pub mod syntax;
 pub mod traits;
 
 mod content;

@@ -32,6 +32,8 @@ pub struct Plan {
 pub enum SectionKind {
     /// A section that has no more specific record: `global`, `defaults`, frontends, resolvers or free text.
     Core,
+    /// The lines that `server()` has written into a core section. That section's digest excludes them.
+    Servers,
     /// A named `defaults` section from which backends inherit their settings.
     Profile,
     Backend,
@@ -52,7 +54,8 @@ pub struct ProfileRecord {
     pub text: Digest,
     pub mode: ProxyMode,
     /// The lines that determine how its backends and their servers are added at run time: `balance`, `hash-type`,
-    /// `default-server` and [load-only](crate::profile::is_load_only) lines. Lines of its parent sections come first.
+    /// `default-server`, `option allbackups` and [load-only](crate::profile::is_load_only) lines. Lines of
+    /// its parent sections come first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub server_lines: Vec<Arc<str>>,
 }
@@ -67,7 +70,7 @@ pub enum ProxyMode {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackendRecord {
     pub name: Arc<str>,
-    /// The `defaults` section that this backend inherits from.
+    /// The `defaults` section that this backend inherits from. Empty for a [written](Self::is_written) one.
     pub profile: Arc<str>,
     pub mode: ProxyMode,
     /// The section's text without its header and servers. It is empty if the profile holds every setting, in which case
@@ -199,6 +202,16 @@ impl Plan {
             plan.files.insert(path.clone(), Arc::new(FileRecord { entries: Entries::Opaque, ..(**file).clone() }));
         }
         plan
+    }
+}
+
+// === impl BackendRecord ===
+
+impl BackendRecord {
+    /// Returns whether this describes the servers in a core section. Its body then starts with the inherited server
+    /// settings. The record exists only while there are servers, and the section also without them.
+    pub fn is_written(&self) -> bool {
+        self.profile.is_empty()
     }
 }
 

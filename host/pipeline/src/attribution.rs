@@ -1,6 +1,9 @@
 //! Converts messages from HAProxy and validators about rendered lines into findings about objects and template lines.
 
+mod causes;
 mod files;
+mod lint;
+mod sandbox;
 pub(crate) mod units;
 
 use std::{borrow::Cow, sync::Arc};
@@ -12,7 +15,10 @@ use haptic_model::{
 use haptic_render::Renderer;
 use haptic_util::truncate;
 
+pub use self::causes::from_haproxy;
+pub(crate) use self::lint::lint;
 use crate::{
+    bundled::BundledLibrary,
     config_check::ConfigCheckMessage,
     quarantine::RejectedUnit,
     redact::{display_line, is_displayable, redacted, withheld},
@@ -44,11 +50,6 @@ pub fn validator_findings(
     if reports.iter().any(PluginReport::is_blocking) { Err(findings) } else { Ok(findings) }
 }
 
-/// Converts HAProxy's warnings about an accepted output into findings.
-pub fn from_haproxy(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
-    messages.iter().map(|message| message_finding(message, Severity::Warning, rendered, renderer).0).collect()
-}
-
 pub fn rejection(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer: &Renderer) -> HAProxyRejection {
     let mut rejection = HAProxyRejection::default();
     for message in relevant_messages(messages, rendered) {
@@ -62,6 +63,10 @@ pub fn rejection(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer:
             rejection.units.push(rejected);
         }
     }
+    if rejection.units.is_empty() && messages.iter().any(|message| sandbox::hint(message, rendered).is_some()) {
+        rejection.findings.extend(sandbox::unread_lines(messages, rendered, renderer));
+    }
+    causes::remove_repeats(&mut rejection.findings);
     rejection
 }
 
@@ -71,10 +76,17 @@ fn rejected_line(
     renderer: &Renderer,
 ) -> (Finding, Option<RejectedUnit>) {
     let (mut finding, _) = message_finding(message, Severity::Error, rendered, renderer);
+    if let Some(cause) = causes::rule_in_defaults(message, rendered).filter(|_| finding.object.is_none()) {
+        let hint = "move the rule into a frontend or backend, such as the hook `frontend`";
+        finding = message_finding(&cause, Severity::Error, rendered, renderer).0.hint(hint);
+    }
     // The rejection discards the render's warnings, although one about the same template line is the likely cause.
     let is_about_line = |it: &&Finding| it.object.is_none() && it.location.is_some() && it.location == finding.location;
     if let Some(Finding { message, hint: Some(hint), .. }) = rendered.findings.iter().find(is_about_line) {
         finding.hint = Some(format!("{hint} ({message})"));
+    }
+    if finding.object.is_none() {
+        finding.hint = sandbox::hint(message, rendered).or(finding.hint);
     }
     let rejected = crate::attribution::units::attribute(rendered, &message.file, message.line, &finding);
     (finding, rejected)
@@ -187,6 +199,15 @@ impl<'a> LineSource<'a> {
         let unit = origin.filter(|origin| origin.unit.is_some());
         let template = template.or_else(|| unit.map(|origin| (renderer.display(&origin.template), 0)));
         Self { file, line, text, origin, template }
+    }
+
+    /// Returns whether the line is known to come from a template outside the bundled libraries.
+    fn is_users(&self) -> bool {
+        self.template.as_ref().is_some_and(|(name, _)| {
+            // A template's name reads `HAProxyTemplateLibrary NAMESPACE/NAME, PART`.
+            let object = name.strip_prefix("HAProxyTemplateLibrary ").and_then(|rest| rest.split(',').next());
+            object.and_then(|object| BundledLibrary::find(object.rsplit('/').next()?)).is_none()
+        })
     }
 
     /// Adds the object, a hint and the location to a finding. Uses the template line if it is known, and otherwise the

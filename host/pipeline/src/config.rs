@@ -3,12 +3,12 @@
 //! missing or has the wrong revision, there is no candidate and the last good configuration stays active.
 
 mod basic;
-mod bundled;
 mod edition;
 mod layers;
 mod locate;
 mod merge;
 mod own_keys;
+mod pod;
 mod requirements;
 mod settings;
 mod tokens;
@@ -21,7 +21,6 @@ use std::{
     sync::Arc,
 };
 
-pub use bundled::{BUNDLED_LIBRARIES, BundledLibrary};
 pub use edition::{EngineUse, INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override};
 use haptic_api::{
     HAProxyPlugin, HAProxyTemplateConfig, HAProxyTemplateLibrary, LeaderElection, ValidationTest, Validator,
@@ -35,7 +34,8 @@ pub(crate) use merge::merge_values;
 pub(crate) use requirements::builtin_plugin;
 pub use settings::{AddressList, Pacing, PipelineSettings, Reporting};
 
-use crate::http::HttpSources;
+pub use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary};
+use crate::{bundled, http::HttpSources};
 
 /// The test whose fixtures and assertions are added to every other test. Layers extend it instead of replacing it.
 pub(crate) const GLOBAL_TEST: &str = "_global";

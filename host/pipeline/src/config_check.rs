@@ -5,8 +5,7 @@ use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
 pub use haptic_haproxy::config_check::{Cancellation, NamedFile};
 use haptic_haproxy::{
     config_check::{
-        ConfigCheckError, ConfigCheckLimits, ConfigCheckMode, ConfigCheckSeverity, ConfigCheckVerdict, ConfigChecker,
-        load_messages,
+        ConfigCheckError, ConfigCheckLimits, ConfigCheckSeverity, ConfigCheckVerdict, ConfigChecker, load_messages,
     },
     engine_probe,
     process::is_rejection,
@@ -34,7 +33,6 @@ pub trait ConfigCheck: Send + Sync {
 pub struct ConfigCheckRequest {
     /// The major and minor version of HAProxy to run.
     pub haproxy: MinorVersion,
-    pub names: NameResolution,
     pub budget: ConfigCheckBudget,
 }
 
@@ -46,14 +44,6 @@ pub struct ConfigCheckBudget {
     pub time: Duration,
     /// Address space limit in bytes. Default: 2 GiB.
     pub memory: u64,
-}
-
-/// The handling of server names that do not resolve.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NameResolution {
-    /// Passes `-dr`, so that one unresolvable name does not stop the proxy.
-    Tolerated,
-    Required,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,11 +103,7 @@ impl ConfigCheck for ConfigCheckers {
                 format!("NoCheckerForVersion: no HAProxy {version} binary is available to check the configuration");
             return ConfigCheckResult::Unavailable { reason: Reason::new(ReasonCode::Note, message) };
         };
-        let mode = match request.names {
-            NameResolution::Tolerated => ConfigCheckMode::TolerateUnresolved,
-            NameResolution::Required => ConfigCheckMode::Strict,
-        };
-        match checker.clone().with_limits(request.budget.limits()).check(files, mode, cancelled) {
+        match checker.clone().with_limits(request.budget.limits()).check(files, cancelled) {
             Ok(verdict) => verdict.into(),
             Err(error @ ConfigCheckError::Script(_)) => {
                 ConfigCheckResult::Unavailable { reason: Reason::new(ReasonCode::Note, error.to_string()) }
@@ -182,6 +168,10 @@ impl From<ConfigCheckVerdict> for ConfigCheckResult {
             };
         }
         let mut messages: Vec<_> = with_severity(ConfigCheckSeverity::Error).map(convert).collect();
+        if messages.iter().any(|message| message.text.contains("'zero-warning' is set")) {
+            let warnings = with_severity(ConfigCheckSeverity::Warning).map(convert);
+            messages.extend(warnings.map(|it| ConfigCheckMessage { text: format!("zero-warning: {}", it.text), ..it }));
+        }
         if messages.is_empty() {
             messages = verdict.messages.iter().map(convert).collect();
         }

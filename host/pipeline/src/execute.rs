@@ -18,10 +18,8 @@ use thiserror::Error;
 use tokio::time::Instant;
 
 use crate::{
-    attribution::{HAProxyRejection, from_haproxy, rejection, units::rejected_by_validators, validator_findings},
-    config_check::{
-        Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult, NameResolution,
-    },
+    attribution::{HAProxyRejection, from_haproxy, lint, rejection, units::rejected_by_validators, validator_findings},
+    config_check::{Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult},
     quarantine::{Exclusions, RejectedUnit},
     request_checks::without_checks,
 };
@@ -122,7 +120,7 @@ impl Pipeline {
         memo: &mut Memo,
         cancelled: &Cancellation,
     ) -> Result<Output, PipelineError> {
-        let request = ConfigCheckRequest { haproxy, names: NameResolution::Required, budget: self.check_budget };
+        let request = ConfigCheckRequest { haproxy, budget: self.check_budget };
         let mut semantic = Duration::ZERO;
         let mut output = self.run(snapshot, haproxy, Exclusions::default(), memo, now, |rendered| {
             let started = Instant::now();
@@ -131,6 +129,11 @@ impl Pipeline {
             self.semantic(unless_cancelled(result, cancelled), rendered)
         })?;
         output.timing.semantic = semantic;
+        let warnings = lint(&output.rendered, &self.renderer);
+        for findings in [&mut output.rendered.findings, &mut output.findings] {
+            findings.extend_from_slice(&warnings);
+            findings.sort();
+        }
         Ok(output)
     }
 
@@ -179,7 +182,13 @@ impl Pipeline {
         };
         let HAProxyRejection { findings, units } = match result {
             ConfigCheckResult::Passed { warnings, .. } => return Ok(from_haproxy(&warnings, rendered, &self.renderer)),
-            ConfigCheckResult::Rejected { messages, .. } => rejection(&messages, rendered, &self.renderer),
+            ConfigCheckResult::Rejected { messages, .. } => {
+                let mut rejection = rejection(&messages, rendered, &self.renderer);
+                if rejection.units.is_empty() {
+                    rejection.findings.extend(lint(rendered, &self.renderer));
+                }
+                rejection
+            }
             ConfigCheckResult::Unfinished { reason } => no_verdict(
                 reason.message,
                 "check that renderGate.timeout and renderGate.memory are high enough for this configuration",

@@ -10,6 +10,7 @@
 
 pub mod admission;
 pub mod attribution;
+mod bundled;
 pub mod clock;
 pub mod compiled;
 pub mod config;

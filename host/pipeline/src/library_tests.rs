@@ -3,6 +3,7 @@
 
 mod ingress;
 mod overrides;
+mod own_sections;
 
 use std::{
     collections::BTreeMap,

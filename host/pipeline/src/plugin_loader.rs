@@ -135,7 +135,12 @@ impl PluginLoader {
             // `purePlugins` concerns the operator's plugins. These are as much a part of haptic as its libraries.
             match self.load_one(named, &[], false) {
                 (PluginState { progress: Err(fault), .. }, _) => {
-                    errors.push(load_error(named, &fault).hint("fix spec.requires of the library, or upgrade haptic"));
+                    let error = load_error(named, &fault);
+                    // A built-in plugin fails to start only because of this machine.
+                    errors.push(match fault.reason {
+                        haptic_api::PluginReason::StartFailed => error,
+                        _ => error.hint("fix spec.requires of the library, or upgrade haptic"),
+                    });
                 }
                 (_, module) => uses.extend(module.map(|it| PluginUse { plugin: it.plugin, validators: Vec::new() })),
             }

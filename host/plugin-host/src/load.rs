@@ -139,6 +139,8 @@ pub enum LoadErrorReason {
     Declaration { message: String },
     #[error("during startup, the plugin {0}")]
     Start(PluginFailureKind),
+    #[error("this process may not reserve the 4 GiB of address space that each plugin instance needs")]
+    AddressSpace,
     #[error("the wasm runtime failed to start: {0}")]
     Runtime(wasmtime::Error),
 }
@@ -318,6 +320,7 @@ pub(crate) fn trial_run(plugin: &LoadedPlugin, contract: Contract) -> Result<Vec
         }
     });
     match result {
+        Err(error) if format!("{error:#}").contains("mmap failed to reserve") => Err(LoadErrorReason::AddressSpace),
         Err(error) => Err(LoadErrorReason::Start(classify(&store, &error))),
         Ok((Err(message), _)) => Err(LoadErrorReason::Config { message: printable(&message, MAX_MESSAGE_BYTES) }),
         Ok((Ok(()), declared)) => declarations(&plugin.name, declared),
@@ -414,7 +417,7 @@ impl LoadErrorReason {
             Self::Config { .. } => "config",
             Self::Declaration { .. } => "declaration",
             Self::Start(kind) => kind.reason(),
-            Self::Runtime(_) => "runtime",
+            Self::AddressSpace | Self::Runtime(_) => "runtime",
         }
     }
 }

@@ -3,11 +3,15 @@
 
 mod conditional;
 mod config;
+mod core;
 mod fallbacks;
+mod inheritance;
 mod layout;
 mod merge;
 mod owners;
 mod ports;
+mod selection;
+mod written;
 
 use std::sync::Arc;
 
@@ -48,6 +52,7 @@ pub(crate) fn assemble(
     quarantined: &Quarantined,
     memo: &mut Memo,
 ) -> Result<Rendered, RenderError> {
+    outcome.records.binds.extend(compiled.constant_binds.sockets(&outcome.core));
     ports::reject_shared(compiled, &outcome)?;
     ports::exclude_conflicts(&mut outcome);
     let outside = merge::TopLevel::new(&outcome, quarantined);

@@ -1,10 +1,13 @@
 //! The `bind` function, which writes a listener and records the sockets that it occupies.
 
+mod constant;
+
 use std::{fmt, net::IpAddr, ops::RangeInclusive, sync::Arc};
 
 use haptic_model::{BindRecord, FindingCode};
 use minijinja::{Error, Value, value::Kwargs};
 
+pub(crate) use self::constant::ConstantBinds;
 use crate::{
     blocks,
     failure::Cause,
@@ -23,8 +26,11 @@ const FALLBACK_CERTIFICATE: &str = r#""${HAPTIC_FALLBACK_TLS[*]}""#;
 pub(crate) struct BindLine {
     pub(crate) frontend: Arc<str>,
     pub(crate) socket: Socket,
-    /// Whether the address may be non-local, in which case it is not test-bound before a reload.
-    pub(crate) transparent: bool,
+    /// Whether the agent binds the address as a test before a reload. It cannot if the address may be non-local, or if
+    /// the line depends on the pod.
+    pub(crate) is_testable: bool,
+    /// Whether a template has the address as text, instead of a call of `bind`.
+    pub(crate) is_constant: bool,
     /// One line, or a conditional block for a dual-stack listener.
     pub(crate) text: String,
 }
@@ -87,7 +93,13 @@ pub(crate) fn bind(frontend: &str, port: Option<Value>, kwargs: Kwargs) -> Resul
         };
         (Socket::Network(socket), text)
     };
-    let line = BindLine { frontend: frontend.into(), socket, transparent: has("transparent"), text: text.clone() };
+    let line = BindLine {
+        frontend: frontend.into(),
+        socket,
+        is_testable: !has("transparent"),
+        is_constant: false,
+        text: text.clone(),
+    };
     with(|session| session.records().binds.push(line))?;
     Ok(safe(text))
 }
@@ -150,7 +162,7 @@ impl BindLine {
     /// Returns the TCP addresses that the agent tests before a reload.
     pub(crate) fn records(&self) -> impl Iterator<Item = BindRecord> {
         let tcp = match &self.socket {
-            Socket::Network(socket) if socket.transport == Transport::Tcp && !self.transparent => Some(socket),
+            Socket::Network(socket) if socket.transport == Transport::Tcp && self.is_testable => Some(socket),
             _ => None,
         };
         tcp.into_iter().flat_map(|socket| {

@@ -1,10 +1,11 @@
-//! The `backend`, `profile` and `server` functions, which produce records and the corresponding text.
+//! The `backend` and `profile` functions, which produce records and the corresponding text.
 
-use std::{net::IpAddr, sync::Arc};
+use std::sync::Arc;
 
 use haptic_model::{
-    BackendRecord, Digest, FindingCode, Keyword, ProfileRecord, ProxyMode, ServerAddress, ServerRecord,
+    BackendRecord, Digest, FindingCode, Keyword, ProfileRecord, ProxyMode, ServerRecord,
     profile::{is_hoistable, is_load_only},
+    servers::is_server_setting,
 };
 use minijinja::{
     Error, State, Value,
@@ -15,28 +16,30 @@ use crate::{
     failure::Cause,
     records::{BackendSection, ProfileSection},
     session::{safe, try_with, with},
-    sink, strings,
+    sink::{self, BACKEND_MARK},
+    strings,
 };
-
-/// The keywords of lines that apply to every server of a backend.
-const SERVER_KEYWORDS: &[&str] = &["balance", "default-server", "hash-type"];
 
 /// The backend whose body is being rendered.
 #[derive(Debug, Default)]
 pub(crate) struct OpenBackend {
-    servers: Vec<ServerRecord>,
-    server_writer: Option<Arc<str>>,
+    pub(crate) servers: Vec<ServerRecord>,
+    pub(crate) server_writer: Option<Arc<str>>,
+    /// Whether a server was declared without `merge`.
+    pub(crate) is_ordered: bool,
 }
 
 struct ProfileOptions {
     from: Option<String>,
     mode: ProxyMode,
+    /// Whether the call gives no mode. Assembly then decides.
+    inherits_mode: bool,
     balance: Option<String>,
     hash_type: Option<String>,
     caller: Option<Value>,
 }
 
-/// `{% call backend(name, from=…, mode="http", balance="roundrobin", hash_type=…) %}body{% endcall %}`
+/// `{% call backend(name, from=…, mode=…, balance="roundrobin", hash_type=…) %}body{% endcall %}`
 pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<Value, Error> {
     sink::name(name).map_err(Cause::unsafe_value)?;
     let options = ProfileOptions::take(&kwargs)?;
@@ -68,12 +71,22 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
     let digest = Digest::of(text.as_bytes());
     try_with(|session| {
         let (writer, server_writer) = (session.names.current(state), open.server_writer);
-        let section = Arc::new(BackendSection { record: Arc::new(record), text, digest, writer, server_writer });
+        let section = Arc::new(BackendSection {
+            record: Arc::new(record),
+            text,
+            digest,
+            writer,
+            server_writer,
+            inherits_mode: options.inherits_mode,
+            is_ordered: open.is_ordered,
+        });
         let records = session.records();
         records.add_profile(&profile);
-        records.add_backend(&section)
-    })?;
-    Ok(safe(""))
+        records.add_backend(&section)?;
+        // A unit that prints cannot be added incrementally.
+        let has_position = options.from.is_none() && !session.in_unit();
+        Ok(safe(if has_position { format!("{BACKEND_MARK}{name}{BACKEND_MARK}") } else { String::new() }))
+    })
 }
 
 /// `{% call profile(from=…, mode="http", balance="roundrobin") %}body{% endcall %}`
@@ -92,69 +105,6 @@ pub(crate) fn profile(state: &mut State, kwargs: Kwargs) -> Result<Value, Error>
     Ok(safe(""))
 }
 
-/// `server(name, address, port, weight=1, disabled=false, merge=false, resolvers="haptic", keyword=value …)`
-///
-/// Declares a server inside a `backend`. In a keyword, `_` is written as `-`. `true` writes the bare keyword, and
-/// `none` or `false` omits it. Declaring a name again with different settings is an error, unless `merge` is set. Then
-/// the first declaration that is not disabled wins.
-pub(crate) fn server(state: &State, name: &str, address: &str, port: &Value, kwargs: Kwargs) -> Result<Value, Error> {
-    sink::name(name).map_err(Cause::unsafe_value)?;
-    let weight: Option<u16> = kwargs.get("weight")?;
-    let disabled: Option<bool> = kwargs.get("disabled")?;
-    let merge = kwargs.get::<Option<bool>>("merge")?.unwrap_or(false);
-    let resolvers: Option<String> = kwargs.get("resolvers")?;
-    let mut keywords = keywords(&kwargs, &["weight", "disabled", "merge", "resolvers"])?;
-    let address = match address.parse::<IpAddr>() {
-        Ok(ip) => ServerAddress::Ip(ip),
-        Err(_) => {
-            host_name(address)?;
-            // A name that does not resolve must not prevent HAProxy from starting.
-            keywords.push(Keyword::with("resolvers", resolvers.as_deref().unwrap_or("haptic")));
-            keywords.push(Keyword::with("init-addr", "none"));
-            ServerAddress::Host(address.into())
-        }
-    };
-    keywords.shrink_to_fit();
-    let weight = weight.unwrap_or(1);
-    if weight > 256 {
-        return Err(Cause::data(FindingCode::InvalidValue, format!("server weight {weight} is over 256")).into());
-    }
-    let record = ServerRecord {
-        name: name.into(),
-        address,
-        port: port_number(port)?,
-        weight,
-        disabled: disabled.unwrap_or(false),
-        keywords,
-    };
-    try_with(|session| {
-        let writer = session.names.current(state);
-        let Some(open) = session.frame().backend.as_mut() else {
-            return Err(Cause::usage("`server` works only inside `{% call backend(…) %}`"));
-        };
-        open.server_writer = writer;
-        match open.servers.iter_mut().find(|known| known.name == record.name) {
-            // Two EndpointSlices may list the same endpoint while it moves between them.
-            Some(known) if *known == record => Ok(()),
-            Some(known) if merge => {
-                if known.disabled && !record.disabled {
-                    *known = record;
-                }
-                Ok(())
-            }
-            Some(known) => Err(Cause::data(
-                FindingCode::InvalidValue,
-                format!("server `{}` is declared twice, for {} and {}", known.name, known.address, record.address),
-            )),
-            None => {
-                open.servers.push(record);
-                Ok(())
-            }
-        }
-    })?;
-    Ok(safe(""))
-}
-
 /// Converts all keyword arguments except `known` into `server` or `bind` keywords, sorted by name.
 pub(crate) fn keywords(kwargs: &Kwargs, known: &[&str]) -> Result<Vec<Keyword>, Error> {
     let mut names: Vec<String> = kwargs.args().filter(|name| !known.contains(name)).map(str::to_owned).collect();
@@ -163,7 +113,7 @@ pub(crate) fn keywords(kwargs: &Kwargs, known: &[&str]) -> Result<Vec<Keyword>, 
     for name in names {
         let value: Value = kwargs.get(&name)?;
         let keyword = name.replace('_', "-");
-        if keyword.is_empty() || !keyword.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-') {
+        if !is_keyword(&keyword) {
             return Err(Cause::usage(format!("`{name}` is not a keyword")).into());
         }
         match value.kind() {
@@ -184,6 +134,14 @@ pub(crate) fn keywords(kwargs: &Kwargs, known: &[&str]) -> Result<Vec<Keyword>, 
     }
     kwargs.assert_all_used()?;
     Ok(keywords)
+}
+
+/// Returns whether a word has the form of a keyword, which may have an argument as in `set-proxy-v2-tlv-fmt(0xE1)`.
+pub(crate) fn is_keyword(word: &str) -> bool {
+    let (name, argument) = word.strip_suffix(')').and_then(|word| word.split_once('(')).unwrap_or((word, ""));
+    !name.is_empty()
+        && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+        && argument.bytes().all(|b| b.is_ascii_alphanumeric())
 }
 
 /// Appends the keywords to `line`, each preceded by a space.
@@ -208,20 +166,6 @@ pub(crate) fn port_number(port: &Value) -> Result<u16, Error> {
         )
         .into()
     })
-}
-
-fn host_name(name: &str) -> Result<(), Cause> {
-    let label = |label: &str| {
-        !label.is_empty()
-            && label.len() <= 63
-            && !label.starts_with('-')
-            && label.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_'))
-    };
-    let trimmed = name.strip_suffix('.').unwrap_or(name);
-    if name.len() <= 253 && trimmed.split('.').all(label) {
-        return Ok(());
-    }
-    Err(Cause::unsafe_value(format!("{} is neither an address nor a host name", sink::quoted(name))))
 }
 
 fn profile_section(options: &ProfileOptions, lines: &[&str]) -> Result<Arc<ProfileSection>, Error> {
@@ -259,7 +203,7 @@ fn profile_section(options: &ProfileOptions, lines: &[&str]) -> Result<Arc<Profi
     with(|session| session.memo.profiles.intern(format!("{from}\n{content}"), section))
 }
 
-fn backend_text(record: &BackendRecord) -> Result<String, Error> {
+pub(crate) fn backend_text(record: &BackendRecord) -> Result<String, Error> {
     let mut text = format!("backend {} from {}\n", record.name, record.profile);
     text.push_str(&record.body);
     for server in &record.servers {
@@ -276,7 +220,7 @@ fn backend_text(record: &BackendRecord) -> Result<String, Error> {
 
 /// Returns the line if it belongs in [`ProfileRecord::server_lines`].
 pub(crate) fn server_line(line: &str) -> Option<Arc<str>> {
-    (SERVER_KEYWORDS.contains(&first_word(line)) || is_load_only(line)).then(|| line.trim().into())
+    (is_server_setting(line) || is_load_only(line)).then(|| line.trim().into())
 }
 
 /// Returns the lines that are neither blank nor comments. Trailing whitespace is kept, because it may be an escaped
@@ -285,15 +229,12 @@ fn body_lines(body: &str) -> Vec<&str> {
     body.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#')).collect()
 }
 
-fn first_word(line: &str) -> &str {
-    line.split_whitespace().next().unwrap_or_default()
-}
-
 // === impl ProfileOptions ===
 
 impl ProfileOptions {
     fn take(kwargs: &Kwargs) -> Result<Self, Error> {
         let mode: Option<String> = kwargs.get("mode")?;
+        let inherits_mode = mode.is_none();
         let mode = match mode.as_deref() {
             None | Some("http") => ProxyMode::Http,
             Some("tcp") => ProxyMode::Tcp,
@@ -308,6 +249,7 @@ impl ProfileOptions {
         let options = Self {
             from: kwargs.get("from")?,
             mode,
+            inherits_mode,
             balance: kwargs.get("balance")?,
             hash_type: kwargs.get("hash_type")?,
             caller: kwargs.get("caller")?,

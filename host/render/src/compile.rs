@@ -17,12 +17,13 @@ use minijinja::{
 
 use crate::{
     RawText, Template, TemplateSet, UnitFailure, WriteAccess,
+    bind::ConstantBinds,
     builtins::joins,
     call_sites, declare, failure,
     failure::Cause,
     filters, functions,
     http::{self, Http},
-    request_check,
+    nesting, request_check,
     resources::{Haproxy, Resources},
     sensitive::Declared,
     sink,
@@ -70,6 +71,7 @@ pub(crate) struct Compiled {
     pub(crate) env: Environment<'static>,
     pub(crate) sensitive: Declared,
     pub(crate) main: String,
+    pub(crate) constant_binds: ConstantBinds,
     pub(crate) files: Vec<FileSource>,
     pub(crate) names: Arc<Names>,
     pub(crate) filters: Arc<dyn TemplateFilters>,
@@ -113,17 +115,7 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
     declare::register(&mut env, &write_access, &set.extra_context);
     let (templates, files) = named(set.clone(), &mut findings);
     let names = Arc::new(Names(templates.into_iter().map(|(name, template)| (name.into(), template)).collect()));
-    for (name, template) in &names.0 {
-        if template.source.contains(sink::MARK) {
-            let finding =
-                Finding::error(FindingCode::ConfigInvalid, "a template must not contain the character U+0001");
-            findings.push(finding.at(Arc::clone(&template.name), 0, 0));
-        } else if let Err(error) =
-            env.add_template_owned(name.to_string(), call_sites::mark(&template.name, &template.source).into_owned())
-        {
-            findings.push(failure::finding(&names, &error, None));
-        }
-    }
+    findings.extend(nesting::with_stack(names.templates(), || add_templates(&mut env, &names))?);
     if !findings.is_empty() {
         findings.sort();
         return Err(findings);
@@ -132,7 +124,8 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
     let sensitive = Declared::new(&set, &names);
     sensitive.register(&mut env);
     if let Some(tracer) = &set.tracer {
-        tracer.instrument(&mut env, &names).map_err(|error| vec![failure::finding(&names, &error, None)])?;
+        nesting::with_stack(names.templates(), || tracer.instrument(&mut env, &names))?
+            .map_err(|error| vec![failure::finding(&names, &error, None)])?;
     }
     let TemplateSet { raw_text, unit_failure, .. } = set;
     Ok(Compiled {
@@ -140,6 +133,7 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
         env,
         sensitive,
         main: CONFIG_PATH.to_owned(),
+        constant_binds: ConstantBinds::of(&names),
         files,
         names,
         filters,
@@ -147,6 +141,21 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
         raw_text,
         unit_failure,
     })
+}
+
+fn add_templates(env: &mut Environment<'static>, names: &Names) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (name, template) in &names.0 {
+        if template.source.contains(sink::MARKS) {
+            let message = "a template must not contain the characters U+0001 to U+0004";
+            findings.push(Finding::error(FindingCode::ConfigInvalid, message).at(Arc::clone(&template.name), 0, 0));
+        } else if let Err(error) =
+            env.add_template_owned(name.to_string(), call_sites::mark(&template.name, &template.source).into_owned())
+        {
+            findings.push(failure::finding(names, &error, None));
+        }
+    }
+    findings
 }
 
 /// Returns whether `name` is a function or variable that the first release did not have.

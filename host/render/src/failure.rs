@@ -141,7 +141,9 @@ pub(crate) fn finding(names: &Names, error: &Error, object: Option<ObjectRef>) -
 fn hint_for(kind: ErrorKind) -> Option<&'static str> {
     Some(match kind {
         ErrorKind::UndefinedError => "check the spelling, or give a default with `| default(…)`",
-        ErrorKind::SyntaxError => "fix the template syntax on this line",
+        ErrorKind::SyntaxError => {
+            "fix the template syntax on this line, or put text that is not Jinja between {% raw %} and {% endraw %}"
+        }
         ErrorKind::UnknownFunction | ErrorKind::UnknownFilter | ErrorKind::UnknownTest | ErrorKind::UnknownMethod => {
             "check the spelling; `haptic functions` lists the available functions and filters"
         }

@@ -267,7 +267,7 @@ fn raw(value: &Value) -> Result<Value, Error> {
             .into());
     }
     let text = plain(value);
-    if text.contains(sink::MARK) || text.contains('\0') {
+    if text.contains(sink::MARKS) || text.contains('\0') {
         return Err(Cause::unsafe_value("raw text contains a control character").into());
     }
     Ok(safe(text))

@@ -14,6 +14,7 @@ use crate::{
     map_entry::map_entry,
     part,
     records::{ConditionalFinding, MapDeclaration},
+    server,
     session::{safe, try_with, with},
     snippet, strings, tls, translate, unit_list, url_path, values,
 };
@@ -119,7 +120,8 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ("select_keys", "select_keys(map, names): returns the entries of a map that have one of these names"),
     (
         "server",
-        "server(name, address, port, weight=1, disabled=false, merge=false, keyword=value …): declares a server",
+        "server(name, address, port, weight=1, disabled=false, merge=false, options=\"\", keyword=value …): declares a server \
+         of the enclosing `backend()`, or writes one into a section",
     ),
     (
         "status",
@@ -142,7 +144,7 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
 pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("backend", blocks::backend);
     env.add_function("profile", blocks::profile);
-    env.add_function("server", blocks::server);
+    env.add_function("server", server::server);
     env.add_function("render_each", unit_list::render_each);
     env.add_function("hook", snippet::hook);
     env.add_function("emit", values::emit);

@@ -6,13 +6,15 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use haptic_model::{CONFIG_PATH, Rendered};
+use haptic_model::{CONFIG_PATH, Rendered, host_names};
 use regex::Regex;
 
 use crate::{Renderer, compile::Compiled};
 
 /// The number of neighbouring lines to compare in each direction to choose between equal template lines.
 const CONTEXT_LINES: usize = 8;
+/// The length of literal text that identifies a line, however much its expressions print.
+const DISTINCTIVE_BYTES: usize = 36;
 
 impl Renderer {
     /// Finds the template and template line that wrote line `line` (1-based) of a rendered file.
@@ -24,7 +26,7 @@ impl Renderer {
         let content = String::from_utf8_lossy(&rendered.files.get(file)?.content);
         let output: Vec<&str> = content.lines().map(str::trim).collect();
         let index = usize::try_from(line).ok()?.checked_sub(1)?;
-        let text = *output.get(index).filter(|text| !text.is_empty())?;
+        let text = &host_names::as_written(output.get(index).filter(|text| !text.is_empty())?);
 
         let file_template = names.template(&format!("@{file}"));
         let unit = rendered.sources.origin(file, line).filter(|origin| origin.unit.is_some());
@@ -44,7 +46,7 @@ impl Renderer {
             let source: Vec<&str> = template.source.lines().map(str::trim).collect();
             for (position, candidate) in source.iter().enumerate() {
                 let covered = coverage(candidate, text);
-                if covered * 2 < text.len() {
+                if !is_enough(covered, text) {
                     continue;
                 }
                 let before = matching_lines(source[..position].iter().rev(), output[..index].iter().rev());
@@ -83,9 +85,9 @@ pub(crate) fn with_includes(compiled: &Compiled, name: &str) -> Vec<Arc<str>> {
     names
 }
 
-/// Returns the template line whose literal text covers the most of `text`, or `None` if no line covers at least half.
+/// Returns the template line whose literal text covers the most of `text`, or `None` if no line covers enough.
 pub(crate) fn locate(compiled: &Compiled, text: &str) -> Option<(Arc<str>, u32)> {
-    let text = text.trim();
+    let text = &host_names::as_written(text.trim());
     if text.is_empty() {
         return None;
     }
@@ -93,7 +95,7 @@ pub(crate) fn locate(compiled: &Compiled, text: &str) -> Option<(Arc<str>, u32)>
     for template in compiled.names.templates() {
         for (index, line) in template.source.lines().enumerate() {
             let covered = coverage(line.trim(), text);
-            if covered * 2 >= text.len() && best.as_ref().is_none_or(|(most, ..)| covered > *most) {
+            if is_enough(covered, text) && best.as_ref().is_none_or(|(most, ..)| covered > *most) {
                 best = Some((covered, template.name.clone(), u32::try_from(index + 1).unwrap_or(0)));
             }
         }
@@ -101,13 +103,13 @@ pub(crate) fn locate(compiled: &Compiled, text: &str) -> Option<(Arc<str>, u32)>
     best.map(|(_, name, line)| (name, line))
 }
 
-/// Returns the lines of template `name` whose literal text covers the most of `text`, and at least half of it.
+/// Returns the lines of template `name` whose literal text covers the most of `text`, and enough of it.
 pub(crate) fn lines_like(compiled: &Compiled, name: &str, text: &str) -> Vec<u32> {
-    let text = text.trim();
+    let text = &host_names::as_written(text.trim());
     let mut best = (0, Vec::new());
     for (line, source) in lines_of(compiled, name) {
         let covered = coverage(source.trim(), text);
-        if covered == 0 || covered * 2 < text.len() || covered < best.0 {
+        if covered == 0 || !is_enough(covered, text) || covered < best.0 {
             continue;
         }
         if covered > best.0 {
@@ -125,6 +127,11 @@ pub(crate) fn lines_with(compiled: &Compiled, name: &str, needle: &str) -> Vec<u
 
 fn lines_of<'a>(compiled: &'a Compiled, name: &str) -> impl Iterator<Item = (u32, &'a str)> {
     (1..).zip(compiled.names.template(name).into_iter().flat_map(|template| template.source.lines()))
+}
+
+/// Returns whether a template line that covers this many bytes of `text` is likely to have written it.
+fn is_enough(covered: usize, text: &str) -> bool {
+    covered * 2 >= text.len() || covered >= DISTINCTIVE_BYTES
 }
 
 /// Returns how many bytes of `text` match the line's literal parts in order, or 0 if a part is missing.

@@ -7,7 +7,7 @@ use minijinja::{
     value::{Rest, ValueOrKwargs},
 };
 
-use crate::{builtins::lists::items, failure::Cause, session::safe};
+use crate::{builtins::lists::items, failure::Cause, session::safe, sink::BACKEND_MARK};
 
 thread_local! {
     /// The result of the innermost `result_of` on this thread, or `None` outside of any.
@@ -33,7 +33,8 @@ pub(crate) fn capture(render: impl FnOnce() -> Result<Value, Error>) -> Result<V
     let outer = RESULT.replace(Some(Value::from(())));
     let text = render();
     let result = RESULT.replace(outer);
-    if !text?.as_str().is_some_and(|text| text.trim().is_empty()) {
+    let is_blank = |text: &str| text.split(BACKEND_MARK).step_by(2).all(|part| part.trim().is_empty());
+    if !text?.as_str().is_some_and(is_blank) {
         let cause = Cause::usage("`result_of` needs a macro that prints nothing, because its text would be lost");
         return Err(cause.hint("pass the result to `returns`, or call the macro directly").into());
     }

@@ -74,6 +74,10 @@ pub(crate) struct BackendSection {
     pub(crate) writer: Option<Arc<str>>,
     /// The template that declared the last server.
     pub(crate) server_writer: Option<Arc<str>>,
+    /// Whether the call gave no mode.
+    pub(crate) inherits_mode: bool,
+    /// Whether the template has chosen the order of the servers. That of pods is arbitrary.
+    pub(crate) is_ordered: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -17,6 +17,7 @@ use crate::{
     failure::{self, Cause, Fault},
     filter_cache::FilterCache,
     records::{MapDeclaration, Records, UnitOutput},
+    sink::{BACKEND_MARK, POD_MARK, SERVER_MARK},
     unit_list::UnitList,
     values::ValueUse,
 };
@@ -37,6 +38,8 @@ pub(crate) struct Session {
     pub(crate) filter_cache: FilterCache,
     /// The frame stack. The bottom frame is for the templates outside of units, and the top one for the running unit.
     pub(crate) frames: Vec<Frame>,
+    /// The running snippets of hooks, the outermost first.
+    pub(crate) open_snippets: Vec<Arc<str>>,
 }
 
 /// The output being collected for a unit, a hook snippet or the top-level templates.
@@ -118,6 +121,7 @@ fn run_once(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<Ses
         units: SharedList::new(),
         filters: compiled.filters.session(),
         filter_cache: FilterCache::default(),
+        open_snippets: Vec::new(),
         frames: vec![Frame { records, earlier, ..Frame::default() }],
     };
     CURRENT.with_borrow_mut(|current| *current = Some(session));
@@ -146,7 +150,17 @@ fn render_templates(compiled: &Compiled) -> Result<Texts, RenderError> {
     let core = render(&compiled.main)?;
     let mut files = Vec::new();
     for source in &compiled.files {
-        files.push((source.clone(), render(&source.template)?));
+        let mut text = render(&source.template)?;
+        if text.contains([SERVER_MARK, POD_MARK]) {
+            let finding = Finding::error(FindingCode::TemplateFailed, "`server` cannot write into this file")
+                .at(compiled.names.display(&source.template), 0, 0)
+                .hint("call it in a section of haproxy.cfg, or inside `{% call backend(…) %}`");
+            return Err(RenderError { findings: vec![finding] });
+        }
+        if text.contains(BACKEND_MARK) {
+            text = text.split(BACKEND_MARK).step_by(2).collect();
+        }
+        files.push((source.clone(), text));
     }
     Ok((core, files))
 }

@@ -9,6 +9,13 @@ use std::fmt::Write as _;
 /// The marker that delimits a unit's text within the core text. It is a control character, which every sink rejects and
 /// no template may contain.
 pub(crate) const MARK: char = '\u{1}';
+/// The marker before a line that `server()` prints outside of `backend()`.
+pub(crate) const SERVER_MARK: char = '\u{2}';
+/// The same for a server with `merge=true`.
+pub(crate) const POD_MARK: char = '\u{3}';
+/// The marker around the name that `backend()` prints, if its position selects its `defaults` section.
+pub(crate) const BACKEND_MARK: char = '\u{4}';
+pub(crate) const MARKS: [char; 4] = [MARK, SERVER_MARK, POD_MARK, BACKEND_MARK];
 
 /// The maximum length of a map line with the default `tune.bufsize`, excluding the newline. HAProxy reads the rest of a
 /// longer line as another entry, which would let its author inject an arbitrary key.
@@ -112,7 +119,8 @@ pub(crate) fn map_line(key: &str, value: &str, limit: usize) -> Result<(), Strin
 /// Checks that no configuration line exceeds HAProxy's word limit.
 pub(crate) fn config_lines(text: &str) -> Result<(), String> {
     // A word and its separator take at least two bytes, so shorter lines need no counting.
-    match text.lines().find(|line| line.len() > 2 * MAX_CONFIG_WORDS && count_words(line) > MAX_CONFIG_WORDS) {
+    let mut lines = text.split(['\n', SERVER_MARK, POD_MARK]);
+    match lines.find(|line| line.len() > 2 * MAX_CONFIG_WORDS && count_words(line) > MAX_CONFIG_WORDS) {
         Some(line) => Err(format!(
             "a `{}` line has {} words, and HAProxy's limit is {MAX_CONFIG_WORDS}",
             line.split_whitespace().next().unwrap_or_default(),

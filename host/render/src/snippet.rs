@@ -15,6 +15,11 @@ use crate::{
     values::SnippetValues,
 };
 
+/// The maximum depth of hooks that call hooks.
+const MAX_DEPTH: usize = 128;
+/// How often one snippet may be among them. With `variables`, a recursion can end.
+const MAX_RECURSION: usize = 16;
+
 /// The cached result of a hook snippet, with its dependencies.
 #[derive(Clone)]
 pub(crate) struct SnippetResult {
@@ -48,17 +53,36 @@ pub(crate) fn hook(state: &mut State, name: &str, kwargs: Kwargs) -> Result<Valu
     snippets.retain(|snippet| after.is_none_or(|after| snippet[name.len() + 1..] > *after));
     let mut text = String::new();
     for snippet in snippets {
-        let outermost = with(|session| session.is_outermost() && session.frame().open_parts == 0)?;
-        text.push_str(&match &variables {
-            Some(variables) => state.env().get_template(&snippet)?.render(variables.clone())?,
-            None if outermost => render_cached(state, &snippet)?,
-            None => render(state, &snippet)?,
-        });
+        let outermost = try_with(|session| {
+            open(session, &snippet)?;
+            Ok(session.is_outermost() && session.frame().open_parts == 0)
+        })?;
+        let rendered = match &variables {
+            Some(variables) => state.env().get_template(&snippet).and_then(|it| it.render(variables.clone())),
+            None if outermost => render_cached(state, &snippet),
+            None => render(state, &snippet),
+        };
+        with(|session| session.open_snippets.pop())?;
+        text.push_str(&rendered?);
         if !text.ends_with('\n') {
             text.push('\n');
         }
     }
     Ok(safe(text))
+}
+
+/// Records that a snippet runs. Each one gets a new engine state, so the engine's recursion limit does not apply.
+fn open(session: &mut Session, snippet: &Arc<str>) -> Result<(), Cause> {
+    let open = &mut session.open_snippets;
+    if open.len() < MAX_DEPTH && open.iter().filter(|name| *name == snippet).count() < MAX_RECURSION {
+        open.push(Arc::clone(snippet));
+        return Ok(());
+    }
+    let message = match open.iter().rposition(|name| name == snippet) {
+        Some(start) => format!("a snippet calls its own hook: {} → {snippet}", open[start..].join(" → ")),
+        None => format!("hooks are nested more than {MAX_DEPTH} deep"),
+    };
+    Err(Cause::usage(message).hint("move the snippet out of the hook that it calls, or remove the call"))
 }
 
 fn render(state: &mut State, snippet: &str) -> Result<String, Error> {

@@ -24,7 +24,7 @@ use haptic_pipeline::{
     attribution::{HAProxyRejection, rejection},
     clock::sleep_until_due,
     compiled::{ActiveConfig, CompiledConfig, fingerprint},
-    config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult, NameResolution},
+    config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult},
     quarantine::Quarantine,
 };
 use tokio::{task::JoinError, time::Instant};
@@ -276,7 +276,7 @@ impl RenderGate {
         let (checker, cancelled) = (self.checker.clone(), cancellation.clone());
         let budget = self.compiled.get().settings.check_budget;
         let mut task = tokio::task::spawn_blocking(move || {
-            let request = |haproxy| ConfigCheckRequest { haproxy, names: NameResolution::Tolerated, budget };
+            let request = |haproxy| ConfigCheckRequest { haproxy, budget };
             let result = |version| run(&|files| checker.check(files, request(version), &cancelled));
             versions.into_iter().map(|version| (version, result(version))).collect()
         });

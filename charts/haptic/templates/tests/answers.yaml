@@ -1,4 +1,4 @@
-{{- if and .Values.tests.enabled .Values.haproxy.service.enabled }}
+{{- if and .Values.tests.enabled .Values.haproxy.service.enabled .Values.haproxy.ports.http }}
 {{- $fullname := include "haptic.fullname" . }}
 # `helm test`: checks that HAProxy responds through its Service, which requires a configuration from the controller.
 apiVersion: v1

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_model::{Finding, PlanId, ServerRecord, Severity};
+use haptic_model::{Finding, Plan, PlanId, SectionKind, ServerRecord, Severity};
 use haptic_pipeline::{
     clock::Timestamp,
     explain::{ListedRoute, ListedTarget, RouteList, RouteTracer},
@@ -48,6 +48,9 @@ pub struct RoutePage {
     page: usize,
     pages: usize,
     shown: Vec<RouteEntry>,
+    /// The matching backends, if the configuration has no routes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    backends: Vec<TargetEntry>,
     /// Why routes are missing from the list.
     error: Option<String>,
     /// The number of pods that the figures are summed over.
@@ -133,10 +136,13 @@ impl RoutePage {
         now: Timestamp,
     ) -> Self {
         let matches = list.search(query);
-        let pages = matches.len().div_ceil(PAGE_SIZE).max(1);
+        let backends = if list.total() == 0 { backend_names(&render.output.rendered.plan, query) } else { Vec::new() };
+        let pages = matches.len().max(backends.len()).div_ceil(PAGE_SIZE).max(1);
         let page = page.clamp(1, pages);
         let shown = matches.iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
+        let backends = backends.into_iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
         Self {
+            backends: backends.map(|name| TargetEntry::new(ListedTarget::of_backend(name), list, render)).collect(),
             query: query.to_owned(),
             plan: render.plan(),
             deployed: false,
@@ -154,11 +160,11 @@ impl RoutePage {
     }
 
     pub(super) fn targets(&self) -> impl Iterator<Item = &ListedTarget> {
-        self.shown.iter().flat_map(|route| &route.targets).map(|entry| &entry.target)
+        self.shown.iter().flat_map(|route| &route.targets).chain(&self.backends).map(|entry| &entry.target)
     }
 
     pub(super) fn set_traffic(&mut self, traffic: FleetTraffic) {
-        for entry in self.shown.iter_mut().flat_map(|route| &mut route.targets) {
+        for entry in self.shown.iter_mut().flat_map(|route| &mut route.targets).chain(&mut self.backends) {
             entry.figures = traffic.figures(&entry.target);
             self.measuring |= entry.figures.as_ref().is_some_and(Figures::is_measuring);
             entry.failing = entry.figures.as_ref().is_some_and(Figures::is_failing);
@@ -175,17 +181,6 @@ impl RouteEntry {
         let mut findings = list.findings(route).to_vec();
         findings.extend(of_pods.iter().filter(|it| it.object.is_some() && it.object == route.object).cloned());
         findings.sort_by_key(|finding| finding.severity != Severity::Error);
-        let target = |target: &ListedTarget| {
-            let name = target.backend.as_deref().unwrap_or_default();
-            let backend = render.output.rendered.plan.backends.get(name);
-            TargetEntry {
-                target: target.clone(),
-                routes: list.users(name),
-                endpoints: backend.map(|backend| backend.servers.iter().filter(|it| is_endpoint(it)).count()),
-                figures: None,
-                failing: false,
-            }
-        };
         let expires = route.certificate.as_ref().and_then(|certificate| certificate.expires);
         Self {
             route: route.clone(),
@@ -195,10 +190,36 @@ impl RouteEntry {
                 Some(..EXPIRY_NOTICE) => CertificateState::Expiring,
                 Some(_) => CertificateState::Valid,
             }),
-            targets: route.targets.iter().map(target).collect(),
+            targets: route.targets.iter().map(|target| TargetEntry::new(target.clone(), list, render)).collect(),
             findings: TruncatedList { total: findings.len(), shown: entries(&findings) },
         }
     }
+}
+
+// === impl TargetEntry ===
+
+impl TargetEntry {
+    fn new(target: ListedTarget, list: &RouteList, render: &Render) -> Self {
+        let name = target.backend.as_deref().unwrap_or_default();
+        let backend = render.output.rendered.plan.backends.get(name);
+        Self {
+            routes: list.users(name),
+            endpoints: backend.map(|backend| backend.servers.iter().filter(|it| is_endpoint(it)).count()),
+            target,
+            figures: None,
+            failing: false,
+        }
+    }
+}
+
+/// Returns the backends whose name contains `query`, except the libraries' own.
+fn backend_names<'a>(plan: &'a Plan, query: &str) -> Vec<&'a str> {
+    let names = plan.sections.iter().filter_map(|section| match section.kind {
+        SectionKind::Core => section.name.strip_prefix("backend ").or_else(|| section.name.strip_prefix("listen ")),
+        SectionKind::Backend => Some(&*section.name),
+        SectionKind::Servers | SectionKind::Profile => None,
+    });
+    names.filter(|name| name.contains(query) && !name.starts_with("haptic-")).collect()
 }
 
 /// Returns false for the servers that HAProxy never counts as active.

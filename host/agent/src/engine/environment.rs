@@ -41,7 +41,7 @@ impl AgentTask {
         self.output = None;
         self.log_file = None;
         let output = read_output(&self.launch, None, &self.config, &self.sensitive)?;
-        let started = match self.write_settings() {
+        let started = match self.write_settings().await {
             Ok(()) => self.launch.start(|| output.take_transcript()).await.map_err(AgentError::from),
             Err(error) => Err(error),
         };
@@ -60,7 +60,7 @@ impl AgentTask {
     }
 
     /// Writes `agent.cfg` for the next worker.
-    pub(crate) fn write_settings(&self) -> Result<(), AgentError> {
+    pub(crate) async fn write_settings(&self) -> Result<(), AgentError> {
         let settings = ProcessSettings {
             // A file would grow with every request while no agent runs.
             access_log: self.log_file.is_none(),
@@ -81,7 +81,7 @@ impl AgentTask {
         {
             warn!(%error, path = %installed.path.display(), "could not restore the request engine");
         }
-        Ok(self.launch.configure(&settings)?)
+        Ok(self.launch.configure(&settings).await?)
     }
 
     fn installed_engine(&self) -> Option<&InstalledEngine> {

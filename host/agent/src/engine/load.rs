@@ -52,7 +52,7 @@ impl AgentTask {
             self.set_running(None);
             return self.start().await;
         }
-        if let Err(error) = self.write_settings() {
+        if let Err(error) = self.write_settings().await {
             self.config.metrics.reloaded(Loaded::Rejected);
             return Ok(Err(LoadError::other(ErrorChain(&error).to_string())));
         }

@@ -5,6 +5,9 @@
 //!
 //! A span record starts with `- span`. An agent that does not know it sees a TCP connection without a line, which it
 //! neither counts nor prints.
+//!
+//! All log targets of a frontend get the same message. If the operator has added one, the agent's target therefore has the
+//! format of RFC 5424, and the record is in its structured data: `[haptic@32473 record="…" print="yes"]`.
 
 use std::time::Instant;
 
@@ -30,6 +33,33 @@ pub(super) struct Records {
     unfinished: Vec<u8>,
     /// Whether the start of the current line was discarded for its length.
     overlong: bool,
+}
+
+/// A record in the structured data of a syslog message.
+struct StructuredRecord<'a> {
+    fields: &'a [u8],
+    /// The access log line, unless only the operator's targets get it.
+    line: Option<&'a [u8]>,
+}
+
+// === impl StructuredRecord ===
+
+impl<'a> StructuredRecord<'a> {
+    fn parse(message: &'a [u8]) -> Option<Self> {
+        // The header has six fields.
+        let data = message.strip_prefix(b"<")?.splitn(7, |byte| *byte == b' ').nth(6)?;
+        let mut parts = data.strip_prefix(b"[haptic@32473 record=\"")?.splitn(4, |byte| *byte == b'"');
+        let (fields, print, rest) = (parts.next()?, parts.nth(1)?, parts.next()?);
+        Some(Self { fields, line: rest.strip_prefix(b"] ").filter(|_| print == b"yes") })
+    }
+
+    fn count(self, routes: &mut RouteTable, now: Instant) -> Option<&'a [u8]> {
+        // A connection that has failed before its first request has the status 0.
+        if !self.fields.starts_with(b"0 ") {
+            count(self.fields, routes, now);
+        }
+        self.line
+    }
 }
 
 // === impl Records ===
@@ -60,6 +90,7 @@ impl Records {
             start = end + 1;
             let overlong = std::mem::take(&mut self.overlong);
             let text = match memrchr(RECORD_START, line) {
+                _ if !overlong && let Some(record) = StructuredRecord::parse(line) => record.count(&mut routes, now),
                 // Only at the start of a line, because a custom log format may print a client's text unescaped.
                 Some(0) if !overlong && line.starts_with(SPAN_START) => {
                     self.spans.submit(&line[SPAN_START.len()..]);

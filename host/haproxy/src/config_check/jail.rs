@@ -33,7 +33,7 @@ use seccompiler::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::config_check::{ConfigCheckLimits, ConfigCheckMode, fallback, prelude};
+use crate::config_check::{ConfigCheckLimits, fallback, prelude};
 
 /// The isolation applied to one check. Landlock, seccomp and resource limits are the baseline and need no privileges.
 /// Namespaces are added where possible.
@@ -62,7 +62,6 @@ pub(super) struct JailRequest {
     pub(super) binary: PathBuf,
     /// The directory of the file set.
     pub(super) tree: PathBuf,
-    pub(super) mode: ConfigCheckMode,
     pub(super) limits: ConfigCheckLimits,
     /// The inherited descriptor of the request engine. It is in no file system, so it needs no Landlock rule.
     pub(super) engine: Option<RawFd>,
@@ -104,12 +103,10 @@ pub(super) fn spawn(request: &JailRequest, parent: Parent) -> io::Result<Jailed>
 }
 
 fn command(request: &JailRequest, parent: Parent) -> Command {
-    let JailRequest { binary, tree, mode, engine, .. } = request;
+    let JailRequest { binary, tree, engine, .. } = request;
     let mut command = Command::new(binary);
-    command.arg("-c");
-    if *mode == ConfigCheckMode::TolerateUnresolved {
-        command.arg("-dr");
-    }
+    // As in the pod, a server whose name does not resolve has no address. In the jail, no name resolves.
+    command.args(["-c", "-dr"]);
     command
         .args(["-f", GATE, "-f", prelude::FILE_NAME, "-f", "./haproxy.cfg"])
         .current_dir(tree)

@@ -120,6 +120,7 @@ fn message(line: &str) -> Option<ConfigCheckMessage> {
     let (level, rest) = line.strip_prefix('[')?.split_once(']')?;
     let severity = match level {
         "ALERT" | "EMERG" | "CRIT" | "ERR" => ConfigCheckSeverity::Error,
+        _ if is_invalid_address(line) => ConfigCheckSeverity::Error,
         "WARNING" => ConfigCheckSeverity::Warning,
         "NOTICE" | "INFO" | "DEBUG" | "DIAG" => ConfigCheckSeverity::Notice,
         _ => return None,
@@ -130,6 +131,12 @@ fn message(line: &str) -> Option<ConfigCheckMessage> {
         return Some(ConfigCheckMessage { severity, file: None, line: 0, text: text.to_owned(), named: Vec::new() });
     };
     Some(ConfigCheckMessage { severity, file: Some(file.to_owned()), line, text, named: Vec::new() })
+}
+
+/// Returns whether a message is about a mistyped IP address of a server, which HAProxy treats as a name.
+pub(super) fn is_invalid_address(line: &str) -> bool {
+    let name = line.split_once("could not resolve address '").and_then(|(_, rest)| rest.split_once('\''));
+    name.is_some_and(|(name, _)| name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.'))
 }
 
 /// Extracts the first `[FILE:LINE]`, and returns it with the remaining text.
@@ -172,7 +179,9 @@ fn is_noise(message: &ConfigCheckMessage) -> bool {
         ConfigCheckSeverity::Notice => start.iter().any(|start| message.text.starts_with(start)),
         // The jail has no network, so this says nothing about the configuration.
         ConfigCheckSeverity::Warning => {
-            message.text.starts_with("resolvers '") && message.text.contains("': can't connect socket for nameserver '")
+            message.text.contains("could not resolve address '")
+                || (message.text.starts_with("resolvers '")
+                    && message.text.contains("': can't connect socket for nameserver '"))
         }
         ConfigCheckSeverity::Error => false,
     }

@@ -27,8 +27,8 @@ use tempfile::TempDir;
 
 use crate::{
     config_check::{
-        Cancellation, ConfigCheckError, ConfigCheckLimits, ConfigCheckMessage, ConfigChecker, TimeoutCause, fallback,
-        loader,
+        Cancellation, ConfigCheckError, ConfigCheckLimits, ConfigCheckMessage, ConfigChecker, PodContents,
+        TimeoutCause, fallback, loader,
         output::{self, Redaction},
         tree::Tree,
         watch::{self, ConfigCheckExit},
@@ -80,7 +80,7 @@ impl<'a> Sandbox<'a> {
         let module = checker.engine.map(|module| module.write_to(&root)).transpose().map_err(failed)?;
         let is_static = copy_program(&checker.binary, &root)
             .map_err(|source| ConfigCheckError::Spawn { binary: checker.binary.clone(), source })?;
-        let tree = Tree::write_in(&root, files)?;
+        let tree = Tree::write_in(&root, Path::new("/"), files)?;
         let inside = Path::new("/").join(tree.path().file_name().unwrap_or_default());
         let settings = ProcessSettings {
             access_log: true,
@@ -99,7 +99,8 @@ impl<'a> Sandbox<'a> {
         let settings =
             settings.render(Path::new(SandboxSpec::STATS_ADDRESS), &String::from_utf8_lossy(&config.content));
         // The configuration's own `maxconn` may need more file descriptors than this process may have.
-        fs::write(root.join(SETTINGS), settings + "    no strict-limits\n").map_err(failed)?;
+        fs::write(root.join(SETTINGS), settings + "    no strict-limits\n" + &PodContents::of(files).variable_lines())
+            .map_err(failed)?;
         let spec = SandboxSpec { root, tree: inside, is_static, limits: checker.limits.for_files(files) };
         Ok(Self { spec, files, _tree: tree, directory })
     }

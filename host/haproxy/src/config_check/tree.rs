@@ -10,7 +10,7 @@ use haptic_model::{CONFIG_PATH, FileSet};
 use rustix::fs::{Access, AtFlags, CWD};
 use tempfile::TempDir;
 
-use crate::config_check::{ConfigCheckError, fallback, prelude, resolvers};
+use crate::config_check::{ConfigCheckError, PodContents, fallback, prelude, stand_ins::StandIns};
 
 /// A temporary directory that is removed recursively on drop.
 pub(super) struct Tree(TempDir);
@@ -27,21 +27,26 @@ pub(super) fn scratch_directory() -> PathBuf {
 impl Tree {
     /// Falls back to the temporary directory if `scratch` is full: a container's `/dev/shm` holds only 64 MiB.
     pub(super) fn write(scratch: &Path, files: &FileSet) -> Result<Self, ConfigCheckError> {
-        match Self::write_in(scratch, files) {
+        match Self::write_in(scratch, scratch, files) {
             Err(ConfigCheckError::Tree { source, .. }) if source.kind() == io::ErrorKind::StorageFull => {
-                Self::write_in(&std::env::temp_dir(), files)
+                let scratch = std::env::temp_dir();
+                Self::write_in(&scratch, &scratch, files)
             }
             written => written,
         }
     }
 
-    pub(super) fn write_in(scratch: &Path, files: &FileSet) -> Result<Self, ConfigCheckError> {
+    /// Writes into the directory `scratch`, whose path for HAProxy is `seen_as`.
+    pub(super) fn write_in(scratch: &Path, seen_as: &Path, files: &FileSet) -> Result<Self, ConfigCheckError> {
         let failed = |path: &Path, source: io::Error| ConfigCheckError::Tree { path: path.to_owned(), source };
         let directory = tempfile::Builder::new()
             .prefix("haptic-check-")
             .tempdir_in(scratch)
             .map_err(|source| failed(scratch, source))?;
         let root = directory.path();
+        let certificate = fallback::certificate().map_err(ConfigCheckError::FallbackCertificate)?;
+        let (pod, inside) = (PodContents::of(files), seen_as.join(root.file_name().unwrap_or_default()));
+        let mut stand_ins = StandIns::new(&pod, &inside, certificate);
         let mut created = BTreeSet::new();
         for (name, file) in files {
             let path = root.join(name.as_str());
@@ -50,12 +55,16 @@ impl Tree {
             {
                 fs::create_dir_all(root.join(parent)).map_err(|source| failed(&path, source))?;
             }
-            let replaced = (name.as_str() == CONFIG_PATH).then(|| resolvers::without_resolv_conf(&file.content));
+            let replaced = (name.as_str() == CONFIG_PATH)
+                .then(|| stand_ins.replace(&String::from_utf8_lossy(&file.content)).into_bytes());
             let content = replaced.as_deref().unwrap_or(&file.content);
             fs::write(&path, content).map_err(|source| failed(&path, source))?;
         }
-        let certificate = fallback::certificate().map_err(ConfigCheckError::FallbackCertificate)?;
-        for (name, content) in [(fallback::FILE_NAME, certificate), (prelude::FILE_NAME, &prelude::text(root))] {
+        stand_ins.files.insert(fallback::FILE_NAME.to_owned(), certificate.to_owned());
+        stand_ins
+            .files
+            .insert(prelude::FILE_NAME.to_owned(), format!("global\n{}{}", pod.variable_lines(), prelude::text(root)));
+        for (name, content) in stand_ins.files {
             let path = root.join(name);
             fs::write(&path, content).map_err(|source| failed(&path, source))?;
         }

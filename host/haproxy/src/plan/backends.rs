@@ -6,11 +6,12 @@ use std::{
 };
 
 use haptic_model::{
-    BackendRecord, FileKind, FilePath, Keyword, Op, Plan, ReasonCode, ServerAddress, ServerRecord, ServerState, profile,
+    BackendRecord, FileKind, FilePath, Keyword, Op, Plan, ReasonCode, ServerAddress, ServerRecord, ServerState,
+    profile, servers::ServerDefaults,
 };
 
 use crate::{
-    plan::{DiffInput, defaults::ServerDefaults, is_safe_token, keywords, script::Script, sections::ChangedBackends},
+    plan::{DiffInput, is_safe_token, keywords, script::Script, sections::ChangedBackends, server_order},
     version::DYNAMIC_BACKENDS,
 };
 
@@ -38,6 +39,10 @@ pub(super) fn compare(input: DiffInput<'_>, changed: &ChangedBackends, script: &
     for name in &changed.0 {
         match (input.old.backends.get(name), input.next.backends.get(name)) {
             (Some(old), Some(next)) => differ.change(old, next),
+            // The section itself may be new or gone.
+            (None, Some(only)) | (Some(only), None) if only.is_written() && differ.script.core_changed => {}
+            (None, Some(next)) if next.is_written() => differ.change(&without_servers(next), next),
+            (Some(old), None) if old.is_written() => differ.change(old, &without_servers(old)),
             (None, Some(next)) => differ.add(next),
             (Some(old), None) => differ.remove(old),
             (None, None) => {
@@ -82,7 +87,7 @@ impl BackendDiffer<'_, '_> {
             return self.reload(ReasonCode::UnsafeToken, backend, "its name is not safe in a runtime command");
         }
         let defaults = ServerDefaults::new(next, backend);
-        if !defaults.dynamic && !backend.servers.is_empty() {
+        if !defaults.is_dynamic() && !backend.servers.is_empty() {
             return self.reload(ReasonCode::ServerNotDynamic, backend, STATIC_ALGORITHM);
         }
         let (name, profile, mode) = (backend.name.clone(), backend.profile.clone(), backend.mode);
@@ -147,7 +152,7 @@ impl BackendDiffer<'_, '_> {
             }
         }
         let exchange = !added.is_empty() || !removed.is_empty();
-        if exchange && !(defaults.dynamic && old_defaults.dynamic) {
+        if exchange && !(defaults.is_dynamic() && old_defaults.is_dynamic()) {
             return self.reload(ReasonCode::ServerNotDynamic, next, STATIC_ALGORITHM);
         }
         for server in added {
@@ -160,6 +165,9 @@ impl BackendDiffer<'_, '_> {
         if self.script.reasons.len() == reasons {
             let names = removed.iter().map(|server| (old.name.clone(), server.name.clone()));
             self.script.retirable.extend(names);
+        }
+        if let Some(message) = server_order::obstacle(old, next, &defaults) {
+            self.reload(ReasonCode::ServerNotDynamic, next, message);
         }
     }
 
@@ -229,17 +237,30 @@ impl BackendDiffer<'_, '_> {
             return self.script.reload(ReasonCode::UnsafeToken, message);
         }
         let (name, server) = (backend.name.clone(), next.name.clone());
+        let health = defaults.find(&next.keywords, "check").is_some();
+        let mut is_disabled = old.disabled;
         if let ServerAddress::Ip(address) = next.address
             && (old.address != next.address || old.port != next.port)
         {
             if next.port == 0 {
                 return self.script.reload(ReasonCode::ServerNotDynamic, missing_port_reason(backend, next));
             }
+            if defaults.find(&next.keywords, "agent-check").is_some() {
+                let message = format!("server {server} has a new address, and would keep the state of its agent check");
+                self.reload(ReasonCode::ServerNotDynamic, backend, message);
+            }
+            // The health belongs to the old address. A server that leaves maintenance is in its initial state again.
+            if health && !is_disabled {
+                let op =
+                    Op::ServerSetState { backend: name.clone(), server: server.clone(), state: ServerState::Maint };
+                self.script.server_updates.push(op);
+                is_disabled = true;
+            }
             let op = Op::ServerSetAddr { backend: name.clone(), server: server.clone(), address, port: next.port };
             self.script.server_updates.push(op);
         }
         if old.weight != next.weight {
-            if defaults.dynamic {
+            if defaults.is_dynamic() {
                 let op = Op::ServerSetWeight { backend: name.clone(), server: server.clone(), weight: next.weight };
                 self.script.server_updates.push(op);
             } else {
@@ -247,9 +268,8 @@ impl BackendDiffer<'_, '_> {
                 self.reload(ReasonCode::ServerNotDynamic, backend, message);
             }
         }
-        match (old.disabled, next.disabled) {
+        match (is_disabled, next.disabled) {
             (true, false) => {
-                let health = keywords::has(&defaults.effective_keywords(next), "check");
                 self.script.server_updates.push(Op::ServerEnable { backend: name, server, health });
             }
             (false, true) => {
@@ -284,7 +304,8 @@ impl BackendDiffer<'_, '_> {
                 let message = format!("HAProxy {version} cannot add a server with `{}` at run time", keyword.name);
                 return reject(ReasonCode::ServerNotDynamic, &message);
             }
-            if keyword.value.as_deref().is_some_and(|value| !is_safe_token(value)) {
+            // The runtime API does not expand variables.
+            if keyword.value.as_deref().is_some_and(|value| !is_safe_token(value) || value.contains("${")) {
                 let message = format!("the value of `{}` is not safe in a runtime command", keyword.name);
                 return reject(ReasonCode::UnsafeToken, &message);
             }
@@ -293,7 +314,7 @@ impl BackendDiffer<'_, '_> {
             return reject(ReasonCode::ServerNotDynamic, &message);
         }
         let (name, id) = (backend.name.clone(), server.name.clone());
-        let health = keywords::has(&keywords, "check");
+        let health = defaults.find(&server.keywords, "check").is_some();
         let mut ops = vec![Op::ServerAdd {
             backend: name.clone(),
             server: id.clone(),
@@ -347,6 +368,10 @@ fn load_only(plan: &Plan, backend: &BackendRecord) -> Option<String> {
     let line = plan.profiles.get(&backend.profile)?.server_lines.iter().find(|line| profile::is_load_only(line))?;
     let setting = haptic_util::join(line.split_whitespace().take(2), " ");
     Some(format!("its profile has `{setting}`, which HAProxy supports only on backends from the configuration file"))
+}
+
+fn without_servers(backend: &BackendRecord) -> BackendRecord {
+    BackendRecord { servers: Vec::new(), ..backend.clone() }
 }
 
 /// Indexes the servers by name. Returns `None` if a name occurs twice.

@@ -65,7 +65,7 @@ pub fn guard_changes(old: Option<&Plan>, next: &Plan) -> GuardChanges {
 
 fn rules_differ(old: &Plan, next: &Plan) -> bool {
     let (old, next) = align::middles(&old.sections, &next.sections);
-    let is_rule = |section: &&SectionRecord| section.kind != SectionKind::Backend;
+    let is_rule = |section: &&SectionRecord| matches!(section.kind, SectionKind::Core | SectionKind::Profile);
     !old.into_iter().filter(is_rule).eq(next.into_iter().filter(is_rule))
 }
 

@@ -3,7 +3,7 @@
 use haptic_model::{Keyword, MinorVersion};
 
 /// Keywords that `add server` accepts in every supported version. It accepts a few more, but they need information that
-/// the plan lacks (another server for `track`, a free number for `id`), so they cause a reload. `agent-check` does too,
+/// the plan lacks (another server for `track`), so they cause a reload. `agent-check` does too,
 /// because HAProxy never runs the agent check of a dynamic server (tested on 3.0, 3.2 and 3.4).
 const ALWAYS: &[&str] = &[
     "addr",
@@ -37,12 +37,15 @@ const ALWAYS: &[&str] = &[
     "force-tlsv13",
     "guid",
     "hash-key",
+    "id",
     "inter",
     "maxconn",
     "maxqueue",
     "minconn",
     "no-backup",
     "no-ssl-reuse",
+    "no-sslv3",
+    "no-tls-tickets",
     "no-tlsv10",
     "no-tlsv11",
     "no-tlsv12",
@@ -83,45 +86,12 @@ const SINCE_3_2: &[&str] = &["check-pool-conn-name", "check-reuse-pool", "idle-p
 
 const SINCE_3_4: &[&str] = &["healthcheck", "no-sni-auto", "renegotiate"];
 
-/// Keywords that take no value.
-const FLAGS: &[&str] = &[
-    "allow-0rtt",
-    "backup",
-    "check",
-    "check-reuse-pool",
-    "check-send-proxy",
-    "check-ssl",
-    "force-tlsv10",
-    "force-tlsv11",
-    "force-tlsv12",
-    "force-tlsv13",
-    "no-backup",
-    "no-sni-auto",
-    "no-ssl-reuse",
-    "no-tlsv10",
-    "no-tlsv11",
-    "no-tlsv12",
-    "no-tlsv13",
-    "renegotiate",
-    "send-proxy",
-    "send-proxy-v2",
-    "send-proxy-v2-ssl",
-    "send-proxy-v2-ssl-cn",
-    "ssl",
-    "strict-maxconn",
-    "tfo",
-    "tls-tickets",
-];
-
 /// Returns whether `add server` accepts the keyword in this HAProxy version.
 pub(super) fn is_dynamic(name: &str, haproxy: MinorVersion) -> bool {
+    let name = name.split_once('(').map_or(name, |(name, _)| name);
     ALWAYS.contains(&name)
         || (haproxy >= MinorVersion::new(3, 2) && SINCE_3_2.contains(&name))
         || (haproxy >= MinorVersion::new(3, 4) && SINCE_3_4.contains(&name))
-}
-
-pub(super) fn is_flag(name: &str) -> bool {
-    FLAGS.contains(&name)
 }
 
 pub(super) fn has(keywords: &[Keyword], name: &str) -> bool {

@@ -29,7 +29,11 @@ pub(super) fn compare(input: DiffInput<'_>, script: &mut Script) -> ChangedBacke
     }
     compare_core(&old, &next, script);
     compare_profiles(&old, &next, script);
-    changed_backends(&old, &next)
+    let mut changed = changed_backends(&old, &next);
+    let (before, after) = (texts(&old, SectionKind::Servers), texts(&next, SectionKind::Servers));
+    let written = before.keys().chain(after.keys()).filter(|name| before.get(*name) != after.get(*name));
+    changed.0.extend(written.map(|name| Arc::from(*name)));
+    changed
 }
 
 fn of_kind<'a>(sections: &[&'a SectionRecord], kind: SectionKind) -> impl Iterator<Item = &'a SectionRecord> {

@@ -1,9 +1,7 @@
 //! Finds the backends whose servers an old worker must update.
 
-use haptic_model::{BackendRecord, BackendServers, Plan, ServerAddress, ServerRecord};
+use haptic_model::{BackendRecord, BackendServers, Plan, ServerAddress, ServerRecord, servers::ServerDefaults};
 use imbl::ordmap::DiffItem;
-
-use crate::plan::defaults::ServerDefaults;
 
 /// Returns the enabled servers of each backend whose servers differ from those in `old`, or of all if that is unknown.
 pub fn server_changes(old: Option<&Plan>, next: &Plan) -> BackendServers {
@@ -13,7 +11,7 @@ pub fn server_changes(old: Option<&Plan>, next: &Plan) -> BackendServers {
             let differences = old.backends.diff(&next.backends).filter_map(|item| match item {
                 DiffItem::Add(_, new) => Some(new),
                 DiffItem::Update { old: (_, old), new: (_, new) } => (old.servers != new.servers).then_some(new),
-                DiffItem::Remove(..) => None,
+                DiffItem::Remove(_, old) => old.is_written().then_some(old),
             });
             differences.collect()
         }
@@ -29,6 +27,10 @@ fn has_only_declared_addresses(backend: &BackendRecord) -> bool {
 }
 
 fn enabled_servers(plan: &Plan, backend: &BackendRecord) -> Vec<ServerRecord> {
+    // A written backend loses its record with its last server.
+    if !plan.backends.contains_key(&backend.name) {
+        return Vec::new();
+    }
     let defaults = ServerDefaults::new(plan, backend);
     let enabled = backend.servers.iter().filter(|server| !server.disabled);
     enabled.map(|server| ServerRecord { keywords: defaults.effective_keywords(server), ..server.clone() }).collect()

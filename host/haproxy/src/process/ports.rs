@@ -1,18 +1,16 @@
 //! Finds the TCP ports on which a configuration listens.
 //!
-//! The text is the only complete source: a plan lacks the `bind` lines that templates write themselves, and HAProxy also
+//! The text is the only complete source: a plan lacks the addresses that come from variables, and HAProxy also
 //! starts without a plan. Conditions are not evaluated, so the ports of every branch count.
 
 use std::{
     collections::{BTreeSet, HashMap},
-    iter::Peekable,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    ops::RangeInclusive,
-    str::Chars,
+    net::{IpAddr, SocketAddr},
 };
 
-/// The prefixes of TCP addresses, without their `4` or `6`.
-const TCP_PREFIXES: [&str; 4] = ["ip", "ipv", "tcp", "mptcp"];
+use haptic_model::syntax::{self, ListenAddress};
+
+use crate::file_uses::loaded_words;
 
 /// Returns the ports of the `bind`, `stats socket` and `peer` lines. `inherited` reads HAProxy's initial environment.
 pub(super) fn listening(config: &str, inherited: impl Fn(&str) -> Option<String>) -> BTreeSet<u16> {
@@ -37,10 +35,11 @@ fn sockets<'a>(
             continue;
         }
         let lookup = |name: &str| variables.get(name).cloned().or_else(|| inherited(name));
-        let words = split(line, &lookup);
-        match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        let words = loaded_words(line, &lookup);
+        match syntax::texts(&words)[..] {
             ["bind", addresses, ..] | ["stats", "socket", addresses, ..] | ["peer", _, addresses, ..] => {
-                for (ip, ports) in addresses.split(',').filter_map(tcp_sockets) {
+                let addresses = addresses.split(',').filter_map(ListenAddress::parse);
+                for ListenAddress { ip, ports, .. } in addresses.filter(|address| address.is_tcp) {
                     sockets.extend(ports.map(|port| (ip, port)));
                 }
             }
@@ -51,63 +50,6 @@ fn sockets<'a>(
         }
     }
     sockets
-}
-
-fn tcp_sockets(address: &str) -> Option<(Option<IpAddr>, RangeInclusive<u16>)> {
-    let address = address.strip_prefix("stream+").unwrap_or(address);
-    let (prefix, address) = address.split_once('@').unwrap_or(("ip", address));
-    if !TCP_PREFIXES.contains(&prefix.trim_end_matches(['4', '6'])) || address.starts_with('/') {
-        return None;
-    }
-    let (host, ports) = address.rsplit_once(':')?;
-    let ip = match host.trim_matches(['[', ']']) {
-        "" | "*" if prefix.ends_with('6') => Some(Ipv6Addr::UNSPECIFIED.into()),
-        "" | "*" => Some(Ipv4Addr::UNSPECIFIED.into()),
-        host => host.parse().ok(),
-    };
-    let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
-    Some((ip, first.parse().ok()?..=last.parse().ok()?))
-}
-
-/// Splits a line into words, removes quotes and the comment, and expands variables in double quotes.
-fn split(line: &str, lookup: &impl Fn(&str) -> Option<String>) -> Vec<String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
-    let mut characters = line.chars().peekable();
-    while let Some(character) = characters.next() {
-        match (character, quote) {
-            ('#', None) => break,
-            (' ' | '\t', None) => words.push(std::mem::take(&mut word)),
-            ('"' | '\'', None) => quote = Some(character),
-            _ if quote == Some(character) => quote = None,
-            ('\\', None | Some('"')) => word.extend(characters.next()),
-            ('$', Some('"')) => {
-                let (value, is_list) = expand(&mut characters, lookup);
-                for character in value.chars() {
-                    if is_list && character.is_ascii_whitespace() {
-                        words.push(std::mem::take(&mut word));
-                    } else {
-                        word.push(character);
-                    }
-                }
-            }
-            _ => word.push(character),
-        }
-    }
-    words.push(word);
-    words.retain(|word| !word.is_empty());
-    words
-}
-
-/// Reads `NAME`, `{NAME}`, `{NAME-default}` or `{NAME[*]}`. Returns the value, and whether it is split into words.
-fn expand(characters: &mut Peekable<Chars<'_>>, lookup: &impl Fn(&str) -> Option<String>) -> (String, bool) {
-    let reference: String = if characters.next_if_eq(&'{').is_some() {
-        characters.take_while(|character| *character != '}').collect()
-    } else {
-        std::iter::from_fn(|| characters.next_if(|next| next.is_ascii_alphanumeric() || *next == '_')).collect()
-    };
-    let (name, default) = reference.split_once('-').unwrap_or((&reference, ""));
-    let list = name.strip_suffix("[*]");
-    (lookup(list.unwrap_or(name)).unwrap_or_else(|| default.to_owned()), list.is_some())
 }
 
 #[cfg(test)]

@@ -5,6 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use haptic_model::syntax;
+
 use crate::{engine, process::ports};
 
 /// The process variable that exists while the pod drains.
@@ -27,29 +29,6 @@ const CONNECTION_KEYWORDS: [&str; 3] = ["maxconn", "fd-hard-limit", "ulimit-n"];
 /// Global keywords with which `haproxy.cfg` decides the number of threads itself, or depends on HAProxy's choice.
 const THREAD_KEYWORDS: [&str; 7] =
     ["nbthread", "thread-groups", "thread-group", "thread-hard-limit", "cpu-map", "cpu-policy", "cpu-set"];
-/// The keywords that end a `global` section.
-const SECTIONS: [&str; 20] = [
-    "acme",
-    "backend",
-    "cache",
-    "crt-store",
-    "defaults",
-    "fcgi-app",
-    "frontend",
-    "healthcheck",
-    "http-errors",
-    "listen",
-    "log-forward",
-    "log-profile",
-    "mailers",
-    "namespace_list",
-    "peers",
-    "program",
-    "resolvers",
-    "ring",
-    "traces",
-    "userlist",
-];
 
 /// The facts about the pod that the next worker starts with.
 #[derive(Clone, Debug)]
@@ -143,18 +122,8 @@ fn assign(name: &str, value: Option<String>) -> String {
 
 /// Returns the first word of each line in the `global` sections.
 fn global_keywords(config: &str) -> Vec<&str> {
-    let mut in_global = false;
-    let mut keywords = Vec::new();
-    for word in config.lines().filter_map(|line| line.trim_start().split([' ', '\t', '#']).next()) {
-        if word == "global" {
-            in_global = true;
-        } else if in_global && SECTIONS.contains(&word) {
-            in_global = false;
-        } else if in_global && !word.is_empty() {
-            keywords.push(word);
-        }
-    }
-    keywords
+    let lines = syntax::lines_in_sections(config).filter(|(section, _)| *section == "global");
+    lines.map(|(_, line)| syntax::keyword(line)).filter(|keyword| !matches!(*keyword, "" | "global")).collect()
 }
 
 #[cfg(test)]

@@ -77,7 +77,8 @@ fn spawn(launch: &Launch) -> Result<Child, StartError> {
     let pipes = launch.open_pipes()?;
     let mut command = Command::new(&launch.binary);
     command
-        .arg("-W")
+        // `-db` overrides `daemon`. With `-dr`, a server whose name does not resolve blocks no reload.
+        .args(["-W", "-db", "-dr"])
         .arg("-S")
         .arg(format!("{},mode,600", launch.master_socket().display()))
         .arg("-f")

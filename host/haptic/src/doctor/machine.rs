@@ -6,7 +6,7 @@ use haptic_command::{
     plugin_host,
 };
 use haptic_haproxy::{
-    config_check::{Cancellation, ConfigCheckMode, ConfigCheckVerdict, Enforcement},
+    config_check::{Cancellation, ConfigCheckVerdict, Enforcement},
     engine, engine_probe,
     version::{DYNAMIC_BACKENDS, HaproxyBinary},
 };
@@ -96,7 +96,7 @@ fn check_sandbox(binary: &HaproxyBinary, report: &mut Report) {
 fn run_check(binary: &HaproxyBinary) -> anyhow::Result<ConfigCheckVerdict> {
     let file = File::new(FilePath::new(CONFIG_PATH)?, FileKind::Config, MINIMAL_CONFIG.to_owned());
     let files = FileSet::from_iter([(file.path.clone(), file)]);
-    Ok(offline::checker(&binary.path)?.check(&files, ConfigCheckMode::Strict, &Cancellation::default())?)
+    Ok(offline::checker(&binary.path)?.check(&files, &Cancellation::default())?)
 }
 
 fn check_engine(binary: &HaproxyBinary, report: &mut Report) {

@@ -18,7 +18,7 @@ use crate::{
     },
     attribution::{self, from_haproxy, from_report, rejection, relevant_messages, without_line_numbers},
     compiled::CompiledConfig,
-    config_check::{Cancellation, ConfigCheckMessage, ConfigCheckRequest, ConfigCheckResult, NameResolution},
+    config_check::{Cancellation, ConfigCheckMessage, ConfigCheckRequest, ConfigCheckResult},
     quarantine::RejectedUnit,
     request_checks::without_checks,
 };
@@ -216,7 +216,7 @@ impl Admission {
     ) -> Result<ConfigCheckOutcome, EarlyExit> {
         let cancelled = context.cancelled;
         let budget = review.compiled.pipeline.check_budget;
-        let request = ConfigCheckRequest { haproxy: review.haproxy, names: NameResolution::Required, budget };
+        let request = ConfigCheckRequest { haproxy: review.haproxy, budget };
         let check = |files: &FileSet| self.checker.check(files, request, cancelled);
         if let Some(before) = before.filter(|_| scope::exceeds(after, self.full_check_limit)) {
             if let Some(outcome) = check_scope(review, before, after, check, cancelled)? {

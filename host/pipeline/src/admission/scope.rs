@@ -17,6 +17,7 @@ use std::{
     time::Duration,
 };
 
+use haptic_haproxy::config_check::PodContents;
 use haptic_model::{BackendRecord, CONFIG_PATH, File, FileKind, FileSet, Rendered, SectionKind, SectionRecord};
 use imbl::ordmap::DiffItem;
 use memchr::memchr_iter;
@@ -104,13 +105,15 @@ impl<'a> Scope<'a> {
             return None;
         }
         let config = rendered.files.get(CONFIG_PATH)?;
-        let text = ConfigText::new(&config.content, rendered.plan.backends.values().next().map(AsRef::as_ref))?;
+        let first = rendered.plan.backends.values().find(|backend| !backend.is_written());
+        let text = ConfigText::new(&config.content, first.map(AsRef::as_ref))?;
         let core = String::from_utf8(text.read(text.core()).collect::<Vec<_>>().concat()).ok()?;
         let users = changes.replaced.iter().flat_map(|name| text.backends_using(name));
         let names = changes.backends.iter().chain(backends).copied().chain(users);
         let records = names.filter_map(|name| rendered.plan.backends.get(name));
         let mut pending: Vec<_> = records.map(|record| Reference::Backend(record.as_ref())).collect();
         pending.extend(references(&core, rendered));
+        pending.extend(rendered.files.get(PodContents::PATH).map(Reference::File));
 
         let mut scope = Self {
             files: FileSet::new(),
@@ -137,7 +140,7 @@ impl<'a> Scope<'a> {
 
     fn contains(&self, reference: Reference<'_>) -> bool {
         match reference {
-            Reference::Backend(backend) => self.backends.contains_key(&*backend.name),
+            Reference::Backend(backend) => backend.is_written() || self.backends.contains_key(&*backend.name),
             Reference::File(file) => file.kind == FileKind::Config || self.files.contains_key(&file.path),
         }
     }

@@ -25,9 +25,6 @@ pub(super) fn check(candidate: &Candidate) -> Vec<Finding> {
     for name in templates.certificates.keys().filter(|name| templates.crt_lists.contains_key(*name)) {
         report(format!("`ssl/{name}` is both a certificate and a crt-list"), "rename one of them");
     }
-    if candidate.watched.is_empty() {
-        report("watchedResources is empty".to_owned(), "add the resources that the templates read, such as ingresses");
-    }
     let mut listed = Vec::new();
     for plugin in &candidate.plugins {
         if listed.contains(&&plugin.raw.name) {

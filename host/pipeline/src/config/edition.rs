@@ -19,11 +19,8 @@ pub use self::{
     v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override},
 };
 pub(super) use self::{plain_rules::remove_plain_rules, v1::limit_tables, v2::mark_newer_keys};
-use super::{
-    bundled::{BundledLibrary, Library, unchanged},
-    merge::located,
-    unused::warning,
-};
+use super::{merge::located, unused::warning};
+use crate::bundled::{BundledLibrary, Library, unchanged};
 
 /// The annotation with which a copy of a current library names its edition.
 const ANNOTATION: &str = "haptic.rs/library-edition";
@@ -46,7 +43,7 @@ pub(super) fn select(
 ) -> Result<Selection, Vec<Finding>> {
     let (current, own): (Vec<_>, Vec<_>) = libraries.iter().partition(|library| is_current(library));
     let layers: Vec<_> = own.into_iter().map(OwnLayer::of_library).chain([OwnLayer::of_config(config)]).collect();
-    let mut needs = v2::needs(libraries, &layers);
+    let mut needs = v2::needs(libraries, &layers, named);
     needs.extend(v1::needs(libraries, &layers, named));
     let needed = needs.iter().map(|need| need.edition).min().unwrap_or(LibraryEdition::CURRENT);
     needs.retain(|need| need.edition == needed);
@@ -114,10 +111,11 @@ fn is_current(library: &Library) -> bool {
 /// Returns whether a library has other templates than every current one. Further files do not count.
 fn is_edited(library: &Library) -> bool {
     let own = &library.1.spec;
-    unchanged(LibraryEdition::CURRENT, library).map(BundledLibrary::spec).is_none_or(|bundled| {
-        bundled.haproxy_config != own.haproxy_config
-            || bundled.files.iter().any(|(name, file)| !has_file(own, name, file))
-    })
+    !released::is_of_current_edition(library)
+        && unchanged(LibraryEdition::CURRENT, library).map(BundledLibrary::spec).is_none_or(|bundled| {
+            bundled.haproxy_config != own.haproxy_config
+                || bundled.files.iter().any(|(name, file)| !has_file(own, name, file))
+        })
 }
 
 fn has_file(spec: &HAProxyTemplateLibrarySpec, name: &str, file: &FileTemplate) -> bool {

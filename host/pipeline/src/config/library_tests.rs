@@ -249,13 +249,13 @@ fn exported(release: &str, name: &str) -> Value {
 
 #[test]
 fn the_first_edition_replaces_the_copies_of_the_last_release() {
-    let names = BUNDLED_LIBRARIES.each_ref().map(|library| library.name);
+    let names: Vec<_> = BUNDLED_LIBRARIES.iter().filter(|it| it.has_editions()).map(|it| it.name).collect();
     let texts = |copies: &[Value]| {
         let templates = load(&names.join(" "), copies, snippet("annotation-form/mine", "")).unwrap().templates;
         let all = templates.snippets.into_values().chain(templates.files.into_values().map(|file| file.template));
         all.chain([templates.config]).map(|template| template.source).collect::<Vec<_>>()
     };
-    let is_replaced = texts(&names.map(|name| exported("b5dcb922", name))) == texts(&[]);
+    let is_replaced = texts(&names.iter().map(|name| exported("b5dcb922", name)).collect::<Vec<_>>()) == texts(&[]);
     assert!(is_replaced, "a copy has kept its templates");
 }
 

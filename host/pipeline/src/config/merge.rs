@@ -17,6 +17,7 @@ use crate::{
         TemplateSources, edition,
         layers::{Layers, setting_path, value_at},
         own_keys::OwnKeys,
+        pod,
         unused::Uses,
         write_access::write_access,
     },
@@ -129,6 +130,7 @@ pub(super) fn candidate(
     merged.files(&layer, spec.maps, spec.files);
     merged.watched.extend(spec.watched_resources);
     merged.owned.extend(spec.owned_resources);
+    merged.files.extend(spec.haproxy_pod.map(|declared| pod::declarations_file(&layer.name, declared)));
     authors.own.add(raw, &spec.extra_context);
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);

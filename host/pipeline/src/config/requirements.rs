@@ -2,21 +2,22 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use haptic_api::{FieldError, HAProxyTemplateConfigSpec, HAProxyTemplateLibrarySpec, Requirements, yaml::Step};
+use haptic_api::{
+    FieldError, HAProxyTemplateConfigSpec, HAProxyTemplateLibrarySpec, LibraryEdition, Requirements, yaml::Step,
+};
 use haptic_model::{Finding, SourceLocation};
 use haptic_store::RawObject;
 use serde_json::json;
 
-use super::{
-    NamedPlugin,
-    bundled::{BundledLibrary, Library},
-    merge::located,
-};
+use super::{NamedPlugin, merge::located};
+use crate::bundled::{BundledLibrary, Library};
 
 /// The resolver for `spec.requires` and `spec.recommends`.
 pub(super) struct Dependencies {
     /// Whether the configuration or a listed library has a main template. Its author then selects all optional parts.
     has_main_template: bool,
+    /// Whether the configuration names the current edition, whose libraries need the snippets and settings of `base`.
+    names_current_edition: bool,
 }
 
 // === impl Dependencies ===
@@ -24,7 +25,10 @@ pub(super) struct Dependencies {
 impl Dependencies {
     pub(super) fn new(config: &HAProxyTemplateConfigSpec, listed: &[Library]) -> Self {
         let in_library = listed.iter().any(|(_, library)| library.spec.haproxy_config.is_some());
-        Self { has_main_template: in_library || config.haproxy_config.is_some() }
+        Self {
+            has_main_template: in_library || config.haproxy_config.is_some(),
+            names_current_edition: config.templating.library_edition == Some(LibraryEdition::CURRENT),
+        }
     }
 
     /// Returns the listed libraries, each after the bundled ones that it needs and that are not listed.
@@ -63,8 +67,12 @@ impl Dependencies {
                 }
                 let bundled = BundledLibrary::find(name).ok_or_else(|| vec![missing(&library.0, field, name)])?;
                 let is_replaced = self.has_main_template && bundled.spec().haproxy_config.is_some();
-                if !is_replaced && !listed.iter().any(|other| bundled.is_original_of(other)) {
-                    self.push(bundled.library(), listed, all)?;
+                if (!is_replaced || self.names_current_edition)
+                    && !listed.iter().any(|other| bundled.is_original_of(other))
+                {
+                    let (raw, mut required) = bundled.library();
+                    required.spec.haproxy_config.take_if(|_| is_replaced);
+                    self.push((raw, required), listed, all)?;
                 }
             }
         }

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::{
     explain::{Explainer, LineOrigin},
-    redact::{display_line, is_displayable},
+    redact::{display_line, is_displayable, redacted, without_hashes},
 };
 
 /// Maximum number of matches returned. The total counts all of them.
@@ -65,6 +65,12 @@ impl Explainer<'_> {
             self.search(file, &needle, &mut result);
         }
         result
+    }
+
+    /// Returns haproxy.cfg without its secrets, or `None` if it contains a private key.
+    pub fn config(&self) -> Option<String> {
+        let file = self.rendered.files.get(CONFIG_PATH).filter(|file| is_displayable(file))?;
+        Some(without_hashes(&redacted(&String::from_utf8_lossy(&file.content))).into_owned())
     }
 
     fn parse_line_number<'q>(&self, query: &'q str) -> Option<(&'q str, u32)> {

@@ -88,6 +88,14 @@ pub struct ListedTarget {
     pub copies: Vec<String>,
 }
 
+// === impl ListedTarget ===
+
+impl ListedTarget {
+    pub fn of_backend(name: &str) -> Self {
+        Self { backend: Some(name.to_owned()), status: None, weight: None, copies: Vec::new() }
+    }
+}
+
 // === impl RouteList ===
 
 impl RouteList {

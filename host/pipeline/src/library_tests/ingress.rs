@@ -231,6 +231,9 @@ fn unsupported_access_annotations_close_the_route_and_others_only_warn() {
         ("haproxy.org/deny-list: 10.0.0.0/8".to_owned(), true),
         ("haproxy.org/backend-config-snippet: 'http-request deny if TRUE'".to_owned(), true),
         ("haproxy-ingress.github.io/oauth: oauth2_proxy".to_owned(), true),
+        ("haproxy-haptic.org/auth-secret: users".to_owned(), true),
+        ("haproxy-haptic.org/jwt-secret: key".to_owned(), true),
+        ("haproxy-haptic.org/request-id: 'true'".to_owned(), false),
         ("haptic.rs/server-timeout: 5s".to_owned(), false),
     ] {
         let web = ingress("web", &rule("a.b", "/", "Exact"))

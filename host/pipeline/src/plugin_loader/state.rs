@@ -179,6 +179,10 @@ impl PluginError {
             LoadErrorReason::Start(PluginFailureKind::Timeout { .. } | PluginFailureKind::MemoryLimit { .. }) => {
                 (PluginReason::StartFailed, "raise the plugin's spec.limits")
             }
+            LoadErrorReason::AddressSpace => (
+                PluginReason::StartFailed,
+                "remove the limit of `ulimit -v` or LimitAS; the reservation uses no memory",
+            ),
             LoadErrorReason::Start(_) | LoadErrorReason::Runtime(_) => {
                 (PluginReason::StartFailed, "report this to the author of the plugin")
             }

@@ -1,95 +1,24 @@
 //! Writes `haproxy.cfg`: the core sections, then the profiles and the backends, both sorted by name.
 
-use std::{cmp::Ordering, collections::BTreeMap, sync::Arc};
+use std::{cmp::Ordering, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
-use haptic_model::{
-    CONFIG_PATH, Content, Digest, Finding, FindingCode, Origin, SectionKind, SectionRecord, SharedList, SourceSpans,
-    Splice,
+use haptic_model::{CONFIG_PATH, Content, Digest, Origin, SectionKind, SectionRecord, SharedList, SourceSpans, Splice};
+
+use super::{
+    Backends, Profiles, backend_section,
+    core::{Core, LineKind},
+    profile_section, section,
 };
+use crate::records::{BackendSection, UnitOutput};
 
-use super::{Backends, Profiles, backend_section, profile_section, section};
-use crate::{
-    RenderError, blocks,
-    compile::Compiled,
-    locate,
-    records::{BackendSection, UnitOutput},
-    session::SessionOutput,
-    sink::MARK,
-};
-
-/// The keywords that start a section, as of HAProxy 3.4. Used only for indentation and section names.
-const SECTIONS: &[&str] = &[
-    "acme",
-    "backend",
-    "cache",
-    "crt-store",
-    "defaults",
-    "fcgi-app",
-    "frontend",
-    "global",
-    "healthcheck",
-    "http-errors",
-    "listen",
-    "log-forward",
-    "log-profile",
-    "mailers",
-    "peers",
-    "program",
-    "resolvers",
-    "ring",
-    "traces",
-    "userlist",
-];
-
-/// The main template's text with the unit markers removed.
-pub(super) struct CoreText {
+/// The printed core sections.
+struct CoreText {
     text: String,
     /// The 1-based first line and the unit index of each span.
     spans: Vec<(u32, Option<usize>)>,
-}
-
-/// Removes the unit markers from the main template's text and runs the validations that need the whole text.
-pub(super) fn core(compiled: &Compiled, outcome: &SessionOutput) -> Result<CoreText, RenderError> {
-    let mut core = CoreText { text: String::with_capacity(outcome.core.len()), spans: vec![(1, None)] };
-    let mut rest = outcome.core.as_str();
-    let mut line = 1;
-    while let Some(start) = rest.find(MARK) {
-        core.append(&rest[..start], &mut line);
-        let after = &rest[start + 1..];
-        let parts = after.split_once(MARK).and_then(|(index, rest)| Some((index.parse::<usize>().ok()?, rest)));
-        let Some((index, unit_and_rest)) = parts else { break };
-        let end = unit_and_rest.find([MARK, MARK]).unwrap_or(unit_and_rest.len());
-        core.end_line(&mut line);
-        core.spans.push((line, Some(index)));
-        core.append(&unit_and_rest[..end], &mut line);
-        core.end_line(&mut line);
-        core.spans.push((line, None));
-        rest = unit_and_rest.get(end + 2 * MARK.len_utf8()..).unwrap_or_default();
-    }
-    core.append(rest, &mut line);
-    core.end_line(&mut line);
-    check_binds(compiled, outcome, &core.text)?;
-    Ok(core)
-}
-
-/// Rejects `bind` lines that `bind()` did not write. Their addresses would be missing from the plan and from the test
-/// bind before a reload.
-fn check_binds(compiled: &Compiled, outcome: &SessionOutput, text: &str) -> Result<(), RenderError> {
-    let units = outcome.units.iter().flat_map(|unit| unit.binds.iter());
-    let declared: Vec<&str> =
-        outcome.records.binds.iter().chain(units).flat_map(|bind| bind.text.lines().map(str::trim)).collect();
-    let undeclared = text
-        .lines()
-        .map(str::trim)
-        .find(|line| line.split_whitespace().next() == Some("bind") && !declared.contains(line));
-    let Some(line) = undeclared else { return Ok(()) };
-    let mut finding = Finding::error(FindingCode::ConfigInvalid, format!("`{line}` must be written with bind(…)"))
-        .hint("write it as {{ bind(frontend, port, address=…) }}, so that the address can be tested before a reload");
-    if let Some((template, line)) = locate::locate(compiled, line) {
-        finding = finding.at(template, line, 0);
-    }
-    Err(RenderError { findings: vec![finding] })
+    /// The core sections, followed by their servers.
+    sections: Vec<SectionRecord>,
 }
 
 /// The text of `haproxy.cfg`, with the indexes needed to edit its backends in place.
@@ -123,16 +52,17 @@ pub(super) struct Size {
 }
 
 pub(super) fn write(
-    core: &CoreText,
+    core: &Core,
     profiles: &Profiles,
     backends: &Backends,
     units: &SharedList<Arc<UnitOutput>>,
 ) -> ConfigText {
+    let core = CoreText::new(core);
     let size = core.text.len()
         + profiles.values().map(|profile| profile.section.text.len() + 1).sum::<usize>()
         + backends.values().map(|(backend, _)| backend.text.len() + 1).sum::<usize>();
     let mut text = BytesMut::with_capacity(size);
-    let mut sections: SharedList<SectionRecord> = core_sections(&core.text).into();
+    let mut sections: SharedList<SectionRecord> = core.sections.into();
     let outside = Arc::new(Origin { template: CONFIG_PATH.into(), unit: None, object: None });
     let origin_of = |unit: Option<usize>| match unit.and_then(|index| units.get(index)) {
         Some(unit) => Arc::clone(&unit.origin),
@@ -163,56 +93,6 @@ pub(super) fn write(
         sections.push_back(backend_section(&backend.record, backend.digest));
     }
     ConfigText { text: text.freeze().into(), sections, spans: Arc::new(spans), first_span, sizes, head }
-}
-
-/// Splits the text at section keywords. The split only provides readable names: every byte belongs to some section, and
-/// changes are detected by digest.
-fn core_sections(text: &str) -> Vec<SectionRecord> {
-    let mut sections = Vec::new();
-    let mut name: Arc<str> = "preamble".into();
-    let mut start = 0;
-    let mut offset = 0;
-    for line in text.split_inclusive('\n') {
-        if begins_section(line) {
-            if offset > start {
-                sections.push(section(SectionKind::Core, &name, Digest::of(&text.as_bytes()[start..offset])));
-            }
-            start = offset;
-            let words: Vec<&str> = line.split_whitespace().take(2).collect();
-            name = words.join(" ").into();
-        }
-        offset += line.len();
-    }
-    if text.len() > start {
-        sections.push(section(SectionKind::Core, &name, Digest::of(&text.as_bytes()[start..])));
-    }
-    sections
-}
-
-/// Returns the server-related lines of each named `defaults` section in the core text, including inherited lines.
-pub(super) fn server_lines(core: &CoreText) -> BTreeMap<&str, Vec<Arc<str>>> {
-    let mut defaults = BTreeMap::<&str, Vec<Arc<str>>>::new();
-    let mut open = None;
-    for line in core.text.lines() {
-        if begins_section(line) {
-            let words: Vec<&str> = line.split_whitespace().take(4).collect();
-            open = match *words {
-                ["defaults", name, ref rest @ ..] => {
-                    let inherited = if let ["from", from] = rest { defaults.get(from).cloned() } else { None };
-                    defaults.insert(name, inherited.unwrap_or_default());
-                    Some(name)
-                }
-                _ => None,
-            };
-        } else if let Some(lines) = open.and_then(|name| defaults.get_mut(name)) {
-            lines.extend(blocks::server_line(line));
-        }
-    }
-    defaults
-}
-
-fn begins_section(line: &str) -> bool {
-    line.split_whitespace().next().is_some_and(|word| SECTIONS.contains(&word))
 }
 
 fn lines(text: &str) -> u32 {
@@ -258,7 +138,7 @@ impl ConfigText {
     pub(super) fn edit(&mut self, edits: &[Edit]) {
         let first = self.sections.len() - self.sizes.len();
         let order = |section: &SectionRecord, name: &Arc<str>| match section.kind {
-            SectionKind::Core | SectionKind::Profile => Ordering::Less,
+            SectionKind::Core | SectionKind::Servers | SectionKind::Profile => Ordering::Less,
             SectionKind::Backend => section.name.cmp(name),
         };
         let position = |edit: &Edit| match self.sections.binary_search_by(|section| order(section, edit.name())) {
@@ -325,36 +205,29 @@ impl ConfigText {
 // === impl CoreText ===
 
 impl CoreText {
-    /// Appends text, with section headers unindented and other lines indented. Consecutive blank lines collapse into
-    /// one.
-    fn append(&mut self, text: &str, line: &mut u32) {
-        for part in text.split_inclusive('\n') {
-            let (content, ended) = part.strip_suffix('\n').map_or((part, false), |content| (content, true));
-            let at_start = self.text.is_empty() || self.text.ends_with('\n');
-            if at_start && content.trim().is_empty() {
-                if ended && !self.text.is_empty() && !self.text.ends_with("\n\n") {
-                    self.text.push('\n');
-                    *line += 1;
+    fn new(core: &Core) -> Self {
+        let mut printed = Self { text: String::new(), spans: vec![(1, None)], sections: Vec::new() };
+        let (mut number, mut server_sections) = (0, Vec::new());
+        for current in core.sections.iter().filter(|section| !section.lines.is_empty()) {
+            let (mut plain, mut servers) = (String::new(), String::new());
+            for line in &current.lines {
+                number += 1;
+                if printed.spans.last().is_some_and(|(_, unit)| *unit != line.unit) {
+                    printed.spans.push((number, line.unit));
                 }
-                continue;
+                let text = line.printed();
+                printed.text.push_str(&text);
+                if line.kind == LineKind::Text { &mut plain } else { &mut servers }.push_str(&text);
             }
-            if at_start {
-                self.text.push_str(if begins_section(content) { "" } else { "  " });
-                self.text.push_str(content.trim_start());
-            } else {
-                self.text.push_str(content);
-            }
-            if ended {
-                self.text.push('\n');
-                *line += 1;
+            let header = format!("{} {}", current.keyword, current.name);
+            let name = if current.keyword.is_empty() { "preamble" } else { header.trim_end() };
+            printed.sections.push(section(SectionKind::Core, &name.into(), Digest::of(plain.as_bytes())));
+            if !servers.is_empty() {
+                let name = current.name.as_str().into();
+                server_sections.push(section(SectionKind::Servers, &name, Digest::of(servers.as_bytes())));
             }
         }
-    }
-
-    fn end_line(&mut self, line: &mut u32) {
-        if !self.text.is_empty() && !self.text.ends_with('\n') {
-            self.text.push('\n');
-            *line += 1;
-        }
+        printed.sections.extend(server_sections);
+        printed
     }
 }

@@ -12,6 +12,9 @@ use imbl::OrdMap;
 use super::{
     config::{self, Edit},
     conflict,
+    core::Core,
+    inheritance::Inheritance,
+    written,
 };
 use crate::{
     RenderError,
@@ -49,6 +52,9 @@ pub(super) struct Layout {
     pub(super) with_findings: BTreeMap<Arc<str>, Arc<UnitOutput>>,
     profiles: Profiles,
     backends: Backends,
+    /// The core sections that have declared servers.
+    written: Vec<Arc<BackendRecord>>,
+    inheritance: Inheritance,
     pub(super) binds: Vec<BindRecord>,
     /// Backend names that several units declare, whether or not the content is equal.
     declared_twice: BTreeSet<Arc<str>>,
@@ -77,10 +83,15 @@ struct UnitVersions<'a> {
 
 impl Layout {
     pub(super) fn new(compiled: &Compiled, outcome: SessionOutput) -> Result<Self, RenderError> {
-        let core = config::core(compiled, &outcome)?;
-        let profiles = profiles(&outcome, &core);
+        let mut core = Core::parse(compiled, &outcome)?;
+        let written = written::backends(&mut core);
+        let mut profiles = profiles(&outcome);
+        let inheritance = Inheritance::new(&mut core, &mut profiles, &outcome.records.backends);
         let (mut declared_twice, mut conflicts) = (BTreeSet::new(), Vec::new());
-        let backends = backends(&outcome, &mut declared_twice, &mut conflicts);
+        let mut backends = backends(&outcome, &mut declared_twice, &mut conflicts);
+        for (section, _) in backends.values_mut() {
+            *section = inheritance.complete(section);
+        }
         let binds = outcome.records.binds.iter().chain(outcome.units.iter().flat_map(|unit| unit.binds.iter()));
         let mut binds: Vec<_> = binds.flat_map(crate::bind::BindLine::records).collect();
         binds.sort();
@@ -96,6 +107,8 @@ impl Layout {
             with_findings,
             profiles,
             backends,
+            written,
+            inheritance,
             binds,
             declared_twice,
             conflicts,
@@ -172,7 +185,8 @@ impl Layout {
         }
         edits.sort_by(|a, b| a.name().cmp(b.name()));
         let twice = edits.windows(2).any(|pair| pair[0].name() == pair[1].name());
-        (!twice).then_some(edits)
+        let is_written = |edit: &Edit| self.written.iter().any(|backend| backend.name == *edit.name());
+        (!twice && !edits.iter().any(is_written)).then_some(edits)
     }
 
     /// Returns true if the main template's text differs at most in the indexes of the same units.
@@ -207,14 +221,14 @@ impl Layout {
                 return None;
             }
             let removed = || Edit::Removed { section: Arc::clone(section) };
-            edits.push(now.map_or_else(removed, |now| Edit::Replaced { updated: now }));
+            edits.push(now.map_or_else(removed, |now| Edit::Replaced { updated: self.inheritance.complete(&now) }));
         }
         if let Some((_, output)) = versions.new {
             for section in now.iter().filter(|section| named(before, &section.record.name).is_none()) {
                 if self.backends.contains_key(&section.record.name) {
                     return None;
                 }
-                let (section, origin) = (Arc::clone(section), Arc::clone(&output.origin));
+                let (section, origin) = (self.inheritance.complete(section), Arc::clone(&output.origin));
                 edits.push(Edit::Inserted { section, origin });
             }
         }
@@ -286,7 +300,17 @@ impl Layout {
     }
 
     pub(super) fn backend_records(&self) -> OrdMap<Arc<str>, Arc<BackendRecord>> {
-        self.backends.iter().map(|(name, (section, _))| (Arc::clone(name), Arc::clone(&section.record))).collect()
+        let records = self.written.iter().chain(self.backends.values().map(|(section, _)| &section.record));
+        records.map(|record| (Arc::clone(&record.name), Arc::clone(record))).collect()
+    }
+}
+
+// === impl UsedProfile ===
+
+impl UsedProfile {
+    /// Creates a profile that stays for as long as the core sections and the other profiles do.
+    pub(super) fn of_core(section: Arc<ProfileSection>) -> Self {
+        Self { section, uses: 1, owner: None }
     }
 }
 
@@ -312,23 +336,14 @@ fn with_findings(unit: &Arc<UnitOutput>) -> Option<(&Arc<str>, &Arc<UnitOutput>)
     unit.origin.unit.as_ref().filter(|_| with_findings).map(|key| (key, unit))
 }
 
-fn profiles(outcome: &SessionOutput, core: &config::CoreText) -> Profiles {
-    let defaults = config::server_lines(core);
-    let complete = |section: &Arc<ProfileSection>| {
-        let mut section = Arc::clone(section);
-        if let Some(inherited) = section.from.as_deref().and_then(|from| defaults.get(from)).filter(|it| !it.is_empty())
-        {
-            Arc::make_mut(&mut section).record.server_lines.splice(..0, inherited.iter().cloned());
-        }
-        section
-    };
+fn profiles(outcome: &SessionOutput) -> Profiles {
     let mut profiles = Profiles::new();
     let mut count = |declared: &[Arc<ProfileSection>], owner: Option<usize>| {
         for section in declared {
             if let Some(used) = profiles.get_mut(&section.record.name) {
                 used.uses += 1;
             } else {
-                let used = UsedProfile { section: complete(section), uses: 1, owner };
+                let used = UsedProfile { section: Arc::clone(section), uses: 1, owner };
                 profiles.insert(Arc::clone(&section.record.name), used);
             }
         }

@@ -11,17 +11,20 @@ use crate::{RenderError, bind::BindLine, compile::Compiled, records::UnitOutput,
 type Holders<'a> = BTreeMap<String, Vec<(&'a BindLine, Option<&'a Arc<UnitOutput>>)>>;
 
 /// Fails if two frontends of the configuration itself share a socket. One frontend may bind a port several times, for
-/// example once for each thread group.
+/// example once for each thread group. Two constant lines mean what they mean to HAProxy.
 pub(super) fn reject_shared(compiled: &Compiled, outcome: &SessionOutput) -> Result<(), RenderError> {
     let binds = &outcome.records.binds;
     // A template may call `bind` without printing the result.
-    let is_open = |bind: &BindLine| !bind.is_confined() && outcome.core.contains(&bind.text);
+    let is_open = |bind: &BindLine| {
+        !bind.is_confined() && (bind.is_testable || !bind.is_constant) && outcome.core.contains(&bind.text)
+    };
     let mut held = Holders::new();
     for (index, bind) in binds.iter().enumerate() {
         for claim in bind.socket.claims() {
             let mut others = held.get(&claim).into_iter().flatten().map(|(other, _)| *other);
             let is_rival = |other: &&BindLine| {
                 other.frontend != bind.frontend
+                    && !(other.is_constant && bind.is_constant)
                     && bind.socket.overlaps(&other.socket)
                     && is_open(other)
                     && is_open(bind)

@@ -74,10 +74,10 @@ fn invalid_server_skips_only_its_unit() {
 }
 
 #[test]
-fn literal_bind_line_is_an_error_with_its_line() {
-    let fixture = Fixture::new("frontend x\n  {{ bind('x', 80) }}\n  bind :81\n", &[]);
+fn computed_bind_line_is_an_error_with_its_line() {
+    let fixture = Fixture::new("frontend x\n  {{ bind('x', 80) }}\n  bind :{{ 80 + 1 }}\n", &[]);
     let failure = fixture.failure("{}");
-    assert!(failure[0].starts_with("config main:3: `bind :81` must be written with bind(…)"), "{failure:?}");
+    assert!(failure[0].starts_with("config main:3: ") && failure[0].contains("bind(…)"), "{failure:?}");
     let fixture = Fixture::new("frontend x\n  {{ bind('x', 80, address='::1', ssl=true) }}\n", &[]);
     let rendered = fixture.render("{}");
     assert_eq!(rendered.plan.binds.len(), 1);

@@ -17,7 +17,6 @@ use haptic_pipeline::{
     config::ConfigObjects,
     config_check::{
         Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult, ConfigCheckers,
-        NameResolution,
     },
     quarantine::Quarantine,
     testing::{compile_candidate, raw},
@@ -203,11 +202,7 @@ async fn scoped_check_covers_every_user_of_a_changed_backend() {
     let before = fixture.rendered();
     set("site-9", "server", "two");
     let after = fixture.rendered();
-    let request = ConfigCheckRequest {
-        haproxy: fixture.haproxy,
-        names: NameResolution::Tolerated,
-        budget: ConfigCheckBudget::default(),
-    };
+    let request = ConfigCheckRequest { haproxy: fixture.haproxy, budget: ConfigCheckBudget::default() };
     let check = |files: &FileSet| fixture.checker.haproxy.check(files, request, &Cancellation::new());
     let renderer = &fixture.compiled.get().pipeline.renderer;
     let result = scope::check_change(&before.output.rendered, &after.output.rendered, renderer, check);

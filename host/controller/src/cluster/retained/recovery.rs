@@ -11,7 +11,7 @@ use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, FEATUR
 use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another, kinds::POD};
 use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, ModuleCode, PlanId, RequestModules};
 use haptic_pipeline::{
-    config_check::{CancelOnDrop, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult, NameResolution},
+    config_check::{CancelOnDrop, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult},
     redact::{redacted, redacted_output},
 };
 use haptic_stages::{
@@ -211,7 +211,7 @@ impl Recovery {
         for haproxy in versions {
             let (checker, files, cancelled) =
                 (self.shared.gate.checker.clone(), files.clone(), cancel_on_drop.cancellation());
-            let ask = ConfigCheckRequest { haproxy, names: NameResolution::Tolerated, budget: bounds };
+            let ask = ConfigCheckRequest { haproxy, budget: bounds };
             let error = match spawn_blocking(move || checker.check(&files, ask, &cancelled)).await {
                 // Without a binary of that version the pod's own HAProxy decides, as it does after the render gate.
                 Ok(ConfigCheckResult::Passed { .. } | ConfigCheckResult::Unavailable { .. }) => continue,

@@ -5,7 +5,7 @@
 
 use haptic_api::{HAProxyTemplateLibrarySpec, LibraryEdition};
 
-use crate::config::bundled::{BundledLibrary, Library, unchanged};
+use crate::bundled::{BundledLibrary, Library, unchanged};
 
 /// A bundled library that others build on.
 struct Foundation {
@@ -51,7 +51,9 @@ pub(super) fn completed(libraries: Vec<Library>, edition: LibraryEdition) -> Vec
     let specs: Vec<_> = libraries.iter().map(|(_, library)| &library.spec).collect();
     let missing = |edition| FOUNDATIONS.iter().filter_map(|it| it.missing_from(&specs, edition)).collect::<Vec<_>>();
     let mut all = missing(edition);
-    let builds_on_others = |library| unchanged(edition, library).is_some_and(|bundled| bundled.name != "metrics");
+    let builds_on_others = |library| {
+        unchanged(edition, library).is_some_and(|bundled| bundled.name != "metrics" && bundled.has_editions())
+    };
     if !all.is_empty() && !libraries.iter().any(builds_on_others) {
         // The copies of one release work without further parts, but an older `ingress` would ignore newer protection.
         let has_older_ingress = all.iter().any(|(raw, _)| *raw.name == *"ingress");

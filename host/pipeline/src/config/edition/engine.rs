@@ -6,7 +6,7 @@ use haptic_model::Finding;
 use haptic_store::RawObject;
 
 use super::own::path;
-use crate::config::{bundled::Library, unused::warning};
+use crate::{bundled::Library, config::unused::warning};
 
 /// The choice of an edition for libraries that need the request engine.
 #[derive(Clone, Debug)]

@@ -4,10 +4,8 @@ use haptic_api::{FieldError, LibraryEdition, yaml::Step};
 use haptic_store::RawObject;
 use serde_json::Value;
 
-use crate::config::{
-    bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library},
-    usage::Usage,
-};
+use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
+use crate::config::usage::Usage;
 
 /// The configuration, or a library that is not a current one.
 pub(super) struct OwnLayer<'a> {
@@ -33,7 +31,12 @@ pub(super) fn loaded(libraries: &[Library], edition: LibraryEdition) -> Vec<&'st
             original.map_or_else(|| bundled.is_original_of(library), |it| it.name == bundled.name)
         })
     };
-    BUNDLED_LIBRARIES.iter().filter(is_loaded).map(|bundled| bundled.in_edition(edition)).collect()
+    BUNDLED_LIBRARIES
+        .iter()
+        .filter(|bundled| bundled.has_editions())
+        .filter(is_loaded)
+        .map(|bundled| bundled.in_edition(edition))
+        .collect()
 }
 
 pub(super) fn entries(map: &Value) -> impl Iterator<Item = (&String, &Value)> {

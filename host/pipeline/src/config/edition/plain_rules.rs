@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use haptic_api::LibraryEdition;
 use haptic_render::{FileTemplate, Template};
 
-use crate::config::bundled::{BundledLibrary, libraries_of};
+use crate::bundled::{BundledLibrary, libraries_of};
 
 const PLAIN_SNIPPETS: [&str; 5] =
     ["filters/00-early-policy", "filters/00-native", "filters/64-native", "routed/00-native-weights", "_own-pattern"];

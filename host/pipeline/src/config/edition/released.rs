@@ -1,12 +1,13 @@
-//! Recognizes the exported libraries of release 0.2.0, so that the first edition replaces them like the bundled ones.
+//! Recognizes the exported libraries of earlier releases, so that an older edition replaces them like the bundled ones.
 //!
 //! A mix of such a copy and that edition would include snippets that do not exist.
 
+use haptic_api::HAProxyTemplateLibrarySpec;
 use haptic_model::Digest;
 
-use crate::config::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
+use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
 
-/// The start of the SHA-256 digest of each library's snippets, as `NAME\0TEXT\0` in the order of their names.
+/// The start of the SHA-256 digest of each library's snippets in 0.2.0, as `NAME\0TEXT\0` in the order of their names.
 const SNIPPETS: &str = "\
     9699376b9352352c 16991fe7bebb37e2 5243e24ac3a526ba 2ca84f89a76b7a03 7427079136e3b59c cb53714aa9adea52 \
     0b43b7c16c431579 34c35826e6988617 cd04a19bd6b3a636 874a5d75aa7e7911 3fb60626eed874f5 c0d838628496f90f \
@@ -17,21 +18,63 @@ const TEXTS: &str = "\
     6ec88fd4d5e98e59 6c0b3614c7449622 2b984cfceb9f2166 298288dccfb8787f 940867b227d207a8 f504120302d9330c \
     b7fa706812232c50 f001f02f6f77ac2d f6af80d3b8d862b2";
 
+/// The same two lists for release 0.3.0, which has the current edition.
+const SNIPPETS_0_3: &[(&str, &str)] = &[
+    ("annotation-routes", "044538c3423359c1"),
+    ("annotations", "f7622bd421144dca"),
+    ("base", "93dd0cd901a0f1d3"),
+    ("gateway-listeners", "9f8846106c155d29"),
+    ("gateway-routes", "4564a244577b953d"),
+    ("gateway", "cd78defb61d8d1c7"),
+    ("haproxy-ingress", "05ed1a75e728fa54"),
+    ("ingress-nginx", "523d901f2bb2491d"),
+    ("ingress", "eb03eba290347f5a"),
+    ("metrics", "aaaaf00452e2b4a8"),
+    ("route-access", "58b1ede1068591b2"),
+    ("route-policies", "37c6a97caf921f56"),
+    ("routing", "8509ffd281da01cf"),
+    ("ssl", "b612bac84f1af52a"),
+    ("tcp", "b5ba460135bfdce0"),
+];
+const TEXTS_0_3: &[(&str, &str)] = &[
+    ("haproxy.cfg", "5f05c6c51f1ec6e7"),
+    ("route-body.lua", "37c6b831c5f37340"),
+    ("route-pages.lua", "ad154e1797bb7b14"),
+    ("request-engine.lua", "261ab763fcb3c6b1"),
+    ("route-deadlines.lua", "311e5b644766feaa"),
+];
+
+/// Returns whether a library is an unedited copy from an earlier release of the current edition. Further files do not count.
+pub(super) fn is_of_current_edition((_, library): &Library) -> bool {
+    let spec = &library.spec;
+    let files = spec.files.iter().filter(|(name, _)| TEXTS_0_3.iter().any(|(known, _)| known == name));
+    let mut texts = files.map(|(_, file)| &file.template).chain(spec.haproxy_config.iter().map(|main| &main.template));
+    has_digest(SNIPPETS_0_3, &joined_snippets(spec)) && texts.all(|text| has_digest(TEXTS_0_3, text))
+}
+
 /// Returns the bundled library of which this one has the released snippets. The object's name may have a prefix.
 pub(super) fn original_of((raw, library): &Library) -> Option<&'static BundledLibrary> {
     let named = BUNDLED_LIBRARIES.iter().filter(|bundled| raw.name.ends_with(bundled.name));
     let named = named.max_by_key(|bundled| bundled.name.len())?;
-    let parts =
-        library.spec.template_snippets.iter().flat_map(|(name, it)| [name.as_str(), "\0", it.template.as_str(), "\0"]);
-    is_listed(SNIPPETS, &parts.collect::<String>()).then_some(named)
+    let snippets = joined_snippets(&library.spec);
+    (is_listed(SNIPPETS, &snippets) || has_digest(SNIPPETS_0_3, &snippets)).then_some(named)
+}
+
+fn joined_snippets(spec: &HAProxyTemplateLibrarySpec) -> String {
+    spec.template_snippets.iter().flat_map(|(name, it)| [name.as_str(), "\0", it.template.as_str(), "\0"]).collect()
 }
 
 /// Returns whether a file or a main template has its released text.
 pub(super) fn has_text(template: &str) -> bool {
-    is_listed(TEXTS, template)
+    is_listed(TEXTS, template) || has_digest(TEXTS_0_3, template)
 }
 
 fn is_listed(digests: &str, text: &str) -> bool {
     let digest = Digest::of(text.as_bytes()).to_string();
     digests.split(' ').any(|start| digest.starts_with(start))
+}
+
+fn has_digest(digests: &[(&str, &str)], text: &str) -> bool {
+    let digest = Digest::of(text.as_bytes()).to_string();
+    digests.iter().any(|(_, start)| digest.starts_with(start))
 }

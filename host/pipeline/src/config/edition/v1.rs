@@ -13,10 +13,8 @@ use super::{
     own::{Need, OwnLayer, entries, loaded, path},
     v2,
 };
-use crate::config::{
-    bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library},
-    usage::Usage,
-};
+use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
+use crate::config::usage::Usage;
 
 /// The first edition includes these snippets by a computed name, so users could add their own.
 const FORMS: &str = "annotation-form/";

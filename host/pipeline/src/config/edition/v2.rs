@@ -7,10 +7,8 @@ use super::{
     own::{Need, OwnLayer, entries, loaded, path},
     v1::tables::{TABLES, option_of, options_of},
 };
-use crate::config::{
-    bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library, libraries_of},
-    usage::Usage,
-};
+use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library, libraries_of};
+use crate::config::usage::Usage;
 
 /// The snippets of the current edition that a configuration may replace or include.
 pub const REPLACEABLE_SNIPPETS: [&str; 8] = [
@@ -24,8 +22,17 @@ pub const REPLACEABLE_SNIPPETS: [&str; 8] = [
     "ingress-retries",
 ];
 /// Those that it may only include or import.
-pub const INCLUDABLE_SNIPPETS: [&str; 5] =
-    ["frontend/00-accept-proxy", "log-macros", "route-declarations", "route-policies-backend", "routing-backend"];
+pub const INCLUDABLE_SNIPPETS: [&str; 6] = [
+    "frontend/00-accept-proxy",
+    "log-macros",
+    "route-declarations",
+    "route-policies-backend",
+    "routing-backend",
+    "service-servers",
+];
+
+/// The hook that older editions lack.
+const NEWER_HOOK: &str = "ingress-backend-lines";
 
 /// What the current edition offers in the place of a template, by the start of its name. The first match counts.
 const REPLACEMENTS: [(&[&str], &str); 9] = [
@@ -50,7 +57,11 @@ pub fn snippet_to_override(library: &BundledLibrary, name: &str) -> Option<&'sta
     editions.into_iter().find_map(|edition| edition.snippet(name))
 }
 
-pub(super) fn needs<'a>(libraries: &[Library], layers: &[OwnLayer<'a>]) -> Vec<Need<'a>> {
+pub(super) fn needs<'a>(
+    libraries: &[Library],
+    layers: &[OwnLayer<'a>],
+    named: Option<LibraryEdition>,
+) -> Vec<Need<'a>> {
     let (loaded, mut needs) = (loaded(libraries, LibraryEdition::V2), Vec::new());
     let is_private =
         |name: &str| !REPLACEABLE_SNIPPETS.contains(&name) && loaded.iter().any(|it| it.snippet(name).is_some());
@@ -77,9 +88,10 @@ pub(super) fn needs<'a>(libraries: &[Library], layers: &[OwnLayer<'a>]) -> Vec<N
             replaced.push(path(&place));
             add(path(&place), format!("`{name}` is replaced"), remedy_for(name));
         }
-        if !layer.spec["haproxyConfig"].is_null() {
+        // A main template may have been written for this edition, so only its author can select a later one.
+        if !layer.spec["haproxyConfig"].is_null() && named != Some(LibraryEdition::CURRENT) {
             replaced.push(path(&["haproxyConfig"]));
-            let remedy = "use the library base, with snippets in hooks such as `global` and `frontends`";
+            let remedy = "set spec.templating.libraryEdition to v3, or use the library base with snippets in its hooks";
             add(path(&["haproxyConfig"]), "the main template is replaced".to_owned(), remedy.to_owned());
         }
         for (path, name) in layer.references() {
@@ -110,7 +122,15 @@ pub(super) fn newer_override<'a>(layers: &'a [OwnLayer<'_>], current: &[&Library
             && BUNDLED_LIBRARIES.iter().all(|it| it.in_edition(LibraryEdition::V2).snippet(name).is_none())
             && layers.iter().flat_map(OwnLayer::references).all(|(_, used)| used != *name)
     };
-    layers.iter().flat_map(OwnLayer::snippets).map(|(name, _)| name).find(is_newer)
+    let calls_hook =
+        || layers.iter().flat_map(OwnLayer::templates).any(|(_, text)| Usage::of(text).hooks.contains(NEWER_HOOK));
+    let is_in_newer_hook =
+        |name: &str| name.split_once('/').is_some_and(|(hook, _)| hook == NEWER_HOOK) && !calls_hook();
+    layers
+        .iter()
+        .flat_map(OwnLayer::snippets)
+        .map(|(name, _)| name)
+        .find(|name| is_newer(name) || is_in_newer_hook(name))
 }
 
 /// Returns a snippet or file of the current edition that the user's templates replace or use, and that this one lacks.

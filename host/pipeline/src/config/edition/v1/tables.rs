@@ -10,7 +10,7 @@ use haptic_render::Template;
 use serde_json::{Map, Value};
 
 use super::{BUNDLED_LIBRARIES, BundledLibrary, FORMS, entries};
-use crate::config::bundled::libraries_of;
+use crate::bundled::libraries_of;
 
 pub(in crate::config::edition) const TABLES: &str = "annotation_vocabularies";
 /// The snippet that reads the tables in the first edition.

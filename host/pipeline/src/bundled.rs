@@ -9,7 +9,7 @@ use haptic_api::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, LibraryEdit
 use haptic_store::RawObject;
 
 /// A library with the object that it was decoded from.
-pub(super) type Library = (Arc<RawObject>, HAProxyTemplateLibrary);
+pub(crate) type Library = (Arc<RawObject>, HAProxyTemplateLibrary);
 
 pub struct BundledLibrary {
     pub name: &'static str,
@@ -32,14 +32,17 @@ static CURRENT_MANIFESTS: OnceLock<Manifests> = OnceLock::new();
 macro_rules! libraries {
     ($($name:literal: $summary:literal,)*) => {
         /// The libraries in load order.
-        pub static BUNDLED_LIBRARIES: [BundledLibrary; 17] =
-            [$(libraries!($name, $summary, "<bundled>/", None)),*];
-        static V2: [BundledLibrary; 17] = [$(libraries!(
-            $name, $summary, "<bundled-v2>/", Some(include_str!(concat!("../../editions/v2/", $name, ".yaml")))
-        )),*];
-        static V1: [BundledLibrary; 17] = [$(libraries!(
-            $name, $summary, "<bundled-v1>/", Some(include_str!(concat!("../../editions/v1/", $name, ".yaml")))
-        )),*];
+        pub static BUNDLED_LIBRARIES: [BundledLibrary; 18] =
+            [$(libraries!($name, $summary, "<bundled>/", None),)* libraries!(@without_editions)];
+        static V2: [BundledLibrary; 18] = [$(libraries!(
+            $name, $summary, "<bundled-v2>/", Some(include_str!(concat!("../editions/v2/", $name, ".yaml")))
+        ),)* libraries!(@without_editions)];
+        static V1: [BundledLibrary; 18] = [$(libraries!(
+            $name, $summary, "<bundled-v1>/", Some(include_str!(concat!("../editions/v1/", $name, ".yaml")))
+        ),)* libraries!(@without_editions)];
+    };
+    (@without_editions) => {
+        libraries!("service-servers", "The endpoints of a Service as servers of your own sections", "<bundled>/", None)
     };
     ($name:literal, $summary:literal, $shown:literal, $text:expr) => {
         BundledLibrary {
@@ -73,7 +76,7 @@ libraries! {
     "metrics": "HAProxy's Prometheus exporter",
 }
 
-pub(super) fn libraries_of(edition: LibraryEdition) -> &'static [BundledLibrary] {
+pub(crate) fn libraries_of(edition: LibraryEdition) -> &'static [BundledLibrary] {
     match edition {
         LibraryEdition::V1 => &V1,
         LibraryEdition::V2 => &V2,
@@ -82,7 +85,7 @@ pub(super) fn libraries_of(edition: LibraryEdition) -> &'static [BundledLibrary]
 }
 
 /// Returns the library of an edition that has exactly these snippets. The object's name may have a prefix.
-pub(super) fn unchanged(edition: LibraryEdition, (raw, library): &Library) -> Option<&'static BundledLibrary> {
+pub(crate) fn unchanged(edition: LibraryEdition, (raw, library): &Library) -> Option<&'static BundledLibrary> {
     let mut named = libraries_of(edition).iter().filter(|bundled| raw.name.ends_with(bundled.name));
     named.find(|bundled| {
         let (known, spec) = (bundled.spec(), &library.spec);
@@ -137,12 +140,17 @@ impl BundledLibrary {
         &self.decoded().1.spec
     }
 
-    pub(super) fn library(&self) -> Library {
+    pub(crate) fn library(&self) -> Library {
         self.decoded().clone()
     }
 
     pub fn in_edition(&self, edition: LibraryEdition) -> &'static Self {
         libraries_of(edition).iter().find(|it| it.name == self.name).expect("all editions have the same libraries")
+    }
+
+    /// Returns whether the editions differ in this library. Otherwise it works beside each, and selects none.
+    pub(crate) fn has_editions(&self) -> bool {
+        self.in_edition(LibraryEdition::V2).frozen_text.is_some()
     }
 
     /// Returns this library in each edition, the newest first.
@@ -155,7 +163,7 @@ impl BundledLibrary {
         self.may_have(name).then(|| self.spec().template_snippets.get(name)).flatten().map(|it| it.template.as_str())
     }
 
-    pub(super) fn has_file(&self, name: &str) -> bool {
+    pub(crate) fn has_file(&self, name: &str) -> bool {
         self.may_have(name) && self.spec().files.contains_key(name)
     }
 
@@ -167,7 +175,7 @@ impl BundledLibrary {
     }
 
     /// Returns whether `other` is an exported copy of any release. It may have been edited or renamed.
-    pub(super) fn is_original_of(&self, (raw, other): &Library) -> bool {
+    pub(crate) fn is_original_of(&self, (raw, other): &Library) -> bool {
         if BUNDLED_LIBRARIES.iter().flat_map(Self::editions).any(|bundled| *raw.source.file == *bundled.file) {
             return *raw.name == *self.name;
         }

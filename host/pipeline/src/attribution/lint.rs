@@ -1,0 +1,123 @@
+//! Finds the user's lines that `haproxy -c` accepts, but that have no effect or fail in an unprivileged pod.
+
+use std::collections::HashMap;
+
+use haptic_model::{CONFIG_PATH, Finding, FindingCode, Rendered, syntax};
+use haptic_render::Renderer;
+
+use super::{LineSource, causes::remove_repeats};
+
+/// The actions after which HAProxy runs no further rule of the same kind.
+const FINAL_ACTIONS: [&str; 7] = ["allow", "deny", "reject", "return", "silent-drop", "tarpit", "use-service"];
+
+struct Linter<'a> {
+    rendered: &'a Rendered,
+    renderer: &'a Renderer,
+    findings: Vec<Finding>,
+    /// For each kind of rule in the current section, the line after which no such rule applies.
+    final_rules: HashMap<&'a str, u32>,
+    /// The line of the current section that selects a computed backend.
+    routing: Option<u32>,
+    default_backend: Option<u32>,
+}
+
+pub(crate) fn lint(rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
+    let Some(config) = rendered.files.get(CONFIG_PATH) else { return Vec::new() };
+    let config = String::from_utf8_lossy(&config.content);
+    let mut linter = Linter {
+        rendered,
+        renderer,
+        findings: Vec::new(),
+        final_rules: HashMap::new(),
+        routing: None,
+        default_backend: None,
+    };
+    let mut conditions = 0;
+    for (number, (section, line)) in (1..).zip(syntax::lines_in_sections(&config)) {
+        match syntax::keyword(line) {
+            ".if" => conditions += 1,
+            ".endif" => conditions -= 1,
+            keyword if syntax::is_section(keyword) => linter.start_section(),
+            _ if conditions > 0 => {}
+            "default_backend" => linter.default_backend(number),
+            kind @ ("use_backend" | "http-request" | "http-response") => linter.rule(number, kind, line),
+            keyword if section == "global" || keyword == "bind" => linter.process_setting(number, line),
+            _ => {}
+        }
+    }
+    remove_repeats(&mut linter.findings);
+    linter.findings
+}
+
+impl<'a> Linter<'a> {
+    fn start_section(&mut self) {
+        self.final_rules.clear();
+        (self.routing, self.default_backend) = (None, None);
+    }
+
+    fn default_backend(&mut self, number: u32) {
+        if let Some(earlier) = self.default_backend.replace(number) {
+            let hint = "remove one of them; with the bundled frontends, use the hook `default-backend`";
+            self.warn(earlier, "this line has no effect, because a later `default_backend` replaces it", hint);
+        }
+    }
+
+    fn rule(&mut self, number: u32, kind: &'a str, line: &str) {
+        let argument = line.split_whitespace().nth(1).unwrap_or_default();
+        if let Some(earlier) = self.final_rules.get(kind) {
+            let message =
+                format!("this rule never applies, because the one at {CONFIG_PATH}:{earlier} has no condition");
+            return self.warn(number, &message, "move it before that rule, or remove it");
+        }
+        if kind == "use_backend" && argument.starts_with("%[var(") {
+            self.routing = Some(number);
+        } else if kind == "use_backend" && self.routing.is_some_and(|routing| !self.source(routing).is_users()) {
+            let message =
+                "this rule never applies to a request that has a route, because routing selects a backend first";
+            self.warn(number, message, "move it into a snippet `routed/99-own`");
+        }
+        let has_condition = || syntax::words(line).iter().any(|word| matches!(&*word.text, "if" | "unless"));
+        if (kind == "use_backend" || FINAL_ACTIONS.contains(&argument)) && !has_condition() {
+            self.final_rules.insert(kind, number);
+        }
+    }
+
+    fn process_setting(&mut self, number: u32, line: &str) {
+        let is_read_only = |path: &str| {
+            let path = path.trim_start_matches("unix@");
+            ["/etc/", "/run/", "/usr/", "/var/"].iter().any(|it| path.starts_with(it)) && !path.contains("/run/haptic/")
+        };
+        match syntax::texts(&syntax::words(line))[..] {
+            [keyword @ ("chroot" | "user" | "group" | "uid" | "gid"), ..] => {
+                let message =
+                    format!("`{keyword}` needs root, so HAProxy does not start with it in an unprivileged pod");
+                self.warn(number, &message, "remove the line, unless haptic runs as root");
+            }
+            ["pidfile" | "bind", path, ..] | ["stats", "socket", path, ..] if is_read_only(path) => {
+                let message =
+                    format!("HAProxy does not start unless it can create {path}, which is read-only in a pod");
+                self.warn(
+                    number,
+                    &message,
+                    "remove the line, use /run/haptic, or mount a volume; `haptic show` needs no socket",
+                );
+            }
+            _ => {}
+        }
+    }
+
+    fn source(&self, number: u32) -> LineSource<'a> {
+        LineSource::of(CONFIG_PATH, number, self.rendered, self.renderer)
+    }
+
+    fn warn(&mut self, number: u32, message: &str, hint: &str) {
+        // Locating a line reads every template, so the lines of objects, whose number has no limit, are skipped.
+        if self.rendered.sources.origin(CONFIG_PATH, number).is_some_and(|origin| origin.unit.is_some()) {
+            return;
+        }
+        let source = self.source(number);
+        if source.is_users() {
+            self.findings.push(source.annotate(Finding::warning(FindingCode::TemplateWarning, message), 0).hint(hint));
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Records the servers that `server()` has printed into `backend` and `listen` sections.
+
+use std::{collections::HashMap, net::SocketAddr, sync::Arc};
+
+use haptic_model::{
+    BackendRecord, Keyword, ProxyMode, ServerAddress, ServerRecord,
+    servers::{ServerDefaults, is_server_setting, parse_keywords},
+    syntax,
+};
+
+use super::{
+    core::{Core, Line, LineKind},
+    selection::stable_keywords,
+};
+
+/// Returns a record for each section with such servers. A server that no record can describe becomes plain text, so
+/// that changing it causes a reload.
+pub(super) fn backends(core: &mut Core) -> Vec<Arc<BackendRecord>> {
+    let mut backends = Vec::new();
+    for index in 0..core.sections.len() {
+        if core.sections[index].lines.iter().all(|line| line.kind == LineKind::Text) {
+            continue;
+        }
+        remove_duplicates(&mut core.sections[index].lines);
+        if is_describable(core, index) {
+            backends.extend(record(core, index).map(Arc::new));
+        } else {
+            core.sections[index].lines.iter_mut().for_each(|line| line.kind = LineKind::Text);
+        }
+    }
+    backends
+}
+
+/// Keeps one line for a repeated server. Of pods, the first that is not disabled wins.
+fn remove_duplicates(lines: &mut Vec<Line>) {
+    let is_disabled = |line: &Line| line.text.split(' ').skip(3).any(|word| word == "disabled");
+    let mut positions = HashMap::new();
+    for line in std::mem::take(lines) {
+        let is_declared = line.kind != LineKind::Text && !line.is_conditional;
+        let position = if is_declared { *positions.entry(line.argument()).or_insert(lines.len()) } else { lines.len() };
+        match lines.get_mut(position) {
+            Some(known) if line.kind == LineKind::Pod && is_disabled(known) && !is_disabled(&line) => *known = line,
+            Some(known) if line.kind == LineKind::Pod || known.text == line.text => {}
+            _ => lines.push(line),
+        }
+    }
+}
+
+/// Returns whether the worker has this backend for certain, and with the same settings for all its servers.
+fn is_describable(core: &Core, index: usize) -> bool {
+    let section = &core.sections[index];
+    let is_uncertain =
+        |line: &Line| line.keyword() == "disabled" || (line.is_conditional && is_server_setting(&line.text));
+    let mut from_first_server = section.lines.iter().skip_while(|line| line.kind == LineKind::Text);
+    matches!(section.keyword.as_str(), "backend" | "listen")
+        && !section.name.contains('$')
+        && core.mode(index) != "log"
+        && !core.effective_lines(Some(index)).any(is_uncertain)
+        && from_first_server.all(|line| line.keyword() != "default-server")
+}
+
+fn record(core: &mut Core, index: usize) -> Option<BackendRecord> {
+    let defaults = ServerDefaults::from_lines(core.effective_lines(Some(index)).map(|line| line.text.as_str()));
+    let (mut servers, mut lines) = (Vec::new(), Vec::new());
+    for line in core.sections[index].lines.iter_mut().filter(|line| line.kind != LineKind::Text) {
+        if let Some(server) = parse_server(line, &defaults) {
+            servers.push(server);
+            lines.push(line);
+        } else {
+            line.kind = LineKind::Text;
+        }
+    }
+    let is_ordered = lines.iter().any(|line| line.kind == LineKind::Server);
+    for (position, keyword) in stable_keywords(&defaults, &servers, is_ordered) {
+        lines[position].insert_after(2, &format!(" {} {}", keyword.name, keyword.value.as_deref().unwrap_or_default()));
+        servers[position].keywords.insert(0, keyword);
+    }
+    // The plan needs only these lines, because a change of any line causes a reload.
+    let affects_servers = |line: &&Line| {
+        let is_server = matches!(line.keyword(), "server" | "server-template" | "use-server" | "be-unpublished");
+        line.kind == LineKind::Text && (is_server || is_server_setting(&line.text))
+    };
+    (!servers.is_empty()).then(|| BackendRecord {
+        name: core.sections[index].name.as_str().into(),
+        profile: Arc::default(),
+        mode: if core.mode(index) == "http" { ProxyMode::Http } else { ProxyMode::Tcp },
+        body: core.effective_lines(Some(index)).filter(affects_servers).map(Line::printed).collect::<String>().into(),
+        servers,
+    })
+}
+
+/// Reads a line, in which the template may have written further keywords after the call.
+fn parse_server(line: &Line, defaults: &ServerDefaults) -> Option<ServerRecord> {
+    let words = syntax::words(&line.text);
+    let [_, name, address, ref keywords @ ..] = syntax::texts(&words)[..] else { return None };
+    let (address, mut keywords) = (address.parse::<SocketAddr>().ok()?, parse_keywords(keywords));
+    let weight = match defaults.find(&keywords, "weight") {
+        Some(weight) => weight.value.as_deref()?.parse().ok()?,
+        None => 1,
+    };
+    let is_state = |keyword: &&Keyword| matches!(&*keyword.name, "disabled" | "enabled");
+    let disabled = defaults.keywords.iter().chain(&keywords).rfind(is_state).is_some_and(|it| &*it.name == "disabled");
+    keywords.retain(|keyword| !is_state(&keyword) && &*keyword.name != "weight");
+    let (address, port) = (ServerAddress::Ip(address.ip()), address.port());
+    (!line.is_conditional).then(|| ServerRecord { name: name.into(), address, port, weight, disabled, keywords })
+}
