@@ -17,6 +17,7 @@ mod images;
 mod install;
 mod invalid_values;
 mod jail;
+mod own_configuration;
 mod ports;
 mod previous_release;
 mod published;

@@ -204,7 +204,7 @@ async fn diff_prints_the_verdict_first() -> Result<()> {
     ensure!(same.code == 0 && same.out.starts_with("noop\n"), "{}{}", same.out, same.err);
     new.write("standalone/new.yaml", &new.route("new", "new.localhost"))?;
     for (version, first, expected) in
-        [("3.4", "runtime\n", "backend_add"), ("3.0", "reload\n", "HAProxy 3.0 cannot add a backend at run time")]
+        [("3.4", "runtime\n", "run add backend"), ("3.0", "reload\n", "HAProxy 3.0 cannot add a backend at run time")]
     {
         let mut rest = from.clone();
         rest.extend(["--haproxy-version", version]);

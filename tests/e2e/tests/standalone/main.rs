@@ -35,6 +35,7 @@ mod model;
 mod observability;
 mod offline;
 mod order;
+mod own_configuration;
 mod passwords;
 mod plugin_commands;
 mod product;

@@ -23,6 +23,21 @@ spec:
       template: |
         errorfile 403 general/403.http
         http-request deny if { path -f general/deny.lst }
+    routed/99-model:
+      template: |
+        use_backend model-hashed if { var(txn.host) -m str hashed.test }
+    # A written section with the pods of all tenants.
+    backends/90-model:
+      template: |
+        backend model-hashed from haptic
+          balance uri
+          hash-type consistent
+          http-response set-header X-Chosen %si
+          {% for slice in resources.endpointslices.fetch("shop") if slice.ports[0].port == 9100 %}
+          {% for pod in slice.endpoints or [] if pod.targetRef %}
+          {{ server(slice.metadata.name ~ pod.targetRef.name, pod.addresses[0], 9100, disabled=not pod.conditions.ready) }}
+          {% endfor %}
+          {% endfor %}
     units/90-model:
       template: |
         {{ render_each("model-gate", resources.settings.fetch("gate")) }}

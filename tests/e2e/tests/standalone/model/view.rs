@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use haptic_e2e::{
     get,
     tls::{self, Sni},
@@ -21,6 +21,7 @@ use tokio::{
 use super::policies::GATEWAY_PORT;
 
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(5);
+const HASHED_PATHS: usize = 16;
 
 pub(crate) struct Probes {
     /// Host and path.
@@ -58,6 +59,12 @@ impl View {
                 (None, status) => status.to_string(),
             };
             view.0.insert(format!("GET {host}{path}"), seen);
+        }
+        for number in 0..HASHED_PATHS {
+            let response = get(instance.http, "hashed.test", &format!("/{number}")).await?;
+            let chosen = response.header("x-chosen");
+            ensure!(chosen.is_some() || response.status == 503, "{response:?}");
+            view.0.insert(format!("server for /{number}"), format!("{chosen:?}"));
         }
         for name in &probes.server_names {
             let (_, leaf) = tls::get(instance.https, Sni::Name(name), "unrouted.test").await?;

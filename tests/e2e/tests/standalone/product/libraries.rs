@@ -28,7 +28,8 @@ endpoints: [{addresses: [10.0.0.1]}]
 ";
 
 const LOAD_ORDER: &str = "base ssl ingress tcp routing route-policies route-access route-rules annotation-routes \
-    annotations ingress-nginx haproxytech haproxy-ingress gateway-listeners gateway-routes gateway metrics";
+    annotations ingress-nginx haproxytech haproxy-ingress gateway-listeners gateway-routes gateway metrics \
+    service-servers";
 
 /// Returns the libraries of a checkout in load order.
 pub(crate) fn libraries(checkout: &Path) -> Result<Vec<Value>> {

@@ -17,7 +17,7 @@ These hooks and snippets keep their names and their meaning. Everything else in 
 including it selects an [older edition](../editions.md). `haptic library show LIBRARY --snippet NAME` prints a snippet.
 ";
 /// Each hook with the place of its text, and the variables that HAProxy has set there.
-const HOOKS: [[&str; 2]; 15] = [
+const HOOKS: [[&str; 2]; 16] = [
     ["global", "The section `global`"],
     ["defaults", "The defaults of all HTTP frontends and backends"],
     ["sections", "Further sections, before the frontends"],
@@ -36,6 +36,10 @@ const HOOKS: [[&str; 2]; 15] = [
     ["frontend-gateway", "The end of the frontend for Gateways"],
     ["frontends", "Further frontends"],
     ["default-backend", "The backend for requests without a route"],
+    [
+        "ingress-backend-lines",
+        "Each HTTP backend of the Ingress `item`. `backend` has its `name`, `service` and `port`.",
+    ],
     ["backends", "Further backends"],
     ["units", "The end of the file, for `render_each` and declarations"],
     ["handled-annotations", "No HAProxy text: the annotation keys that your templates implement"],
