@@ -4,8 +4,14 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 /// The prefixes of the annotations of other ingress controllers.
-const CONTROLLER_PREFIXES: [&str; 5] =
-    ["nginx.ingress.kubernetes.io", "ingress.kubernetes.io", "haproxy.org", "haproxy.com", "haproxy-ingress.github.io"];
+const CONTROLLER_PREFIXES: [&str; 6] = [
+    "nginx.ingress.kubernetes.io",
+    "ingress.kubernetes.io",
+    "haproxy.org",
+    "haproxy.com",
+    "haproxy-ingress.github.io",
+    "haproxy-haptic.org",
+];
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

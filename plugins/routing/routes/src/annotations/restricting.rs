@@ -12,6 +12,8 @@ use translation::{
 use super::{Table, basic, fields::PREFIX, table::Class};
 use crate::options::{OptionMap, restricts};
 
+const GO_HAPTIC_PREFIX: &str = "haproxy-haptic.org/";
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RestrictionInput {
@@ -31,8 +33,10 @@ pub(crate) fn unenforced(
         let native = key.strip_prefix(PREFIX);
         let mut rows = tables.iter().filter_map(|table| table.row(key)).peekable();
         if rows.peek().is_none() {
-            // The library `ingress` closes the routes for the keys of a controller whose library is not loaded.
-            return native.is_some() && !basic::is_basic(key) && suggests_restriction(key, value);
+            // The library `ingress` closes the routes for the keys of a controller whose library is not loaded. In
+            // the first edition, it does not know the Go HAPTIC.
+            let is_unknown = key.starts_with(GO_HAPTIC_PREFIX) || (native.is_some() && !basic::is_basic(key));
+            return is_unknown && suggests_restriction(key, value);
         }
         rows.any(|row| {
             let is_marked = row.access || row.option.as_deref().or(native).is_some_and(|it| restricts(it, value));
@@ -58,5 +62,18 @@ pub(crate) fn suggests_restriction(key: &str, value: &Value) -> bool {
         "^(?:(?:allow|deny|white|black)-?list|client-(?:ca|subject))[^/]*$|^(?:basic-)?auth-(?:url|type|secret|tls-secret)$|^oauth$"
     );
     foreign.is_match(name)
+        || restricts_in_go_haptic(key, &written)
         || native.is_some_and(|name| restricts(name, value) || names_a_check(name) || names_a_policy(name))
+}
+
+/// Returns whether an annotation is access control that only the Go HAPTIC has.
+pub(super) fn restricts_in_go_haptic(key: &str, text: &str) -> bool {
+    match key.strip_prefix(GO_HAPTIC_PREFIX) {
+        Some("fixed-response") => text.trim() != "false",
+        Some("allowed-consumer-groups" | "allowed-methods" | "mock-response" | "require-headers" | "waf-policy") => {
+            true
+        }
+        Some(name) => ["api-key-", "auth-tls-match-", "hmac-", "jwt-"].iter().any(|start| name.starts_with(start)),
+        None => false,
+    }
 }

@@ -9,7 +9,7 @@ use translation::{
     text_of,
 };
 
-use super::basic;
+use super::{basic, restricting::restricts_in_go_haptic};
 use crate::options::{self, OptionMap};
 
 const ALLOW_LISTS: [&str; 5] =
@@ -138,7 +138,7 @@ impl Unhandled {
                     r"ssl_verify_client|access_by_lua\w*|(?:return|status)\s+4\d\d)(?:[\s;{]|$)"
                 ))
                 .is_match(text),
-                _ => name == "oauth" || FOREIGN_ACCESS.contains(&name),
+                _ => name == "oauth" || FOREIGN_ACCESS.contains(&name) || restricts_in_go_haptic(key, text),
             };
         let may_be_misspelt = !restricts && !text.is_empty() && !known.contains(&name);
         if restricts {
