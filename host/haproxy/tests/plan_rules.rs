@@ -303,7 +303,7 @@ fn added_server_inherits_default_server_keywords() {
     ] {
         reload(&added(body), ReasonCode::ServerNotDynamic, words);
     }
-    let consistent = added("  balance source\n  hash-type consistent\n");
+    let consistent = added("  balance source\n  hash-type consistent\n  default-server hash-key addr-port\n");
     assert_eq!(consistent.verdict, Verdict::Runtime, "{:?}", consistent.reasons);
 }
 
