@@ -70,6 +70,11 @@ spec:
                           type: string
                         maxItems: 64
                         type: array
+                      publishNodes:
+                        description: |-
+                          Whether to publish the addresses of the nodes that run a ready HAProxy pod: their external ones, or else their
+                          internal ones. Default: false.
+                        type: boolean
                       publishService:
                         description: |-
                           The Service in front of the HAProxy pods. The controller publishes its load balancer addresses, or its

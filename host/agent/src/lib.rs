@@ -123,6 +123,8 @@ pub struct AgentConfig {
     pub console: Option<Console>,
     /// The destination of the spans of sampled requests.
     pub spans: Option<SpanQueue>,
+    /// A file that makes the pod unready while it is not empty.
+    pub out_of_date_file: Option<PathBuf>,
     /// The metrics that the agent updates.
     pub metrics: AgentMetrics,
     /// Called at every named step of an apply.
@@ -139,6 +141,7 @@ pub struct Agent {
     modules: Arc<ModuleStore>,
     keys: Arc<KeyStore>,
     traffic: Arc<TrafficReader>,
+    out_of_date_file: Option<PathBuf>,
     metrics: AgentMetrics,
 }
 
@@ -224,6 +227,7 @@ impl AgentConfig {
             request_engine: None,
             console: None,
             spans: None,
+            out_of_date_file: None,
             metrics: AgentMetrics::default(),
             #[cfg(debug_assertions)]
             fault_hook: None,
@@ -258,9 +262,22 @@ impl Agent {
             console.stderr.count_drops_in(metrics.dropped_lines(DropReason::Stderr));
         }
         let health = Arc::new(WorkerHealth::default());
+        let out_of_date_file = config.out_of_date_file.clone();
         let task = AgentTask::open(config, inbox, serving_tx, health.clone()).await?;
         let traffic = Arc::new(TrafficReader::new(task.inspector()));
-        Ok((Self { requests, serving, health, modules: task.modules(), keys: task.keys(), traffic, metrics }, task))
+        Ok((
+            Self {
+                requests,
+                serving,
+                health,
+                modules: task.modules(),
+                keys: task.keys(),
+                traffic,
+                out_of_date_file,
+                metrics,
+            },
+            task,
+        ))
     }
 
     pub async fn state(&self, with_plan: bool, verify: bool) -> Result<AgentState, AgentError> {
@@ -321,10 +338,15 @@ impl Agent {
             _ if self.health.is_draining() => Readiness::Draining,
             (Some(_), _) if self.health.is_unresponsive() => Readiness::Unresponsive,
             (Some(_), Some(_)) if self.keys.wait.delays_readiness() => Readiness::FetchingKeys,
+            (Some(_), Some(_)) if self.is_out_of_date() => Readiness::OutOfDate,
             (Some(_), Some(_)) => Readiness::Ready,
             (Some(_), None) => Readiness::Unacknowledged,
             (None, _) => Readiness::NoWorker,
         }
+    }
+
+    fn is_out_of_date(&self) -> bool {
+        self.out_of_date_file.as_ref().is_some_and(|path| path.metadata().is_ok_and(|file| file.len() > 0))
     }
 
     /// Encodes the metrics in the OpenMetrics text format.

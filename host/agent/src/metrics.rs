@@ -67,6 +67,8 @@ struct Families {
     pending_deletes: IntegerGauge,
     reload_pending: IntegerGauge,
     haproxy_up: IntegerGauge,
+    connections: IntegerGauge,
+    max_connections: IntegerGauge,
     epoch: IntegerGauge,
     queue: IntegerGauge,
     files: IntegerGauge,
@@ -284,6 +286,11 @@ impl AgentMetrics {
         self.families.pending_deletes.set(count as u64);
     }
 
+    pub(crate) fn set_connections(&self, current: u64, limit: u64) {
+        self.families.connections.set(current);
+        self.families.max_connections.set(limit);
+    }
+
     pub(crate) fn set_state(&self, haproxy_up: bool, reload_pending: bool, epoch: u64) {
         self.families.haproxy_up.set(u64::from(haproxy_up));
         self.families.reload_pending.set(u64::from(reload_pending));
@@ -353,6 +360,8 @@ impl Families {
             pending_deletes: Gauge::default(),
             reload_pending: Gauge::default(),
             haproxy_up: Gauge::default(),
+            connections: Gauge::default(),
+            max_connections: Gauge::default(),
             epoch: Gauge::default(),
             queue: Gauge::default(),
             files: Gauge::default(),
@@ -423,6 +432,8 @@ impl Families {
         );
         registry.register("haptic_agent_reload_pending", "Whether a reload is scheduled", self.reload_pending.clone());
         registry.register("haptic_agent_haproxy_up", "Whether an HAProxy worker is running", self.haproxy_up.clone());
+        registry.register("haptic_agent_haproxy_connections", "Connections of the worker", self.connections.clone());
+        registry.register("haptic_agent_haproxy_max_connections", "The worker's maxconn", self.max_connections.clone());
     }
 
     fn register_traffic(&self, registry: &mut Registry) {

@@ -1,7 +1,7 @@
 //! Derives HAProxy's default size from the container's limits. `docs/operations/sizing.md` has the measurements.
 
-mod cgroup;
-
+use haptic_util::cgroup;
+pub use haptic_util::cgroup::Limits;
 use rustix::{
     process::{Resource, getrlimit},
     thread::sched_getaffinity,
@@ -16,13 +16,6 @@ const CONNECTIONS_WITHOUT_LIMIT: u64 = 16_384;
 const THREADS_WITHOUT_LIMIT: u64 = 4;
 /// The size of one HAProxy thread group.
 const MAX_THREADS: u64 = 64;
-
-/// The resource limits of a container. `None` means unlimited.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Limits {
-    pub memory_bytes: Option<u64>,
-    pub cpu_millicores: Option<u64>,
-}
 
 /// The effective limits, and the defaults for HAProxy that follow from them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -120,7 +120,10 @@ impl Watchdog {
                         info!(worker, "the worker is responding again");
                     }
                     match response {
-                        Ok(info) if info.pid == worker => self.count_dropped_logs(info),
+                        Ok(info) if info.pid == worker => {
+                            self.metrics.set_connections(info.connections, info.max_connections);
+                            self.count_dropped_logs(info);
+                        }
                         Ok(_) => self.health.replaced.notify_one(),
                         Err(_) => {}
                     }

@@ -235,6 +235,10 @@ pub struct IngressStatus {
     /// its `clusterIP`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub publish_service: Option<ServiceRef>,
+    /// Whether to publish the addresses of the nodes that run a ready HAProxy pod: their external ones, or else their
+    /// internal ones. Default: false.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub publish_nodes: bool,
 }
 
 /// A reference to a Service.

@@ -27,5 +27,9 @@ pub mod exit {
 
 /// Runs an asynchronous command on a new runtime.
 pub fn blocking(future: impl Future<Output = anyhow::Result<ExitCode>>) -> anyhow::Result<ExitCode> {
-    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(future)
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(haptic_util::cgroup::threads())
+        .enable_all()
+        .build()?
+        .block_on(future)
 }

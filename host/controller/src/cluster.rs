@@ -63,13 +63,16 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 pub use webhook::{FailurePolicy, WebhookConfiguration, WebhookHandle, WebhookNames, WebhookServer};
 
-use crate::cluster::{
-    config::{credentials_watch::wait_until_issued, watch::ConfigWatch},
-    context::ProcessContext,
-    idle_status::report_while_inactive,
-    metrics::ClusterMetrics,
-    reinit::Reinitialization,
-    retained::{Recovery, Writer},
+use crate::{
+    accepted::Keeper,
+    cluster::{
+        config::{credentials_watch::wait_until_issued, watch::ConfigWatch},
+        context::ProcessContext,
+        idle_status::report_while_inactive,
+        metrics::ClusterMetrics,
+        reinit::Reinitialization,
+        retained::{Recovery, Writer},
+    },
 };
 
 pub struct ClusterOptions {
@@ -223,7 +226,14 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         Ok(())
     });
     let (shutdown, recovery) = (background.clone(), Recovery::new(shared.clone(), &mut registry.write()));
-    let mut writer = Writer::new(shared.api.clone(), shared.config_updates.clone(), shared.term.subscribe());
+    let keeper = Keeper::new(shared.gate.loader.modules().clone());
+    let mut writer = Writer::new(
+        shared.api.clone(),
+        shared.config_updates.clone(),
+        shared.term.subscribe(),
+        keeper,
+        shared.config_state.clone(),
+    );
     tasks.spawn(async move {
         tokio::select! {
             () = shutdown.cancelled() => {}

@@ -2,6 +2,8 @@
 //!
 //! [`cluster`] and [`standalone`] are the two modes. Neither imports the other.
 
+mod accepted;
+mod archive;
 pub mod cluster;
 pub mod standalone;
 

@@ -4,6 +4,7 @@
 mod epoch;
 mod feed;
 mod once;
+mod retained;
 mod source;
 mod status;
 
@@ -29,7 +30,6 @@ use haptic_pipeline::{
     explain::RouteTracer,
     load_gate::LoadContext,
     plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher},
-    quarantine::Quarantine,
 };
 use haptic_plugin_fetch::{Limits, Modules};
 use haptic_plugin_host::PluginHost;
@@ -53,8 +53,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::standalone::{
-    feed::{Feed, FirstLoad, OnInvalidConfig},
+    feed::{Feed, FirstLoad, FirstLoader, OnInvalidConfig},
     once::{OncePass, OnceReport},
+    retained::{RetainedDirectory, Writer},
     source::Directories,
     status::{StatusApplier, write_plugin_status},
 };
@@ -67,7 +68,7 @@ const POD: &str = "local";
 pub struct StandaloneOptions {
     /// In order of precedence: if several directories define an object, the first one wins.
     pub dirs: Vec<PathBuf>,
-    /// Holds `epoch` and `status/`.
+    /// Holds `epoch`, `retained/` and `status/`.
     pub state_dir: PathBuf,
     /// One checker for each HAProxy minor version that validates renders.
     pub checkers: Vec<ConfigChecker>,
@@ -177,10 +178,16 @@ pub async fn run_standalone(
         rejected(errors, options.run)
     };
     let source = Directories::open(&options.dirs, options.state_dir.join("last-good-manifests"))?;
-    let loading = FirstLoad::wait(source, &bus, &gate, &findings, rejected);
-    let first = first_load(loading, &gate, &status_directory, &mut supervisor, &stop).await?;
-    let Some(FirstLoad { start, mut accepted }) = first else { return stopped_early(options.run) };
-    tracing::info!(target: "haptic::config", "{} passed the load gate", accepted.compiled.name);
+    let directory = RetainedDirectory::open(&options.state_dir, gate.loader.modules().clone()).await;
+    // A single run must report on the manifests as they are.
+    let retained = (options.run == RunMode::Serve).then_some(&directory);
+    let loading = FirstLoader { bus: &bus, gate: &gate, findings: &findings, retained }.wait(source, rejected);
+    let first = first_load(Box::pin(loading), &gate, &status_directory, &mut supervisor, &stop).await?;
+    let Some(FirstLoad { start, compiled, quarantine, warnings, rejection }) = first else {
+        return stopped_early(options.run);
+    };
+    tracing::info!(target: "haptic::config", "{} passed the load gate", compiled.name);
+    supervisor.spawn("RetainedConfig", Writer::new(&bus, directory, start.active.subscribe()).run());
 
     // There is no leader election or discovery here, so the epoch and the pod are fixed.
     let connect = client::connect(None);
@@ -192,10 +199,7 @@ pub async fn run_standalone(
     };
     let epoch = take_epoch(&connect, &pod, &options.state_dir).await?;
 
-    let quarantine = Arc::new(Quarantine::default());
-    accepted.fill_quarantine(&quarantine);
-    let compiled = ActiveConfig::new(Arc::new(accepted.compiled));
-    let warnings = accepted.warnings;
+    let (compiled, quarantine) = (ActiveConfig::new(compiled), Arc::new(quarantine));
     let observer = overview.observe(&bus, options.clock.clone());
     supervisor.spawn("Overview", observer.run());
     overview.set_connect(connect.clone());
@@ -232,10 +236,7 @@ pub async fn run_standalone(
     let once = (options.run == RunMode::Once).then(|| OncePass::observe(&bus));
     publish_startup_events(&bus, pod, epoch);
     health.serving();
-    if !warnings.is_empty() {
-        let (correlation, name) = (bus.correlate(), compiled.get().name.clone());
-        bus.publish(Event::ConfigValidated { correlation, name, warnings: warnings.into() });
-    }
+    publish_verdicts(&bus, &compiled.get().name, warnings, rejection);
     bus.start();
 
     let outcome = tokio::select! {
@@ -290,6 +291,23 @@ fn publish_startup_events(bus: &EventBus, pod: Pod, epoch: u64) {
     bus.publish(Event::BecameLeader { correlation, epoch });
     bus.publish(Event::HAProxyPodsDiscovered { correlation, pods: [pod].into() });
     bus.publish(Event::IndexSynchronized { correlation });
+}
+
+fn publish_verdicts(bus: &EventBus, name: &Arc<str>, warnings: Vec<Finding>, rejection: Vec<Finding>) {
+    if !warnings.is_empty() {
+        bus.publish(Event::ConfigValidated {
+            correlation: bus.correlate(),
+            name: name.clone(),
+            warnings: warnings.into(),
+        });
+    }
+    if !rejection.is_empty() {
+        bus.publish(Event::ConfigInvalid {
+            correlation: bus.correlate(),
+            name: name.clone(),
+            findings: rejection.into(),
+        });
+    }
 }
 
 async fn take_epoch(connect: &Connect, pod: &Pod, state_dir: &Path) -> Result<u64, StandaloneError> {

@@ -46,6 +46,8 @@ pub struct WorkerInfo {
     pub pid: u32,
     /// Log lines that the worker could not write since it started.
     pub dropped_logs: u64,
+    pub connections: u64,
+    pub max_connections: u64,
 }
 
 /// The loaded files that do not match their content on disk.
@@ -201,8 +203,14 @@ impl Inspector {
         let response = String::from_utf8_lossy(&response);
         let parsed = response.split_once("\n\n").filter(|_| response.ends_with("\n\n")).and_then(|(info, rest)| {
             let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
-            let dropped_logs = field("DroppedLogs: ").and_then(|count| count.parse().ok()).unwrap_or(0);
-            Some((WorkerInfo { pid: field("Pid: ")?.parse().ok()?, dropped_logs }, rest.to_owned()))
+            let count = |name| field(name).and_then(|count| count.parse().ok()).unwrap_or(0);
+            let info = WorkerInfo {
+                pid: field("Pid: ")?.parse().ok()?,
+                dropped_logs: count("DroppedLogs: "),
+                connections: count("CurrConns: "),
+                max_connections: count("Maxconn: "),
+            };
+            Some((info, rest.to_owned()))
         });
         parsed.ok_or_else(|| InspectError::Malformed(line.trim_end().chars().take(100).collect()))
     }

@@ -47,7 +47,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 /// The agent serves its HTTP API (/v1/state, /v1/serving, /v1/apply, /v1/plan) on a Unix socket and, with --listen,
 /// over mutual TLS 1.3. The agent and controller certificates come from the same CA but have different names and key
 /// usages. Certificate files are reloaded when they change. On SIGTERM, the agent drains traffic, closes its API
-/// and exits with 0. As PID 1 of a container, it also reaps orphaned processes.
+/// and exits with 0. As PID 1 of a container, it also reaps orphaned processes and restarts a crashed agent.
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(crate) struct AgentOptions {
@@ -103,6 +103,7 @@ impl AgentOptions {
             return haptic_command::blocking(async move { query.run().await });
         }
         if init::is_pid_one() {
+            logging::start(self.log.format());
             return init::run_as_child();
         }
         haptic_command::blocking(self.serve())
@@ -124,6 +125,7 @@ impl AgentOptions {
             cpu_millicores: self.cpu_limit.map(NonZeroU64::get),
         };
         config.max_old_workers = self.max_old_workers;
+        config.out_of_date_file = std::env::var_os("HAPTIC_OUT_OF_DATE_FILE").map(PathBuf::from);
         config.own_ports = listeners.ports().context("reading the listeners' addresses")?;
         config.request_host = Some(host_command(self.log.format()));
         config.request_engine = Some(haptic_command::builtin::request_engine());

@@ -45,6 +45,7 @@ pub const CRT_LIST_FILE: Kind = own("HAProxyCRTListFile", "haproxycrtlistfiles")
 pub const SERVICE: Kind = Kind { api_version: "v1", name: "Service", resources: "services" };
 pub const SECRET: Kind = Kind { api_version: "v1", name: "Secret", resources: "secrets" };
 pub const POD: Kind = Kind { api_version: "v1", name: "Pod", resources: "pods" };
+pub const NODE: Kind = Kind { api_version: "v1", name: "Node", resources: "nodes" };
 pub const LEASE: Kind = Kind { api_version: "coordination.k8s.io/v1", name: "Lease", resources: "leases" };
 pub const EVENT: Kind = Kind { api_version: "events.k8s.io/v1", name: "Event", resources: "events" };
 

@@ -4,6 +4,7 @@ mod causes;
 mod files;
 mod lint;
 mod sandbox;
+pub(crate) mod traps;
 pub(crate) mod units;
 
 use std::{borrow::Cow, sync::Arc};

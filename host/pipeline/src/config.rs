@@ -155,11 +155,11 @@ impl ConfigObjects {
 
     /// Returns whether both sets hold the same objects, in which case no reload is needed.
     pub fn is_same(&self, other: &Self) -> bool {
-        let serials = |set: &Self| -> Vec<u64> {
-            let all = set.configs.iter().chain(&set.libraries).chain(&set.plugins).chain(&set.attached);
-            all.map(|object| object.serial()).collect()
-        };
-        serials(self) == serials(other)
+        self.all().map(|object| object.serial()).eq(other.all().map(|object| object.serial()))
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = &Arc<RawObject>> {
+        self.configs.iter().chain(&self.libraries).chain(&self.plugins).chain(&self.attached)
     }
 
     /// Returns whether `change` can affect the configuration.

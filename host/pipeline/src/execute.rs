@@ -9,16 +9,19 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use haptic_model::{
     FileSet, Finding, FindingCode, MinorVersion, Rendered,
-    traits::{Now, OutputValidators, PluginReport},
+    traits::{Now, OutputValidators},
 };
-use haptic_render::{Inputs, Memo, Quarantined, Renderer};
+use haptic_render::{Inputs, LastGood, Memo, Quarantined, Renderer};
 use haptic_store::Snapshot;
 use serde::Serialize;
 use thiserror::Error;
 use tokio::time::Instant;
 
 use crate::{
-    attribution::{HAProxyRejection, from_haproxy, lint, rejection, units::rejected_by_validators, validator_findings},
+    attribution::{
+        HAProxyRejection, from_haproxy, lint, rejection, traps::causes_of_failure, units::rejected_by_validators,
+        validator_findings,
+    },
     config_check::{Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult},
     quarantine::{Exclusions, RejectedUnit},
     request_checks::without_checks,
@@ -32,6 +35,7 @@ pub struct Output {
     pub findings: Vec<Finding>,
     /// The content that this run excluded because a validator or, on the strict path, HAProxy rejected it.
     pub rejected: Vec<RejectedUnit>,
+    pub last_good: LastGood,
     pub timing: PipelineTiming,
 }
 
@@ -154,15 +158,21 @@ impl Pipeline {
             let rendered = self.render(snapshot, haproxy, exclusions.quarantined.clone(), memo, &mut timing)?;
             let mut validate = || -> Result<_, Rejection> {
                 let files = without_checks(&rendered.files);
-                let mut warnings = self.auxiliary(&files, &rendered, now, &mut timing)?;
+                let mut warnings = self.validate(Phase::Auxiliary, &files, &rendered, now, &mut timing.auxiliary)?;
                 warnings.extend(semantic(&rendered)?);
-                warnings.extend(self.external(&files, &rendered, now, &mut timing)?);
+                warnings.extend(self.validate(Phase::External, &files, &rendered, now, &mut timing.external)?);
                 Ok(warnings)
             };
             match validate() {
                 Ok(mut findings) => {
                     findings.extend(rendered.findings.iter().cloned().chain(exclusions.findings));
-                    return Ok(Output { rendered, findings: sorted(findings), rejected, timing });
+                    return Ok(Output {
+                        rendered,
+                        findings: sorted(findings),
+                        rejected,
+                        last_good: memo.last_good(),
+                        timing,
+                    });
                 }
                 Err(Rejection { error, mut units }) => {
                     units.retain(|unit| exclusions.add(unit));
@@ -217,37 +227,30 @@ impl Pipeline {
         rendered.and_then(|rendered| check_limits(rendered, memo))
     }
 
-    fn auxiliary(
+    /// Runs the validators of a phase, and adds their time to `elapsed`.
+    fn validate(
         &self,
+        phase: Phase,
         files: &FileSet,
         rendered: &Rendered,
         now: Now,
-        timing: &mut PipelineTiming,
+        elapsed: &mut Duration,
     ) -> Result<Vec<Finding>, Rejection> {
+        let call = |files: &FileSet| match phase {
+            Phase::Auxiliary => self.validators.validate_auxiliary(files, now),
+            _ => self.validators.validate_output(files, now),
+        };
         let started = Instant::now();
-        let reports = self.validators.validate_auxiliary(files, now);
-        timing.auxiliary += started.elapsed();
-        self.verdict(Phase::Auxiliary, &reports, rendered)
-    }
-
-    fn external(
-        &self,
-        files: &FileSet,
-        rendered: &Rendered,
-        now: Now,
-        timing: &mut PipelineTiming,
-    ) -> Result<Vec<Finding>, Rejection> {
-        let started = Instant::now();
-        let reports = self.validators.validate_output(files, now);
-        timing.external += started.elapsed();
-        self.verdict(Phase::External, &reports, rendered)
-    }
-
-    fn verdict(&self, phase: Phase, reports: &[PluginReport], rendered: &Rendered) -> Result<Vec<Finding>, Rejection> {
-        validator_findings(reports, rendered, &self.renderer).map_err(|findings| Rejection {
-            error: PipelineError { phase, findings },
-            units: rejected_by_validators(reports, rendered, &self.renderer),
-        })
+        let reports = call(files);
+        let verdict = validator_findings(&reports, rendered, &self.renderer).map_err(|findings| {
+            let mut units = rejected_by_validators(&reports, rendered, &self.renderer);
+            if units.is_empty() {
+                units = causes_of_failure(&reports, files, rendered, &self.renderer, &call);
+            }
+            Rejection { error: PipelineError { phase, findings }, units }
+        });
+        *elapsed += started.elapsed();
+        verdict
     }
 }
 

@@ -16,6 +16,7 @@ use std::{
 pub use context::LoadContext;
 use haptic_model::{Finding, FindingCode, MinorVersion, ObjectRef, Severity, traits::Now};
 use haptic_plugin_host::PluginSet;
+pub use haptic_render::LastGood;
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::{Store, WatchedResource};
 use parking_lot::Mutex;
@@ -69,6 +70,15 @@ pub struct ValidatedConfig {
     pub renderer: Arc<Renderer>,
     pub resources: Vec<WatchedResource>,
     pub plugins: Arc<PluginSet>,
+    pub inheritance: Inheritance,
+}
+
+/// What a candidate takes over from an earlier process while there is no active configuration.
+#[derive(Clone, Default)]
+pub struct Inheritance {
+    pub last_good: LastGood,
+    /// The candidate was the active configuration there, so it drops no object.
+    pub was_active: bool,
 }
 
 // === impl AcceptedConfig ===
@@ -100,7 +110,14 @@ impl ValidatedConfig {
         let check_budget = candidate.settings.check_budget;
         let pipeline = Pipeline { renderer: self.renderer, validators: self.plugins.clone(), check_budget };
         // Keep the memo of this render, so that the first render after activation is warm.
-        let mut memo = active.map_or_else(Memo::default, |active| active.compiled.memo.lock().for_successor());
+        let Inheritance { last_good, was_active } = self.inheritance;
+        let (fetched, mut memo) = match active {
+            Some(ActiveState { compiled, .. }) => {
+                let fetched = compiled.store.lock().snapshot().http().clone();
+                (fetched, compiled.memo.lock().for_successor())
+            }
+            None => (last_good.fetched.clone(), Memo::restore(last_good)),
+        };
         let review = ContentReview {
             pipeline: &pipeline,
             sources: &candidate.http_sources,
@@ -109,14 +126,13 @@ impl ValidatedConfig {
             now: request.now,
             cancelled: &request.cancelled,
         };
-        let inherited = active.map(|active| active.compiled.store.lock().snapshot().http().clone());
-        review.load(&mut store, inherited.as_ref(), &mut memo);
+        review.load(&mut store, Some(&fetched), &mut memo);
         let snapshot = store.snapshot();
         let strict_output = pipeline
             .execute_strict(&snapshot, request.haproxy, &*request.checker, request.now, &mut memo, &request.cancelled)
             .map_err(|error| located(error.findings))?;
         let dropped_objects = dropped_objects(&strict_output, active, request.now);
-        if !dropped_objects.is_empty() {
+        if !dropped_objects.is_empty() && !was_active {
             return Err(located(dropped_objects));
         }
         let compiled = CompiledConfig {
@@ -228,7 +244,12 @@ impl ConfigValidationRequest {
     pub fn vetted(&self) -> Option<ValidatedConfig> {
         let renderer = self.renderer.get()?.as_ref().ok()?.clone();
         let resources = self.resources.get()?.as_ref().ok()?.clone();
-        Some(ValidatedConfig { renderer, resources, plugins: self.plugins.clone() })
+        Some(ValidatedConfig {
+            renderer,
+            resources,
+            plugins: self.plugins.clone(),
+            inheritance: Inheritance::default(),
+        })
     }
 
     pub fn is_cancelled(&self) -> bool {

@@ -163,7 +163,8 @@ impl PluginLoader {
         arrived
     }
 
-    fn wanted(candidate: &Candidate) -> Vec<ModuleRequest> {
+    /// Returns the modules and data files of a candidate that have to be fetched.
+    pub fn wanted(candidate: &Candidate) -> Vec<ModuleRequest> {
         // Invalid sources are skipped here and reported by the load.
         let mut wanted = Vec::new();
         for named in &candidate.plugins {

@@ -11,7 +11,6 @@ pub mod request;
 
 use std::{
     collections::BTreeMap,
-    num::NonZero,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -157,7 +156,7 @@ impl TestRun<'_> {
     }
 
     fn run_all(&self, tests: &[(&str, ValidationTest)]) -> Vec<TestResult> {
-        let cores = thread::available_parallelism().map_or(1, NonZero::get);
+        let cores = haptic_util::cgroup::threads();
         let next = AtomicUsize::new(0);
         let results = Mutex::new(Vec::with_capacity(tests.len()));
         let work = || {

@@ -12,7 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use haptic_model::Digest;
+use haptic_model::{Digest, File, FileKind, FilePath};
 use haptic_util::AtomicFile;
 use thiserror::Error;
 
@@ -80,6 +80,22 @@ impl Cache {
     ) -> Result<(), CacheError> {
         let text = serde_json::to_vec(signed).expect("signatures serialize to JSON");
         replace(&self.signatures_path(module, image), &text)
+    }
+
+    /// Returns a module and its signatures as the files that another cache needs to have them.
+    pub(crate) fn export(&self, digest: Digest, module: Bytes, image: Option<&ImageReference>) -> Vec<File> {
+        let signatures = image.and_then(|image| {
+            let path = self.signatures_path(digest, image);
+            read_at_most(&path, MAX_SIGNATURES_BYTES).ok().map(|text| (path, Bytes::from(text)))
+        });
+        let file = |(path, content): (PathBuf, Bytes)| {
+            Some(File::new(FilePath::new(path.file_name()?.to_str()?).ok()?, FileKind::General, content))
+        };
+        signatures.into_iter().chain([(self.module_path(digest), module)]).filter_map(file).collect()
+    }
+
+    pub(crate) fn import(&self, file: &File) -> Result<(), CacheError> {
+        replace(&self.dir.join(file.path.as_str()), &file.content)
     }
 
     /// Removes unused files, oldest first, until they fit in [`MAX_UNUSED_BYTES`].

@@ -65,7 +65,7 @@ pub struct Pulled {
 #[derive(Clone)]
 pub struct Fetcher {
     transport: Transport,
-    cache: Option<Cache>,
+    pub(crate) cache: Option<Cache>,
     kind: ContentKind,
 }
 
@@ -204,9 +204,9 @@ impl Fetcher {
     pub fn open(&self, wanted: &ModuleRequest) -> Option<Bytes> {
         let (pin, key) = (wanted.pin?, wanted.public_key().ok()?);
         if let (Source::File { path }, None) = (&wanted.source, &key) {
-            // Local files are read in place instead of being cached.
-            let module = from_file(path, self.for_kind(wanted.kind).transport.limits.module_bytes).ok()?;
-            return (Digest::of(&module) == pin).then_some(module);
+            // Local files are read in place instead of being cached. The cache has those of a restored configuration.
+            let module = from_file(path, self.for_kind(wanted.kind).transport.limits.module_bytes).ok();
+            return module.filter(|module| Digest::of(module) == pin).or_else(|| self.cache.as_ref()?.module(pin));
         }
         let cache = self.cache.as_ref()?;
         if let Some(key) = key {

@@ -12,7 +12,7 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use haptic_model::Digest;
+use haptic_model::{Digest, File};
 use haptic_util::Backoff;
 use parking_lot::Mutex;
 use tokio::{
@@ -21,7 +21,7 @@ use tokio::{
     time::Instant,
 };
 
-use crate::{FetchError, Fetcher, ModuleRequest, Reason};
+use crate::{CacheError, FetchError, Fetcher, ModuleRequest, Reason, Source};
 
 /// Exponential backoff between fetch attempts.
 #[derive(Clone, Copy, Debug)]
@@ -153,6 +153,23 @@ impl Modules {
             self.wanted.send_modify(|_| {});
         }
         None
+    }
+
+    /// Returns the files with which another process can open an available module without fetching it. Blocks.
+    pub fn export(&self, wanted: &ModuleRequest) -> Vec<File> {
+        let image = match &wanted.source {
+            Source::Oci { image, .. } => image.parse().ok(),
+            Source::Http { .. } | Source::File { .. } => None,
+        };
+        match (&self.fetcher.cache, wanted.pin, self.fetcher.open(wanted)) {
+            (Some(cache), Some(digest), Some(module)) => cache.export(digest, module, image.as_ref()),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Adds a file from [`Self::export`] to the cache. Blocks.
+    pub fn import(&self, file: &File) -> Result<(), CacheError> {
+        self.fetcher.cache.as_ref().map_or(Ok(()), |cache| cache.import(file))
     }
 
     /// Subscribes to state changes.

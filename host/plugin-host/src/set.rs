@@ -1,9 +1,8 @@
 //! The plugins of one accepted configuration.
 
 use std::{
-    num::NonZero,
     sync::{
-        Arc, LazyLock, OnceLock,
+        Arc, OnceLock,
         atomic::{AtomicUsize, Ordering},
     },
     thread,
@@ -27,9 +26,6 @@ use crate::{
 
 /// Maximum concurrent calls per validation pass, regardless of the number of cores.
 const MAX_PARALLEL_CALLS: usize = 8;
-
-/// Cached, because it is read from several cgroup files, which takes longer than a plugin call.
-static CORES: LazyLock<usize> = LazyLock::new(|| thread::available_parallelism().map_or(1, NonZero::get));
 
 /// A plugin and its validator scopes. Its filters are always available.
 #[derive(Clone, Debug)]
@@ -171,7 +167,7 @@ impl OutputValidators for PluginSet {
 
 /// Runs the calls in parallel and returns their reports in the original order.
 fn validate_all(calls: &[(&LoadedPlugin, ValidatorRequest<'_>)]) -> Vec<PluginReport> {
-    let workers = calls.len().min(*CORES).min(MAX_PARALLEL_CALLS);
+    let workers = calls.len().min(haptic_util::cgroup::threads()).min(MAX_PARALLEL_CALLS);
     if workers <= 1 {
         return calls.iter().map(|(plugin, request)| run_validator(plugin, request)).collect();
     }

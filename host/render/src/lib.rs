@@ -25,6 +25,7 @@ mod filters;
 mod functions;
 mod history;
 mod http;
+mod last_good;
 mod locate;
 mod macro_result;
 mod map_entry;
@@ -61,6 +62,7 @@ use haptic_model::{Finding, MinorVersion, Rendered, traits::TemplateFilters};
 use haptic_store::{Snapshot, strings};
 
 pub use compile::is_newer_builtin;
+pub use last_good::{LastGood, LastGoodChanges};
 pub use memo::Memo;
 pub use meter::UnitMeter;
 pub use quarantine::{Quarantined, content_at};

@@ -18,6 +18,7 @@ use crate::{
     assemble::Assembled,
     history::History,
     http::HttpCalls,
+    last_good::LastGood,
     profiles::ProfileInterner,
     snippet::SnippetResult,
     unit::Unit,
@@ -83,10 +84,21 @@ const NO_LIST: ListId = 0;
 // === impl Memo ===
 
 impl Memo {
-    /// Creates a memo for new templates that keeps the last valid certificates.
+    /// Creates a memo for new templates that keeps the last valid certificates and objects.
     #[must_use]
     pub fn for_successor(&self) -> Self {
-        Self { history: self.history.certificates_only(), ..Self::default() }
+        Self { history: self.history.without_outputs(), ..Self::default() }
+    }
+
+    /// Creates a memo that falls back on the versions of another process.
+    pub fn restore(last_good: LastGood) -> Self {
+        Self { history: History::restore(last_good), ..Self::default() }
+    }
+
+    /// Returns the versions that the last render used.
+    pub fn last_good(&self) -> LastGood {
+        let fetched = self.snapshot.as_ref().map(|snapshot| snapshot.http().clone()).unwrap_or_default();
+        LastGood { fetched, ..self.history.newest.clone() }
     }
 
     /// Creates a memo that renders every unit again, but falls back on the same earlier versions.

@@ -14,6 +14,7 @@ use crate::{
     declare::Declared,
     failure::{self, Cause},
     history::GoodUnit,
+    last_good::GoodItem,
     map_entry::MapClaim,
     records::{Precedence, UnitOutput},
     session::{self, Frame, with},
@@ -102,6 +103,10 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
     }
     let Attempts { reads, values, depends_on_quarantine, .. } = attempts;
     with(|session| {
+        if on_failure != UnitFailure::KeepLast {
+            // The version that an earlier configuration left would never be updated.
+            session.memo.history.remove_unit(&input.key);
+        }
         let values = values.into_unit(&output, &mut session.memo.values);
         // Parts that equal the previous output keep their pointers.
         let output = Arc::new(if let Some(earlier) = &cached { output.share_with(&earlier.output) } else { output });
@@ -149,8 +154,8 @@ impl Attempts<'_> {
         let rejection = with(|session| {
             let rejection = self.rejection(&session.inputs.quarantined, &output);
             if rejection.is_none() && session.unit_failure == UnitFailure::KeepLast {
-                let good = GoodUnit { item: item.clone(), fingerprint, output: output.clone() };
-                session.memo.history.record_unit(&input.key, good);
+                let good = GoodItem { value: item.clone(), fingerprint };
+                session.memo.history.record_unit(&input.key, good, output.clone());
             }
             rejection
         })?;
@@ -215,26 +220,27 @@ impl Attempts<'_> {
         self.depends_on_quarantine = true;
         let mut versions = with(|session| session.memo.history.unit(&input.key))?;
         // An object that was deleted and recreated is a different object.
-        versions.retain(|good| good.output.precedence == excluded.precedence);
-        for good in versions {
-            let reuse = if good.fingerprint == input.fingerprint {
+        versions.retain(|good| Precedence::of(&good.item.value, input.object.as_ref()) == excluded.precedence);
+        for GoodUnit { item, output } in versions {
+            let reuse = if item.fingerprint == input.fingerprint {
                 None
             } else {
-                self.render(state, &good.item, good.fingerprint)?.ok()
+                self.render(state, &item.value, item.fingerprint)?.ok()
             };
             let usable = with(|session| {
                 let quarantined = &session.inputs.quarantined;
-                self.rejection(quarantined, &good.output).is_none() && !quarantined.contains_any(&good.output.claims)
+                output.filter(|it| self.rejection(quarantined, it).is_none() && !quarantined.contains_any(&it.claims))
             })?;
-            let Some(kept) = reuse.or(usable.then_some(good.output)) else { continue };
+            let hint = match reuse {
+                Some(_) => "fix the error",
+                None => "fix the error; it is in another object, so a restart of the controller discards this version",
+            };
+            let Some(kept) = reuse.or(usable) else { continue };
+            with(|session| session.memo.history.select(&input.key, &item))?;
             let mut findings = excluded.findings.to_vec();
             let notice =
                 Finding::warning(FindingCode::TemplateWarning, "the last valid version of this object stays active");
-            findings.push(
-                notice
-                    .about(input.object.clone())
-                    .hint("fix the error; restarting the controller discards the last valid version"),
-            );
+            findings.push(notice.about(input.object.clone()).hint(hint));
             let declared = excluded.declared.as_ref().map(|failed| failed.with_objects_of(kept.declared.as_deref()));
             return Ok(UnitOutput { findings: Arc::new(findings), declared, failed: excluded.failed, ..kept });
         }

@@ -60,6 +60,7 @@ struct Monitor {
     /// The error of a request's call since the last probe.
     failed_call: Mutex<Option<String>>,
     is_up: Gauge,
+    failed_connections: Counter,
 }
 
 enum Link {
@@ -74,11 +75,23 @@ impl Store {
     /// Registers the metrics. It connects once a check needs it.
     pub fn new(settings: &StoreSettings, registry: &mut Registry) -> Result<Self, CheckError> {
         let (mut store, is_up) = (Self::default(), Gauge::default());
+        let failed_connections = Counter::default();
+        registry.register(
+            "haptic_store_connection_failures",
+            "Failed connections to the store of rate limits, sessions and plugin state",
+            failed_connections.clone(),
+        );
         let invalid = || CheckError::Settings("the rate limit store must be a redis:// or rediss:// URL".to_owned());
         let addresses = settings.addresses().ok_or_else(invalid)?;
         if !addresses.is_empty() {
             let link = watch::Sender::new(Link::Starting);
-            let monitor = Arc::new(Monitor { addresses, link, failed_call: Mutex::default(), is_up: is_up.clone() });
+            let monitor = Arc::new(Monitor {
+                addresses,
+                link,
+                failed_call: Mutex::default(),
+                is_up: is_up.clone(),
+                failed_connections,
+            });
             store.server = Some(Arc::new(Server { monitor, task: OnceLock::new() }));
         }
         registry.register("haptic_rate_limit_store_up", "Whether the store of shared rate limits is in use", is_up);
@@ -183,6 +196,7 @@ impl Monitor {
                 Err(error) => error,
             };
             self.is_up.set(0);
+            self.failed_connections.inc();
             self.link.send_replace(Link::Down);
             if logged != error {
                 tracing::warn!(error, "the rate limit store is unavailable, so each pod limits on its own");

@@ -80,7 +80,7 @@ impl RequestHost {
     /// Limits and confines this process, which must have one thread.
     pub fn confine(memory_bytes: Option<u64>) -> Result<Self, RequestHostError> {
         let memory = MemoryLimit::apply(memory_bytes)?;
-        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let cores = haptic_util::cgroup::threads();
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_all().max_blocking_threads(MAX_THREADS).thread_name("plugin").build()?;
         Ok(Self { runtime, memory, cores, sandbox_gaps: confine_thread() })

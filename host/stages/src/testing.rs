@@ -35,6 +35,7 @@ pub fn render_of(seq: u64, text: &str, trigger: Trigger) -> Render {
             rendered: rendered(text),
             findings: Vec::new(),
             rejected: Vec::new(),
+            last_good: haptic_pipeline::load_gate::LastGood::default(),
             timing: PipelineTiming::default(),
         },
         started: Instant::now(),

@@ -23,14 +23,21 @@ mod inputs;
 mod load_balancer;
 mod pass;
 mod plugin_pass;
+mod publish_nodes;
 mod publish_service;
+mod readiness_pass;
 mod served;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 pub use conditions::accepted;
 use haptic_kubernetes::{Api, Backoff, BackoffState, Jitter};
-use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, declared::WriteAccess, plugin_loader::PluginState};
+use haptic_pipeline::{
+    clock::{WallClock, sleep_until_due},
+    compiled::ActiveConfig,
+    declared::WriteAccess,
+    plugin_loader::PluginState,
+};
 use haptic_stages::{
     bus::{EventBus, Subscription},
     events::EventKind,
@@ -85,6 +92,7 @@ pub struct ClusterStatusApplier {
     config: ConfigPass,
     plugin: PluginPass,
     addresses: AddressPass,
+    readiness: readiness_pass::ReadinessPass,
     statuses: StatusWriter,
     objects: ObjectWriter,
     event: EventPass,
@@ -156,6 +164,7 @@ impl ClusterStatusApplier {
             plugin: PluginPass::new(api.clone(), Some(compiled.clone()), own_writes.clone(), clock.clone()),
             statuses: StatusWriter::new(api.clone(), access.clone(), own_writes.clone(), clock.clone()),
             objects: ObjectWriter::new(api.clone(), access.clone(), watches.clone(), installation),
+            readiness: readiness_pass::ReadinessPass::new(api.clone(), compiled.get().reporting.pod_selector.clone()),
             addresses: AddressPass::new(api.clone(), compiled, own_writes),
             event: EventPass::new(api.clone(), clock.clone(), reporter),
             access,
@@ -190,6 +199,7 @@ impl ClusterStatusApplier {
             report_abandoned(&self.access, &self.watches, subscribe(), |findings| {
                 inputs.send_modify(|inputs| inputs.abandoned_findings = findings);
             }),
+            run_pass(self.readiness, subscribe(), min_interval, settings.failures()),
         );
         let collector = async {
             let (mut config_state_open, mut manifests_open, mut plugins_open, mut rejected_open) =
@@ -201,7 +211,9 @@ impl ClusterStatusApplier {
                     inputs.plugins = plugins.borrow_and_update().clone();
                     inputs.reject(rejected.borrow_and_update().clone());
                 });
+                let deadline = inputs.borrow().rollout.next_deadline();
                 tokio::select! {
+                    () = sleep_until_due(deadline) => inputs.send_modify(|inputs| inputs.settle(None)),
                     event = events.next() => match event {
                         Some(event) => inputs.send_modify(|inputs| inputs.apply_event(event, clock.timestamp())),
                         None => return,
@@ -224,6 +236,7 @@ impl ClusterStatusApplier {
             never = writers.4 => match never {},
             never = writers.5 => match never {},
             never = writers.6 => match never {},
+            never = writers.7 => match never {},
         }
     }
 }

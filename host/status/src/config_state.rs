@@ -28,6 +28,8 @@ pub struct ConfigState {
     pub certificates: Arc<[Finding]>,
     /// Watched resources that the leader can no longer read. Their last known objects stay in use.
     pub watches: Arc<[Finding]>,
+    /// Warnings about what a restart would lose.
+    pub retention: Arc<[Finding]>,
 }
 
 /// The active configuration, which passed the load gate.

@@ -1,5 +1,7 @@
 //! Tracks the latest report of each HAProxy pod, for status conditions and published objects.
 
+mod stragglers;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::PodDeploymentStatus;
@@ -22,6 +24,8 @@ pub(crate) struct Rollout {
     rejected: Arc<[RejectedPod]>,
     /// Whether discovery has reported at least once.
     discovery_reported: bool,
+    /// The sequence number and the plan of the newest render that any pod runs.
+    served: Option<(u64, PlanId)>,
 }
 
 #[derive(Clone, Debug)]
@@ -36,6 +40,10 @@ pub(crate) struct PodRecord {
     discovered: bool,
     /// Whether the controller has ever read its agent's state.
     has_responded: bool,
+    /// Whether its agent did not process the latest deployment.
+    is_unreachable: bool,
+    /// Since when another pod runs a change that this one has not taken.
+    missing_since: Option<Instant>,
 }
 
 /// The rollout state of a render across the fleet.
@@ -106,6 +114,7 @@ impl Rollout {
             self.reported(report, now);
             if report.outcome == PodOutcome::Serving && report.plan == render.plan() {
                 self.record(&report.pod).current = render.started;
+                self.record_served(render.seq, report.plan);
             }
         }
     }
@@ -116,7 +125,13 @@ impl Rollout {
     }
 
     fn reported(&mut self, report: &PodReport, now: Timestamp) {
+        let is_newest = self.served.is_none_or(|(_, plan)| plan == report.plan);
         let record = self.record(&report.pod);
+        record.is_unreachable =
+            report.outcome == PodOutcome::Failed && report.mode.is_none() && report.applied_plan.is_none();
+        if report.outcome != PodOutcome::Failed {
+            record.missing_since = (!is_newest && report.outcome == PodOutcome::Serving).then(Instant::now);
+        }
         record.plan = Some(report.plan);
         record.has_responded |= report.verdict.is_some() || report.applied_plan.is_some();
         let status = record.status.get_or_insert_with(|| PodStatus::new(now));
@@ -166,6 +181,10 @@ impl Rollout {
         self.discovery_reported
     }
 
+    pub(crate) fn has_pod(&self, name: &str) -> bool {
+        self.pods.get(name).is_some_and(|record| record.discovered)
+    }
+
     fn all(&self) -> impl Iterator<Item = (&Arc<str>, &PodRecord)> {
         self.pods.iter().filter(|(_, record)| record.discovered)
     }
@@ -176,8 +195,15 @@ impl Rollout {
     }
 
     fn record(&mut self, pod: &Arc<str>) -> &mut PodRecord {
-        let new =
-            || PodRecord { status: None, plan: None, current: Instant::now(), discovered: false, has_responded: false };
+        let new = || PodRecord {
+            status: None,
+            plan: None,
+            current: Instant::now(),
+            discovered: false,
+            has_responded: false,
+            is_unreachable: false,
+            missing_since: None,
+        };
         self.pods.entry(pod.clone()).or_insert_with(new)
     }
 }

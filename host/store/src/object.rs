@@ -6,7 +6,11 @@ use haptic_model::{ObjectRef, SourceLocation};
 use minijinja::{Value, value::Enumerator};
 use parking_lot::RwLock;
 
-use crate::{Packed, packed::Node};
+use crate::{
+    Packed,
+    packed::{Interner, Node},
+    store::next,
+};
 
 /// An immutable, pruned object. Templates see it as a map.
 #[derive(Debug)]
@@ -32,6 +36,11 @@ impl PartialEq for Object {
 impl Object {
     pub(crate) fn new(reference: ObjectRef, serial: u64, source: Option<SourceLocation>, fields: Arc<Packed>) -> Self {
         Self { reference, serial, source: RwLock::new(source.map(Box::new)), fields, partial: None }
+    }
+
+    /// Creates an object that is in no store, such as an earlier version of one that is.
+    pub fn detached(reference: ObjectRef, fields: &serde_json::Value) -> Self {
+        Self::new(reference, next(), None, Interner::default().pack(fields))
     }
 
     /// Creates a metadata-only object.

@@ -1,6 +1,7 @@
 //! Small helpers that several crates share. They know nothing about HAProxy or Kubernetes, and this crate depends on no
 //! other haptic crate.
 
+pub mod cgroup;
 pub mod json;
 
 mod accept;

@@ -35,6 +35,8 @@ pub enum Readiness {
     Unacknowledged,
     /// The pod has not been ready yet, and the first fetch of an identity provider's keys is running.
     FetchingKeys,
+    /// The controller reports that this pod misses changes which the others get.
+    OutOfDate,
     /// The worker is stopped or hung.
     Unresponsive,
     /// The pod is shutting down.
@@ -83,6 +85,7 @@ impl IntoResponse for Readiness {
             Self::Ready => return "ready\n".into_response(),
             Self::Draining => "draining: the pod is shutting down\n",
             Self::NoWorker => "not ready: no HAProxy worker is running\n",
+            Self::OutOfDate => "not ready: this pod misses changes that the other pods have\n",
             Self::FetchingKeys => "not ready: waiting for the keys of an identity provider\n",
             Self::Unresponsive => "not ready: the HAProxy worker does not respond\n",
             Self::Unacknowledged => "not ready: no acknowledged configuration is active yet\n",

@@ -13,7 +13,11 @@ use haptic_admin::{
 use haptic_kubernetes::{Election, ElectionClock, ElectionSettings, Jitter, States, StopMode, WatchTaskFailed};
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
-    admission::Admission, compiled::ActiveConfig, config::EngineUse, load_gate::LoadContext, quarantine::Quarantine,
+    admission::Admission,
+    compiled::ActiveConfig,
+    config::EngineUse,
+    load_gate::{Inheritance, LoadContext},
+    quarantine::Quarantine,
 };
 use haptic_stages::{
     agent::Connect,
@@ -54,6 +58,7 @@ pub(crate) struct Iteration {
     health: IterationHealth,
     /// The configuration it is built from, once that is known.
     pub observed: Option<Arc<ObservedConfig>>,
+    pub inheritance: Inheritance,
     prepared: Option<Prepared>,
     election_handle: Option<ElectionHandle>,
 }
@@ -137,6 +142,7 @@ impl Iteration {
             stop,
             health,
             observed: None,
+            inheritance: Inheritance::default(),
             prepared: None,
             election_handle: None,
         }

@@ -95,6 +95,7 @@ impl Access {
             grant_certificates(&mut grants, &own_namespace, certificates);
         }
         grants.all(&own_namespace, "", "pods", Verbs::WATCH);
+        grants.all(&own_namespace, "", "pods/status", Verbs::PATCH);
         grant_lease(&mut grants, &own_namespace, &spec.controller.leader_election);
         grants.all(&own_namespace, "events.k8s.io", "events", Verbs::CREATE_PATCH);
         // Watch CRDs to notice added, changed and removed kinds immediately.
@@ -116,6 +117,9 @@ impl Access {
         }
         for kind in &write_access.owned {
             grant_owned(&mut grants, &own_namespace, kind);
+        }
+        if status.as_ref().is_some_and(|status| status.publish_nodes) {
+            grants.all(&Scope::Cluster, "", "nodes", Verbs::GET);
         }
         if let Some(service) = status.and_then(|status| status.publish_service) {
             let scope = service.namespace.map_or(own_namespace, Scope::Namespace);

@@ -3,11 +3,13 @@
 //! The next iteration starts alongside the active one. It takes over the Lease without a gap in leadership, and only
 //! then is the old one shut down.
 
+mod resume;
+
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
 
 use haptic_kubernetes::StopMode;
 use haptic_model::Finding;
-use haptic_pipeline::clock::sleep_until_due;
+use haptic_pipeline::{clock::sleep_until_due, load_gate::LastGood};
 use haptic_util::{Backoff, ErrorChain};
 use tokio::time::{Instant, sleep};
 
@@ -50,6 +52,8 @@ pub(super) struct Reinitialization {
     short_lived: u32,
     /// Whether the edition for pods without the request engine failed to start while no iteration was active.
     fallback_failed: bool,
+    /// The versions to fall back on while no iteration is active.
+    last_good: LastGood,
 }
 
 enum BuildOutcome {
@@ -76,27 +80,33 @@ impl Reinitialization {
             last_active: None,
             short_lived: 0,
             fallback_failed: false,
+            last_good: LastGood::default(),
         }
     }
 
     /// Runs forever. The future can be dropped at any point; [`Self::shut_down`] then cleans up the iterations.
     pub(super) async fn run(&mut self) -> Infallible {
+        Box::pin(self.resume()).await;
         loop {
             let Some(attempt) = self.next_attempt().await else { continue };
-            match Box::pin(self.build(attempt)).await {
-                BuildOutcome::Ready if self.needs_other_edition() => {
-                    tracing::info!("the pods need another edition of the libraries; building the iteration again");
-                    self.shared.cluster_metrics.reinitialized(ReinitResult::Cancelled);
-                    self.pending.insert(ReloadReason::Engine);
-                    self.retry = Some(Instant::now());
-                }
-                BuildOutcome::Ready => self.hand_over().await,
-                BuildOutcome::Cancelled => self.shared.cluster_metrics.reinitialized(ReinitResult::Cancelled),
-                BuildOutcome::Failed(error) => {
-                    self.shared.cluster_metrics.reinitialized(ReinitResult::Failed);
-                    self.failed(&error);
-                    self.drop_successor().await;
-                }
+            self.attempt(attempt).await;
+        }
+    }
+
+    async fn attempt(&mut self, attempt: Attempt) {
+        match Box::pin(self.build(attempt)).await {
+            BuildOutcome::Ready if self.needs_other_edition() => {
+                tracing::info!("the pods need another edition of the libraries; building the iteration again");
+                self.shared.cluster_metrics.reinitialized(ReinitResult::Cancelled);
+                self.pending.insert(ReloadReason::Engine);
+                self.retry = Some(Instant::now());
+            }
+            BuildOutcome::Ready => self.hand_over().await,
+            BuildOutcome::Cancelled => self.shared.cluster_metrics.reinitialized(ReinitResult::Cancelled),
+            BuildOutcome::Failed(error) => {
+                self.shared.cluster_metrics.reinitialized(ReinitResult::Failed);
+                self.failed(&error);
+                self.drop_successor().await;
             }
         }
     }
@@ -178,12 +188,20 @@ impl Reinitialization {
         }
     }
 
-    async fn build(&mut self, attempt: Attempt) -> BuildOutcome {
-        self.retry = None;
+    async fn next_iteration(&mut self) -> Iteration {
         self.number += 1;
-        let next = Iteration::new(self.shared.clone(), self.number);
+        // The first iteration exists from the start, because it reports the wait for the configuration.
+        let first = self.successor.take_if(|it| it.number == self.number);
+        let mut next = first.unwrap_or_else(|| Iteration::new(self.shared.clone(), self.number));
+        next.inheritance.last_good = self.last_good.clone();
         // Drop the old successor only after the next one exists, so that health checks do not report it as stopped.
         self.drop_successor().await;
+        next
+    }
+
+    async fn build(&mut self, attempt: Attempt) -> BuildOutcome {
+        self.retry = None;
+        let next = self.next_iteration().await;
         let validated = match &attempt {
             Attempt::Snapshot(snapshot) => Some(snapshot.observed.clone()),
             Attempt::Live { .. } | Attempt::LastGood(_) => None,
@@ -250,7 +268,7 @@ impl Reinitialization {
         self.shared.cluster_metrics.reinitialized(ReinitResult::Served);
         (self.failures, self.failed, self.retry) = (0, None, None);
         self.last_active = successor.observed.clone().map(|observed| (observed, Instant::now()));
-        self.fallback_failed = false;
+        (self.fallback_failed, self.last_good) = (false, LastGood::default());
         self.pending.clear();
         let predecessor = std::mem::replace(&mut self.active_iteration, self.successor.take());
         self.shared.active.send_replace(true);

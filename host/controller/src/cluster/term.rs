@@ -7,7 +7,7 @@ use std::{
 
 use haptic_admin::IterationHealth;
 use haptic_model::{FileSet, MinorVersion, Plan, PlanId, RequestModules};
-use haptic_pipeline::config_check::ConfigCheckBudget;
+use haptic_pipeline::{config_check::ConfigCheckBudget, load_gate::LastGood};
 use haptic_stages::{
     bus::{EventBus, Subscription},
     events::{Event, EventKind, GateVerdict},
@@ -15,12 +15,15 @@ use haptic_stages::{
 };
 use tokio::sync::watch;
 
+use crate::accepted::ConfigSource;
+
 /// The name under which `/healthz` shows the render error.
 const COMPONENT: &str = "Coordinator";
 
 /// The settings of the active configuration that the writer needs.
 #[derive(Debug, Default)]
 pub(crate) struct TermSettings {
+    pub config: Option<Arc<ConfigSource>>,
     pub lease: String,
     pub pod_labels: BTreeMap<String, String>,
     pub check_budget: ConfigCheckBudget,
@@ -34,6 +37,8 @@ pub(crate) struct TermState {
     /// The sequence number and the plan of the newest render that was sent to the pods.
     pub(super) intent: Option<(u64, PlanId)>,
     pub(super) acknowledged: Option<Acknowledged>,
+    /// The versions that the newest render uses.
+    pub(super) last_good: Option<LastGood>,
     pub(super) haproxy: BTreeSet<MinorVersion>,
     /// The error that keeps this term from producing its first deployable render.
     pub(super) render_error: Option<Arc<str>>,
@@ -69,6 +74,7 @@ impl Tracker {
         let kinds = [
             EventKind::BecameLeader,
             EventKind::HAProxyPodsDiscovered,
+            EventKind::TemplateRendered,
             EventKind::ReconciliationFailed,
             EventKind::RenderGateCompleted,
             EventKind::DeploymentScheduled,
@@ -107,6 +113,7 @@ impl TermState {
                     self.haproxy = versions;
                 }
             }
+            Event::TemplateRendered { render, .. } => self.last_good = Some(render.output.last_good.clone()),
             Event::ReconciliationFailed { error, .. } => self.failed(|| error.to_string()),
             Event::RenderGateCompleted { outcome, .. } => match &outcome.verdict {
                 GateVerdict::Passed | GateVerdict::Unknown { .. } => {

@@ -21,7 +21,7 @@ mod registered;
 mod review;
 mod server;
 
-use std::{net::SocketAddr, num::NonZero, path::PathBuf, sync::Arc, thread, time::Duration};
+use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 pub use configuration::{FailurePolicy, WebhookConfiguration, WebhookNames};
 pub(crate) use fresh::{ApiReader, ResolvedResource};
@@ -168,7 +168,7 @@ pub(crate) fn pinned(resources: &[WatchedResource], resolution: &Resolution) -> 
 
 /// Returns the number of workers: half of the cores that the cgroup allows.
 fn worker_count() -> usize {
-    (thread::available_parallelism().map_or(1, NonZero::get) / 2).max(1)
+    (haptic_util::cgroup::threads() / 2).max(1)
 }
 
 /// Runs a worker, which reviews queued requests in batches.

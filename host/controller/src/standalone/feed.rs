@@ -4,17 +4,18 @@
 //! validated while a plugin module was unavailable is validated again when the module arrives. One that was rejected
 //! because of a URL is validated again with backoff.
 
+mod first_load;
 mod validation;
 
 use std::sync::Arc;
 
-use haptic_model::{Finding, ObjectRef};
+use haptic_model::ObjectRef;
 use haptic_pipeline::{
     clock::sleep_until_due,
     compiled::{ActiveConfig, CompiledConfig},
     config::{self, ConfigObjects},
     config_check::Cancellation,
-    load_gate::{AcceptedConfig, ActiveState, LoadContext},
+    load_gate::{ActiveState, Inheritance, LoadContext},
     quarantine::Quarantine,
 };
 use haptic_stages::{
@@ -28,9 +29,13 @@ use thiserror::Error;
 use tokio::{sync::watch, task::JoinError};
 use tokio_util::sync::CancellationToken;
 
-use crate::standalone::{
-    feed::validation::{ConfigLoader, FetchRetry, LoadResult, ValidationTask, wait_for_result},
-    source::{Directories, SourceError, SourceUpdate},
+pub(super) use self::first_load::{FeedStart, FirstLoad, FirstLoader, OnInvalidConfig};
+use crate::{
+    accepted::ConfigSource,
+    standalone::{
+        feed::validation::{ConfigLoader, FetchRetry, LoadResult, ValidationTask, wait_for_result},
+        source::{Directories, SourceError, SourceUpdate},
+    },
 };
 
 pub(super) struct Feed {
@@ -43,6 +48,7 @@ pub(super) struct Feed {
     gate: LoadContext,
     findings: Arc<SourceFindings>,
     stop: CancellationToken,
+    active: watch::Sender<Arc<ConfigSource>>,
     last_validated: ConfigObjects,
     /// Whether the last validation ran without modules that may still arrive.
     awaits_modules: bool,
@@ -57,78 +63,6 @@ pub enum FeedError {
     Source(#[from] SourceError),
     #[error("the load gate stopped unexpectedly")]
     Gate(#[source] JoinError),
-}
-
-/// The first accepted configuration, loaded before any stage runs.
-pub(super) struct FirstLoad {
-    pub start: FeedStart,
-    pub accepted: AcceptedConfig,
-}
-
-/// The state that the first load hands over to the feed.
-pub(super) struct FeedStart {
-    source: Directories,
-    cache: RawObjects,
-    last_validated: ConfigObjects,
-    awaits_modules: bool,
-}
-
-// === impl FirstLoad ===
-
-impl FirstLoad {
-    /// Reads the source until it has a configuration that passes the load gate. `rejected` receives the findings of
-    /// each rejected one and decides whether to keep waiting.
-    pub(super) async fn wait(
-        mut source: Directories,
-        bus: &Arc<EventBus>,
-        gate: &LoadContext,
-        findings: &SourceFindings,
-        rejected: impl Fn(&[Finding]) -> OnInvalidConfig,
-    ) -> Result<Result<Self, Vec<Finding>>, FeedError> {
-        let mut cache = RawObjects::default();
-        let mut modules = gate.loader.modules().changed();
-        let mut retry = FetchRetry::default();
-        let update = source.first().await?;
-        apply_update(&mut cache, &update, findings);
-        loop {
-            let last_validated = ConfigObjects::select(cache.values().cloned());
-            let validation =
-                ConfigLoader { objects: last_validated.clone(), bus: bus.clone(), gate: gate.clone(), active: None };
-            // Changes that arrive meanwhile stay queued, because there is no active configuration to apply them to.
-            let (module_wait, cancelled) = (CancellationToken::new(), Cancellation::new());
-            let result = validation.run(upserts(&cache), module_wait, cancelled).await.map_err(FeedError::Gate)?;
-            let errors = match result.outcome {
-                Ok(accepted) => {
-                    let start = FeedStart { source, cache, last_validated, awaits_modules: result.awaits_modules };
-                    return Ok(Ok(Self { start, accepted }));
-                }
-                Err(errors) => errors,
-            };
-            if rejected(&errors) == OnInvalidConfig::GiveUp {
-                return Ok(Err(errors));
-            }
-            retry.schedule(&errors);
-            loop {
-                tokio::select! {
-                    () = sleep_until_due(retry.due) => break,
-                    update = source.next() => {
-                        apply_update(&mut cache, &update?, findings);
-                        break;
-                    }
-                    Ok(()) = modules.changed() => if gate.refresh_plugin_states() && result.awaits_modules {
-                        break;
-                    },
-                }
-            }
-        }
-    }
-}
-
-/// The action to take when the first configuration is rejected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OnInvalidConfig {
-    WaitForChange,
-    GiveUp,
 }
 
 // === impl Feed ===
@@ -157,11 +91,12 @@ impl Feed {
             gate,
             findings,
             stop,
+            active: start.active,
             last_validated: start.last_validated,
             awaits_modules: start.awaits_modules,
             modules,
             validation: None,
-            retry: FetchRetry::default(),
+            retry: start.retry,
         };
         feed.configure_debounce();
         feed
@@ -247,7 +182,13 @@ impl Feed {
         });
         let changes = upserts(&self.cache);
         let module_wait = CancellationToken::new();
-        let loader = ConfigLoader { objects, bus: self.bus.clone(), gate: self.gate.clone(), active };
+        let loader = ConfigLoader {
+            objects,
+            bus: self.bus.clone(),
+            gate: self.gate.clone(),
+            active,
+            inheritance: Inheritance::default(),
+        };
         let result = tokio::spawn(loader.run(changes, module_wait.clone(), cancellation.clone()));
         self.validation =
             Some(ValidationTask { result, module_wait, cancellation, pending_changes: Vec::new(), outdated: false });
@@ -275,7 +216,8 @@ impl Feed {
         let name = result.name;
         self.retry.schedule(result.outcome.as_ref().err().map_or(&[], Vec::as_slice));
         match result.outcome {
-            Ok(mut accepted) => {
+            Ok((mut accepted, source)) => {
+                self.active.send_replace(Arc::new(source));
                 accepted.compiled.store.lock().sync(&validation.pending_changes);
                 accepted.fill_quarantine(&self.quarantine);
                 self.compiled.replace(Arc::new(accepted.compiled));

@@ -61,9 +61,10 @@ impl Tree {
             fs::write(&path, content).map_err(|source| failed(&path, source))?;
         }
         stand_ins.files.insert(fallback::FILE_NAME.to_owned(), certificate.to_owned());
-        stand_ins
-            .files
-            .insert(prelude::FILE_NAME.to_owned(), format!("global\n{}{}", pod.variable_lines(), prelude::text(root)));
+        stand_ins.files.insert(
+            prelude::FILE_NAME.to_owned(),
+            format!("global\n{}{}", pod.variable_lines(), prelude::text(root, files)),
+        );
         for (name, content) in stand_ins.files {
             let path = root.join(name);
             fs::write(&path, content).map_err(|source| failed(&path, source))?;

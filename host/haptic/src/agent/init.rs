@@ -2,12 +2,13 @@
 //!
 //! PID 1 must reap orphans, such as the HAProxy workers of a killed master. If the agent reaped arbitrary children
 //! itself, it would lose the exit codes of the processes that it waits for. PID 1 therefore runs the agent as a child,
-//! and only reaps processes and forwards signals.
+//! and only reaps processes and forwards signals. It restarts a crashed agent, which adopts the running HAProxy.
 
 use std::{
     env, io,
     os::unix::process::{CommandExt as _, ExitStatusExt as _},
     process::{Command, ExitCode, ExitStatus},
+    time::{Duration, Instant},
 };
 
 use anyhow::Context as _;
@@ -16,6 +17,12 @@ use tokio::signal::unix::{Signal as Stream, SignalKind, signal};
 
 /// The shell convention for a process killed by a signal is exit code 128 plus the signal number.
 const SIGNALLED: i32 = 128;
+const PANICKED: i32 = 101;
+/// After more crashes than this within [`CRASH_WINDOW`], the container exits, so that Kubernetes shows the crash loop.
+const MAX_CRASHES: usize = 3;
+const CRASH_WINDOW: Duration = Duration::from_mins(1);
+/// An agent that reports an error sooner has failed to start, which a restart does not help.
+const STARTUP_TIME: Duration = Duration::from_secs(10);
 
 /// Returns whether this process is PID 1.
 pub(crate) fn is_pid_one() -> bool {
@@ -28,17 +35,25 @@ pub(crate) fn run_as_child() -> anyhow::Result<ExitCode> {
     runtime.block_on(async {
         // Install the handlers before spawning, so that no signal is missed.
         let mut signals = Signals::new().context("listening for signals")?;
-        let child = spawn().context("starting the agent as a child of PID 1")?;
+        let mut child = spawn().context("starting the agent as a child of PID 1")?;
+        let (started, mut crashes, mut is_stopping) = (Instant::now(), Vec::new(), false);
         loop {
             match signals.next().await {
                 Received::Forward(forwarded) => {
+                    is_stopping = true;
                     // The child may have exited already. SIGCHLD handles that case.
                     let _ = kill_process(child, forwarded);
                 }
                 Received::ChildExited => {
-                    if let Some(status) = reap(child).context("waiting for children")? {
+                    let Some(status) = reap(child).context("waiting for children")? else { continue };
+                    let status = ExitStatus::from_raw(status.as_raw());
+                    crashes.push(Instant::now());
+                    crashes.retain(|crash| crash.elapsed() < CRASH_WINDOW);
+                    if is_stopping || !is_crash(status, started.elapsed()) || crashes.len() > MAX_CRASHES {
                         return Ok(exit_code(status));
                     }
+                    tracing::error!(%status, "the agent crashed; restarting it while HAProxy keeps running");
+                    child = spawn().context("restarting the agent")?;
                 }
             }
         }
@@ -100,8 +115,15 @@ fn reap(agent: Pid) -> io::Result<Option<WaitStatus>> {
     }
 }
 
-fn exit_code(status: WaitStatus) -> ExitCode {
-    let status = ExitStatus::from_raw(status.as_raw());
+fn is_crash(status: ExitStatus, uptime: Duration) -> bool {
+    match status.code() {
+        Some(0) => false,
+        None | Some(PANICKED) => true,
+        Some(_) => uptime > STARTUP_TIME,
+    }
+}
+
+fn exit_code(status: ExitStatus) -> ExitCode {
     let code = status.code().unwrap_or_else(|| SIGNALLED + status.signal().unwrap_or(0));
     ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX))
 }

@@ -213,6 +213,10 @@ pub(super) fn candidate(
             compression_threshold: spec.controller.compression_threshold.map(Bytes::get),
             ingress_status: spec.controller.ingress_status,
             address_lists,
+            pod_selector: haptic_util::join(
+                spec.pod_selector.match_labels.iter().map(|(label, value)| format!("{label}={value}")),
+                ",",
+            ),
         }),
         pure_plugins: spec.templating.pure_plugins,
         cluster: ClusterSettings {

@@ -40,6 +40,8 @@ pub struct Reporting {
     /// `None` disables Ingress status updates.
     pub ingress_status: Option<haptic_api::IngressStatus>,
     pub address_lists: Vec<AddressList>,
+    /// The label selector of the HAProxy pods.
+    pub pod_selector: String,
 }
 
 /// A list in the status of a watched resource that gets the controller's addresses.

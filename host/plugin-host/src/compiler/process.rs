@@ -12,7 +12,6 @@ use std::{
     },
     path::PathBuf,
     process::{Child, Command, ExitStatus, Stdio},
-    thread,
     time::{Duration, Instant},
 };
 
@@ -97,7 +96,7 @@ impl CompilerProcess {
     fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
         // The child cannot open files, so it cannot read its CPU quota itself.
-        let threads = thread::available_parallelism().map_or(1, usize::from).min(MAX_THREADS);
+        let threads = haptic_util::cgroup::threads().min(MAX_THREADS);
         command
             .arg0("haptic")
             .args(&self.arguments)

@@ -1,6 +1,6 @@
 //! Compiles and links request handlers.
 
-use std::{num::NonZero, thread, time::Instant};
+use std::time::Instant;
 
 use haptic_model::{Digest, traits::Contract};
 use wasmtime::component::{Component, InstancePre, Linker};
@@ -51,7 +51,7 @@ impl RequestEngine {
             linker: load::linker(&engine).map_err(HostError::Runtime)?,
             ticker: Ticker::start(engine).map_err(HostError::Ticker)?,
             totals: AllTotals::default(),
-            compiler_threads: thread::available_parallelism().map_or(1, NonZero::get).min(MAX_COMPILER_THREADS),
+            compiler_threads: haptic_util::cgroup::threads().min(MAX_COMPILER_THREADS),
         })
     }
 

@@ -29,6 +29,7 @@ use crate::{
         inputs::StatusInputs,
         load_balancer::{ListLocation, LoadBalancerEntry},
         pass::Pass,
+        publish_nodes::{LIST_INTERVAL, PublishNodes},
         publish_service::{Addresses, PublishService},
         served::ServedObjects,
     },
@@ -50,6 +51,7 @@ pub(super) struct AddressPass {
     compiled: ActiveConfig,
     own_writes: OwnWrites,
     service: PublishService,
+    nodes: PublishNodes,
     /// Every address that this controller may have written to a status. `None` until it has been read.
     own_addresses: Option<BTreeSet<Arc<str>>>,
     /// Objects whose status is known to be up to date.
@@ -106,15 +108,32 @@ impl AddressPass {
     pub(super) fn new(api: Api, compiled: ActiveConfig, own_writes: OwnWrites) -> Self {
         let (service, synced, rejected) = (PublishService::default(), BTreeMap::new(), BTreeMap::new());
         let (own_addresses, served, complete) = (None, ServedObjects::default(), None);
-        Self { api, compiled, own_writes, service, own_addresses, synced, rejected, resync_count: 0, served, complete }
+        Self {
+            api,
+            compiled,
+            own_writes,
+            service,
+            nodes: PublishNodes::default(),
+            own_addresses,
+            synced,
+            rejected,
+            resync_count: 0,
+            served,
+            complete,
+        }
     }
 
     async fn wanted(&mut self, owner: &ConfigOwner) -> Result<Option<Addresses>, ApiError> {
-        match &self.compiled.get().reporting.ingress_status {
-            Some(settings) => self.service.addresses(&self.api, settings, &owner.namespace).await,
-            // The feature is disabled, so remove any addresses written earlier.
-            None => Ok(Some(Addresses::default())),
+        let reporting = self.compiled.get().reporting.clone();
+        // If the feature is disabled, remove any addresses written earlier.
+        let Some(settings) = &reporting.ingress_status else { return Ok(Some(Addresses::default())) };
+        let others = self.service.addresses(&self.api, settings, &owner.namespace).await?;
+        if !settings.publish_nodes {
+            return Ok(others);
         }
+        let nodes = self.nodes.addresses(&self.api, &owner.namespace, &reporting.pod_selector).await?;
+        let all = others.zip(nodes).map(|(others, nodes)| &others.all | &nodes);
+        Ok(all.map(|all| Addresses { all, recheck_after: Some(LIST_INTERVAL) }))
     }
 
     /// Returns the objects that have changed since a complete pass, or else all of them.

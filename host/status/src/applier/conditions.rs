@@ -24,18 +24,15 @@ const MAX_NAMED: usize = 5;
 pub fn accepted(config_state: &ConfigState) -> ConditionDraft {
     let serving = config_state.active.as_ref();
     if let Some(rejected) = &config_state.rejected {
-        let active_note = match serving {
-            Some(serving) if serving.generation == rejected.generation => {
-                format!("the previously accepted state of generation {} stays active", serving.generation)
+        let generation = rejected.generation;
+        let verdict = match serving.map(|serving| serving.generation) {
+            Some(active) if active == generation => {
+                "a change of a library or plugin was rejected, their previous versions stay active".to_owned()
             }
-            Some(serving) => format!("generation {} stays active", serving.generation),
-            None => "no configuration is active".to_owned(),
+            Some(active) => format!("generation {generation} was rejected, generation {active} stays active"),
+            None => format!("generation {generation} was rejected, no configuration is active"),
         };
-        let message = format!(
-            "generation {} was rejected, {active_note}: {}",
-            rejected.generation,
-            summarize(&rejected.findings)
-        );
+        let message = format!("{verdict}: {}", summarize(&rejected.findings));
         return ConditionDraft::new(
             Kind::Accepted,
             False,

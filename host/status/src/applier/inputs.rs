@@ -21,8 +21,10 @@ pub(super) struct StatusInputs {
     pub(super) plugins: Arc<Vec<PluginState>>,
     pub(super) rollout: Rollout,
     pub(super) newest: Option<Arc<Render>>,
-    /// The newest render that every pod acknowledged.
+    /// The newest render that every reachable pod acknowledged.
     pub(super) settled: Option<Arc<Render>>,
+    /// Whether the last pod has gone, and no new one has acknowledged a render.
+    pub(super) is_unserved: bool,
     /// Since when at least one pod has continuously been behind the newest render.
     out_of_sync_since: Option<Instant>,
     /// Why the newest input could not be rendered.
@@ -84,8 +86,8 @@ impl StatusInputs {
             _ => &[],
         });
         let rejected = self.config_state.rejected.iter().flat_map(|rejected| rejected.findings.iter());
-        let ConfigState { credentials, certificates, watches, .. } = &*self.config_state;
-        let config_state = credentials.iter().chain(certificates.iter()).chain(watches.iter());
+        let ConfigState { credentials, certificates, watches, retention, .. } = &*self.config_state;
+        let config_state = credentials.iter().chain(certificates.iter()).chain(watches.iter()).chain(retention.iter());
         let writes =
             self.status_findings.iter().chain(self.object_findings.iter()).chain(self.abandoned_findings.iter());
         self.manifests
@@ -107,21 +109,19 @@ impl StatusInputs {
         self.out_of_sync_since.max(self.out_of_sync_since.and(self.rollout.current()))
     }
 
-    fn settle(&mut self, deployed: Option<&Arc<Render>>) {
+    pub(super) fn settle(&mut self, deployed: Option<&Arc<Render>>) {
         let rollout = self.newest.as_ref().map(|newest| self.rollout.state_of(newest.plan()));
+        self.is_unserved |= rollout == Some(RolloutState::NoPods);
         self.out_of_sync_since = match rollout {
             Some(RolloutState::OutOfSync(_)) => self.out_of_sync_since.or_else(|| Some(Instant::now())),
             _ => None,
         };
-        let settled = self
-            .newest
-            .iter()
-            .chain(deployed)
-            .find(|render| matches!(self.rollout.state_of(render.plan()), RolloutState::InSync { .. }));
+        let settled =
+            self.newest.iter().chain(deployed).find(|render| self.rollout.is_run_by_reachable_pods(render.plan()));
         if let Some(settled) =
             settled.filter(|render| self.settled.as_ref().is_none_or(|known| known.seq <= render.seq))
         {
-            self.settled = Some(settled.clone());
+            (self.settled, self.is_unserved) = (Some(settled.clone()), false);
         }
     }
 }

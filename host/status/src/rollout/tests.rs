@@ -143,3 +143,41 @@ fn distinguishes_failing_pods_from_pods_that_never_responded() {
         rollout.failing_pods().into_iter().map(|pod| (pod.pod.to_string(), pod.has_responded)).collect();
     assert_eq!(answered, [("a".to_owned(), true), ("b".to_owned(), false)]);
 }
+
+/// Returns a fleet in which all pods have run the first render, and only `working` run the second.
+fn partly_deployed(pods: &[&str], working: &[&str]) -> (Rollout, PlanId) {
+    let mut rollout = Rollout::default();
+    rollout.discovered(&pods.iter().map(|name| pod(name)).collect::<Vec<_>>());
+    for (render, names) in [(render(1, "old"), pods), (render(2, "new"), working)] {
+        let reports: Vec<_> = names.iter().map(|name| report(name, render.plan(), PodOutcome::Serving)).collect();
+        rollout.completed(&render, &reports, Timestamp(1));
+    }
+    (rollout, render(2, "new").plan())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_pod_stops_delaying_statuses_and_then_leaves_the_service() {
+    let (mut rollout, plan) = partly_deployed(&["a", "b"], &["a"]);
+    assert!(!rollout.is_run_by_reachable_pods(plan));
+    tokio::time::sleep_until(rollout.next_deadline().unwrap()).await;
+    assert!(rollout.is_run_by_reachable_pods(plan) && rollout.out_of_date(&[].into()).is_empty());
+    assert!(matches!(rollout.state_of(plan), RolloutState::OutOfSync(_)), "the status still names it");
+    tokio::time::sleep_until(rollout.next_deadline().unwrap()).await;
+    let marked = rollout.out_of_date(&[].into());
+    assert_eq!(marked, ["b".into()].into());
+
+    let mut alone = rollout.clone();
+    alone.discovered(&[pod("b")]);
+    assert!(alone.out_of_date(&marked).is_empty(), "the last pod must serve");
+    rollout.reported(&report("b", plan, PodOutcome::Serving), Timestamp(2));
+    assert!(rollout.out_of_date(&marked).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn at_most_half_of_the_pods_leave_the_service() {
+    for (working, leaving) in [(&[][..], 0), (&["a"], 1), (&["a", "b"], 2), (&["a", "b", "c", "d"], 0)] {
+        let (rollout, _) = partly_deployed(&["a", "b", "c", "d"], working);
+        tokio::time::advance(std::time::Duration::from_mins(5)).await;
+        assert_eq!(rollout.out_of_date(&[].into()).len(), leaving, "{working:?}");
+    }
+}

@@ -104,6 +104,12 @@ rules:
   - watch
 - apiGroups:
   - ''
+  resources:
+  - pods/status
+  verbs:
+  - patch
+- apiGroups:
+  - ''
   resourceNames:
   - haptic-credentials
   resources:
@@ -131,7 +137,59 @@ rules:
   - shop-retained-7
   - shop-retained-8
   - shop-retained-9
+  - shop-retained-config-0
+  - shop-retained-config-1
+  - shop-retained-config-2
+  - shop-retained-config-3
+  - shop-retained-last-good-0
+  - shop-retained-last-good-1
+  - shop-retained-last-good-10
+  - shop-retained-last-good-11
+  - shop-retained-last-good-12
+  - shop-retained-last-good-13
+  - shop-retained-last-good-14
+  - shop-retained-last-good-15
+  - shop-retained-last-good-2
+  - shop-retained-last-good-3
+  - shop-retained-last-good-4
+  - shop-retained-last-good-5
+  - shop-retained-last-good-6
+  - shop-retained-last-good-7
+  - shop-retained-last-good-8
+  - shop-retained-last-good-9
   - shop-retained-objects
+  - shop-retained-plugins-0
+  - shop-retained-plugins-1
+  - shop-retained-plugins-10
+  - shop-retained-plugins-11
+  - shop-retained-plugins-12
+  - shop-retained-plugins-13
+  - shop-retained-plugins-14
+  - shop-retained-plugins-15
+  - shop-retained-plugins-16
+  - shop-retained-plugins-17
+  - shop-retained-plugins-18
+  - shop-retained-plugins-19
+  - shop-retained-plugins-2
+  - shop-retained-plugins-20
+  - shop-retained-plugins-21
+  - shop-retained-plugins-22
+  - shop-retained-plugins-23
+  - shop-retained-plugins-24
+  - shop-retained-plugins-25
+  - shop-retained-plugins-26
+  - shop-retained-plugins-27
+  - shop-retained-plugins-28
+  - shop-retained-plugins-29
+  - shop-retained-plugins-3
+  - shop-retained-plugins-30
+  - shop-retained-plugins-31
+  - shop-retained-plugins-4
+  - shop-retained-plugins-5
+  - shop-retained-plugins-6
+  - shop-retained-plugins-7
+  - shop-retained-plugins-8
+  - shop-retained-plugins-9
   resources:
   - secrets
   verbs:

@@ -306,7 +306,7 @@ fn is_same_generation(known: &RawObject, newer: &RawObject) -> bool {
     known.group() == haptic_api::GROUP && known.uid() == newer.uid() && known.generation() == newer.generation()
 }
 
-fn credentials_of(config: &RawObject) -> Option<RawKey> {
+pub(crate) fn credentials_of(config: &RawObject) -> Option<RawKey> {
     let value = config.value();
     let text = |pointer: &str| value.pointer(pointer).and_then(Value::as_str);
     let name = text("/spec/credentialsSecretRef/name")?;

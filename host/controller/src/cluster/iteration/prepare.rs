@@ -10,6 +10,7 @@ use haptic_pipeline::{
     config::{Candidate, EngineUse},
     config_check::CancelOnDrop,
     load_gate::{AcceptedConfig, ActiveState, LoadContext},
+    plugin_loader::PluginLoader,
     quarantine::Quarantine,
 };
 use haptic_stages::{
@@ -27,30 +28,33 @@ use haptic_status::{
 use haptic_store::{Store, WatchedResource};
 use tokio::sync::watch;
 
-use crate::cluster::{
-    config::{
-        change::ConfigChangeHandler,
-        credentials::AgentCredentials,
-        credentials_watch::watch_credentials,
-        load::{AcceptedSnapshot, ConfigLoader, LoadError},
-        schema_watch::SchemaWatch,
-        watch::ObservedConfig,
+use crate::{
+    accepted::ConfigSource,
+    cluster::{
+        config::{
+            change::ConfigChangeHandler,
+            credentials::AgentCredentials,
+            credentials_watch::watch_credentials,
+            load::{AcceptedSnapshot, ConfigLoader, LoadError},
+            schema_watch::SchemaWatch,
+            watch::ObservedConfig,
+        },
+        discovery::{Discovery, DiscoverySettings},
+        follower::{FollowerWarmer, warm_up},
+        iteration::{
+            Attempt, Iteration, Predecessor, Prepared, StartError,
+            sync::{CONFIG, WATCHERS, report_unsynced, sync_timeout, unsynced_findings, wait_if_some},
+        },
+        resources::{
+            feed::{ResourceFeed, announce_initial_sync},
+            on_demand::OnDemandReader,
+            retained_objects::RetainedObjects,
+            versions::Resolution,
+        },
+        retained,
+        term::TermSettings,
+        webhook,
     },
-    discovery::{Discovery, DiscoverySettings},
-    follower::{FollowerWarmer, warm_up},
-    iteration::{
-        Attempt, Iteration, Predecessor, Prepared, StartError,
-        sync::{CONFIG, WATCHERS, report_unsynced, sync_timeout, unsynced_findings, wait_if_some},
-    },
-    resources::{
-        feed::{ResourceFeed, announce_initial_sync},
-        on_demand::OnDemandReader,
-        retained_objects::RetainedObjects,
-        versions::Resolution,
-    },
-    retained,
-    term::TermSettings,
-    webhook,
 };
 
 /// The output of Stage 3: synced watches, and a configuration that is valid with their objects.
@@ -75,8 +79,9 @@ impl Iteration {
         if let Some(version) = serving.as_ref().and_then(|serving| serving.haproxy) {
             loader.gate.haproxy = version;
         }
-        let AcceptedSnapshot { observed, config, resolution, credentials } =
+        let AcceptedSnapshot { observed, mut config, resolution, credentials } =
             self.load_accepted_config(&loader, attempt).await?;
+        config.validated.inheritance = std::mem::take(&mut self.inheritance);
         let synced = self.start_resource_watchers(&loader, observed, config, resolution, serving).await?;
         let connect = self.start_config_watchers(&loader, &synced, credentials);
         let warm = self.start_reconciliation(loader.gate, synced, connect)?;
@@ -85,6 +90,16 @@ impl Iteration {
             failure = self.bus.failed() => Err(IterationError::from(failure).into()),
             () = warm_up(warm) => Ok(()),
         }
+    }
+
+    /// Waits for the first complete read of the configuration, and reports what is missing meanwhile.
+    pub(crate) async fn wait_for_config(&self) {
+        self.health.stage(Stage::AcceptedConfig);
+        tokio::select! {
+            _ = self.shared.observed() => {}
+            never = report_unsynced(CONFIG, self.shared.config_states.clone(), &self.health) => match never {},
+        }
+        self.health.component(CONFIG, None);
     }
 
     /// Runs Stage 2.
@@ -132,8 +147,10 @@ impl Iteration {
         let mut store = Store::on_demand(resources.clone(), Arc::new(reader));
         let states = feed.states();
         // The first start has no configuration to fall back to, so it waits indefinitely.
-        let was_active = self.shared.config_state.borrow().active.is_some();
-        let sync_timeout = was_active.then(|| sync_timeout(states.clone()));
+        let has_fallback = serving.is_some()
+            || config.validated.inheritance.was_active
+            || self.shared.config_state.borrow().active.is_some();
+        let sync_timeout = has_fallback.then(|| sync_timeout(states.clone()));
         tokio::select! {
             synced = feed.wait_for_all_sync(&mut store) => synced?,
             never = report_unsynced(WATCHERS, states.clone(), &self.health) => match never {},
@@ -234,6 +251,7 @@ impl Iteration {
             tracing::warn!(target: "haptic::config", "{warning}");
             accepted.warnings.sort_by_key(|it| *it != warning);
         }
+        let source = ConfigSource { objects: observed.objects.clone(), modules: PluginLoader::wanted(&candidate) };
         self.prepared = Some(Prepared {
             served: ActiveGeneration {
                 generation: observed.generation,
@@ -242,6 +260,7 @@ impl Iteration {
             },
             leader_election: self.election_settings(&candidate),
             term_settings: Arc::new(TermSettings {
+                config: Some(Arc::new(source)),
                 lease: candidate.cluster.leader_election.lease_name.clone(),
                 pod_labels: candidate.cluster.pod_labels.clone(),
                 check_budget: candidate.settings.check_budget,
@@ -306,11 +325,7 @@ impl Iteration {
         loader: &ConfigLoader,
         last_good: Option<Arc<ObservedConfig>>,
     ) -> Result<AcceptedSnapshot, LoadError> {
-        let observed = tokio::select! {
-            observed = self.shared.observed() => observed,
-            never = report_unsynced(CONFIG, self.shared.config_states.clone(), &self.health) => match never {},
-        };
-        self.health.component(CONFIG, None);
+        let observed = self.shared.observed().await;
         self.observed = Some(observed.clone());
         let rejected = match loader.load(observed.clone()).await {
             Err(rejected @ LoadError::Rejected { .. }) => rejected,

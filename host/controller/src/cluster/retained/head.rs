@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fmt::Display,
     time::Duration,
 };
 
@@ -18,7 +19,10 @@ use haptic_status::{
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::retained::{head_name, part_name};
+use crate::{
+    accepted::{Index, Storage},
+    cluster::retained::{head_name, part_name},
+};
 
 /// The type of a Secret is immutable, so the API server rejects a write over an unrelated Secret of the same name.
 const SECRET_TYPE: &str = "haptic.rs/retained-config";
@@ -34,6 +38,9 @@ pub(super) struct Head {
     /// A plan that was sent to the pods. If it is not the checkpoint's plan, the checkpoint is out of date.
     pub(super) intent: Option<PlanId>,
     pub(super) checkpoint: Option<Checkpoint>,
+    /// A leader of an earlier release drops this field, so it is never out of date after a rollback.
+    #[serde(default)]
+    pub(super) accepted: Index,
 }
 
 /// An acknowledged plan, with the settings that a controller without an active configuration needs to deploy it.
@@ -66,6 +73,12 @@ pub(super) struct StoredHead {
 pub(super) struct Secrets {
     objects: Objects,
     owner: ConfigOwner,
+}
+
+/// The Secrets of the accepted state, whose index is in the head.
+pub(super) struct AcceptedSecrets<'a> {
+    pub(super) secrets: &'a Secrets,
+    pub(super) stored: &'a mut StoredHead,
 }
 
 impl Head {
@@ -101,13 +114,13 @@ impl Secrets {
     }
 
     /// Reads a part. Returns `None` if its Secret does not exist.
-    pub(super) async fn part(&self, index: usize) -> Result<Option<Vec<u8>>, ApiError> {
-        let secret = self.objects.get(&part_name(&self.owner.name, index)).await?;
+    pub(super) async fn part(&self, part: impl Display) -> Result<Option<Vec<u8>>, ApiError> {
+        let secret = self.objects.get(&part_name(&self.owner.name, part)).await?;
         secret.map(|secret| Ok(self.content(decode(&secret)?, PART_KEY))).transpose()
     }
 
-    pub(super) async fn put_part(&self, index: usize, content: &[u8]) -> Result<(), ApiError> {
-        let name = part_name(&self.owner.name, index);
+    pub(super) async fn put_part(&self, part: impl Display, content: &[u8]) -> Result<(), ApiError> {
+        let name = part_name(&self.owner.name, part);
         self.objects.apply(&name, &to_json(&self.secret(&name, PART_KEY, content))).await.map(drop)
     }
 
@@ -123,5 +136,26 @@ impl Secrets {
             data: Some([(key.to_owned(), ByteString(content.to_vec()))].into()),
             ..Secret::default()
         }
+    }
+}
+
+impl Storage for AcceptedSecrets<'_> {
+    type Error = ApiError;
+
+    fn index(&self) -> &Index {
+        &self.stored.head.accepted
+    }
+
+    async fn put_index(&mut self, accepted: Index) -> Result<(), ApiError> {
+        *self.stored = self.secrets.put_head(Head { accepted, ..self.stored.head.clone() }, self.stored).await?;
+        Ok(())
+    }
+
+    async fn part(&self, name: &str) -> Result<Vec<u8>, ApiError> {
+        Ok(self.secrets.part(name).await?.unwrap_or_default())
+    }
+
+    async fn put_part(&self, name: &str, content: &[u8]) -> Result<(), ApiError> {
+        self.secrets.put_part(name, content).await
     }
 }

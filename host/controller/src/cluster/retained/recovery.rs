@@ -28,6 +28,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+use crate::archive::decode;
 use crate::cluster::{
     config::{
         credentials::AgentCredentials,
@@ -36,7 +37,6 @@ use crate::cluster::{
     context::ProcessContext,
     discovery::{agent_address, decode_pod},
     retained::{
-        archive::decode,
         head::{Checkpoint, Secrets},
         part_name,
         report::{RecoveryOutcome, Reports},

@@ -5,7 +5,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use haptic_agent_api::AgentState;
 use haptic_kubernetes::testing::FakeApi;
 use haptic_model::{Digest, File, FileKind, FilePath, FileSet};
-use haptic_pipeline::execute::{Phase, PipelineError};
+use haptic_pipeline::{
+    execute::{Phase, PipelineError},
+    plugin_loader::create_fetcher,
+};
 use haptic_stages::{
     agent::{Agent as _, StateQuery},
     events::{Correlation, Event, GateOutcome, GateVerdict, Render},
@@ -17,14 +20,17 @@ use serde_json::json;
 use tokio::sync::watch;
 
 use super::{
-    archive::{Encoder, decode},
     head::{Head, Secrets},
     recovery::{Unavailable, agrees, read_files, read_modules},
     *,
 };
-use crate::cluster::{
-    config::watch::ObservedConfig,
-    term::{TermSettings, TermState},
+use crate::{
+    accepted::Keeper,
+    archive::{Encoder, decode},
+    cluster::{
+        config::watch::ObservedConfig,
+        term::{TermSettings, TermState},
+    },
 };
 
 const SECRETS: &str = "/api/v1/namespaces/edge/secrets";
@@ -40,7 +46,14 @@ impl Leader {
     fn new(server: &FakeApi, epoch: u64) -> Self {
         let observed = Arc::new(ObservedConfig { owner: Some(owner()), ..ObservedConfig::default() });
         let state = watch::Sender::new(TermState::default());
-        let writer = Writer::new(server.api.clone(), watch::channel(Some(observed)).1, state.subscribe());
+        let keeper = Keeper::new(create_fetcher(tempfile::tempdir().unwrap().path()).unwrap());
+        let writer = Writer::new(
+            server.api.clone(),
+            watch::channel(Some(observed)).1,
+            state.subscribe(),
+            keeper,
+            Arc::default(),
+        );
         state.send_modify(|state| {
             state.settings = Arc::new(TermSettings { lease: "leader".to_owned(), ..TermSettings::default() });
             state.apply_event(&Event::BecameLeader { correlation: ID, epoch });

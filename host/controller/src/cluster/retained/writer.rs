@@ -3,37 +3,36 @@
 //! The first change after a checkpoint marks it as out of date immediately, with one small write. Later changes cost
 //! nothing until the next checkpoint is due. A checkpoint is written in the order mark, changed parts, head.
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use haptic_agent_api::BindAddress;
 use haptic_kubernetes::{
     Api, ApiError, Backoff, BackoffState, FENCING_EPOCH, Jitter,
     kinds::{LEASE, decode_metadata},
 };
-use haptic_model::{Digest, PlanId};
+use haptic_model::{Digest, Finding, FindingCode, PlanId};
 use haptic_pipeline::clock::sleep_until_due;
 use haptic_stages::checks::used_modules;
-use haptic_status::config_state::ConfigOwner;
+use haptic_status::config_state::{ConfigOwner, ConfigState};
 use tokio::{
     sync::watch,
     task::spawn_blocking,
     time::{Instant, sleep, timeout},
 };
 
-use crate::cluster::{
-    config::watch::ConfigUpdates,
-    retained::{
-        MAX_PARTS,
-        archive::Encoder,
-        head::{Checkpoint, Head, Secrets, StoredHead},
+use crate::{
+    accepted::{Index, Keeper, Storage as _},
+    archive::{Encoder, MAX_INTERVAL, MIN_INTERVAL, next_write},
+    cluster::{
+        config::watch::ConfigUpdates,
+        retained::{
+            MAX_PARTS,
+            head::{AcceptedSecrets, Checkpoint, Head, Secrets, StoredHead},
+        },
+        term::{Acknowledged, TermState},
     },
-    term::{Acknowledged, TermState},
 };
 
-/// The interval between checkpoints is this many times the duration of the last one, within the two limits.
-const INTERVAL_FACTOR: u32 = 20;
-const MIN_INTERVAL: Duration = Duration::from_secs(2);
-const MAX_INTERVAL: Duration = Duration::from_secs(30);
 /// The time that shutdown waits for the last checkpoint.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -43,6 +42,8 @@ pub(crate) struct Writer {
     state: watch::Receiver<TermState>,
     /// `None` if the Secrets have to be read. A write takes it out, so an error or a cancellation discards it.
     cache: Option<Cache>,
+    keeper: Keeper,
+    config_state: Arc<watch::Sender<Arc<ConfigState>>>,
     encoder: Encoder,
     next_checkpoint: Instant,
     too_large: Option<PlanId>,
@@ -56,12 +57,37 @@ struct Cache {
     parts: Vec<Digest>,
     /// A later leader has written the head.
     fenced: bool,
+    accepted: Parts,
+}
+
+/// What is known about the parts of the accepted state.
+#[derive(PartialEq)]
+enum Parts {
+    Unverified,
+    Verified,
+    Forbidden,
 }
 
 impl Writer {
-    pub(crate) fn new(api: Api, config_updates: ConfigUpdates, state: watch::Receiver<TermState>) -> Self {
+    pub(crate) fn new(
+        api: Api,
+        config_updates: ConfigUpdates,
+        state: watch::Receiver<TermState>,
+        keeper: Keeper,
+        config_state: Arc<watch::Sender<Arc<ConfigState>>>,
+    ) -> Self {
         let (encoder, next_checkpoint) = (Encoder::default(), Instant::now());
-        Self { api, config_updates, state, cache: None, encoder, next_checkpoint, too_large: None }
+        Self {
+            api,
+            config_updates,
+            state,
+            cache: None,
+            keeper,
+            config_state,
+            encoder,
+            next_checkpoint,
+            too_large: None,
+        }
     }
 
     pub(crate) async fn run(&mut self) -> Infallible {
@@ -79,6 +105,9 @@ impl Writer {
                     let backoff = failures.next_delay(Some(&error)).max(MIN_INTERVAL);
                     let hint = error.is_forbidden().then_some("apply the output of `haptic rbac`");
                     tracing::warn!(%error, ?backoff, hint, "cannot store the retained configuration");
+                    if error.is_forbidden() {
+                        self.report(vec![not_stored(&error)]);
+                    }
                     sleep(backoff).await;
                 }
             }
@@ -88,6 +117,7 @@ impl Writer {
     /// Writes a checkpoint that is not due yet. Call it after the last term has ended.
     pub(crate) async fn flush(&mut self) {
         self.next_checkpoint = Instant::now();
+        self.keeper.expedite();
         match timeout(FLUSH_TIMEOUT, self.sync()).await.unwrap_or(Err(ApiError::TimedOut(FLUSH_TIMEOUT))) {
             // In a conflict, the next leader has taken over the Secrets.
             Err(error) if !error.is_conflict() => {
@@ -101,31 +131,78 @@ impl Writer {
     pub(super) async fn sync(&mut self) -> Result<Option<Instant>, ApiError> {
         let state = self.state.borrow_and_update().clone();
         let owner = self.config_updates.borrow().as_ref().and_then(|observed| observed.owner.clone());
-        let (Some(owner), Some((_, intent))) = (owner, state.intent) else { return Ok(None) };
+        let has_content = state.intent.is_some() || state.last_good.is_some();
+        let Some(owner) = owner.filter(|_| has_content) else { return Ok(None) };
         let secrets = Secrets::new(&self.api, &owner);
         let mut cache =
             match self.cache.take().filter(|cache| cache.owner == owner && cache.resync_count == state.resync_count) {
                 Some(cache) => cache,
                 None => self.read(&secrets, owner, &state).await?,
             };
-        let mut due = None;
+        let mut due = Vec::new();
         if !cache.fenced {
             let head = &cache.stored.head;
-            if head.epoch != state.epoch || head.current().is_some_and(|current| current.plan != intent) {
-                let marked = Head { epoch: state.epoch, intent: Some(intent), checkpoint: head.checkpoint.clone() };
+            let intent = state.intent.map(|(_, plan)| plan).or(head.intent);
+            if head.epoch != state.epoch || head.current().is_some_and(|current| Some(current.plan) != intent) {
+                let marked = Head { epoch: state.epoch, intent, ..head.clone() };
                 cache.stored = secrets.put_head(marked, &cache.stored).await?;
             }
-            let missing = |settled: &&Acknowledged| !cache.holds(settled, &state) && self.too_large != Some(intent);
+            due.extend(self.sync_accepted(&secrets, &mut cache, &state).await?);
+            let missing = |settled: &&Acknowledged| !cache.holds(settled, &state) && self.too_large != intent;
             if let Some(settled) = state.settled().filter(missing) {
                 if Instant::now() >= self.next_checkpoint {
                     self.write_checkpoint(&secrets, &mut cache, settled, &state).await?;
                 } else {
-                    due = Some(self.next_checkpoint);
+                    due.push(self.next_checkpoint);
                 }
             }
         }
         self.cache = Some(cache);
-        Ok(due)
+        Ok(due.into_iter().min())
+    }
+
+    async fn sync_accepted(
+        &mut self,
+        secrets: &Secrets,
+        cache: &mut Cache,
+        state: &TermState,
+    ) -> Result<Option<Instant>, ApiError> {
+        let Some(config) = state.settings.config.as_ref().filter(|_| cache.accepted != Parts::Forbidden) else {
+            return Ok(None);
+        };
+        let mut storage = AcceptedSecrets { secrets, stored: &mut cache.stored };
+        let sync = async {
+            if std::mem::replace(&mut cache.accepted, Parts::Verified) == Parts::Unverified {
+                self.keeper.verify(&storage).await?;
+            }
+            self.keeper.sync(&mut storage, config, state.last_good.as_ref()).await
+        };
+        match sync.await {
+            Ok(due) => {
+                self.report(self.keeper.warnings());
+                Ok(due)
+            }
+            // The permissions of an earlier release still cover the checkpoint.
+            Err(error) if error.is_forbidden() => {
+                self.report(vec![not_stored(&error)]);
+                cache.accepted = Parts::Forbidden;
+                storage.put_index(Index::default()).await.map(|()| None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn report(&self, warnings: Vec<Finding>) {
+        self.config_state.send_if_modified(|state| {
+            if *state.retention == warnings {
+                return false;
+            }
+            for warning in &warnings {
+                tracing::warn!(target: "haptic::config", "{warning}");
+            }
+            Arc::make_mut(state).retention = warnings.into();
+            true
+        });
     }
 
     async fn read(&self, secrets: &Secrets, owner: ConfigOwner, state: &TermState) -> Result<Cache, ApiError> {
@@ -143,7 +220,7 @@ impl Writer {
         {
             parts.push(Digest::of(&content));
         }
-        Ok(Cache { owner, resync_count: state.resync_count, stored, parts, fenced })
+        Ok(Cache { owner, resync_count: state.resync_count, stored, parts, fenced, accepted: Parts::Unverified })
     }
 
     async fn write_checkpoint(
@@ -198,9 +275,9 @@ impl Writer {
         };
         // A plan that was sent meanwhile has already superseded this checkpoint.
         let intent = self.state.borrow().intent.map_or(plan.id, |(_, newest)| newest);
-        let head = Head { epoch: state.epoch, intent: Some(intent), checkpoint: Some(checkpoint) };
+        let head = Head { intent: Some(intent), checkpoint: Some(checkpoint), ..cache.stored.head.clone() };
         cache.stored = secrets.put_head(head, &cache.stored).await?;
-        self.next_checkpoint = Instant::now() + (started.elapsed() * INTERVAL_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL);
+        self.next_checkpoint = next_write(started);
         tracing::debug!(plan = %plan.id.0.short(), parts = parts.len(), "stored the retained configuration");
         Ok(())
     }
@@ -214,4 +291,10 @@ impl Cache {
                 && (&checkpoint.pod_labels, &checkpoint.haproxy) == (&state.settings.pod_labels, &state.haproxy)
         })
     }
+}
+
+fn not_stored(error: &ApiError) -> Finding {
+    let message = format!("a restart would lose the accepted configuration, because it cannot be stored: {error}");
+    Finding::warning(FindingCode::ConfigInvalid, message)
+        .hint("apply the output of `haptic rbac`, and check the namespace's quota of Secrets")
 }

@@ -6,8 +6,10 @@ use haptic_model::Finding;
 use haptic_pipeline::{
     config::ConfigObjects,
     config_check::Cancellation,
-    load_gate::{AcceptedConfig, ActiveState, LoadContext, ValidatedConfig},
+    load_gate::{AcceptedConfig, ActiveState, Inheritance, LoadContext, ValidatedConfig},
+    plugin_loader::PluginLoader,
 };
+use haptic_plugin_fetch::Source;
 use haptic_stages::{
     bus::EventBus,
     config_loader::{GateError, Rejection, check_against_objects, decode, validate},
@@ -19,6 +21,8 @@ use tokio::{
     time::Instant,
 };
 use tokio_util::sync::CancellationToken;
+
+use crate::accepted::ConfigSource;
 
 const FETCH_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(2));
 
@@ -36,7 +40,7 @@ pub(super) struct ValidationTask {
 
 pub(super) struct LoadResult {
     pub(super) name: Arc<str>,
-    pub(super) outcome: Result<AcceptedConfig, Vec<Finding>>,
+    pub(super) outcome: Result<(AcceptedConfig, ConfigSource), Vec<Finding>>,
     /// Whether modules are missing that may still arrive.
     pub(super) awaits_modules: bool,
 }
@@ -54,6 +58,7 @@ pub(super) struct ConfigLoader {
     pub(super) bus: Arc<EventBus>,
     pub(super) gate: LoadContext,
     pub(super) active: Option<ActiveState>,
+    pub(super) inheritance: Inheritance,
 }
 
 pub(super) async fn wait_for_result(validation: &mut Option<ValidationTask>) -> Result<LoadResult, JoinError> {
@@ -96,15 +101,20 @@ impl ConfigLoader {
     ) -> Result<LoadResult, JoinError> {
         let name = self.objects.name();
         let load = async {
-            let candidate = decode(&self.gate, self.objects).await?;
-            let config = validate(&self.bus, &self.gate, candidate, &module_wait, cancelled.clone()).await?;
+            let candidate = decode(&self.gate, self.objects.clone()).await?;
+            let mut modules = PluginLoader::wanted(&candidate);
+            // All others stay in the module cache of the state directory.
+            modules.retain(|module| matches!(module.source, Source::File { .. }));
+            let mut config = validate(&self.bus, &self.gate, candidate, &module_wait, cancelled.clone()).await?;
+            config.validated.inheritance = self.inheritance;
             let awaits_modules = config.awaits_modules;
             let build_store = move |validated: &ValidatedConfig| {
                 let mut store = Store::new(validated.resources.clone());
                 store.sync(&changes);
                 store
             };
-            Ok((check_against_objects(&self.gate, config, build_store, self.active, cancelled).await?, awaits_modules))
+            let accepted = check_against_objects(&self.gate, config, build_store, self.active, cancelled).await?;
+            Ok(((accepted, ConfigSource { objects: self.objects, modules }), awaits_modules))
         };
         match load.await {
             Ok((accepted, awaits_modules)) => Ok(LoadResult { name, outcome: Ok(accepted), awaits_modules }),

@@ -208,9 +208,10 @@ impl Writer for StatusWriter {
             self.manager = field_manager(owner?).into();
             self.owner = owner.cloned();
         }
+        let settled = inputs.settled.as_ref().map(|settled| settled.output.rendered.declarations.clone());
         let progress = Progress {
             newest: newest.output.rendered.declarations.clone(),
-            deployed: inputs.settled.as_ref().map(|settled| settled.output.rendered.declarations.clone()),
+            deployed: if inputs.is_unserved { Some(haptic_model::Declarations::default()) } else { settled },
         };
         let keys = progress.statuses_changed_since(&self.progress);
         self.progress = progress;

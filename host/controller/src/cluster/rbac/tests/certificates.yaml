@@ -55,6 +55,12 @@ rules:
   - watch
 - apiGroups:
   - ''
+  resources:
+  - pods/status
+  verbs:
+  - patch
+- apiGroups:
+  - ''
   resourceNames:
   - haptic-agent
   - haptic-authority
@@ -87,7 +93,59 @@ rules:
   - main-retained-7
   - main-retained-8
   - main-retained-9
+  - main-retained-config-0
+  - main-retained-config-1
+  - main-retained-config-2
+  - main-retained-config-3
+  - main-retained-last-good-0
+  - main-retained-last-good-1
+  - main-retained-last-good-10
+  - main-retained-last-good-11
+  - main-retained-last-good-12
+  - main-retained-last-good-13
+  - main-retained-last-good-14
+  - main-retained-last-good-15
+  - main-retained-last-good-2
+  - main-retained-last-good-3
+  - main-retained-last-good-4
+  - main-retained-last-good-5
+  - main-retained-last-good-6
+  - main-retained-last-good-7
+  - main-retained-last-good-8
+  - main-retained-last-good-9
   - main-retained-objects
+  - main-retained-plugins-0
+  - main-retained-plugins-1
+  - main-retained-plugins-10
+  - main-retained-plugins-11
+  - main-retained-plugins-12
+  - main-retained-plugins-13
+  - main-retained-plugins-14
+  - main-retained-plugins-15
+  - main-retained-plugins-16
+  - main-retained-plugins-17
+  - main-retained-plugins-18
+  - main-retained-plugins-19
+  - main-retained-plugins-2
+  - main-retained-plugins-20
+  - main-retained-plugins-21
+  - main-retained-plugins-22
+  - main-retained-plugins-23
+  - main-retained-plugins-24
+  - main-retained-plugins-25
+  - main-retained-plugins-26
+  - main-retained-plugins-27
+  - main-retained-plugins-28
+  - main-retained-plugins-29
+  - main-retained-plugins-3
+  - main-retained-plugins-30
+  - main-retained-plugins-31
+  - main-retained-plugins-4
+  - main-retained-plugins-5
+  - main-retained-plugins-6
+  - main-retained-plugins-7
+  - main-retained-plugins-8
+  - main-retained-plugins-9
   resources:
   - secrets
   verbs:

@@ -3,26 +3,34 @@
 //! Certificates and other files are separate zstd frames that start on a part boundary. An endpoint change therefore
 //! leaves the parts with the certificates unchanged.
 
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::{
+    io::{self, BufRead as _, BufReader, Read as _, Write as _},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use haptic_model::{Digest, File, FileKind, FilePath, FileSet, Framer, RequestModules};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 /// A Secret holds at most 1 MiB.
-const PART_BYTES: usize = 1_000_000;
+pub(crate) const PART_BYTES: usize = 1_000_000;
 /// Limits the memory that decoding a damaged archive can take.
 const MAX_DECODED_BYTES: u64 = 1 << 30;
+/// The interval between writes of an archive is this many times the duration of the last one, within the two limits.
+const INTERVAL_FACTOR: u32 = 20;
+pub(crate) const MIN_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const MAX_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
-pub(super) struct Part {
-    pub(super) content: Bytes,
-    pub(super) digest: Digest,
+pub(crate) struct Part {
+    pub(crate) content: Bytes,
+    pub(crate) digest: Digest,
 }
 
 /// Keeps the parts with the certificates and with the modules, so that they are compressed only when they change.
 #[derive(Clone, Default)]
-pub(super) struct Encoder {
+pub(crate) struct Encoder {
     certificates: Option<(Digest, Vec<Part>)>,
     modules: (Vec<Digest>, Vec<Part>),
 }
@@ -39,7 +47,7 @@ struct Header {
 
 impl Encoder {
     /// Encodes the files. This is a blocking call.
-    pub(super) fn encode(&mut self, files: &FileSet) -> Vec<Part> {
+    pub(crate) fn encode(&mut self, files: &FileSet) -> Vec<Part> {
         let (certificates, others): (Vec<_>, Vec<_>) = files.values().partition(|file| file.kind == FileKind::Cert);
         let mut framer = Framer::default();
         for file in &certificates {
@@ -52,7 +60,7 @@ impl Encoder {
     }
 
     /// Encodes the modules as files that are named by their digests. This is a blocking call.
-    pub(super) fn encode_modules(&mut self, modules: &RequestModules) -> Vec<Part> {
+    pub(crate) fn encode_modules(&mut self, modules: &RequestModules) -> Vec<Part> {
         if !modules.keys().eq(&self.modules.0) {
             let path = |digest: &Digest| FilePath::new(&digest.to_string()).expect("a digest is a valid path");
             let files: Vec<_> = modules
@@ -66,7 +74,7 @@ impl Encoder {
 }
 
 /// Decodes the concatenated parts. This is a blocking call.
-pub(super) fn decode(archive: &[u8]) -> io::Result<FileSet> {
+pub(crate) fn decode(archive: &[u8]) -> io::Result<FileSet> {
     let mut reader = BufReader::new(zstd::Decoder::new(archive)?.take(MAX_DECODED_BYTES));
     let (mut files, mut line) = (FileSet::new(), Vec::new());
     while reader.read_until(b'\n', &mut line)? > 0 {
@@ -83,15 +91,26 @@ pub(super) fn decode(archive: &[u8]) -> io::Result<FileSet> {
     Ok(files)
 }
 
-fn parts(files: &[&File]) -> Vec<Part> {
-    if files.is_empty() {
-        return Vec::new();
-    }
-    let frame = Bytes::from(compress(files).expect("writing to memory does not fail"));
+/// Returns the earliest time for the write after one that has just ended.
+pub(crate) fn next_write(started: Instant) -> Instant {
+    Instant::now() + (started.elapsed() * INTERVAL_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL)
+}
+
+pub(crate) fn parts(files: &[&File]) -> Vec<Part> {
+    split(compress(files))
+}
+
+pub(crate) fn split(archive: Vec<u8>) -> Vec<Part> {
+    let frame = Bytes::from(archive);
     frame.chunks(PART_BYTES).map(|chunk| Part { digest: Digest::of(chunk), content: frame.slice_ref(chunk) }).collect()
 }
 
-fn compress(files: &[&File]) -> io::Result<Vec<u8>> {
+/// Returns the files as one frame. Concatenated frames are an archive too.
+pub(crate) fn compress(files: &[&File]) -> Vec<u8> {
+    if files.is_empty() { Vec::new() } else { write_frame(files).expect("writing to memory does not fail") }
+}
+
+fn write_frame(files: &[&File]) -> io::Result<Vec<u8>> {
     let mut encoder = zstd::Encoder::new(Vec::new(), zstd::DEFAULT_COMPRESSION_LEVEL)?;
     for file in files {
         let header = Header {

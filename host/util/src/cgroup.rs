@@ -2,15 +2,39 @@
 
 use std::{
     fs,
+    num::NonZero,
     path::{Path, PathBuf},
+    sync::LazyLock,
+    thread,
 };
-
-use super::Limits;
 
 /// cgroup v1 reports "unlimited" as a number near 2^63.
 const UNLIMITED_BYTES: u64 = 1 << 62;
+/// A thread can hold a render, a plugin's instance or a configuration check.
+const BYTES_PER_THREAD: u64 = 128 << 20;
+const THREADS_WITHOUT_LIMIT: u64 = 4;
 
-pub(super) fn limits() -> Limits {
+/// The resource limits of a container. `None` means unlimited.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Limits {
+    pub memory_bytes: Option<u64>,
+    pub cpu_millicores: Option<u64>,
+}
+
+/// Returns the size of a thread pool. It follows the container's limits, because a node may have a hundred cores.
+pub fn threads() -> usize {
+    static THREADS: LazyLock<usize> =
+        LazyLock::new(|| threads_for(limits(), thread::available_parallelism().map_or(1, NonZero::get)));
+    *THREADS
+}
+
+fn threads_for(limits: Limits, cores: usize) -> usize {
+    let for_cpu = limits.cpu_millicores.map_or(THREADS_WITHOUT_LIMIT, |millicores| millicores.div_ceil(1000));
+    let for_memory = limits.memory_bytes.map_or(u64::MAX, |bytes| bytes / BYTES_PER_THREAD);
+    usize::try_from(for_cpu.min(for_memory)).unwrap_or(cores).clamp(1, cores)
+}
+
+pub fn limits() -> Limits {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
     limits_of(&read("/proc/self/cgroup"), &read("/proc/self/mountinfo"))
 }
@@ -103,5 +127,15 @@ mod tests {
         };
         assert_eq!(with("4096", "50"), (Some(4096), Some(500)));
         assert_eq!(with("9223372036854771712", "-1"), (None, None));
+    }
+
+    #[test]
+    fn threads_follow_the_limits_and_not_the_node() {
+        let threads = |memory_bytes, cpu_millicores, cores| threads_for(Limits { memory_bytes, cpu_millicores }, cores);
+        assert_eq!(threads(None, None, 2), 2);
+        assert_eq!(threads(Some(1 << 30), None, 96), 4);
+        assert_eq!(threads(Some(1 << 30), Some(5_500), 96), 6);
+        assert_eq!(threads(Some(1 << 30), Some(64_000), 96), 8);
+        assert_eq!(threads(Some(64 << 20), None, 96), 1);
     }
 }

@@ -1,0 +1,182 @@
+//! Keeps the stored accepted state current. An endpoint change writes nothing.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use haptic_model::{Finding, FindingCode};
+use haptic_pipeline::load_gate::LastGood;
+use haptic_plugin_fetch::{ModuleRequest, Modules};
+use tokio::{task::spawn_blocking, time::Instant};
+
+use super::{ConfigSource, Index, Section, Storage, objects, restore::read};
+use crate::archive::{self, Encoder, PART_BYTES, Part, next_write};
+
+/// With more outdated entries than this, the section is written at once, which bounds the size of the index.
+const MAX_OUTDATED: usize = 1_000;
+
+pub(crate) struct Keeper {
+    modules: Arc<Modules>,
+    /// The index as last written. `config` and `last_good` describe the storage only while it has the same.
+    index: Index,
+    config: Option<Arc<ConfigSource>>,
+    last_good: Option<LastGood>,
+    encoder: Encoder,
+    next_write: Instant,
+    /// What does not fit into each section.
+    omitted: BTreeMap<Section, String>,
+}
+
+impl Keeper {
+    pub(crate) fn new(modules: Arc<Modules>) -> Self {
+        Self {
+            modules,
+            index: Index::default(),
+            config: None,
+            last_good: None,
+            encoder: Encoder::default(),
+            next_write: Instant::now(),
+            omitted: BTreeMap::new(),
+        }
+    }
+
+    /// Brings the storage up to date. Returns when a postponed write is due.
+    pub(crate) async fn sync<S: Storage>(
+        &mut self,
+        storage: &mut S,
+        config: &Arc<ConfigSource>,
+        last_good: Option<&LastGood>,
+    ) -> Result<Option<Instant>, S::Error> {
+        if *storage.index() != self.index {
+            (self.config, self.last_good) = (None, None);
+        }
+        if !self.config.as_ref().is_some_and(|known| Arc::ptr_eq(known, config)) {
+            self.write_config(storage, config).await?;
+        }
+        let due = match last_good {
+            Some(last_good) => self.sync_last_good(storage, last_good).await?,
+            None => None,
+        };
+        self.index.clone_from(storage.index());
+        Ok(due)
+    }
+
+    /// Reads all parts, so that the next [`Self::sync`] repairs damaged ones.
+    pub(crate) async fn verify<S: Storage>(&mut self, storage: &S) -> Result<(), S::Error> {
+        let mut damaged = Vec::new();
+        for section in Section::ALL {
+            read(storage, section, &mut damaged).await?;
+        }
+        if !damaged.is_empty() {
+            (self.config, self.last_good) = (None, None);
+        }
+        Ok(())
+    }
+
+    /// Makes a postponed write due now.
+    pub(crate) fn expedite(&mut self) {
+        self.next_write = Instant::now();
+    }
+
+    /// Returns a warning for each section that exceeds its limit.
+    pub(crate) fn warnings(&self) -> Vec<Finding> {
+        let warning = |(section, omitted): (&Section, &String)| {
+            let limit = section.part_names().len();
+            let message = format!("a restart would lose {omitted}, because at most {limit} MB of them are retained");
+            Finding::warning(FindingCode::ConfigInvalid, message)
+                .hint("reduce their size, or restart only while all objects are valid and all sources are reachable")
+        };
+        self.omitted.iter().map(warning).collect()
+    }
+
+    async fn write_config<S: Storage>(&mut self, storage: &mut S, config: &Arc<ConfigSource>) -> Result<(), S::Error> {
+        let (source, modules) = (config.clone(), self.modules.clone());
+        let encode =
+            move || (archive::parts(&[&objects::to_file(&source.objects)]), encode_modules(&modules, &source.modules));
+        // The task is lost only when the runtime shuts down.
+        let Ok((objects, (plugins, omitted))) = spawn_blocking(encode).await else { return Ok(()) };
+        let objects = self.within_limit(Section::Config, objects, "the objects of the accepted configuration");
+        self.omitted.remove(&Section::Plugins);
+        if !omitted.is_empty() {
+            self.omitted
+                .insert(Section::Plugins, format!("modules or data files of the plugins {}", omitted.join(", ")));
+        }
+        write(storage, &[(Section::Config, objects), (Section::Plugins, plugins)]).await?;
+        self.config = Some(config.clone());
+        Ok(())
+    }
+
+    async fn sync_last_good<S: Storage>(
+        &mut self,
+        storage: &mut S,
+        last_good: &LastGood,
+    ) -> Result<Option<Instant>, S::Error> {
+        let started = Instant::now();
+        if let Some(changes) = self.last_good.as_ref().map(|stored| last_good.changes_since(stored))
+            && (changes.is_empty() || started < self.next_write && changes.outdated.len() <= MAX_OUTDATED)
+        {
+            let due = (!changes.is_empty()).then_some(self.next_write);
+            if changes.outdated != storage.index().outdated {
+                storage.put_index(Index { outdated: changes.outdated, parts: storage.index().parts.clone() }).await?;
+            }
+            return Ok(due);
+        }
+        let (mut encoder, current) = (std::mem::take(&mut self.encoder), last_good.clone());
+        let encode = move || (encoder.encode(&current.to_files()), encoder);
+        let Ok((parts, encoder)) = spawn_blocking(encode).await else { return Ok(None) };
+        self.encoder = encoder;
+        let parts = self.within_limit(Section::LastGood, parts, "the last good certificates, objects and URL contents");
+        write(storage, &[(Section::LastGood, parts)]).await?;
+        (self.last_good, self.next_write) = (Some(last_good.clone()), next_write(started));
+        Ok(None)
+    }
+
+    fn within_limit(&mut self, section: Section, parts: Vec<Part>, content: &str) -> Vec<Part> {
+        if parts.len() > section.part_names().len() {
+            self.omitted.insert(section, content.to_owned());
+            return Vec::new();
+        }
+        self.omitted.remove(&section);
+        parts
+    }
+}
+
+/// Encodes as many modules as fit, the smallest first. Also returns the plugins of the others.
+fn encode_modules(modules: &Modules, requests: &[ModuleRequest]) -> (Vec<Part>, Vec<String>) {
+    let compress = |request| archive::compress(&Vec::from_iter(&modules.export(request)));
+    let mut frames: Vec<_> = requests.iter().map(|request| (compress(request), &request.name)).collect();
+    frames.sort_by_key(|(frame, _)| frame.len());
+    let limit = Section::Plugins.part_names().len() * PART_BYTES;
+    let (mut archive, mut omitted) = (Vec::new(), Vec::new());
+    for (frame, plugin) in frames {
+        if archive.len() + frame.len() <= limit {
+            archive.extend(frame);
+        } else {
+            omitted.push(format!("`{plugin}`"));
+        }
+    }
+    (archive::split(archive), omitted)
+}
+
+async fn write<S: Storage>(storage: &mut S, sections: &[(Section, Vec<Part>)]) -> Result<(), S::Error> {
+    let mut index = storage.index().clone();
+    for (section, parts) in sections {
+        index.parts.insert(*section, parts.iter().map(|part| part.digest).collect());
+        if *section == Section::LastGood {
+            index.outdated.clear();
+        }
+    }
+    if index != *storage.index() {
+        storage.put_index(index).await?;
+    }
+    for (section, parts) in sections {
+        for (number, name) in section.part_names().iter().enumerate() {
+            // Parts beyond the end are emptied, so that they keep no old private keys.
+            let content = parts.get(number).map_or(&[][..], |part| &part.content);
+            if storage.part(name).await? != content {
+                storage.put_part(name, content).await?;
+            } else if content.is_empty() {
+                break;
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,71 @@
+//! Reads the accepted state when a process starts.
+
+use std::sync::Arc;
+
+use haptic_model::{Digest, FileSet};
+use haptic_pipeline::{config::ConfigObjects, load_gate::LastGood};
+use haptic_plugin_fetch::Modules;
+use tokio::task::spawn_blocking;
+
+use super::{Section, Storage, objects};
+use crate::archive::decode;
+
+#[derive(Default)]
+pub(crate) struct Restored {
+    /// `None` on a first start.
+    pub objects: Option<ConfigObjects>,
+    pub last_good: LastGood,
+    /// The parts that do not match their digests.
+    pub damaged: Vec<String>,
+}
+
+/// Reads all intact sections, and puts the modules into the cache, which verifies them on every use.
+pub(crate) async fn restore<S: Storage>(
+    storage: &S,
+    live: ConfigObjects,
+    modules: Arc<Modules>,
+) -> Result<Restored, S::Error> {
+    let mut damaged = Vec::new();
+    let config = read(storage, Section::Config, &mut damaged).await?;
+    let last_good = read(storage, Section::LastGood, &mut damaged).await?;
+    let plugins = read(storage, Section::Plugins, &mut damaged).await?;
+    let outdated = storage.index().outdated.clone();
+    let unpack = move || {
+        let files = |archive: &[u8]| decode(archive).unwrap_or_else(|_| FileSet::new());
+        for file in files(&plugins).values() {
+            if let Err(error) = modules.import(file) {
+                tracing::warn!(%error, "cannot restore a plugin's module; it is fetched again");
+            }
+        }
+        let last_good = LastGood::from_files(files(&last_good), &outdated).unwrap_or_default();
+        Restored { objects: objects::from_files(&files(&config), &live), last_good, damaged }
+    };
+    Ok(spawn_blocking(unpack).await.unwrap_or_default())
+}
+
+/// Returns the archive of a section, which is empty unless all its parts are intact.
+pub(super) async fn read<S: Storage>(
+    storage: &S,
+    section: Section,
+    damaged: &mut Vec<String>,
+) -> Result<Vec<u8>, S::Error> {
+    let mut archive = Vec::new();
+    let digests = storage.index().parts.get(&section).cloned().unwrap_or_default();
+    for (name, digest) in section.part_names().into_iter().zip(digests) {
+        let part = storage.part(&name).await?;
+        if Digest::of(&part) != digest {
+            damaged.push(name);
+            return Ok(Vec::new());
+        }
+        archive.extend(part);
+    }
+    Ok(archive)
+}
+
+impl Restored {
+    pub(crate) fn log_damage(&self) {
+        if !self.damaged.is_empty() {
+            tracing::warn!(parts = ?self.damaged, "starting without the damaged sections of the retained configuration");
+        }
+    }
+}

@@ -1,0 +1,135 @@
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use std::{cell::RefCell, sync::Arc};
+
+use haptic_model::{File, FileKind, FilePath};
+use haptic_pipeline::{load_gate::LastGood, plugin_loader::create_fetcher, testing::raw};
+use haptic_plugin_fetch::{ContentKind, Modules, Source};
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::*;
+
+#[derive(Default)]
+struct Memory {
+    index: Index,
+    parts: RefCell<BTreeMap<String, Vec<u8>>>,
+    is_full: bool,
+}
+
+impl Storage for Memory {
+    type Error = ();
+
+    fn index(&self) -> &Index {
+        &self.index
+    }
+
+    async fn put_index(&mut self, index: Index) -> Result<(), ()> {
+        self.index = index;
+        Ok(())
+    }
+
+    async fn part(&self, name: &str) -> Result<Vec<u8>, ()> {
+        Ok(self.parts.borrow().get(name).cloned().unwrap_or_default())
+    }
+
+    async fn put_part(&self, name: &str, content: &[u8]) -> Result<(), ()> {
+        if self.is_full {
+            return Err(());
+        }
+        self.parts.borrow_mut().insert(name.to_owned(), content.to_vec());
+        Ok(())
+    }
+}
+
+fn modules() -> (Arc<Modules>, TempDir) {
+    let directory = tempfile::tempdir().unwrap();
+    (create_fetcher(directory.path()).unwrap(), directory)
+}
+
+fn config(text: &str) -> Arc<ConfigSource> {
+    let object = |version: &str, kind: &str, field: &str, content| {
+        raw(&json!({ "apiVersion": version, "kind": kind, "metadata": { "name": "a" }, field: content }))
+    };
+    let objects = ConfigObjects::select([
+        object("haptic.rs/v1alpha1", "HAProxyTemplateConfig", "spec", json!(text)),
+        object("haptic.rs/v1alpha1", "HAProxyPlugin", "spec", json!({ "module": { "oci": { "pullSecret": "a" } } })),
+        object("v1", "Secret", "data", json!({ ".dockerconfigjson": "password" })),
+    ]);
+    Arc::new(ConfigSource { objects, modules: Vec::new() })
+}
+
+fn certificates(contents: &[(&str, &str)]) -> LastGood {
+    let mut files = LastGood::default().to_files();
+    for (name, content) in contents {
+        let path = FilePath::new(&format!("ssl/{name}")).unwrap();
+        files.insert(path.clone(), File::new(path, FileKind::Cert, (*content).to_owned()));
+    }
+    LastGood::from_files(files, &BTreeSet::new()).unwrap()
+}
+
+async fn restored(storage: &Memory) -> Restored {
+    restore(storage, ConfigObjects::default(), modules().0).await.unwrap()
+}
+
+#[tokio::test]
+async fn unchanged_objects_are_the_live_ones_and_credentials_are_not_stored() {
+    let mut storage = Memory::default();
+    Keeper::new(modules().0).sync(&mut storage, &config("old"), None).await.unwrap();
+    for (text, is_same) in [("old", true), ("new", false)] {
+        let live = config(text).objects.clone();
+        let objects = restore(&storage, live.clone(), modules().0).await.unwrap().objects.unwrap();
+        assert_eq!((objects.is_same(&live), &objects.configs[0].value()["spec"]), (is_same, &json!("old")));
+    }
+    assert!(!restored(&storage).await.objects.unwrap().attached[0].value().to_string().contains("password"));
+}
+
+#[tokio::test]
+async fn an_interrupted_write_never_restores_the_older_configuration() {
+    let (mut storage, mut keeper) = (Memory::default(), Keeper::new(modules().0));
+    keeper.sync(&mut storage, &config("open"), None).await.unwrap();
+    storage.is_full = true;
+    keeper.sync(&mut storage, &config("protected"), None).await.unwrap_err();
+    let Restored { objects, damaged, .. } = restored(&storage).await;
+    assert_eq!((objects.is_none(), damaged), (true, vec!["config-0".to_owned()]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn replaced_and_deleted_keys_are_withdrawn_before_the_next_write() {
+    let (mut storage, mut keeper, config) = (Memory::default(), Keeper::new(modules().0), config(""));
+    let before = certificates(&[("kept", "1"), ("replaced", "1"), ("deleted", "1")]);
+    let after = certificates(&[("kept", "1"), ("replaced", "2")]);
+    keeper.sync(&mut storage, &config, Some(&before)).await.unwrap();
+    let due = keeper.sync(&mut storage, &config, Some(&after)).await.unwrap();
+    assert!(restored(&storage).await.last_good.changes_since(&certificates(&[("kept", "1")])).is_empty());
+
+    tokio::time::sleep_until(due.unwrap()).await;
+    assert_eq!(keeper.sync(&mut storage, &config, Some(&after)).await, Ok(None));
+    assert!(restored(&storage).await.last_good.changes_since(&after).is_empty());
+
+    storage.parts.borrow_mut().clear();
+    keeper.verify(&storage).await.unwrap();
+    keeper.sync(&mut storage, &config, Some(&after)).await.unwrap();
+    assert!(restored(&storage).await.last_good.changes_since(&after).is_empty(), "the damage must be repaired");
+}
+
+#[tokio::test]
+async fn a_module_that_does_not_fit_is_reported_and_the_others_are_kept() {
+    let (first, directory) = modules();
+    let requests = [("large", 33_000_000), ("small", 100)].map(|(name, size)| {
+        let (path, mut content) = (directory.path().join(name), vec![0; size]);
+        fastrand::Rng::with_seed(1).fill(&mut content);
+        std::fs::write(&path, &content).unwrap();
+        let (source, pin) = (Source::File { path }, Some(Digest::of(&content)));
+        ModuleRequest { name: name.to_owned(), source, pin, cosign_key: None, kind: ContentKind::Data }
+    });
+    let config = Arc::new(ConfigSource { objects: ConfigObjects::default(), modules: requests.to_vec() });
+    let (mut storage, mut keeper) = (Memory::default(), Keeper::new(first));
+    keeper.sync(&mut storage, &config, None).await.unwrap();
+    assert!(keeper.warnings()[0].message.contains("plugins `large`, because at most 32 MB"));
+
+    drop(directory);
+    let (second, _cache) = modules();
+    restore(&storage, ConfigObjects::default(), second.clone()).await.unwrap();
+    assert_eq!(requests.map(|request| second.open(&request).is_some()), [false, true]);
+}

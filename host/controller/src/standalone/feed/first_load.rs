@@ -1,0 +1,160 @@
+//! Loads the first configuration, before any stage runs.
+//!
+//! The live configuration is validated against the one that was active before a restart, which stays active if it fails.
+
+use std::sync::Arc;
+
+use haptic_model::Finding;
+use haptic_pipeline::{
+    clock::sleep_until_due,
+    compiled::CompiledConfig,
+    config::ConfigObjects,
+    config_check::Cancellation,
+    load_gate::{AcceptedConfig, ActiveState, Inheritance, LoadContext},
+    quarantine::Quarantine,
+};
+use haptic_stages::bus::EventBus;
+use haptic_status::manifests::SourceFindings;
+use haptic_store::RawObjects;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    FeedError, apply_update, upserts,
+    validation::{ConfigLoader, FetchRetry, LoadResult},
+};
+use crate::{
+    accepted::{ConfigSource, Restored},
+    standalone::{retained::RetainedDirectory, source::Directories},
+};
+
+pub(crate) struct FirstLoader<'a> {
+    pub bus: &'a Arc<EventBus>,
+    pub gate: &'a LoadContext,
+    pub findings: &'a SourceFindings,
+    /// `None` to start as if for the first time.
+    pub retained: Option<&'a RetainedDirectory>,
+}
+
+pub(crate) struct FirstLoad {
+    pub start: FeedStart,
+    pub compiled: Arc<CompiledConfig>,
+    pub quarantine: Quarantine,
+    pub warnings: Vec<Finding>,
+    /// The errors of the live configuration, if the earlier one stays active.
+    pub rejection: Vec<Finding>,
+}
+
+/// The state that the first load hands over to the feed.
+pub(crate) struct FeedStart {
+    pub active: watch::Sender<Arc<ConfigSource>>,
+    pub(super) source: Directories,
+    pub(super) cache: RawObjects,
+    pub(super) last_validated: ConfigObjects,
+    pub(super) awaits_modules: bool,
+    pub(super) retry: FetchRetry,
+}
+
+/// The action to take when the first configuration is rejected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnInvalidConfig {
+    WaitForChange,
+    GiveUp,
+}
+
+/// A configuration that passed the load gate.
+struct Passed {
+    compiled: Arc<CompiledConfig>,
+    quarantine: Quarantine,
+    warnings: Vec<Finding>,
+    source: ConfigSource,
+}
+
+impl FirstLoader<'_> {
+    /// Reads the source until a configuration passes the load gate. `rejected` receives the findings of each rejected
+    /// one and decides whether to keep waiting.
+    pub(in crate::standalone) async fn wait(
+        self,
+        mut source: Directories,
+        rejected: impl Fn(&[Finding]) -> OnInvalidConfig,
+    ) -> Result<Result<FirstLoad, Vec<Finding>>, FeedError> {
+        let mut cache = RawObjects::default();
+        let mut modules = self.gate.loader.modules().changed();
+        let mut retry = FetchRetry::default();
+        apply_update(&mut cache, &source.first().await?, self.findings);
+        loop {
+            let live = ConfigObjects::select(cache.values().cloned());
+            let (earlier, inheritance) = self.resume(&live, &cache).await?;
+            let LoadResult { outcome, awaits_modules, .. } =
+                self.load(live.clone(), &cache, earlier.as_ref(), inheritance).await?;
+            let (passed, rejection) = match outcome {
+                Ok(accepted) => (Some(Passed::new(accepted)), Vec::new()),
+                Err(errors) => (earlier, errors),
+            };
+            retry.schedule(&rejection);
+            if let Some(Passed { compiled, quarantine, warnings, source: active }) = passed {
+                let active = watch::Sender::new(Arc::new(active));
+                let start = FeedStart { active, source, cache, last_validated: live, awaits_modules, retry };
+                return Ok(Ok(FirstLoad { start, compiled, quarantine, warnings, rejection }));
+            }
+            if rejected(&rejection) == OnInvalidConfig::GiveUp {
+                return Ok(Err(rejection));
+            }
+            loop {
+                tokio::select! {
+                    () = sleep_until_due(retry.due) => break,
+                    update = source.next() => {
+                        apply_update(&mut cache, &update?, self.findings);
+                        break;
+                    }
+                    Ok(()) = modules.changed() => if self.gate.refresh_plugin_states() && awaits_modules {
+                        break;
+                    },
+                }
+            }
+        }
+    }
+
+    /// Returns the configuration that was active last, if it differs from `live`, and what `live` inherits.
+    async fn resume(
+        &self,
+        live: &ConfigObjects,
+        cache: &RawObjects,
+    ) -> Result<(Option<Passed>, Inheritance), FeedError> {
+        let Some(retained) = self.retained else { return Ok((None, Inheritance::default())) };
+        let Restored { objects, last_good, .. } = retained.restore(live).await;
+        let was_active = objects.as_ref().is_some_and(|stored| stored.is_same(live));
+        let inheritance = Inheritance { last_good, was_active };
+        let Some(stored) = objects.filter(|_| !was_active) else { return Ok((None, inheritance)) };
+        let result = self.load(stored, cache, None, Inheritance { was_active: true, ..inheritance.clone() }).await?;
+        for error in result.outcome.as_ref().err().into_iter().flatten() {
+            tracing::warn!(target: "haptic::config", "cannot continue with the last accepted configuration: {error}");
+        }
+        Ok((result.outcome.ok().map(Passed::new), inheritance))
+    }
+
+    /// Changes that arrive meanwhile stay queued, because there is no active configuration to apply them to.
+    async fn load(
+        &self,
+        objects: ConfigObjects,
+        cache: &RawObjects,
+        earlier: Option<&Passed>,
+        inheritance: Inheritance,
+    ) -> Result<LoadResult, FeedError> {
+        let active = earlier.map(|earlier| ActiveState {
+            quarantined: earlier.quarantine.all(),
+            compiled: earlier.compiled.clone(),
+            haproxy: self.gate.haproxy,
+        });
+        let loader = ConfigLoader { objects, bus: self.bus.clone(), gate: self.gate.clone(), active, inheritance };
+        loader.run(upserts(cache), CancellationToken::new(), Cancellation::new()).await.map_err(FeedError::Gate)
+    }
+}
+
+impl Passed {
+    fn new((mut accepted, source): (AcceptedConfig, ConfigSource)) -> Self {
+        let quarantine = Quarantine::default();
+        accepted.fill_quarantine(&quarantine);
+        Self { compiled: Arc::new(accepted.compiled), quarantine, warnings: accepted.warnings, source }
+    }
+}

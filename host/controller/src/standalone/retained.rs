@@ -1,0 +1,140 @@
+//! Keeps the accepted state in the state directory.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use haptic_model::Finding;
+use haptic_pipeline::{clock::sleep_until_due, config::ConfigObjects, load_gate::LastGood};
+use haptic_plugin_fetch::Modules;
+use haptic_stages::{
+    bus::{EventBus, Subscription},
+    events::{Event, EventKind},
+};
+use haptic_util::AtomicFile;
+use tokio::{fs, sync::watch, task::spawn_blocking, time::Instant};
+
+use crate::accepted::{self, ConfigSource, Index, Keeper, Restored, Storage};
+
+const INDEX_FILE: &str = "index.v1.json";
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(crate) struct RetainedDirectory {
+    path: PathBuf,
+    index: Index,
+    modules: Arc<Modules>,
+}
+
+pub(super) struct Writer {
+    directory: RetainedDirectory,
+    keeper: Keeper,
+    events: Subscription,
+    config: watch::Receiver<Arc<ConfigSource>>,
+    last_good: Option<LastGood>,
+    reported: Vec<Finding>,
+}
+
+impl RetainedDirectory {
+    pub(super) async fn open(state_dir: &Path, modules: Arc<Modules>) -> Self {
+        let path = state_dir.join("retained");
+        let index = fs::read(path.join(INDEX_FILE)).await.and_then(|json| Ok(serde_json::from_slice(&json)?));
+        let index = index.unwrap_or_else(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                tracing::warn!(%error, path = %path.display(), "starting without the retained configuration");
+            }
+            Index::default()
+        });
+        Self { path, index, modules }
+    }
+
+    /// Reads the accepted state, unless its configuration object is gone from `live`.
+    pub(super) async fn restore(&self, live: &ConfigObjects) -> Restored {
+        let restored = accepted::restore(self, live.clone(), self.modules.clone()).await.unwrap_or_else(|error| {
+            tracing::warn!(%error, path = %self.path.display(), "starting without the retained configuration");
+            Restored::default()
+        });
+        restored.log_damage();
+        let mut stored = restored.objects.iter().flat_map(|objects| &objects.configs);
+        let exists = stored.all(|stored| live.configs.iter().any(|config| config.key() == stored.key()));
+        if exists { restored } else { Restored::default() }
+    }
+}
+
+impl Storage for RetainedDirectory {
+    type Error = io::Error;
+
+    fn index(&self) -> &Index {
+        &self.index
+    }
+
+    async fn put_index(&mut self, index: Index) -> io::Result<()> {
+        if let Err(error) = self.put_part(INDEX_FILE, &serde_json::to_vec(&index)?).await {
+            // The old index must not stay valid, and removing it works on a full disk.
+            let _ = fs::remove_file(self.path.join(INDEX_FILE)).await;
+            self.index = Index::default();
+            return Err(error);
+        }
+        self.index = index;
+        Ok(())
+    }
+
+    async fn part(&self, name: &str) -> io::Result<Vec<u8>> {
+        match fs::read(self.path.join(name)).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            result => result,
+        }
+    }
+
+    async fn put_part(&self, name: &str, content: &[u8]) -> io::Result<()> {
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.path).await?;
+        let (file, content) = (AtomicFile::new(self.path.join(name)).single_writer().owner_only(), content.to_vec());
+        spawn_blocking(move || file.write(&content)).await?
+    }
+}
+
+impl Writer {
+    pub(super) fn new(
+        bus: &EventBus,
+        directory: RetainedDirectory,
+        config: watch::Receiver<Arc<ConfigSource>>,
+    ) -> Self {
+        let events = bus.subscribe("RetainedConfig", &[EventKind::TemplateRendered]);
+        let keeper = Keeper::new(directory.modules.clone());
+        Self { directory, keeper, events, config, last_good: None, reported: Vec::new() }
+    }
+
+    /// Runs until the bus is closed.
+    pub(super) async fn run(mut self) {
+        loop {
+            let due = self.sync().await;
+            tokio::select! {
+                event = self.events.next() => match event {
+                    Some(Event::TemplateRendered { render, .. }) => self.last_good = Some(render.output.last_good.clone()),
+                    Some(_) => {}
+                    None => break,
+                },
+                Ok(()) = self.config.changed() => {}
+                () = sleep_until_due(due) => {}
+            }
+        }
+        self.keeper.expedite();
+        self.sync().await;
+    }
+
+    async fn sync(&mut self) -> Option<Instant> {
+        let config = self.config.borrow_and_update().clone();
+        let due = self.keeper.sync(&mut self.directory, &config, self.last_good.as_ref()).await;
+        let warnings = self.keeper.warnings();
+        for warning in warnings.iter().filter(|warning| !self.reported.contains(warning)) {
+            tracing::warn!(target: "haptic::config", "{warning}");
+        }
+        self.reported = warnings;
+        due.unwrap_or_else(|error| {
+            tracing::warn!(%error, path = %self.directory.path.display(), "cannot store the retained configuration");
+            Some(Instant::now() + RETRY_INTERVAL)
+        })
+    }
+}
