@@ -132,6 +132,23 @@ controller:
   extraEnv: []
   extraVolumes: []
   extraVolumeMounts: []
+  strategy: {}
+  minReadySeconds: 0
+  progressDeadlineSeconds: 0
+  startupProbe: {}
+  livenessProbe: {}
+  readinessProbe: {}
+  readinessGates: []
+  podSecurityContext: {}
+  securityContext: {}
+  dnsPolicy: ""
+  dnsConfig: {}
+  hostAliases: []
+  runtimeClassName: ""
+  schedulerName: ""
+  extraEnvFrom: []
+  hostNetwork: false
+  probePort: 8080
 
 haproxy:
   kind: Deployment
@@ -200,6 +217,22 @@ haproxy:
   extraEnv: []
   extraVolumes: []
   extraVolumeMounts: []
+  strategy: {}
+  minReadySeconds: 0
+  progressDeadlineSeconds: 0
+  startupProbe: {}
+  livenessProbe: {}
+  readinessProbe: {}
+  readinessGates: []
+  podSecurityContext: {}
+  securityContext: {}
+  dnsPolicy: ""
+  dnsConfig: {}
+  hostAliases: []
+  runtimeClassName: ""
+  schedulerName: ""
+  extraEnvFrom: []
+  lifecycle: {}
 
 rbac:
   create: true
@@ -213,12 +246,19 @@ metrics:
   haproxy:
     enabled: true
     port: 8404
+    perServer: null
   serviceMonitor:
     enabled: false
+    scrapeTimeout: ""
+    relabelings: []
+    metricRelabelings: []
     labels: {}
     annotations: {}
   podMonitor:
     enabled: false
+    scrapeTimeout: ""
+    relabelings: []
+    metricRelabelings: []
     labels: {}
     annotations: {}
   prometheusRule:

@@ -15,6 +15,7 @@ spec:
     max_header_bytes: 32768
     hard_stop_after: 1h
     connect_timeout: 1s
+    lost_backend_seconds: 5
     client_timeout: 50s
     server_timeout: 50s
     request_timeout: 10s
@@ -112,6 +113,11 @@ spec:
       description: The timeout for connecting to a backend.
       x-kubernetes-int-or-string: true
       format: haproxy-duration
+    lost_backend_seconds:
+      description: How long a backend's host may leave packets unacknowledged before its connections fail. 0 leaves that to the other timeouts.
+      type: integer
+      minimum: 0
+      maximum: 120
     client_timeout:
       description: How long a client may be silent during a request.
       x-kubernetes-int-or-string: true
@@ -395,10 +401,13 @@ spec:
       {{ hook("frontends") }}
 
       backend haptic-default from haptic
-        {{ hook("default-backend") }}
-        {% if "404" in error_pages %}
+        {% set rules = hook("default-backend") %}
+        {# HAProxy warns about a rule that follows a final one. #}
+        {% set is_final = rules | regex_findall("(?m)^\\s*http-request\\s+(?:return|deny|reject|tarpit|silent-drop)\\b.*") | map("regex_match", "\\s(?:if|unless)\\s") | reject | list %}
+        {{ rules }}
+        {% if not is_final and "404" in error_pages %}
         http-request return status 404 default-errorfiles
-        {% else %}
+        {% elif not is_final %}
         http-request return status 404 content-type text/plain string "no route\n"
         {% endif %}
 

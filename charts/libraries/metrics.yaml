@@ -13,6 +13,7 @@ spec:
   extraContext:
     metrics_port: 8404
     metrics_address: ''
+    metrics_per_server: true
   extraContextSchema:
     metrics_port:
       description: The port of HAProxy's Prometheus exporter.
@@ -23,6 +24,9 @@ spec:
       description: The exporter's listen address. Empty means `bind_address`.
       type: string
       nullable: true
+    metrics_per_server:
+      description: Whether a scrape without a `scope` parameter has series for each server.
+      type: boolean
   validationTests:
     metrics-are-served-on-a-port-of-their-own:
       extraContext:
@@ -50,5 +54,8 @@ spec:
           {% for port in result_of(ports_of, "metrics", metrics_port) %}
           {{ bind("metrics", port, address=metrics_address or bind_address, dual_stack=true) }}
           {% endfor %}
+          {% if not metrics_per_server %}
+          http-request set-pathq %[path]?scope=global&scope=frontend&scope=listener&scope=backend&scope=sticktable&scope=resolver&%[query] unless { url_param(scope) -m found }
+          {% endif %}
           http-request use-service prometheus-exporter if { path /metrics }
           http-request return status 404 content-type text/plain string "this is /metrics and nothing else\n"

@@ -23,6 +23,8 @@ spec:
         -- The limit for each namespace and thread.
         local MAX_MIRRORS_IN_FLIGHT = 128
         local AGENT_TIMEOUT_SECONDS = 10
+        local LOST_BACKEND_MS = tonumber("{{ lost_backend_seconds | default(0) }}") * 1000
+        local SCAN_INTERVAL_MS = 2000
 
         local module = assert(package.loadlib(MODULE, "luaopen_haptic_engine"))()
         assert(module.interface == 1, "the request engine belongs to another release of haptic")
@@ -35,6 +37,15 @@ spec:
         local has_started, engine = pcall(module.start, SETTINGS)
         -- HAProxy prints only errors that are strings.
         if not has_started then error(tostring(engine)) end
+
+        -- The engine of an earlier agent lacks this function.
+        if core.thread == 1 and LOST_BACKEND_MS > 0 and engine.scan_sockets then
+          core.register_task(function()
+            while true do
+              core.msleep(engine.scan_sockets(LOST_BACKEND_MS) and 1 or SCAN_INTERVAL_MS)
+            end
+          end)
+        end
 
         local waits, mirrors_in_flight = { sleep = core.msleep }, {}
 

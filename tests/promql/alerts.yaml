@@ -43,6 +43,20 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{namespace="down"}', value: 1}]
 
+  - name: a pod is saturated, and a store is down
+    interval: 1m
+    input_series:
+      - {series: 'haptic_agent_haproxy_connections{namespace="full"}', values: 300x10}
+      - {series: 'haptic_agent_haproxy_max_connections{namespace="full"}', values: 300x10}
+      - {series: 'haptic_agent_haproxy_connections{namespace="busy"}', values: 200x10}
+      - {series: 'haptic_agent_haproxy_max_connections{namespace="busy"}', values: 300x10}
+      - {series: 'haptic_store_connection_failures_total{namespace="down"}', values: 0+60x10}
+      - {series: 'haptic_store_connection_failures_total{namespace="failover"}', values: 0x8 5x1}
+    promql_expr_test:
+      - expr: count by (namespace) (ALERTS{alertname=~"HapticConnectionsNearLimit|HapticStoreDown",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{namespace="full"}', value: 1}, {labels: '{namespace="down"}', value: 1}]
+
   - name: checks fail, and denials do not count
     interval: 1m
     input_series:

@@ -171,6 +171,21 @@ groups:
         annotations:
           summary: HAProxy pods apply shared rate limits on their own, because the store is missing or does not respond.
           runbook: docs/operations/runbooks.md#hapticratelimitsnotshared
+      - alert: HapticStoreDown
+        expr: sum by (namespace) (rate(haptic_store_connection_failures_total[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: HAProxy pods cannot connect to the store of sessions, rate limits and plugin state.
+          runbook: docs/operations/runbooks.md#hapticstoredown
+      # HAProxy's own exporter cannot respond at the limit, so these metrics come from the agent.
+      - alert: HapticConnectionsNearLimit
+        expr: haptic_agent_haproxy_connections > 0.9 * haptic_agent_haproxy_max_connections
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Pod {{ $labels.pod }} has more than 90 % of its maximum number of connections.
+          runbook: docs/operations/runbooks.md#hapticconnectionsnearlimit
   # In this group, `namespace` is that of a route.
   - name: haptic-traffic
     rules:

@@ -13,7 +13,7 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- $watch := list "list" "watch" -}}
 {{- $read := list "get" "list" "watch" -}}
 {{- $cluster := dict "apiextensions.k8s.io|customresourcedefinitions|" (list "list" "watch") -}}
-{{- $releaseGrants := dict "|pods|" $watch "events.k8s.io|events|" (list "create" "patch") -}}
+{{- $releaseGrants := dict "|pods|" $watch "|pods/status|" (list "patch") "events.k8s.io|events|" (list "create" "patch") -}}
 {{- $_ := set $releaseGrants "haptic.rs|haproxytemplatelibraries|" $watch -}}
 {{- $_ := set $releaseGrants "haptic.rs|haproxyplugins|" $read -}}
 {{- range list "haproxycfgs" "haproxycrtlistfiles" "haproxygeneralfiles" "haproxymapfiles" -}}
@@ -30,6 +30,9 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- $_ := set $releaseGrants (printf "|secrets|%s" $spec.credentialsSecretRef.name) $watch -}}
 {{- $retained := list (printf "%s-retained" $fullname) -}}
 {{- range until 16 -}}{{- $retained = append $retained (printf "%s-retained-%d" $fullname .) -}}{{- end -}}
+{{- range $section, $count := dict "config" 4 "plugins" 32 "last-good" 16 -}}
+{{- range until $count -}}{{- $retained = append $retained (printf "%s-retained-%s-%d" $fullname $section .) -}}{{- end -}}
+{{- end -}}
 {{- $retained = append $retained (printf "%s-retained-objects" $fullname) -}}
 {{- $_ := set $releaseGrants (printf "|secrets|%s" (join "," $retained)) (list "create" "get" "patch") -}}
 {{- range include "haptic.plugins" . | fromYaml -}}
@@ -70,6 +73,9 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- $rules := get $scopes (ternary "" $own (eq (.scope | default "") "Cluster")) -}}
 {{- $key := printf "%s|%s|" (ternary (splitList "/" .apiVersion | first) "" (contains "/" .apiVersion)) .resources -}}
 {{- $_ := set $rules $key (concat (list "create" "delete" "get" "list" "patch") (get $rules $key | default list) | uniq | sortAlpha) -}}
+{{- end -}}
+{{- if $ingressStatus.publishNodes -}}
+{{- $_ := set $cluster "|nodes|" (concat (list "get") (get $cluster "|nodes|" | default list) | uniq | sortAlpha) -}}
 {{- end -}}
 {{- with $ingressStatus.publishService -}}
 {{- $namespace := .namespace | default $own -}}

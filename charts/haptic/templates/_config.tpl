@@ -131,6 +131,7 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- end -}}
 {{- if .Values.metrics.haproxy.enabled -}}
 {{- $_ := set $own "metrics_port" (.Values.metrics.haproxy.port | int) -}}
+{{- if not (include "haptic.hasServerMetrics" .) -}}{{- $_ := set $own "metrics_per_server" false -}}{{- end -}}
 {{- end -}}
 {{- $_ := set $own "public_https_port" (include "haptic.publicHttpsPort" . | int) -}}
 {{- if and (kindIs "map" $given.http3) (hasKey $given.http3 "enabled") -}}
@@ -207,10 +208,22 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- if and .Values.haproxy.service.enabled .Values.ingressStatus.fromService -}}
 {{- $status := $controller.ingressStatus | default dict -}}
 {{- $_ := set $controller "ingressStatus" (merge $status (dict "publishService" (dict "name" (printf "%s-haproxy" $fullname)))) -}}
+{{- else if and .Values.ingressStatus.fromService (not $controller.ingressStatus) (or .Values.haproxy.hostNetwork .Values.haproxy.hostPorts) -}}
+{{- $_ := set $controller "ingressStatus" (dict "publishNodes" true) -}}
 {{- end -}}
 {{- $_ := set $spec "controller" $controller -}}
 {{- include "haptic.addSpoe" (list . $spec) -}}
 {{- toYaml $spec -}}
+{{- end -}}
+
+{{- /* Renders "true" if a scrape has series for each server. Unless the value is set, an upgrade changes nothing. */ -}}
+{{- define "haptic.hasServerMetrics" -}}
+{{- $value := .Values.metrics.haproxy.perServer -}}
+{{- if and .Release.IsUpgrade (not (kindIs "bool" $value)) -}}
+{{- $live := lookup "haptic.rs/v1alpha1" "HAProxyTemplateConfig" .Release.Namespace (include "haptic.fullname" .) -}}
+{{- $value = dig "spec" "extraContext" "metrics_per_server" true $live -}}
+{{- end -}}
+{{- if $value -}}true{{- end -}}
 {{- end -}}
 
 {{- define "haptic.leaseName" -}}

@@ -9,19 +9,32 @@ labels:
   {{- with merge (dict) $workload.podLabels $root.Values.commonLabels }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
-{{- with merge (dict) $workload.podAnnotations $root.Values.commonAnnotations }}
+{{- /* Otherwise the cluster autoscaler keeps every node that has a pod with an emptyDir on disk. */}}
+{{- $evictable := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" (ternary "data" "state" (eq (index . 1) "haproxy")) }}
+{{- with merge (dict) $workload.podAnnotations $root.Values.commonAnnotations $evictable }}
 annotations:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
-{{- /* (list . COMPONENT WORKLOAD): image pull secrets and scheduling constraints. */ -}}
+{{- /* (list . COMPONENT WORKLOAD): image pull secrets, the network and scheduling constraints. */ -}}
 {{- define "haptic.scheduling" -}}
 {{- $root := index . 0 -}}
 {{- $workload := index . 2 -}}
 {{- with $root.Values.imagePullSecrets }}
 imagePullSecrets:
   {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- if $workload.hostNetwork }}
+hostNetwork: true
+{{- end }}
+{{- with $workload.dnsPolicy | default (and $workload.hostNetwork "ClusterFirstWithHostNet") }}
+dnsPolicy: {{ . }}
+{{- end }}
+{{- range $field := list "dnsConfig" "hostAliases" "readinessGates" "runtimeClassName" "schedulerName" }}
+{{- with get $workload $field }}
+{{ toYaml (dict $field .) }}
+{{- end }}
 {{- end }}
 {{- with $workload.priorityClassName }}
 priorityClassName: {{ . }}
@@ -77,6 +90,41 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities:
     drop: [ALL]
+{{- end -}}
+
+{{- /* (list . TEMPLATE OVERRIDES): the security context of TEMPLATE, in which OVERRIDES replaces whole fields. */ -}}
+{{- define "haptic.securityWith" -}}
+{{- $context := (include (index . 1) (first .) | fromYaml).securityContext -}}
+{{- range $field, $value := last . -}}{{- $_ := set $context $field $value -}}{{- end -}}
+{{- toYaml (dict "securityContext" $context) -}}
+{{- end -}}
+
+{{- /* (list WORKLOAD LIVENESS_PATH STARTUP_SECONDS): the probes of the main container. */ -}}
+{{- define "haptic.probes" -}}
+{{- $isAlive := dict "path" (index . 1) "port" "probes" -}}
+{{- $probes := dict
+      "startupProbe" (dict "httpGet" $isAlive "periodSeconds" 1 "failureThreshold" (last .))
+      "livenessProbe" (dict "httpGet" $isAlive "periodSeconds" 10)
+      "readinessProbe" (dict "httpGet" (dict "path" "/readyz" "port" "probes") "periodSeconds" 1) -}}
+{{- range $name, $probe := $probes -}}{{- $_ := mergeOverwrite $probe (get (first $) $name | default dict) -}}{{- end -}}
+{{- toYaml $probes -}}
+{{- end -}}
+
+{{- /*
+(list WORKLOAD HAS_HOST_PORTS): how pods are replaced. A new one becomes ready before an old one is removed, unless they
+bind host ports, which two pods on one node cannot share.
+*/ -}}
+{{- define "haptic.rollout" -}}
+{{- $workload := first . -}}
+{{- $steps := ternary (dict "maxUnavailable" 1 "maxSurge" 0) (dict "maxUnavailable" 0 "maxSurge" 1) (not (empty (last .))) -}}
+{{ ternary "updateStrategy" "strategy" (eq ($workload.kind | default "") "DaemonSet") }}:
+  {{- $workload.strategy | default (dict "rollingUpdate" $steps) | toYaml | nindent 2 }}
+{{- with $workload.minReadySeconds }}
+minReadySeconds: {{ . }}
+{{- end }}
+{{- if and $workload.progressDeadlineSeconds (ne ($workload.kind | default "") "DaemonSet") }}
+progressDeadlineSeconds: {{ $workload.progressDeadlineSeconds }}
+{{- end }}
 {{- end -}}
 
 {{- /* Kubernetes cannot grant a capability to a non-root process, so HAProxy runs as root with this one capability. */ -}}

@@ -1,6 +1,9 @@
 {{- $fullname := include "haptic.fullname" . }}
 {{- $secrets := include "haptic.secrets" . | fromYaml }}
 {{- $controller := .Values.controller }}
+{{- if and $controller.hostNetwork (eq (int .Values.webhook.port) 10250) .Values.webhook.enabled }}
+{{- fail "controller.hostNetwork: the kubelet uses port 10250 of the node; set webhook.port to a free one, such as 9443" }}
+{{- end }}
 # One replica is the leader. The others also render, so that failover is fast.
 apiVersion: apps/v1
 kind: Deployment
@@ -14,11 +17,7 @@ spec:
   selector:
     matchLabels:
       {{- include "haptic.selector" (list . "controller") | nindent 6 }}
-  strategy:
-    rollingUpdate:
-      # Keep the webhook available during a rollout.
-      maxUnavailable: 0
-      maxSurge: 1
+  {{- include "haptic.rollout" (list $controller $controller.hostNetwork) | nindent 2 }}
   template:
     metadata:
       {{- include "haptic.podMetadata" (list . "controller" $controller) | nindent 6 }}
@@ -26,7 +25,7 @@ spec:
       serviceAccountName: {{ include "haptic.serviceAccount" . }}
       # On shutdown, the leader releases its Lease and exits within seconds.
       terminationGracePeriodSeconds: {{ $controller.terminationGracePeriodSeconds }}
-      {{- include "haptic.podSecurity" . | nindent 6 }}
+      {{- include "haptic.securityWith" (list . "haptic.podSecurity" $controller.podSecurityContext) | nindent 6 }}
       {{- include "haptic.scheduling" (list . "controller" $controller) | nindent 6 }}
       {{- with $controller.initContainers }}
       initContainers:
@@ -44,7 +43,7 @@ spec:
             - --haproxy=/opt/haproxy/{{ . }}/haproxy
             {{- end }}
             - --state=/state
-            - --probe-listen=[::]:8080
+            - --probe-listen=[::]:{{ $controller.probePort | default 8080 }}
             - --debug-listen=127.0.0.1:8081
             {{- if .Values.metrics.controller.enabled }}
             - --metrics-listen=[::]:{{ .Values.metrics.controller.port }}
@@ -72,8 +71,12 @@ spec:
             {{- with $controller.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- with $controller.extraEnvFrom }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
-            - {name: probes, containerPort: 8080}
+            - {name: probes, containerPort: {{ $controller.probePort | default 8080 }}}
             {{- if .Values.metrics.controller.enabled }}
             - {name: metrics, containerPort: {{ .Values.metrics.controller.port }}}
             {{- end }}
@@ -81,23 +84,14 @@ spec:
             - {name: webhook, containerPort: {{ .Values.webhook.port }}}
             {{- end }}
           # Startup waits for the watched resources to sync.
-          startupProbe:
-            httpGet: {path: /livez, port: probes}
-            periodSeconds: 1
-            failureThreshold: 60
-          livenessProbe:
-            httpGet: {path: /livez, port: probes}
-            periodSeconds: 10
-          readinessProbe:
-            httpGet: {path: /readyz, port: probes}
-            periodSeconds: 1
+          {{- include "haptic.probes" (list $controller "/livez" 60) | nindent 10 }}
           {{- with $controller.lifecycle }}
           lifecycle:
             {{- toYaml . | nindent 12 }}
           {{- end }}
           resources:
             {{- toYaml $controller.resources | nindent 12 }}
-          {{- include "haptic.containerSecurity" . | nindent 10 }}
+          {{- include "haptic.securityWith" (list . "haptic.containerSecurity" $controller.securityContext) | nindent 10 }}
           volumeMounts:
             - {name: state, mountPath: /state}
             - {name: scratch, mountPath: /tmp}
@@ -111,7 +105,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       volumes:
-        # Cache of plugin modules and compiled plugins. If it is empty, the controller fetches and compiles them again.
+        # Cache of plugin modules and compiled plugins. If it is empty, the controller restores and compiles them again.
         - name: state
           emptyDir: {}
         - name: scratch

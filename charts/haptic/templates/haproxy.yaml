@@ -22,34 +22,20 @@ spec:
   selector:
     matchLabels:
       {{- include "haptic.selector" (list . "haproxy") | nindent 6 }}
-  {{ ternary "strategy" "updateStrategy" $deployment }}:
-    rollingUpdate:
-      {{- $surge := not $haproxy.hostNetwork }}
-      {{- range $ports }}
-      {{- $surge = and $surge (not .hostPort) }}
-      {{- end }}
-      {{- if $surge }}
-      # A new pod becomes ready before an old one is removed.
-      maxUnavailable: 0
-      maxSurge: 1
-      {{- else }}
-      # Two pods on one node cannot bind the same host ports.
-      maxUnavailable: 1
-      maxSurge: 0
-      {{- end }}
+  {{- $hasHostPorts := $haproxy.hostNetwork }}
+  {{- range $ports }}
+  {{- $hasHostPorts = or $hasHostPorts .hostPort }}
+  {{- end }}
+  {{- include "haptic.rollout" (list $haproxy $hasHostPorts) | nindent 2 }}
   template:
     metadata:
       {{- include "haptic.podMetadata" (list . "haproxy" $haproxy) | nindent 6 }}
     spec:
       serviceAccountName: {{ $fullname }}-haproxy
       automountServiceAccountToken: false
-      {{- if $haproxy.hostNetwork }}
-      hostNetwork: true
-      dnsPolicy: ClusterFirstWithHostNet
-      {{- end }}
       # The shutdown delay, in-flight agent requests (10 s) and connection draining, plus a margin.
       terminationGracePeriodSeconds: {{ add $haproxy.preStopSeconds 10 $haproxy.drainSeconds 7 }}
-      {{- include "haptic.podSecurity" . | nindent 6 }}
+      {{- include "haptic.securityWith" (list . "haptic.podSecurity" $haproxy.podSecurityContext) | nindent 6 }}
       {{- include "haptic.scheduling" (list . "haproxy" $haproxy) | nindent 6 }}
       {{- with $haproxy.initContainers }}
       initContainers:
@@ -95,6 +81,7 @@ spec:
                 fieldRef: {fieldPath: {{ quote $field }}}
             {{- end }}
             {{- end }}
+            - {name: HAPTIC_OUT_OF_DATE_FILE, value: /pod-info/out-of-date}
             {{- with ($haproxy.tracing).otlpEndpoint }}
             {{- if has "OTEL_EXPORTER_OTLP_ENDPOINT" $given }}
             {{- fail "haproxy.extraEnv: haproxy.tracing.otlpEndpoint sets OTEL_EXPORTER_OTLP_ENDPOINT too; remove the variable" }}
@@ -136,6 +123,10 @@ spec:
             {{- with $haproxy.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- with $haproxy.extraEnvFrom }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             {{- range $ports }}
             - name: {{ .name | quote }}
@@ -153,29 +144,21 @@ spec:
             - {name: agent, containerPort: 5555}
             - {name: probes, containerPort: 5557}
           # After a container restart, the agent loads the last applied configuration before it serves probes.
-          startupProbe:
-            httpGet: {path: /healthz, port: probes}
-            periodSeconds: 1
-            failureThreshold: 90
-          livenessProbe:
-            httpGet: {path: /healthz, port: probes}
-            periodSeconds: 10
-          # The pod is ready only once it runs a configuration from the controller.
-          readinessProbe:
-            httpGet: {path: /readyz, port: probes}
-            periodSeconds: 1
+          {{- include "haptic.probes" (list $haproxy "/healthz" 90) | nindent 10 }}
+          {{- with $haproxy.lifecycle }}
+          lifecycle:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           resources:
             {{- toYaml $haproxy.resources | nindent 12 }}
-          {{- if $haproxy.bindPrivilegedPorts }}
-          {{- include "haptic.privilegedPortsSecurity" . | nindent 10 }}
-          {{- else }}
-          {{- include "haptic.containerSecurity" . | nindent 10 }}
-          {{- end }}
+          {{- $security := ternary "haptic.privilegedPortsSecurity" "haptic.containerSecurity" ($haproxy.bindPrivilegedPorts | default false) }}
+          {{- include "haptic.securityWith" (list . $security $haproxy.securityContext) | nindent 10 }}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: run, mountPath: /run/haptic}
             - {name: scratch, mountPath: /tmp}
             - {name: tls, mountPath: /tls, readOnly: true}
+            - {name: haptic-pod, mountPath: /pod-info, readOnly: true}
             {{- if $store.tlsSecret }}
             - {name: haptic-store-tls, mountPath: /store-tls, readOnly: true}
             {{- end }}
@@ -198,6 +181,12 @@ spec:
             secretName: {{ $secrets.agent }}
             # 0440: readable only by the pod's group.
             defaultMode: 288
+        # The controller sets this annotation on a pod that misses changes.
+        - name: haptic-pod
+          downwardAPI:
+            items:
+              - path: out-of-date
+                fieldRef: {fieldPath: "metadata.annotations['haptic.rs/out-of-date']"}
         {{- with $store.tlsSecret }}
         - name: haptic-store-tls
           secret: {secretName: {{ quote . }}, defaultMode: 288}
@@ -234,7 +223,8 @@ spec:
     {{- end }}
 {{- end }}
 {{- $mostPods := ternary ($haproxy.autoscaling).maxReplicas $haproxy.replicas $autoscaled }}
-{{- if and $haproxy.disruptionBudget.enabled (or (not $deployment) (gt (int $mostPods) 1)) }}
+{{- /* Kubernetes cannot compute this budget for a DaemonSet, and a drain leaves its pods alone. */}}
+{{- if and $haproxy.disruptionBudget.enabled $deployment (gt (int $mostPods) 1) }}
 ---
 {{ include "haptic.disruptionBudget" (list . "haproxy" $haproxy) }}
 {{- end }}

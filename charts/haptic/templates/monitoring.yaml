@@ -1,3 +1,12 @@
+{{- /* (list METRICS MONITOR): the settings of one endpoint. */}}
+{{- define "haptic.scrape" -}}
+interval: {{ (first .).interval }}
+{{- range $field, $value := pick (last .) "scrapeTimeout" "relabelings" "metricRelabelings" }}
+{{- with $value }}
+{{ toYaml (dict $field .) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- $fullname := include "haptic.fullname" . }}
 {{- $metrics := .Values.metrics }}
 {{- if and $metrics.controller.enabled $metrics.serviceMonitor.enabled }}
@@ -16,7 +25,7 @@ spec:
     # Some metrics have their own `pod` label, which names an HAProxy pod.
     - port: metrics
       honorLabels: true
-      interval: {{ $metrics.interval }}
+      {{- include "haptic.scrape" (list $metrics $metrics.serviceMonitor) | nindent 6 }}
 {{- end }}
 {{- if $metrics.podMonitor.enabled }}
 ---
@@ -34,11 +43,11 @@ spec:
     # The agent's metrics.
     - port: probes
       honorLabels: true
-      interval: {{ $metrics.interval }}
+      {{- include "haptic.scrape" (list $metrics $metrics.podMonitor) | nindent 6 }}
     {{- if $metrics.haproxy.enabled }}
     # HAProxy's built-in exporter.
     - port: metrics
-      interval: {{ $metrics.interval }}
+      {{- include "haptic.scrape" (list $metrics $metrics.podMonitor) | nindent 6 }}
     {{- end }}
 {{- end }}
 {{- if $metrics.prometheusRule.enabled }}

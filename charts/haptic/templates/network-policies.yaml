@@ -36,7 +36,7 @@ spec:
       {{- end }}
     {{- end }}
     # Kubelet probes.
-    - ports: [{port: 8080, protocol: TCP}]
+    - ports: [{port: {{ .Values.controller.probePort | default 8080 }}, protocol: TCP}]
     {{- with $policies.controller.extraIngress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -52,6 +52,11 @@ spec:
         {{- range $policies.controller.egressPorts }}
         - {port: {{ . }}, protocol: TCP}
         {{- end }}
+    {{- with .Values.tracing.otlpEndpoint }}
+    # The collector of traces.
+    {{- $port := regexFind ":[0-9]+$" (urlParse .).host | trimPrefix ":" }}
+    - ports: [{port: {{ $port | default (ternary 443 80 (hasPrefix "https:" .)) }}, protocol: TCP}]
+    {{- end }}
     - ports: [{port: 5555, protocol: TCP}]
       to:
         - podSelector:

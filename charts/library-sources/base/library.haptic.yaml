@@ -14,6 +14,7 @@ spec:
     max_header_bytes: 32768
     hard_stop_after: 1h
     connect_timeout: 1s
+    lost_backend_seconds: 5
     client_timeout: 50s
     server_timeout: 50s
     request_timeout: 10s
@@ -77,6 +78,11 @@ spec:
       description: The timeout for connecting to a backend.
       x-kubernetes-int-or-string: true
       format: haproxy-duration
+    lost_backend_seconds:
+      description: How long a backend's host may leave packets unacknowledged before its connections fail. 0 leaves that to the other timeouts.
+      type: integer
+      minimum: 0
+      maximum: 120
     client_timeout:
       description: How long a client may be silent during a request.
       x-kubernetes-int-or-string: true

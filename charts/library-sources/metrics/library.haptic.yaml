@@ -11,9 +11,11 @@ spec:
   extraContext:
     metrics_port: 8404
     metrics_address: ""
+    metrics_per_server: true
   extraContextSchema:
     metrics_port: {description: The port of HAProxy's Prometheus exporter., type: integer, minimum: 1, maximum: 65535}
     metrics_address: {description: The exporter's listen address. Empty means `bind_address`., type: string, nullable: true}
+    metrics_per_server: {description: Whether a scrape without a `scope` parameter has series for each server., type: boolean}
   validationTests:
     metrics-are-served-on-a-port-of-their-own:
       extraContext: {metrics_port: 9404, metrics_address: 192.0.2.7}

@@ -82,7 +82,9 @@ fn haptic_engine(lua: &Lua) -> mlua::Result<Table> {
 /// Loads the maps, and returns the functions for one thread.
 fn start(lua: &Lua, settings: String) -> mlua::Result<Table> {
     let worker = Rc::new(Worker::new(lua, serde_json::from_str(&settings).into_lua_err()?)?);
+    let mut sockets = backend_sockets::Scan::default();
     lua.create_table_from([
+        ("scan_sockets", lua.create_function_mut(move |_, timeout_ms| Ok(sockets.step(timeout_ms)))?),
         ("routing_path", bind(lua, &worker, |lua, worker, input| Ok(route::routing_path(lua, worker, input)))?),
         ("find_holder", bind(lua, &worker, route::find_holder)?),
         ("try_route", bind(lua, &worker, |lua, worker, input| Ok(route::convert(lua, worker, input)))?),

@@ -20,23 +20,25 @@ spec:
       app.kubernetes.io/component: haproxy
   strategy:
     rollingUpdate:
-      maxUnavailable: 0
       maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
         app.kubernetes.io/name: haptic
         app.kubernetes.io/instance: haptic
         app.kubernetes.io/component: haproxy
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
     spec:
       serviceAccountName: haptic-haproxy
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 50
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -87,6 +89,8 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: HAPTIC_OUT_OF_DATE_FILE
+          value: /pod-info/out-of-date
         - name: CPU_LIMIT_MILLICORES
           valueFrom:
             resourceFieldRef:
@@ -103,12 +107,6 @@ spec:
           containerPort: 5555
         - name: probes
           containerPort: 5557
-        startupProbe:
-          httpGet:
-            path: /healthz
-            port: probes
-          periodSeconds: 1
-          failureThreshold: 90
         livenessProbe:
           httpGet:
             path: /healthz
@@ -119,6 +117,12 @@ spec:
             path: /readyz
             port: probes
           periodSeconds: 1
+        startupProbe:
+          failureThreshold: 90
+          httpGet:
+            path: /healthz
+            port: probes
+          periodSeconds: 1
         resources:
           limits:
             cpu: 1500m
@@ -127,10 +131,10 @@ spec:
             memory: 64Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
             drop:
             - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
         - name: data
           mountPath: /data
@@ -140,6 +144,9 @@ spec:
           mountPath: /tmp
         - name: tls
           mountPath: /tls
+          readOnly: true
+        - name: haptic-pod
+          mountPath: /pod-info
           readOnly: true
       volumes:
       - name: data
@@ -154,6 +161,12 @@ spec:
         secret:
           secretName: haptic-agent
           defaultMode: 288
+      - name: haptic-pod
+        downwardAPI:
+          items:
+          - path: out-of-date
+            fieldRef:
+              fieldPath: metadata.annotations['haptic.rs/out-of-date']
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

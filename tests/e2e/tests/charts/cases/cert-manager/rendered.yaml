@@ -113,91 +113,6 @@ spec:
     kind: Issuer
     name: haptic-authority
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: haptic-edge
-  labels:
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-rules:
-- apiGroups:
-  - apiextensions.k8s.io
-  resources:
-  - customresourcedefinitions
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - discovery.k8s.io
-  resources:
-  - endpointslices
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - routepolicies/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - routepolicies
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingressclasses
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingresses/status
-  verbs:
-  - patch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingresses
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - services
-  verbs:
-  - get
-  - list
-  - watch
----
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -220,22 +135,24 @@ spec:
       app.kubernetes.io/component: controller
   strategy:
     rollingUpdate:
-      maxUnavailable: 0
       maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
         app.kubernetes.io/name: haptic
         app.kubernetes.io/instance: haptic
         app.kubernetes.io/component: controller
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state
     spec:
       serviceAccountName: haptic
       terminationGracePeriodSeconds: 30
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -294,12 +211,6 @@ spec:
           containerPort: 9090
         - name: webhook
           containerPort: 10250
-        startupProbe:
-          httpGet:
-            path: /livez
-            port: probes
-          periodSeconds: 1
-          failureThreshold: 60
         livenessProbe:
           httpGet:
             path: /livez
@@ -310,6 +221,12 @@ spec:
             path: /readyz
             port: probes
           periodSeconds: 1
+        startupProbe:
+          failureThreshold: 60
+          httpGet:
+            path: /livez
+            port: probes
+          periodSeconds: 1
         resources:
           limits:
             memory: 1Gi
@@ -318,10 +235,10 @@ spec:
             memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
             drop:
             - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
         - name: state
           mountPath: /state
@@ -371,183 +288,6 @@ metadata:
     helm.sh/chart: haptic-0.4.0
 spec:
   selfSigned: {}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: haptic
-  namespace: edge
-  labels:
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-rules:
-- apiGroups:
-  - coordination.k8s.io
-  resources:
-  - leases
-  verbs:
-  - create
-- apiGroups:
-  - coordination.k8s.io
-  resources:
-  - leases
-  resourceNames:
-  - haptic-leader
-  verbs:
-  - get
-  - update
-  - watch
-- apiGroups:
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycfgs/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycfgs
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycrtlistfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxygeneralfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxymapfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxyplugins/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxyplugins
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs/finalizers
-  resourceNames:
-  - haptic
-  verbs:
-  - update
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs/status
-  resourceNames:
-  - haptic
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs
-  resourceNames:
-  - haptic
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplatelibraries
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - pods
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-controller
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-retained
-  - haptic-retained-0
-  - haptic-retained-1
-  - haptic-retained-2
-  - haptic-retained-3
-  - haptic-retained-4
-  - haptic-retained-5
-  - haptic-retained-6
-  - haptic-retained-7
-  - haptic-retained-8
-  - haptic-retained-9
-  - haptic-retained-10
-  - haptic-retained-11
-  - haptic-retained-12
-  - haptic-retained-13
-  - haptic-retained-14
-  - haptic-retained-15
-  - haptic-retained-objects
-  verbs:
-  - create
-  - get
-  - patch
-- apiGroups:
-  - ''
-  resources:
-  - services
-  resourceNames:
-  - haptic-haproxy
-  verbs:
-  - get
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration

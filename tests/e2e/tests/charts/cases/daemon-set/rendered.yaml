@@ -1,92 +1,4 @@
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: haptic-edge
-  labels:
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-rules:
-- apiGroups:
-  - admissionregistration.k8s.io
-  resources:
-  - validatingwebhookconfigurations
-  resourceNames:
-  - haptic-edge
-  verbs:
-  - get
-  - patch
-- apiGroups:
-  - apiextensions.k8s.io
-  resources:
-  - customresourcedefinitions
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - discovery.k8s.io
-  resources:
-  - endpointslices
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - routepolicies/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - routepolicies
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingressclasses
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingresses
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - services
-  verbs:
-  - get
-  - list
-  - watch
----
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -108,24 +20,26 @@ spec:
       app.kubernetes.io/component: haproxy
   updateStrategy:
     rollingUpdate:
-      maxUnavailable: 1
       maxSurge: 0
+      maxUnavailable: 1
   template:
     metadata:
       labels:
         app.kubernetes.io/name: haptic
         app.kubernetes.io/instance: haptic
         app.kubernetes.io/component: haproxy
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
     spec:
       serviceAccountName: haptic-haproxy
       automountServiceAccountToken: false
-      hostNetwork: true
-      dnsPolicy: ClusterFirstWithHostNet
       terminationGracePeriodSeconds: 50
       securityContext:
         runAsNonRoot: true
         seccompProfile:
           type: RuntimeDefault
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: topology.kubernetes.io/zone
@@ -170,6 +84,8 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: HAPTIC_OUT_OF_DATE_FILE
+          value: /pod-info/out-of-date
         - name: MEMORY_LIMIT_BYTES
           valueFrom:
             resourceFieldRef:
@@ -188,12 +104,6 @@ spec:
           containerPort: 5555
         - name: probes
           containerPort: 5557
-        startupProbe:
-          httpGet:
-            path: /healthz
-            port: probes
-          periodSeconds: 1
-          failureThreshold: 90
         livenessProbe:
           httpGet:
             path: /healthz
@@ -204,6 +114,12 @@ spec:
             path: /readyz
             port: probes
           periodSeconds: 1
+        startupProbe:
+          failureThreshold: 90
+          httpGet:
+            path: /healthz
+            port: probes
+          periodSeconds: 1
         resources:
           limits:
             memory: 512Mi
@@ -211,15 +127,15 @@ spec:
             cpu: 100m
             memory: 64Mi
         securityContext:
-          runAsNonRoot: false
-          runAsUser: 0
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
-            drop:
-            - ALL
             add:
             - NET_BIND_SERVICE
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: false
+          runAsUser: 0
         volumeMounts:
         - name: data
           mountPath: /data
@@ -229,6 +145,9 @@ spec:
           mountPath: /tmp
         - name: tls
           mountPath: /tls
+          readOnly: true
+        - name: haptic-pod
+          mountPath: /pod-info
           readOnly: true
       volumes:
       - name: data
@@ -243,6 +162,12 @@ spec:
         secret:
           secretName: haptic-agent
           defaultMode: 288
+      - name: haptic-pod
+        downwardAPI:
+          items:
+          - path: out-of-date
+            fieldRef:
+              fieldPath: metadata.annotations['haptic.rs/out-of-date']
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -266,14 +191,16 @@ spec:
       app.kubernetes.io/component: controller
   strategy:
     rollingUpdate:
-      maxUnavailable: 0
       maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
         app.kubernetes.io/name: haptic
         app.kubernetes.io/instance: haptic
         app.kubernetes.io/component: controller
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state
     spec:
       serviceAccountName: haptic
       terminationGracePeriodSeconds: 30
@@ -346,12 +273,6 @@ spec:
           containerPort: 9090
         - name: webhook
           containerPort: 10250
-        startupProbe:
-          httpGet:
-            path: /livez
-            port: probes
-          periodSeconds: 1
-          failureThreshold: 60
         livenessProbe:
           httpGet:
             path: /livez
@@ -362,6 +283,12 @@ spec:
             path: /readyz
             port: probes
           periodSeconds: 1
+        startupProbe:
+          failureThreshold: 60
+          httpGet:
+            path: /livez
+            port: probes
+          periodSeconds: 1
         resources:
           limits:
             memory: 1Gi
@@ -370,10 +297,10 @@ spec:
             memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
             drop:
             - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
         - name: state
           mountPath: /state
@@ -407,6 +334,8 @@ metadata:
     helm.sh/chart: haptic-0.4.0
 spec:
   controller:
+    ingressStatus:
+      publishNodes: true
     leaderElection:
       leaseDuration: 12s
       leaseName: haptic-leader
@@ -418,6 +347,7 @@ spec:
     http_port: 80
     https_port: 443
     ingress_controller: haptic.rs/ingress
+    metrics_per_server: false
     metrics_port: 8404
     public_https_port: 443
   libraryRefs:
@@ -464,233 +394,10 @@ spec:
       - edge
       resources: pods
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: haptic-haproxy
-  namespace: edge
-  labels:
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-spec:
-  maxUnavailable: 10%
-  unhealthyPodEvictionPolicy: AlwaysAllow
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: haptic
-      app.kubernetes.io/instance: haptic
-      app.kubernetes.io/component: haproxy
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: haptic
-  namespace: edge
-  labels:
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-rules:
-- apiGroups:
-  - coordination.k8s.io
-  resources:
-  - leases
-  verbs:
-  - create
-- apiGroups:
-  - coordination.k8s.io
-  resources:
-  - leases
-  resourceNames:
-  - haptic-leader
-  verbs:
-  - get
-  - update
-  - watch
-- apiGroups:
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycfgs/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycfgs
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycrtlistfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxygeneralfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxymapfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxyplugins/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxyplugins
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs/finalizers
-  resourceNames:
-  - haptic
-  verbs:
-  - update
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs/status
-  resourceNames:
-  - haptic
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs
-  resourceNames:
-  - haptic
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplatelibraries
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - pods
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-agent
-  verbs:
-  - get
-  - list
-  - update
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-authority
-  verbs:
-  - get
-  - list
-  - update
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-controller
-  verbs:
-  - get
-  - list
-  - update
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-retained
-  - haptic-retained-0
-  - haptic-retained-1
-  - haptic-retained-2
-  - haptic-retained-3
-  - haptic-retained-4
-  - haptic-retained-5
-  - haptic-retained-6
-  - haptic-retained-7
-  - haptic-retained-8
-  - haptic-retained-9
-  - haptic-retained-10
-  - haptic-retained-11
-  - haptic-retained-12
-  - haptic-retained-13
-  - haptic-retained-14
-  - haptic-retained-15
-  - haptic-retained-objects
-  verbs:
-  - create
-  - get
-  - patch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-webhook
-  verbs:
-  - get
-  - list
-  - update
-  - watch
----
 'not rendered: Deployment edge haptic-haproxy'
 ---
 'not rendered: Pod edge haptic-test'
+---
+'not rendered: PodDisruptionBudget edge haptic-haproxy'
 ---
 'not rendered: Service edge haptic-haproxy'

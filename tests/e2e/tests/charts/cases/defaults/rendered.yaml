@@ -2,100 +2,6 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: haptic-edge
-  labels:
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-rules:
-- apiGroups:
-  - admissionregistration.k8s.io
-  resources:
-  - validatingwebhookconfigurations
-  resourceNames:
-  - haptic-edge
-  verbs:
-  - get
-  - patch
-- apiGroups:
-  - apiextensions.k8s.io
-  resources:
-  - customresourcedefinitions
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - discovery.k8s.io
-  resources:
-  - endpointslices
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - routepolicies/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - routepolicies
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingressclasses
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingresses/status
-  verbs:
-  - patch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingresses
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - services
-  verbs:
-  - get
-  - list
-  - watch
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
   name: haptic-edge:edit
   labels:
     app.kubernetes.io/name: haptic
@@ -142,26 +48,6 @@ rules:
   - list
   - watch
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: haptic-edge
-  labels:
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: haptic-edge
-subjects:
-- kind: ServiceAccount
-  name: haptic
-  namespace: edge
----
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -184,22 +70,24 @@ spec:
       app.kubernetes.io/component: controller
   strategy:
     rollingUpdate:
-      maxUnavailable: 0
       maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
         app.kubernetes.io/name: haptic
         app.kubernetes.io/instance: haptic
         app.kubernetes.io/component: controller
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state
     spec:
       serviceAccountName: haptic
       terminationGracePeriodSeconds: 30
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -267,12 +155,6 @@ spec:
           containerPort: 9090
         - name: webhook
           containerPort: 10250
-        startupProbe:
-          httpGet:
-            path: /livez
-            port: probes
-          periodSeconds: 1
-          failureThreshold: 60
         livenessProbe:
           httpGet:
             path: /livez
@@ -283,6 +165,12 @@ spec:
             path: /readyz
             port: probes
           periodSeconds: 1
+        startupProbe:
+          failureThreshold: 60
+          httpGet:
+            path: /livez
+            port: probes
+          periodSeconds: 1
         resources:
           limits:
             memory: 1Gi
@@ -291,10 +179,10 @@ spec:
             memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
             drop:
             - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
         - name: state
           mountPath: /state
@@ -336,23 +224,25 @@ spec:
       app.kubernetes.io/component: haproxy
   strategy:
     rollingUpdate:
-      maxUnavailable: 0
       maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
         app.kubernetes.io/name: haptic
         app.kubernetes.io/instance: haptic
         app.kubernetes.io/component: haproxy
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
     spec:
       serviceAccountName: haptic-haproxy
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 50
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -403,6 +293,8 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: HAPTIC_OUT_OF_DATE_FILE
+          value: /pod-info/out-of-date
         - name: MEMORY_LIMIT_BYTES
           valueFrom:
             resourceFieldRef:
@@ -419,12 +311,6 @@ spec:
           containerPort: 5555
         - name: probes
           containerPort: 5557
-        startupProbe:
-          httpGet:
-            path: /healthz
-            port: probes
-          periodSeconds: 1
-          failureThreshold: 90
         livenessProbe:
           httpGet:
             path: /healthz
@@ -435,6 +321,12 @@ spec:
             path: /readyz
             port: probes
           periodSeconds: 1
+        startupProbe:
+          failureThreshold: 90
+          httpGet:
+            path: /healthz
+            port: probes
+          periodSeconds: 1
         resources:
           limits:
             memory: 512Mi
@@ -443,10 +335,10 @@ spec:
             memory: 64Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
             drop:
             - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
         - name: data
           mountPath: /data
@@ -456,6 +348,9 @@ spec:
           mountPath: /tmp
         - name: tls
           mountPath: /tls
+          readOnly: true
+        - name: haptic-pod
+          mountPath: /pod-info
           readOnly: true
       volumes:
       - name: data
@@ -470,6 +365,12 @@ spec:
         secret:
           secretName: haptic-agent
           defaultMode: 288
+      - name: haptic-pod
+        downwardAPI:
+          items:
+          - path: out-of-date
+            fieldRef:
+              fieldPath: metadata.annotations['haptic.rs/out-of-date']
 ---
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyPlugin
@@ -516,6 +417,7 @@ spec:
     http_port: 8080
     https_port: 8443
     ingress_controller: haptic.rs/ingress
+    metrics_per_server: false
     metrics_port: 8404
     public_https_port: 443
   libraryRefs:
@@ -835,239 +737,6 @@ spec:
       app.kubernetes.io/name: haptic
       app.kubernetes.io/instance: haptic
       app.kubernetes.io/component: haproxy
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: haptic
-  namespace: edge
-  labels:
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-rules:
-- apiGroups:
-  - coordination.k8s.io
-  resources:
-  - leases
-  verbs:
-  - create
-- apiGroups:
-  - coordination.k8s.io
-  resources:
-  - leases
-  resourceNames:
-  - haptic-leader
-  verbs:
-  - get
-  - update
-  - watch
-- apiGroups:
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycfgs/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycfgs
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycrtlistfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxygeneralfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxymapfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxyplugins/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxyplugins
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs/finalizers
-  resourceNames:
-  - haptic
-  verbs:
-  - update
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs/status
-  resourceNames:
-  - haptic
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs
-  resourceNames:
-  - haptic
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplatelibraries
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - pods
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-agent
-  verbs:
-  - get
-  - list
-  - update
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-authority
-  verbs:
-  - get
-  - list
-  - update
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-controller
-  verbs:
-  - get
-  - list
-  - update
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-retained
-  - haptic-retained-0
-  - haptic-retained-1
-  - haptic-retained-2
-  - haptic-retained-3
-  - haptic-retained-4
-  - haptic-retained-5
-  - haptic-retained-6
-  - haptic-retained-7
-  - haptic-retained-8
-  - haptic-retained-9
-  - haptic-retained-10
-  - haptic-retained-11
-  - haptic-retained-12
-  - haptic-retained-13
-  - haptic-retained-14
-  - haptic-retained-15
-  - haptic-retained-objects
-  verbs:
-  - create
-  - get
-  - patch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - haptic-webhook
-  verbs:
-  - get
-  - list
-  - update
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - services
-  resourceNames:
-  - haptic-haproxy
-  verbs:
-  - get
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: haptic
-  namespace: edge
-  labels:
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: haptic
-subjects:
-- kind: ServiceAccount
-  name: haptic
-  namespace: edge
 ---
 apiVersion: v1
 kind: Secret

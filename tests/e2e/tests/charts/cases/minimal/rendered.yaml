@@ -21,22 +21,24 @@ spec:
       app.kubernetes.io/component: controller
   strategy:
     rollingUpdate:
-      maxUnavailable: 0
       maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
         app.kubernetes.io/name: haptic
         app.kubernetes.io/instance: haptic
         app.kubernetes.io/component: controller
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state
     spec:
       serviceAccountName: haptic
       terminationGracePeriodSeconds: 30
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -88,12 +90,6 @@ spec:
         ports:
         - name: probes
           containerPort: 8080
-        startupProbe:
-          httpGet:
-            path: /livez
-            port: probes
-          periodSeconds: 1
-          failureThreshold: 60
         livenessProbe:
           httpGet:
             path: /livez
@@ -104,6 +100,12 @@ spec:
             path: /readyz
             port: probes
           periodSeconds: 1
+        startupProbe:
+          failureThreshold: 60
+          httpGet:
+            path: /livez
+            port: probes
+          periodSeconds: 1
         resources:
           limits:
             memory: 1Gi
@@ -112,10 +114,10 @@ spec:
             memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
             drop:
             - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
         - name: state
           mountPath: /state
@@ -150,23 +152,25 @@ spec:
       app.kubernetes.io/component: haproxy
   strategy:
     rollingUpdate:
-      maxUnavailable: 0
       maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
         app.kubernetes.io/name: haptic
         app.kubernetes.io/instance: haptic
         app.kubernetes.io/component: haproxy
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
     spec:
       serviceAccountName: haptic-haproxy
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 50
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -217,6 +221,8 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: HAPTIC_OUT_OF_DATE_FILE
+          value: /pod-info/out-of-date
         - name: MEMORY_LIMIT_BYTES
           valueFrom:
             resourceFieldRef:
@@ -229,12 +235,6 @@ spec:
           containerPort: 5555
         - name: probes
           containerPort: 5557
-        startupProbe:
-          httpGet:
-            path: /healthz
-            port: probes
-          periodSeconds: 1
-          failureThreshold: 90
         livenessProbe:
           httpGet:
             path: /healthz
@@ -245,6 +245,12 @@ spec:
             path: /readyz
             port: probes
           periodSeconds: 1
+        startupProbe:
+          failureThreshold: 90
+          httpGet:
+            path: /healthz
+            port: probes
+          periodSeconds: 1
         resources:
           limits:
             memory: 512Mi
@@ -253,10 +259,10 @@ spec:
             memory: 64Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
             drop:
             - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
         - name: data
           mountPath: /data
@@ -266,6 +272,9 @@ spec:
           mountPath: /tmp
         - name: tls
           mountPath: /tls
+          readOnly: true
+        - name: haptic-pod
+          mountPath: /pod-info
           readOnly: true
       volumes:
       - name: data
@@ -280,6 +289,12 @@ spec:
         secret:
           secretName: b
           defaultMode: 288
+      - name: haptic-pod
+        downwardAPI:
+          items:
+          - path: out-of-date
+            fieldRef:
+              fieldPath: metadata.annotations['haptic.rs/out-of-date']
 ---
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateConfig
@@ -329,13 +344,9 @@ spec:
       apiVersion: v1
       resources: services
 ---
-'not rendered: ClusterRole  haptic-edge'
----
 'not rendered: ClusterRole  haptic-edge:edit'
 ---
 'not rendered: ClusterRole  haptic-edge:view'
----
-'not rendered: ClusterRoleBinding  haptic-edge'
 ---
 'not rendered: HAProxyPlugin edge error-file'
 ---
@@ -364,10 +375,6 @@ spec:
 'not rendered: PodDisruptionBudget edge haptic-controller'
 ---
 'not rendered: PodDisruptionBudget edge haptic-haproxy'
----
-'not rendered: Role edge haptic'
----
-'not rendered: RoleBinding edge haptic'
 ---
 'not rendered: Secret edge haptic-agent'
 ---

@@ -2,93 +2,6 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: front-edge
-  labels:
-    app.kubernetes.io/name: door
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-rules:
-- apiGroups:
-  - admissionregistration.k8s.io
-  resources:
-  - validatingwebhookconfigurations
-  resourceNames:
-  - front-edge
-  verbs:
-  - get
-  - patch
-- apiGroups:
-  - apiextensions.k8s.io
-  resources:
-  - customresourcedefinitions
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - apiextensions.k8s.io
-  resources:
-  - customresourcedefinitions
-  resourceNames:
-  - httproutes.gateway.networking.k8s.io
-  verbs:
-  - get
-- apiGroups:
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-  - patch
-- apiGroups:
-  - gateway.networking.k8s.io
-  resources:
-  - httproutes
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingressclasses
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - policy
-  resources:
-  - poddisruptionbudgets
-  verbs:
-  - create
-  - delete
-  - get
-  - list
-  - patch
-- apiGroups:
-  - ''
-  resources:
-  - nodes/status
-  resourceNames:
-  - front
-  verbs:
-  - patch
-- apiGroups:
-  - ''
-  resources:
-  - nodes
-  resourceNames:
-  - front
-  verbs:
-  - get
-  - list
-  - watch
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
   name: front-edge:edit
   labels:
     app.kubernetes.io/name: door
@@ -135,26 +48,6 @@ rules:
   - list
   - watch
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: front-edge
-  labels:
-    app.kubernetes.io/name: door
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: front-edge
-subjects:
-- kind: ServiceAccount
-  name: someone
-  namespace: edge
----
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -177,22 +70,24 @@ spec:
       app.kubernetes.io/component: controller
   strategy:
     rollingUpdate:
-      maxUnavailable: 0
       maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
         app.kubernetes.io/name: door
         app.kubernetes.io/instance: haptic
         app.kubernetes.io/component: controller
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state
     spec:
       serviceAccountName: someone
       terminationGracePeriodSeconds: 30
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -260,12 +155,6 @@ spec:
           containerPort: 9090
         - name: webhook
           containerPort: 10250
-        startupProbe:
-          httpGet:
-            path: /livez
-            port: probes
-          periodSeconds: 1
-          failureThreshold: 60
         livenessProbe:
           httpGet:
             path: /livez
@@ -276,6 +165,12 @@ spec:
             path: /readyz
             port: probes
           periodSeconds: 1
+        startupProbe:
+          failureThreshold: 60
+          httpGet:
+            path: /livez
+            port: probes
+          periodSeconds: 1
         resources:
           limits:
             memory: 1Gi
@@ -284,10 +179,10 @@ spec:
             memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
             drop:
             - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
         - name: state
           mountPath: /state
@@ -329,23 +224,25 @@ spec:
       app.kubernetes.io/component: haproxy
   strategy:
     rollingUpdate:
-      maxUnavailable: 0
       maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
         app.kubernetes.io/name: door
         app.kubernetes.io/instance: haptic
         app.kubernetes.io/component: haproxy
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
     spec:
       serviceAccountName: front-haproxy
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 50
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -396,6 +293,8 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: HAPTIC_OUT_OF_DATE_FILE
+          value: /pod-info/out-of-date
         - name: MEMORY_LIMIT_BYTES
           valueFrom:
             resourceFieldRef:
@@ -412,12 +311,6 @@ spec:
           containerPort: 5555
         - name: probes
           containerPort: 5557
-        startupProbe:
-          httpGet:
-            path: /healthz
-            port: probes
-          periodSeconds: 1
-          failureThreshold: 90
         livenessProbe:
           httpGet:
             path: /healthz
@@ -428,6 +321,12 @@ spec:
             path: /readyz
             port: probes
           periodSeconds: 1
+        startupProbe:
+          failureThreshold: 90
+          httpGet:
+            path: /healthz
+            port: probes
+          periodSeconds: 1
         resources:
           limits:
             memory: 512Mi
@@ -436,10 +335,10 @@ spec:
             memory: 64Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
             drop:
             - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
         - name: data
           mountPath: /data
@@ -449,6 +348,9 @@ spec:
           mountPath: /tmp
         - name: tls
           mountPath: /tls
+          readOnly: true
+        - name: haptic-pod
+          mountPath: /pod-info
           readOnly: true
       volumes:
       - name: data
@@ -463,6 +365,12 @@ spec:
         secret:
           secretName: front-agent
           defaultMode: 288
+      - name: haptic-pod
+        downwardAPI:
+          items:
+          - path: out-of-date
+            fieldRef:
+              fieldPath: metadata.annotations['haptic.rs/out-of-date']
 ---
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyPlugin
@@ -510,6 +418,7 @@ spec:
     http_port: 8080
     https_port: 8443
     ingress_controller: haptic.rs/front
+    metrics_per_server: false
     metrics_port: 8404
     public_https_port: 443
   libraryRefs:
@@ -930,484 +839,6 @@ spec:
       app.kubernetes.io/instance: haptic
       app.kubernetes.io/component: haproxy
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: front-edge
-  namespace: blog
-  labels:
-    app.kubernetes.io/name: door
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-rules:
-- apiGroups:
-  - discovery.k8s.io
-  resources:
-  - endpointslices
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - routepolicies/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - routepolicies
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingresses/status
-  verbs:
-  - patch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingresses
-  verbs:
-  - get
-  - list
-  - watch
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: front
-  namespace: edge
-  labels:
-    app.kubernetes.io/name: door
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-rules:
-- apiGroups:
-  - coordination.k8s.io
-  resources:
-  - leases
-  verbs:
-  - create
-- apiGroups:
-  - coordination.k8s.io
-  resources:
-  - leases
-  resourceNames:
-  - front-door
-  verbs:
-  - get
-  - update
-  - watch
-- apiGroups:
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycfgs/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycfgs
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxycrtlistfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxygeneralfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxymapfiles
-  verbs:
-  - create
-  - delete
-  - list
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxyplugins/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxyplugins
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs/finalizers
-  resourceNames:
-  - front
-  verbs:
-  - update
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs/status
-  resourceNames:
-  - front
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplateconfigs
-  resourceNames:
-  - front
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - haproxytemplatelibraries
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - configmaps
-  verbs:
-  - create
-  - delete
-  - get
-  - list
-  - patch
-- apiGroups:
-  - ''
-  resources:
-  - pods
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - front-agent
-  verbs:
-  - get
-  - list
-  - update
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - front-authority
-  verbs:
-  - get
-  - list
-  - update
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - front-controller
-  verbs:
-  - get
-  - list
-  - update
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - front-retained
-  - front-retained-0
-  - front-retained-1
-  - front-retained-2
-  - front-retained-3
-  - front-retained-4
-  - front-retained-5
-  - front-retained-6
-  - front-retained-7
-  - front-retained-8
-  - front-retained-9
-  - front-retained-10
-  - front-retained-11
-  - front-retained-12
-  - front-retained-13
-  - front-retained-14
-  - front-retained-15
-  - front-retained-objects
-  verbs:
-  - create
-  - get
-  - patch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  resourceNames:
-  - front-webhook
-  verbs:
-  - get
-  - list
-  - update
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - services/status
-  verbs:
-  - patch
-- apiGroups:
-  - ''
-  resources:
-  - services
-  verbs:
-  - get
-  - list
-  - watch
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: front-edge
-  namespace: network
-  labels:
-    app.kubernetes.io/name: door
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-rules:
-- apiGroups:
-  - ''
-  resources:
-  - services
-  resourceNames:
-  - balancer
-  verbs:
-  - get
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: front-edge
-  namespace: shop
-  labels:
-    app.kubernetes.io/name: door
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-rules:
-- apiGroups:
-  - discovery.k8s.io
-  resources:
-  - endpointslices
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - routepolicies/status
-  verbs:
-  - patch
-- apiGroups:
-  - haptic.rs
-  resources:
-  - routepolicies
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingresses/status
-  verbs:
-  - patch
-- apiGroups:
-  - networking.k8s.io
-  resources:
-  - ingresses
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - configmaps
-  resourceNames:
-  - one
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - secrets
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - ''
-  resources:
-  - services/status
-  verbs:
-  - patch
-- apiGroups:
-  - ''
-  resources:
-  - services
-  verbs:
-  - get
-  - list
-  - watch
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: front-edge
-  namespace: blog
-  labels:
-    app.kubernetes.io/name: door
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: front-edge
-subjects:
-- kind: ServiceAccount
-  name: someone
-  namespace: edge
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: front
-  namespace: edge
-  labels:
-    app.kubernetes.io/name: door
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: front
-subjects:
-- kind: ServiceAccount
-  name: someone
-  namespace: edge
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: front-edge
-  namespace: network
-  labels:
-    app.kubernetes.io/name: door
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: front-edge
-subjects:
-- kind: ServiceAccount
-  name: someone
-  namespace: edge
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: front-edge
-  namespace: shop
-  labels:
-    app.kubernetes.io/name: door
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: front-edge
-subjects:
-- kind: ServiceAccount
-  name: someone
-  namespace: edge
----
 apiVersion: v1
 kind: Secret
 metadata:
@@ -1761,13 +1192,9 @@ webhooks:
     - UPDATE
     scope: '*'
 ---
-'not rendered: ClusterRole  haptic-edge'
----
 'not rendered: ClusterRole  haptic-edge:edit'
 ---
 'not rendered: ClusterRole  haptic-edge:view'
----
-'not rendered: ClusterRoleBinding  haptic-edge'
 ---
 'not rendered: Deployment edge haptic-controller'
 ---
@@ -1784,10 +1211,6 @@ webhooks:
 'not rendered: PodDisruptionBudget edge haptic-controller'
 ---
 'not rendered: PodDisruptionBudget edge haptic-haproxy'
----
-'not rendered: Role edge haptic'
----
-'not rendered: RoleBinding edge haptic'
 ---
 'not rendered: Secret edge haptic-agent'
 ---

@@ -21,23 +21,25 @@ spec:
       app.kubernetes.io/component: haproxy
   strategy:
     rollingUpdate:
-      maxUnavailable: 0
       maxSurge: 1
+      maxUnavailable: 0
   template:
     metadata:
       labels:
         app.kubernetes.io/name: haptic
         app.kubernetes.io/instance: haptic
         app.kubernetes.io/component: haproxy
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
     spec:
       serviceAccountName: haptic-haproxy
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 50
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -88,6 +90,8 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: HAPTIC_OUT_OF_DATE_FILE
+          value: /pod-info/out-of-date
         - name: HAPTIC_RATE_LIMIT_STORE
           value: rediss://haptic@valkey.example:6379/1
         - name: HAPTIC_RATE_LIMIT_STORE_PASSWORD
@@ -117,12 +121,6 @@ spec:
           containerPort: 5555
         - name: probes
           containerPort: 5557
-        startupProbe:
-          httpGet:
-            path: /healthz
-            port: probes
-          periodSeconds: 1
-          failureThreshold: 90
         livenessProbe:
           httpGet:
             path: /healthz
@@ -133,6 +131,12 @@ spec:
             path: /readyz
             port: probes
           periodSeconds: 1
+        startupProbe:
+          failureThreshold: 90
+          httpGet:
+            path: /healthz
+            port: probes
+          periodSeconds: 1
         resources:
           limits:
             memory: 512Mi
@@ -141,10 +145,10 @@ spec:
             memory: 64Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
             drop:
             - ALL
+          readOnlyRootFilesystem: true
         volumeMounts:
         - name: data
           mountPath: /data
@@ -154,6 +158,9 @@ spec:
           mountPath: /tmp
         - name: tls
           mountPath: /tls
+          readOnly: true
+        - name: haptic-pod
+          mountPath: /pod-info
           readOnly: true
         - name: haptic-store-tls
           mountPath: /store-tls
@@ -171,6 +178,12 @@ spec:
         secret:
           secretName: haptic-agent
           defaultMode: 288
+      - name: haptic-pod
+        downwardAPI:
+          items:
+          - path: out-of-date
+            fieldRef:
+              fieldPath: metadata.annotations['haptic.rs/out-of-date']
       - name: haptic-store-tls
         secret:
           secretName: valkey-client
@@ -242,6 +255,7 @@ spec:
     http_port: 8080
     https_port: 8443
     ingress_controller: haptic.rs/ingress
+    metrics_per_server: false
     metrics_port: 8404
     public_https_port: 443
     request_checks:

@@ -44,6 +44,7 @@ spec:
     http_port: 8080
     https_port: 8443
     ingress_controller: haptic.rs/ingress
+    metrics_per_server: false
     metrics_port: 8404
     public_https_port: 443
   files:
