@@ -175,6 +175,8 @@
     - name: haptic_agent_pending_deletes
     - name: haptic_agent_reload_pending
     - name: haptic_agent_haproxy_up
+    - name: haptic_agent_haproxy_connections
+    - name: haptic_agent_haproxy_max_connections
     - name: haptic_agent_epoch
     - name: haptic_agent_queue_depth
     - name: haptic_agent_files

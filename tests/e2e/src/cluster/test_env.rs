@@ -231,6 +231,18 @@ impl TestEnv {
         signal(*pid, sig)
     }
 
+    /// Runs nftables commands in the network namespace of a pod, and returns their output.
+    pub async fn nft(&self, namespace: &str, pod: &str, commands: &str) -> Result<String> {
+        let (_, pid) = self.cluster.processes(namespace, pod).await?.pop_first().context("the pod is not running")?;
+        let output = std::process::Command::new("nsenter")
+            .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+            .args([&format!("--net=/proc/{pid}/ns/net"), "nft", commands])
+            .output()
+            .context("run nsenter")?;
+        anyhow::ensure!(output.status.success(), "nft: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?)
+    }
+
     /// Returns the log of a container's latest run.
     pub fn log(&self, pod: &str, container: &str) -> String {
         let directory = self.cluster.directory().join("pods").join(format!("{}_{pod}", self.system()));

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
-    cluster::{NAMESPACE, NODE, POD, stack::HOSTS},
+    cluster::{INGRESS, NAMESPACE, NODE, POD, stack::HOSTS},
     get, within,
 };
 use serde_json::{Value, json};
@@ -36,11 +36,21 @@ async fn runs_one_pod_per_node_and_serves_on_host_ports() -> Result<()> {
     // That standard forbids host ports. A node serves the port only after its pod has been replaced.
     let label = json!({ "metadata": { "labels": { "pod-security.kubernetes.io/enforce": "privileged" } } });
     release.env.objects.merge(NAMESPACE, "", release.env.system(), &label).await?;
-    release.deploy(&chart("haptic"), &json!({ "haproxy": { "hostPorts": { "http": HOST_PORT } } }))?;
+    let host_ports = json!({ "hostPorts": { "http": HOST_PORT }, "service": { "enabled": false } });
+    release.deploy(&chart("haptic"), &json!({ "haproxy": host_ports }))?;
     release.env.ready_pods(HAPROXIES, 2).await?;
     for node in &nodes {
         wait_for_routes(&release, &format!("{node}:{HOST_PORT}")).await?;
     }
+    let addresses: Value = nodes.iter().map(|address| json!({ "ip": address })).collect();
+    let has_addresses = |all: &[&Value]| (all.first()?["status"]["loadBalancer"]["ingress"] == addresses).then_some(());
+    release
+        .env
+        .objects
+        .until_all((INGRESS, release.env.shop(), ""), "the addresses of the nodes", has_addresses)
+        .await?;
+    let budgets = release.env.cluster().kubectl(&["get", "pdb", "--namespace", release.env.system()]).await?;
+    assert!(!budgets.contains("haproxy"), "a budget would block every eviction: {budgets}");
 
     // All nodes of the test cluster share one network, so only one of them can run a pod that binds all addresses.
     let node = release.env.objects.list(NODE, "", "").await?.remove(0);

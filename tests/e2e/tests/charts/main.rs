@@ -17,6 +17,7 @@ mod images;
 mod install;
 mod invalid_values;
 mod jail;
+mod lost_node;
 mod own_configuration;
 mod ports;
 mod previous_release;
@@ -26,6 +27,7 @@ mod recipes;
 mod reference;
 mod release;
 mod request_plugin;
+mod restart;
 mod traffic;
 mod webhook;
 

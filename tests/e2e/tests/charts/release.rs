@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fs, time::Duration};
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Certificate, Target,
-    cluster::{POD, PodState, TestEnv, Tunnel, condition, stack::HOSTS},
+    cluster::{POD, PodState, TEMPLATE_CONFIG, TestEnv, Tunnel, condition, condition_summary, stack::HOSTS},
     get, within,
 };
 use serde_json::{Value, json};
@@ -109,6 +109,14 @@ impl Release {
     pub(crate) async fn all_ready(&self) -> Result<()> {
         self.env.ready_pods(CONTROLLERS, 2).await?;
         self.env.ready_pods(HAPROXIES, 2).await.map(|_| ())
+    }
+
+    /// Waits until a condition of the configuration contains all the given strings.
+    pub(crate) async fn wait_for_condition(&self, kind: &str, needles: &[&str]) -> Result<()> {
+        let has_all =
+            |config: &Value| needles.iter().all(|it| condition_summary(config, kind).contains(it)).then_some(());
+        let config = (TEMPLATE_CONFIG, self.env.system(), "haptic");
+        self.env.objects.until(config, &format!("{kind} to contain {needles:?}"), has_all).await
     }
 
     /// Forwards a local port to `port` of each HAProxy pod.

@@ -1,9 +1,9 @@
 //! API server outages. In one test, the server is down for 30 seconds (two minutes in a long run) while endpoints
 //! change. In the other, only the controllers lose their connection to it.
 
-use std::{process::Command, time::Duration};
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Load,
     cluster::{Component, DEPLOYMENT, ENDPOINT_SLICE, LEASE, POD},
@@ -161,15 +161,7 @@ async fn controllers_catch_up_after_network_partition() -> Result<()> {
 async fn nft_in_controllers(stack: &Stack, commands: &str) -> Result<Vec<String>> {
     let mut outputs = Vec::new();
     for pod in stack.env.pods(HAPTIC).await? {
-        let processes = stack.env.cluster().processes(stack.env.system(), &pod.name).await?;
-        let network = format!("--net=/proc/{}/ns/net", processes["haptic"]);
-        let output = Command::new("nsenter")
-            .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
-            .args([&network, "nft", commands])
-            .output()
-            .context("run nsenter")?;
-        ensure!(output.status.success(), "nft: {}", String::from_utf8_lossy(&output.stderr));
-        outputs.push(String::from_utf8(output.stdout)?);
+        outputs.push(stack.env.nft(stack.env.system(), &pod.name, commands).await?);
     }
     Ok(outputs)
 }

@@ -63,6 +63,7 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
     env.objects.merge(SECRET, env.system(), "shop-retained-0", &json!({ "data": part["data"] })).await?;
     all_pods_run(&stack, 2, &plan).await?;
     stack.wait_for_condition("Accepted", &["False "]).await?;
+    stack.wait_for_condition("Deployed", &["Unknown Pending"]).await?;
 
     // Rendering resumes, and the leader takes over the recovered pods.
     env.objects.delete(INGRESS, env.shop(), "poison").await?;
@@ -73,7 +74,7 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
     eventually("the gauge to reset", async || (!is_active(&stack).await).then_some(())).await;
     assert_ne!(retained_plan(&stack).await, plan);
 
-    // A change just before a graceful shutdown is retained, and `Deployed` does not outlive the last leader.
+    // A change just before a graceful shutdown is retained.
     stack.add_route("last", "last.localhost").await?;
     env.scale("haptic", 0).await?;
     env.ready_pods(HAPTIC, 0).await?;
@@ -82,7 +83,7 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
     env.scale("haptic", 1).await?;
     env.scale("haproxy", 3).await?;
     all_pods_run(&stack, 3, &plan).await?;
-    stack.wait_for_condition("Deployed", &["Unknown Pending"]).await?;
+    stack.wait_for_condition("Accepted", &["False ", "stays active"]).await?;
     stack.env.close().await
 }
 
@@ -122,6 +123,8 @@ async fn a_new_pod_gets_the_modules_of_the_retained_checks() -> Result<()> {
         env.ready_pods(labels, 0).await?;
     }
     stack.configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } })).await?;
+    // Without the accepted configuration, no controller can render.
+    env.objects.delete(SECRET, env.system(), "shop-retained-config-0").await?;
     env.scale("haptic", 1).await?;
     env.scale("haproxy", 1).await?;
     let tunnel = env.tunnel(&env.ready_pods(HAPROXY, 1).await?[0], HTTP).await?;

@@ -53,6 +53,7 @@ mod route_list;
 mod sensitive;
 mod serve;
 mod shared_entries;
+mod slow_reader;
 mod streams;
 mod tenants;
 mod traffic;

@@ -11,6 +11,7 @@ mod deployed;
 mod faults;
 mod policies;
 mod ratchet;
+mod restart;
 mod traffic;
 mod verdicts;
 mod view;
@@ -107,6 +108,7 @@ async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Librari
     let (steps, seed) = (setting("HAPTIC_MODEL_STEPS", DEFAULT_STEPS)?, haptic_e2e::seed()?);
     let (shop, mut random) = (Shop::open().await?, Rng::with_seed(seed));
     let world = World::create(&shop, &mut random, libraries).await?;
+    restart::add_plugin(&shop)?;
     let haptic = Some(Haptic::serve(&shop, &haproxy).await?);
     let mut run =
         Run { haptic, traffic: Traffic::start(shop.http()), kept: None, world, shop, haproxy, random, comparisons: 0 };

@@ -99,6 +99,15 @@ async fn runs_as_pid_1_in_a_read_only_container_and_reaps_orphans() -> Result<()
         .await;
     ensure!(only_child(first)? == agent, "the agent must keep running");
 
+    let (mut kept, request) =
+        (haptic_e2e::Connection::open(pod.traffic()).await?, "GET / HTTP/1.1\r\nHost: shop\r\n\r\n");
+    kept.request(request).await?;
+    signal(agent, Signal::KILL)?;
+    eventually("a new agent", async || pod.log().into_iter().find(|line| line.contains("adopted a running"))).await;
+    pod.wait_until_alive().await;
+    ensure!(kept.request(request).await?.status == 200, "a crash of the agent must not end connections");
+    drop(kept);
+
     signal(first, Signal::TERM)?;
     let status = pod.wait_for_exit().await;
     ensure!(status.code() == Some(0), "PID 1 must exit with the agent's exit code: {status}");
@@ -111,8 +120,12 @@ async fn pid_1_exits_with_the_status_of_the_agent() -> Result<()> {
     let mut pod = Pod::prepare()?;
     pod.run(container(&pod)?)?;
     pod.wait_until_alive().await;
-    let agent = only_child(only_child(pod.pid())?)?;
-    signal(agent, Signal::KILL)?;
+    let (first, mut agent) = (only_child(pod.pid())?, 0);
+    // A crash loop must reach Kubernetes.
+    for _ in 0..4 {
+        agent = eventually("the next agent", async || only_child(first).ok().filter(|next| *next != agent)).await;
+        signal(agent, Signal::KILL)?;
+    }
     let status = pod.wait_for_exit().await;
     ensure!(status.code() == Some(128 + 9), "PID 1 must report that the agent was killed: {status}");
 

@@ -11,6 +11,7 @@ use super::{
     Run,
     deployed::{converge, is_deployed, live_instance},
     ratchet::{self, KeptConnections},
+    restart,
     view::loaded_files,
     world::GateUnit,
 };
@@ -24,6 +25,8 @@ pub(crate) enum Fault {
     KillMaster,
     /// Stops haptic and HAProxy cleanly, and starts them again.
     Restart,
+    /// Restarts with a rejected configuration, a bad renewal and a plugin whose source is gone.
+    RestartWithBadInput,
     /// Keeps connections open through a reload.
     KeepConnections,
     /// Kills and restarts the haptic process, which contains both the agent and the controller.
@@ -38,11 +41,12 @@ pub(crate) enum Fault {
     StopWorker,
 }
 
-const QUICK: [Fault; 8] = [
+const QUICK: [Fault; 9] = [
     Fault::TamperWithMap,
     Fault::KillWorker,
     Fault::KillMaster,
     Fault::Restart,
+    Fault::RestartWithBadInput,
     Fault::KeepConnections,
     Fault::KillAgent,
     Fault::RejectFile,
@@ -65,11 +69,11 @@ pub(crate) struct Schedule {
 impl Fault {
     /// Returns whether the fault is injected before the round's first change, while the current worker is known.
     pub(crate) fn comes_first(self) -> bool {
-        SLOW.contains(&self) || self == Self::KeepConnections
+        SLOW.contains(&self) || matches!(self, Self::KeepConnections | Self::RestartWithBadInput)
     }
 
     pub(crate) fn restarts_haptic(self) -> bool {
-        matches!(self, Self::KillAgent | Self::Restart)
+        matches!(self, Self::KillAgent | Self::Restart | Self::RestartWithBadInput)
     }
 
     /// Injects the fault. `worker` is the PID of the worker at the start of the round.
@@ -100,6 +104,7 @@ impl Fault {
                 run.world.change_page(&run.shop)?;
                 eventually("a reload", async || (run.haptic().processes().ok()?.worker != worker).then_some(())).await;
             }
+            Self::RestartWithBadInput => restart::with_bad_input(run).await?,
             Self::KillAgent => {
                 run.haptic.take().context("haptic is running")?.kill().await;
                 run.haptic = Some(Haptic::start(&run.shop, &run.haproxy, haptic_e2e::RunOptions::default())?);
@@ -131,6 +136,10 @@ impl Fault {
                 .await;
             }
             Self::KillWorker | Self::KillMaster | Self::KillAgent | Self::Restart => {}
+            Self::RestartWithBadInput => {
+                converge(run).await.context("follow endpoints and routes with the restored configuration")?;
+                restart::repair(run).await?;
+            }
             Self::KeepConnections => {
                 let round = run.world.round();
                 let has_arrived = async || ratchet::has_arrived(&run.shop, round).await && is_deployed(run).await;

@@ -113,13 +113,13 @@ on_haproxy!(backends_inherit:
 /// No resolver sends a query for a name with an empty label.
 async fn names_need_not_resolve(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let servers = format!("server gone gone..invalid:80\n{PODS}");
+    let servers = format!("server gone -gone.invalid:80\n{PODS}");
     let spec =
         spec(&format!("global\nlog logs..invalid:5514 local0 emerg\n{DEFAULTS}listen app\nbind :8080\n{servers}"));
     write_service(&shop, "app", [80, 9002], &[("a", 21)])?;
     let haptic = serve(&shop, &haproxy, &spec).await?;
     assert_eq!(get(shop.http(), "any", "/").await?.served_by(), Some("api-1"));
-    for name in ["logs..invalid", "gone..invalid"] {
+    for name in ["logs..invalid", "-gone.invalid"] {
         haptic.wait_for_message(0, &[name, "resolve"]).await;
     }
     Ok(())

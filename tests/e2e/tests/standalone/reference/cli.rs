@@ -16,7 +16,7 @@ const INTRODUCTION: &str = "The `haptic` binary contains the controller, the age
 [environment variables](#environment-variables) are listed at the end.\n";
 
 /// The name, commands and meaning of each environment variable.
-const VARIABLES: [[&str; 3]; 18] = [
+const VARIABLES: [[&str; 3]; 19] = [
     ["HAPTIC_LOG", "All that log", "The log filter, such as `debug`. Default: `info`."],
     [
         "HAPTIC_HAPROXY_DIR",
@@ -59,6 +59,11 @@ const VARIABLES: [[&str; 3]; 18] = [
         "Compiled plugins are cached in `haptic/plugin-cache` below this directory. Default: `~/.cache`.",
     ],
     ["HOME", "All", "The directory that `~` means in these defaults."],
+    [
+        "HAPTIC_OUT_OF_DATE_FILE",
+        "`agent`",
+        "A file that makes the pod [unready](../operations/controller.md#unreachable-pods) while it has content.",
+    ],
 ];
 
 #[test]
@@ -73,7 +78,7 @@ fn page_matches_the_help() -> Result<()> {
     page += &format!("\n## Exit codes\n{}", exit_codes(top)?);
     page += "\n[Offline commands](../manifests.md#exit-codes-and-reports) has the details for `validate`, `render` and \
              `diff`.\nAs PID 1, the [agent](../operations/agent.md#container-requirements) exits with 128 plus the signal number \
-             if a signal kills it.\n";
+             if signals keep killing it.\n";
     let variables = VARIABLES.map(|[name, commands, meaning]| [code(name), commands.to_owned(), meaning.to_owned()]);
     page += &format!("\n## Environment variables\n{}", table(["Variable", "Commands", "Meaning"], variables));
     expect_page("cli.md", "CLI", &page)

@@ -36,13 +36,17 @@ async fn keep_last(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     shop.edit(CONFIG, "  extraContext:\n", "  templating: {unitFailure: KeepLast}\n  extraContext:\n")?;
     write(&shop, "kept", &[with_timeout("kept", "5s")])?;
-    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    let mut haptic = Haptic::serve(&shop, &haproxy).await?;
     let invalid = annotated(with_timeout("kept", "5s"), "haptic.rs/backend-protocol", "nonsense");
     for (object, reason) in [(invalid, "valid"), (with_timeout("kept", OVERFLOW), "overflow")] {
         write(&shop, "kept", &[object])?;
         wait_for_finding(&haptic, reason).await;
         sync(&shop, reason).await?;
         assert_eq!(outcome(&shop, "kept.test", "/").await, "web", "{reason}");
+        haptic.stop().await;
+        haptic = Haptic::serve(&shop, &haproxy).await?;
+        sync(&shop, &format!("{reason}-restarted")).await?;
+        assert_eq!(outcome(&shop, "kept.test", "/").await, "web", "{reason}, after a restart");
     }
     shop.edit(SLICES, &shop.address(11), &shop.address(23))?;
     shop.edit(SLICES, &shop.address(12), &shop.address(22))?;
