@@ -84,7 +84,8 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- $rules := get $scopes $namespace -}}
 {{- $_ := set $rules $key (concat (list "get") (get $rules $key | default list) | uniq | sortAlpha) -}}
 {{- end -}}
-{{- toYaml $scopes -}}
+{{- /* YAML limits a key to 1,024 characters. */ -}}
+{{- toJson $scopes -}}
 {{- end -}}
 
 {{- /* The merged ownedResources of the libraries and the configuration. */ -}}

@@ -19,7 +19,7 @@ metadata:
 automountServiceAccountToken: false
 {{- if .Values.rbac.create }}
 {{- $qualifiedName := printf "%s-%s" $fullname .Release.Namespace }}
-{{- range $scope, $grants := include "haptic.grants" . | fromYaml }}
+{{- range $scope, $grants := include "haptic.grants" . | fromJson }}
 {{- $kind := ternary "Role" "ClusterRole" (ne $scope "") }}
 {{- $name := ternary $fullname $qualifiedName (eq $scope $.Release.Namespace) }}
 ---

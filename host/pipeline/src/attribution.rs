@@ -81,13 +81,13 @@ fn rejected_line(
         let hint = "move the rule into a frontend or backend, such as the hook `frontend`";
         finding = message_finding(&cause, Severity::Error, rendered, renderer).0.hint(hint);
     }
+    if finding.object.is_none() {
+        finding.hint = sandbox::hint(message, rendered).or(finding.hint);
+    }
     // The rejection discards the render's warnings, although one about the same template line is the likely cause.
     let is_about_line = |it: &&Finding| it.object.is_none() && it.location.is_some() && it.location == finding.location;
     if let Some(Finding { message, hint: Some(hint), .. }) = rendered.findings.iter().find(is_about_line) {
         finding.hint = Some(format!("{hint} ({message})"));
-    }
-    if finding.object.is_none() {
-        finding.hint = sandbox::hint(message, rendered).or(finding.hint);
     }
     let rejected = crate::attribution::units::attribute(rendered, &message.file, message.line, &finding);
     (finding, rejected)

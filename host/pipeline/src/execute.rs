@@ -133,7 +133,11 @@ impl Pipeline {
             self.semantic(unless_cancelled(result, cancelled), rendered)
         })?;
         output.timing.semantic = semantic;
-        let warnings = lint(&output.rendered, &self.renderer);
+        let mut warnings = lint(&output.rendered, &self.renderer);
+        // Newer versions of HAProxy report some of these lines themselves.
+        warnings.retain(|warning| {
+            output.findings.iter().all(|it| it.location != warning.location || !it.message.contains("NOOP"))
+        });
         for findings in [&mut output.rendered.findings, &mut output.findings] {
             findings.extend_from_slice(&warnings);
             findings.sort();

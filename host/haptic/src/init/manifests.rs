@@ -103,6 +103,8 @@ fn values(import: &Import, namespace: &str) -> Value {
             json!({ "name": name, "value": value })
         }
     };
+    // Unlike a capability, this meets the `restricted` Pod Security Standard.
+    let low_ports = json!({ "name": "net.ipv4.ip_unprivileged_port_start", "value": "0" });
     let off = json!({ "enabled": false });
     json!({
         "libraries": [SERVERS_LIBRARY],
@@ -110,7 +112,7 @@ fn values(import: &Import, namespace: &str) -> Value {
         "haproxy": {
             "ports": { "http": 0 },
             "extraPorts": import.ports.iter().map(port).collect::<Map<_, _>>(),
-            "bindPrivilegedPorts": import.has_privileged_port,
+            "podSecurityContext": { "sysctls": import.has_privileged_port.then_some(low_ports).as_slice() },
             // Each pod has its own host name.
             "extraEnv": import.variables.iter().filter(|(name, _)| *name != "HOSTNAME").map(variable).collect::<Value>(),
             "service": { "enabled": !import.ports.is_empty() },

@@ -7,7 +7,7 @@ use std::{
 };
 
 use haptic_kubernetes::{
-    Api, ApiError, ListContent,
+    Api, ApiError, ListContent, Objects,
     kinds::{NODE, POD, decode},
 };
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -38,7 +38,7 @@ impl PublishNodes {
             }
             self.nodes.retain(|name, (_, at)| at.elapsed() < NODE_CACHE_TTL && names.remove(name));
             for name in names {
-                if let Some(node) = NODE.objects(api, "").get(&name).await? {
+                if let Some(node) = Objects::in_cluster(api, NODE.api_version, NODE.resources).get(&name).await? {
                     self.nodes.insert(name, (node_addresses(decode(&node)?), Instant::now()));
                 }
             }

@@ -23,7 +23,8 @@ const GADGETS: &str = "gadgets.asked.example.com";
 const LEASE_NAME: &str = "haptic-leader";
 
 /// Permissions that this test does not exercise: the verb, the resource, and why the permission is still needed.
-const EXEMPTIONS: [(&str, &str, &str); 11] = [
+const EXEMPTIONS: [(&str, &str, &str); 12] = [
+    ("patch", "pods/status", "only for a pod that misses changes, which `lost_node` tests"),
     (
         "update",
         "haproxytemplateconfigs/finalizers",

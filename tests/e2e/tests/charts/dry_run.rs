@@ -20,8 +20,12 @@ const THIRD_PARTY_KINDS: [(&str, &str, &[&str]); 5] = [
     ("cert-manager.io/v1", "Certificate", &["/spec/secretName", "/spec/issuerRef/name"]),
 ];
 
-/// The cases whose HAProxy pods need a privileged namespace, with the field that requires it.
-const PRIVILEGED: [(&str, &str); 2] = [("daemon-set", "hostNetwork"), ("ports", "hostPort")];
+/// The cases whose pods need a privileged namespace, with the workload and the field that requires it.
+const PRIVILEGED: [(&str, &str, &str); 3] = [
+    ("daemon-set", "haptic-haproxy", "hostNetwork"),
+    ("ports", "haptic-haproxy", "hostPort"),
+    ("platform", "haptic-controller", "hostNetwork"),
+];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-cluster"]
@@ -58,8 +62,8 @@ async fn api_server_accepts_every_object_and_pods_are_restricted() -> Result<()>
             submitted += 1;
             let Some(pod) = pod_of(&object) else { continue };
             let result = env.objects.dry_run(&pod).await;
-            let privileged = PRIVILEGED.iter().find(|(name, _)| case.name == *name);
-            if let Some((_, field)) = privileged.filter(|_| object["metadata"]["name"] == "haptic-haproxy") {
+            let privileged = PRIVILEGED.iter().find(|(name, ..)| case.name == *name);
+            if let Some((.., field)) = privileged.filter(|(_, workload, _)| object["metadata"]["name"] == *workload) {
                 let error = format!("{:#}", result.err().context("a restricted namespace must reject the pod")?);
                 ensure!(error.contains(field), "{error}");
             } else {

@@ -63,7 +63,6 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
     env.objects.merge(SECRET, env.system(), "shop-retained-0", &json!({ "data": part["data"] })).await?;
     all_pods_run(&stack, 2, &plan).await?;
     stack.wait_for_condition("Accepted", &["False "]).await?;
-    stack.wait_for_condition("Deployed", &["Unknown Pending"]).await?;
 
     // Rendering resumes, and the leader takes over the recovered pods.
     env.objects.delete(INGRESS, env.shop(), "poison").await?;
@@ -74,16 +73,17 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
     eventually("the gauge to reset", async || (!is_active(&stack).await).then_some(())).await;
     assert_ne!(retained_plan(&stack).await, plan);
 
-    // A change just before a graceful shutdown is retained.
+    // A change just before a graceful shutdown is retained, and `Deployed` does not outlive the last leader.
     stack.add_route("last", "last.localhost").await?;
     env.scale("haptic", 0).await?;
     env.ready_pods(HAPTIC, 0).await?;
     let plan = retained_plan(&stack).await;
     stack.configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } })).await?;
+    env.objects.delete(SECRET, env.system(), "shop-retained-config-0").await?;
     env.scale("haptic", 1).await?;
     env.scale("haproxy", 3).await?;
     all_pods_run(&stack, 3, &plan).await?;
-    stack.wait_for_condition("Accepted", &["False ", "stays active"]).await?;
+    stack.wait_for_condition("Deployed", &["Unknown Pending"]).await?;
     stack.env.close().await
 }
 

@@ -44,6 +44,7 @@ async fn keep_last(haproxy: HaproxyBuild) -> Result<()> {
         sync(&shop, reason).await?;
         assert_eq!(outcome(&shop, "kept.test", "/").await, "web", "{reason}");
         haptic.stop().await;
+        drop(haptic);
         haptic = Haptic::serve(&shop, &haproxy).await?;
         sync(&shop, &format!("{reason}-restarted")).await?;
         assert_eq!(outcome(&shop, "kept.test", "/").await, "web", "{reason}, after a restart");

@@ -113,6 +113,91 @@ spec:
     kind: Issuer
     name: haptic-authority
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: haptic-edge
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+rules:
+- apiGroups:
+  - apiextensions.k8s.io
+  resources:
+  - customresourcedefinitions
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - discovery.k8s.io
+  resources:
+  - endpointslices
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingressclasses
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses/status
+  verbs:
+  - patch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - services
+  verbs:
+  - get
+  - list
+  - watch
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -288,6 +373,241 @@ metadata:
     helm.sh/chart: haptic-0.4.0
 spec:
   selfSigned: {}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: haptic
+  namespace: edge
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+rules:
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  verbs:
+  - create
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  resourceNames:
+  - haptic-leader
+  verbs:
+  - get
+  - update
+  - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxycfgs/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxycfgs
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxycrtlistfiles
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxygeneralfiles
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxymapfiles
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxyplugins/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxyplugins
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplateconfigs/finalizers
+  resourceNames:
+  - haptic
+  verbs:
+  - update
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplateconfigs/status
+  resourceNames:
+  - haptic
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplateconfigs
+  resourceNames:
+  - haptic
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplatelibraries
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - pods/status
+  verbs:
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - pods
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - haptic-controller
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - haptic-retained
+  - haptic-retained-0
+  - haptic-retained-1
+  - haptic-retained-2
+  - haptic-retained-3
+  - haptic-retained-4
+  - haptic-retained-5
+  - haptic-retained-6
+  - haptic-retained-7
+  - haptic-retained-8
+  - haptic-retained-9
+  - haptic-retained-10
+  - haptic-retained-11
+  - haptic-retained-12
+  - haptic-retained-13
+  - haptic-retained-14
+  - haptic-retained-15
+  - haptic-retained-config-0
+  - haptic-retained-config-1
+  - haptic-retained-config-2
+  - haptic-retained-config-3
+  - haptic-retained-last-good-0
+  - haptic-retained-last-good-1
+  - haptic-retained-last-good-2
+  - haptic-retained-last-good-3
+  - haptic-retained-last-good-4
+  - haptic-retained-last-good-5
+  - haptic-retained-last-good-6
+  - haptic-retained-last-good-7
+  - haptic-retained-last-good-8
+  - haptic-retained-last-good-9
+  - haptic-retained-last-good-10
+  - haptic-retained-last-good-11
+  - haptic-retained-last-good-12
+  - haptic-retained-last-good-13
+  - haptic-retained-last-good-14
+  - haptic-retained-last-good-15
+  - haptic-retained-plugins-0
+  - haptic-retained-plugins-1
+  - haptic-retained-plugins-2
+  - haptic-retained-plugins-3
+  - haptic-retained-plugins-4
+  - haptic-retained-plugins-5
+  - haptic-retained-plugins-6
+  - haptic-retained-plugins-7
+  - haptic-retained-plugins-8
+  - haptic-retained-plugins-9
+  - haptic-retained-plugins-10
+  - haptic-retained-plugins-11
+  - haptic-retained-plugins-12
+  - haptic-retained-plugins-13
+  - haptic-retained-plugins-14
+  - haptic-retained-plugins-15
+  - haptic-retained-plugins-16
+  - haptic-retained-plugins-17
+  - haptic-retained-plugins-18
+  - haptic-retained-plugins-19
+  - haptic-retained-plugins-20
+  - haptic-retained-plugins-21
+  - haptic-retained-plugins-22
+  - haptic-retained-plugins-23
+  - haptic-retained-plugins-24
+  - haptic-retained-plugins-25
+  - haptic-retained-plugins-26
+  - haptic-retained-plugins-27
+  - haptic-retained-plugins-28
+  - haptic-retained-plugins-29
+  - haptic-retained-plugins-30
+  - haptic-retained-plugins-31
+  - haptic-retained-objects
+  verbs:
+  - create
+  - get
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - services
+  resourceNames:
+  - haptic-haproxy
+  verbs:
+  - get
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration

@@ -344,9 +344,13 @@ spec:
       apiVersion: v1
       resources: services
 ---
+'not rendered: ClusterRole  haptic-edge'
+---
 'not rendered: ClusterRole  haptic-edge:edit'
 ---
 'not rendered: ClusterRole  haptic-edge:view'
+---
+'not rendered: ClusterRoleBinding  haptic-edge'
 ---
 'not rendered: HAProxyPlugin edge error-file'
 ---
@@ -375,6 +379,10 @@ spec:
 'not rendered: PodDisruptionBudget edge haptic-controller'
 ---
 'not rendered: PodDisruptionBudget edge haptic-haproxy'
+---
+'not rendered: Role edge haptic'
+---
+'not rendered: RoleBinding edge haptic'
 ---
 'not rendered: Secret edge haptic-agent'
 ---

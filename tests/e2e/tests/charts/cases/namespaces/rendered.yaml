@@ -2,6 +2,93 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
+  name: front-edge
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+rules:
+- apiGroups:
+  - admissionregistration.k8s.io
+  resources:
+  - validatingwebhookconfigurations
+  resourceNames:
+  - front-edge
+  verbs:
+  - get
+  - patch
+- apiGroups:
+  - apiextensions.k8s.io
+  resources:
+  - customresourcedefinitions
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - apiextensions.k8s.io
+  resources:
+  - customresourcedefinitions
+  resourceNames:
+  - httproutes.gateway.networking.k8s.io
+  verbs:
+  - get
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - httproutes
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingressclasses
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - policy
+  resources:
+  - poddisruptionbudgets
+  verbs:
+  - create
+  - delete
+  - get
+  - list
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - nodes/status
+  resourceNames:
+  - front
+  verbs:
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - nodes
+  resourceNames:
+  - front
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
   name: front-edge:edit
   labels:
     app.kubernetes.io/name: door
@@ -47,6 +134,26 @@ rules:
   - get
   - list
   - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: front-edge
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: front-edge
+subjects:
+- kind: ServiceAccount
+  name: someone
+  namespace: edge
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -839,6 +946,542 @@ spec:
       app.kubernetes.io/instance: haptic
       app.kubernetes.io/component: haproxy
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: front-edge
+  namespace: blog
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+rules:
+- apiGroups:
+  - discovery.k8s.io
+  resources:
+  - endpointslices
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses/status
+  verbs:
+  - patch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: front
+  namespace: edge
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+rules:
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  verbs:
+  - create
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  resourceNames:
+  - front-door
+  verbs:
+  - get
+  - update
+  - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxycfgs/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxycfgs
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxycrtlistfiles
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxygeneralfiles
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxymapfiles
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxyplugins/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxyplugins
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplateconfigs/finalizers
+  resourceNames:
+  - front
+  verbs:
+  - update
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplateconfigs/status
+  resourceNames:
+  - front
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplateconfigs
+  resourceNames:
+  - front
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplatelibraries
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
+  verbs:
+  - create
+  - delete
+  - get
+  - list
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - pods/status
+  verbs:
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - pods
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - front-agent
+  verbs:
+  - get
+  - list
+  - update
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - front-authority
+  verbs:
+  - get
+  - list
+  - update
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - front-controller
+  verbs:
+  - get
+  - list
+  - update
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - front-retained
+  - front-retained-0
+  - front-retained-1
+  - front-retained-2
+  - front-retained-3
+  - front-retained-4
+  - front-retained-5
+  - front-retained-6
+  - front-retained-7
+  - front-retained-8
+  - front-retained-9
+  - front-retained-10
+  - front-retained-11
+  - front-retained-12
+  - front-retained-13
+  - front-retained-14
+  - front-retained-15
+  - front-retained-config-0
+  - front-retained-config-1
+  - front-retained-config-2
+  - front-retained-config-3
+  - front-retained-last-good-0
+  - front-retained-last-good-1
+  - front-retained-last-good-2
+  - front-retained-last-good-3
+  - front-retained-last-good-4
+  - front-retained-last-good-5
+  - front-retained-last-good-6
+  - front-retained-last-good-7
+  - front-retained-last-good-8
+  - front-retained-last-good-9
+  - front-retained-last-good-10
+  - front-retained-last-good-11
+  - front-retained-last-good-12
+  - front-retained-last-good-13
+  - front-retained-last-good-14
+  - front-retained-last-good-15
+  - front-retained-plugins-0
+  - front-retained-plugins-1
+  - front-retained-plugins-2
+  - front-retained-plugins-3
+  - front-retained-plugins-4
+  - front-retained-plugins-5
+  - front-retained-plugins-6
+  - front-retained-plugins-7
+  - front-retained-plugins-8
+  - front-retained-plugins-9
+  - front-retained-plugins-10
+  - front-retained-plugins-11
+  - front-retained-plugins-12
+  - front-retained-plugins-13
+  - front-retained-plugins-14
+  - front-retained-plugins-15
+  - front-retained-plugins-16
+  - front-retained-plugins-17
+  - front-retained-plugins-18
+  - front-retained-plugins-19
+  - front-retained-plugins-20
+  - front-retained-plugins-21
+  - front-retained-plugins-22
+  - front-retained-plugins-23
+  - front-retained-plugins-24
+  - front-retained-plugins-25
+  - front-retained-plugins-26
+  - front-retained-plugins-27
+  - front-retained-plugins-28
+  - front-retained-plugins-29
+  - front-retained-plugins-30
+  - front-retained-plugins-31
+  - front-retained-objects
+  verbs:
+  - create
+  - get
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - front-webhook
+  verbs:
+  - get
+  - list
+  - update
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - services/status
+  verbs:
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - services
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: front-edge
+  namespace: network
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+rules:
+- apiGroups:
+  - ''
+  resources:
+  - services
+  resourceNames:
+  - balancer
+  verbs:
+  - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: front-edge
+  namespace: shop
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+rules:
+- apiGroups:
+  - discovery.k8s.io
+  resources:
+  - endpointslices
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses/status
+  verbs:
+  - patch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
+  resourceNames:
+  - one
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - services/status
+  verbs:
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - services
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: front-edge
+  namespace: blog
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: front-edge
+subjects:
+- kind: ServiceAccount
+  name: someone
+  namespace: edge
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: front
+  namespace: edge
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: front
+subjects:
+- kind: ServiceAccount
+  name: someone
+  namespace: edge
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: front-edge
+  namespace: network
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: front-edge
+subjects:
+- kind: ServiceAccount
+  name: someone
+  namespace: edge
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: front-edge
+  namespace: shop
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: front-edge
+subjects:
+- kind: ServiceAccount
+  name: someone
+  namespace: edge
+---
 apiVersion: v1
 kind: Secret
 metadata:
@@ -1192,9 +1835,13 @@ webhooks:
     - UPDATE
     scope: '*'
 ---
+'not rendered: ClusterRole  haptic-edge'
+---
 'not rendered: ClusterRole  haptic-edge:edit'
 ---
 'not rendered: ClusterRole  haptic-edge:view'
+---
+'not rendered: ClusterRoleBinding  haptic-edge'
 ---
 'not rendered: Deployment edge haptic-controller'
 ---
@@ -1211,6 +1858,10 @@ webhooks:
 'not rendered: PodDisruptionBudget edge haptic-controller'
 ---
 'not rendered: PodDisruptionBudget edge haptic-haproxy'
+---
+'not rendered: Role edge haptic'
+---
+'not rendered: RoleBinding edge haptic'
 ---
 'not rendered: Secret edge haptic-agent'
 ---
