@@ -339,8 +339,6 @@ spec:
         tune.maxrewrite {{ 2048 if global | regex_match("(?m)^\\s*tune\\.bufsize\\s") else 16384 }}
         {# The default cache of a thread holds fewer than ten such buffers, so most would be allocated again for each request. #}
         tune.memory.hot-size 2097152
-        {# Only the size of headers should limit them, but HAProxy also needs a number. #}
-        tune.http.maxhdr 512
         # Each stream to a backend has its own HTTP/2 connection, so that an unread response holds up no other.
         tune.h2.be.max-concurrent-streams 1
         {# Later versions size the window for uploads themselves. #}
@@ -777,6 +775,10 @@ spec:
         {% endif %}
         {{ hook("routed", variables={"_skips": _skips, "_lacks_listeners": _lacks_listeners, "_lacks_ingresses": _lacks_ingresses}) }}
         use_backend %[var(txn.backend)] if { var(txn.backend) -m found }
+    global/00-header-count:
+      template: |
+        {# Only the size of headers should limit them, but HAProxy also needs a number. #}
+        tune.http.maxhdr 512
     global/10-normalize-path:
       template: |
         {# HAProxy marks `normalize-uri` as experimental. #}

@@ -110,6 +110,10 @@ spec:
         retries {{ rules.route_retry[0] }}
         {% if rules.route_retry[0] != "0" %}
         retry-on {{ (["conn-failure", "empty-response"] + rules.route_retry[1:]) | words }}
+        {% if not rules.route_retry[1:] %}
+        {# The backend may have processed a request to which it has not responded. #}
+        http-request disable-l7-retry if { method POST PATCH }
+        {% endif %}
         {# The retries stop when the client is gone or the deadline has passed. #}
         option abortonclose
         {{ wait_for_small_body() }}

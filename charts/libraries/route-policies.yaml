@@ -277,6 +277,8 @@ spec:
           {{ describe_request() }}
           {# HAProxy keeps the framing of a request, except across a hop with HTTP/2. #}
           http-request set-header Content-Length %[req.body_len] if { var(txn.buffered) -m found }
+          {# The backend behind the hop enforces its own timeout, unless HAProxy is too full to accept the hop. #}
+          http-request set-timeout server 24d if { lua.can_hop -m str yes }
           {% include "routing-backend" %}
           {{ outlast_attempts() }}
           http-response set-bandwidth-limit bandwidth limit var(txn.bandwidth) if { var(txn.bandwidth) -m found } !{ status 101 }

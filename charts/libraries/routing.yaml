@@ -16,6 +16,7 @@ spec:
         -- Connects HAProxy to the request engine, which the agent provides. The engine cannot wait, so it returns each wait.
         local MODULE = os.getenv("HAPTIC_REQUEST_ENGINE") or "./request-engine.so"
         local SETTINGS = [[{% include "_engine-settings" %}]]
+        local MAX_HEADERS = tonumber("{% include '_max-headers' %}")
         local MIRROR_SOCKET = "{% set socket %}{% include '_routing-mirror-socket' %}{% endset %}{{ socket }}"
         local SUBREQUEST_SOCKET = MIRROR_SOCKET:gsub("mirror", "subrequests")
         local SUBREQUEST_TIMEOUT_MS = 60000
@@ -34,7 +35,7 @@ spec:
         --   {{ map_file("decoded-hosts.map") }} {{ map_file("closed-namespaces.map") }} {{ map_file("closed-paths.map") }}
         --   {{ map_file("listeners.map") }} {{ map_file("routes.map") }} {{ map_file("shared-domains.map") }}
         --   {{ map_file("auth-endpoints.map") }} and, with `has_credentials`, maps/credentials.map
-        local has_started, engine = pcall(module.start, SETTINGS)
+        local has_started, engine = pcall(module.start, SETTINGS, MAX_HEADERS)
         -- HAProxy prints only errors that are strings.
         if not has_started then error(tostring(engine)) end
 
@@ -261,6 +262,9 @@ spec:
       template: |
         {% from "_routing-rules" import find_route, http_rule %}
         {{ find_route(http_rule(), "req.hdr(host),field(1,:),rtrim(.),lower", "path", "haptic-default") }}
+    _max-headers:
+      template: |
+        {{ ([512] + hook("global") | regex_findall("(?m)^\\s*tune\\.http\\.maxhdr\\s+(\\d+)")) | last | int -}}
     _route-support:
       template: |
         {# What `declare_route` may use with this library. #}
@@ -364,6 +368,7 @@ spec:
         {{ rule }} set-var(txn.route,ifnotempty) var(txn.backend),field(2,|)
         {{ rule }} set-var(txn.filters,ifnotempty) var(txn.backend),field(3,|)
         {{ rule }} set-var(txn.backend) var(txn.backend),word(1,|)
+        {{ rule }} set-var(req.has_target) int(1)
         {% endmacro %}
 
         {% macro http_rule() %}http-request{% endmacro %}
@@ -555,6 +560,10 @@ spec:
         .if version_atleast(3.1)
         tune.lua.bool-sample-conversion pre-3.1-bug
         .endif
+    global/01-http-client:
+      template: |
+        {# After its timeout, the client would send a mirrored request again. #}
+        httpclient.retries 0
     global/01-rule-yields:
       template: |
         {# By default, HAProxy pauses a request after 50 rules. If a script has slept before, the worker then loops until its watchdog
@@ -620,6 +629,10 @@ spec:
             hint="move these rules to an earlier snippet, such as `filters/50-own`; until then such requests get 413") }}
         {% endif %}
         {{ hook("filters", variables={"_lacks_listeners": _lacks_listeners, "_has_uploads": has_uploads}) }}
+    routed/99-may-forward:
+      template: |
+        # A rule such as `http-request allow` may have skipped the engine. Such a request reaches no backend.
+        use_backend haptic-invalid if { var(txn.filters) -m found } !{ var(txn.decision) -m beg forward } !haptic_plain || !{ var(req.has_target) -m found } { var(txn.backend) -m found } haptic_needs_lookup
     routed/99-more-hops:
       template: |
         {# Only a filter can end a response that keeps sending, and a backend that has one cannot be added at run time.

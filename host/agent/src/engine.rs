@@ -44,6 +44,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument as _, error, info, info_span, warn};
 
+pub(crate) use self::drain::Drain;
 use crate::{
     AgentConfig, AgentError, AgentRequest, ApplyRejection, ApplyStep, PlanStored,
     engine::{checks::CheckSync, fallback::Restarts, late_write::LateWrite, old_workers::Occasion},

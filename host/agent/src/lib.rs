@@ -42,11 +42,7 @@ use std::{
 };
 
 use haptic_agent_api::{AgentState, ApplyBody, ApplyResult, CheckTotals, Conflict, Serving};
-use haptic_haproxy::{
-    engine::EngineModule,
-    process::{ProcessIdentity, StartError},
-    version::HaproxyBinary,
-};
+use haptic_haproxy::{engine::EngineModule, process::StartError, version::HaproxyBinary};
 use haptic_model::{Digest, PlanId};
 use haptic_otlp::SpanQueue;
 use thiserror::Error;
@@ -198,7 +194,7 @@ enum AgentRequest {
     Apply { body: Box<ApplyBody>, reply: oneshot::Sender<Result<ApplyResult, ApplyRejection>> },
     PutPlan { plan_id: PlanId, document: bytes::Bytes, reply: oneshot::Sender<Result<PlanStored, AgentError>> },
     MarkDraining { reply: oneshot::Sender<()> },
-    StopListening { reply: oneshot::Sender<Option<ProcessIdentity>> },
+    StopListening { reply: oneshot::Sender<Option<engine::Drain>> },
     StopHaproxy { drain: Duration, reply: oneshot::Sender<Result<(), StartError>> },
 }
 

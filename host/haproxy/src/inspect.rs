@@ -8,6 +8,7 @@ mod files;
 pub(crate) mod servers;
 
 use std::{
+    collections::BTreeSet,
     io,
     path::{Path, PathBuf},
     time::Duration,
@@ -146,6 +147,16 @@ impl Inspector {
         let statistics = self.query(worker, "show stat -1 2 -1").await?;
         let state = self.query(worker, "show servers state").await?;
         servers::parse(&statistics, &state).ok_or_else(|| InspectError::Malformed("show servers state".to_owned()))
+    }
+
+    /// Returns whether any of these frontends has a connection.
+    pub async fn has_clients(&self, worker: u32, frontends: &BTreeSet<String>) -> Result<bool, InspectError> {
+        let statistics = self.query(worker, "show stat -1 1 -1").await?;
+        let is_busy = |row: &str| match row.split(',').collect::<Vec<_>>()[..] {
+            [name, "FRONTEND", _, _, connections, ..] => connections != "0" && frontends.contains(name),
+            _ => false,
+        };
+        Ok(statistics.lines().any(is_busy))
     }
 
     /// Returns the counters of one backend, or `None` if `worker` lacks it. HAProxy walks its list of proxies for this,

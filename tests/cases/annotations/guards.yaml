@@ -119,7 +119,7 @@ cases:
     annotations:
       nginx.ingress.kubernetes.io/server-snippet: |
         location ~* [a-z0-9_-]+\.(bak|old)$ { deny all; }
-        location ~* [a-z0-9_-]+\.(sql|env)$ { deny all; }
+        location ~* [a-z0-9_-]+\.(?!tmp)(sql|env)$ { deny all; }
     requests:
       - {path: /<x8000><x8000><x8000>.y, expect: {status: 500, backend: none}}
       - {path: /<x100>.env, expect: 403}

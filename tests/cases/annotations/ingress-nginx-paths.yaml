@@ -89,7 +89,7 @@ cases:
 
   - name: backtracking
     annotations: {use-regex: true}
-    paths: ["/(x+x+)+y"]
+    paths: ["/(?=x)(x+x+)+y"]
     service: other
     ingresses:
       - {namespace: <other_namespace>, paths: [/xx], path_type: ImplementationSpecific}

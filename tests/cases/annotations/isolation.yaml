@@ -65,7 +65,7 @@ cases:
   - name: unanchored-backtracking
     annotations:
       configuration-snippet: |
-        if ($http_x_a ~ "(a|a){1,12}\d") { return 403; }
+        if ($http_x_a ~ "(?=a)(a|a){1,12}\d") { return 403; }
     requests:
       - {headers: {x-a: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa}, expect: 500}
       - {headers: {x-a: a1}, expect: 403}

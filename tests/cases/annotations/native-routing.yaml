@@ -56,11 +56,11 @@ cases:
       - {path: /good/1, expect: {backend: app}}
       - {path: /plain, expect: {backend: other}}
 
-  # The match stops at the backtracking limit. Treating that as a mismatch could select a route with less protection.
+  # A lookahead has no linear search, so the match stops at the backtracking limit. Treating that as a mismatch could select a route with less protection.
   - name: slow-regex
     paths: [/aaaa]
     ingresses:
-      - {namespace: <other_namespace>, paths: ["/(a+)+$"], service: other, annotations: {use-regex: true}}
+      - {namespace: <other_namespace>, paths: ["/(?=a)(a+)+$"], service: other, annotations: {use-regex: true}}
     requests:
       - {path: /aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!, expect: {status: 500, milliseconds: [0, 3000]}}
       - {path: /aaaa/b, expect: {backend: app}}

@@ -1,6 +1,7 @@
 -- Connects HAProxy to the request engine, which the agent provides. The engine cannot wait, so it returns each wait.
 local MODULE = os.getenv("HAPTIC_REQUEST_ENGINE") or "./request-engine.so"
 local SETTINGS = [[{% include "_engine-settings" %}]]
+local MAX_HEADERS = tonumber("{% include '_max-headers' %}")
 local MIRROR_SOCKET = "{% set socket %}{% include '_routing-mirror-socket' %}{% endset %}{{ socket }}"
 local SUBREQUEST_SOCKET = MIRROR_SOCKET:gsub("mirror", "subrequests")
 local SUBREQUEST_TIMEOUT_MS = 60000
@@ -19,7 +20,7 @@ assert(module.interface == 1, "the request engine belongs to another release of 
 --   {{ map_file("decoded-hosts.map") }} {{ map_file("closed-namespaces.map") }} {{ map_file("closed-paths.map") }}
 --   {{ map_file("listeners.map") }} {{ map_file("routes.map") }} {{ map_file("shared-domains.map") }}
 --   {{ map_file("auth-endpoints.map") }} and, with `has_credentials`, maps/credentials.map
-local has_started, engine = pcall(module.start, SETTINGS)
+local has_started, engine = pcall(module.start, SETTINGS, MAX_HEADERS)
 -- HAProxy prints only errors that are strings.
 if not has_started then error(tostring(engine)) end
 

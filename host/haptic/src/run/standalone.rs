@@ -145,7 +145,8 @@ impl StandaloneArgs {
         if matches!(outcome, Ok(None)) {
             tracing::info!("shutting down: draining traffic");
             local.agent.start_draining().await.context("marking HAProxy as draining")?;
-            local.agent.stop_haproxy(DRAIN).await.context("stopping HAProxy")?;
+            local.agent.drain_connections(DRAIN).await.context("draining HAProxy")?;
+            local.agent.stop_haproxy(Duration::ZERO).await.context("stopping HAProxy")?;
         }
         local.stop().await?;
         spans.stop().await;

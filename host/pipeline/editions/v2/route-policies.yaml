@@ -1231,6 +1231,12 @@ spec:
           }
           local marks = self.txn:get_var("txn.copy_marks") or ""
           headers["x-haptic-copy"] = marks ~= "" and { marks } or nil
+          -- HAProxy 3.0 copies the headers into an array of this size without a check.
+          local room = {{ ([101] + hook("global") | regex_findall("(?m)^\\s*tune\\.http\\.maxhdr\\s+(\\d+)")) | last | int }}
+          for _, values in pairs(headers) do
+            for _ in pairs(values) do room = room - 1 end
+          end
+          if room <= 0 then return nil end
           local response = core.httpclient():get({
             url = "http://127.0.0.1" .. path, dst = SUBREQUEST_SOCKET, headers = headers, timeout = SUBREQUEST_TIMEOUT_MS,
           })

@@ -399,6 +399,12 @@ spec:
           end
           -- The client has few methods, so the receiving frontend restores the real one.
           headers["x-haptic-mirror"] = { txn:get_var("proc.mirror_token") .. "|" .. backend .. "|" .. txn.f:method() }
+          -- HAProxy 3.0 copies the headers into an array of this size without a check.
+          local room = {{ ([101] + hook("global") | regex_findall("(?m)^\\s*tune\\.http\\.maxhdr\\s+(\\d+)")) | last | int }}
+          for _, values in pairs(headers) do
+            for _ in pairs(values) do room = room - 1 end
+          end
+          if room <= 0 then return nil end
           local request = {
             url = "http://127.0.0.1" .. (path or txn.sf:pathq()), dst = MIRROR_SOCKET, timeout = MIRROR_TIMEOUT_MS,
             headers = headers, body = body ~= "" and body or nil,

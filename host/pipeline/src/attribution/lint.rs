@@ -1,4 +1,5 @@
-//! Finds the user's lines that `haproxy -c` accepts, but that have no effect or fail in an unprivileged pod.
+//! Finds the user's lines that `haproxy -c` accepts, but that have no effect, disturb the request engine, or fail in an
+//! unprivileged pod.
 
 use std::collections::HashMap;
 
@@ -19,6 +20,8 @@ struct Linter<'a> {
     /// The line of the current section that selects a computed backend.
     routing: Option<u32>,
     default_backend: Option<u32>,
+    /// The `http-request allow` rules of the current section.
+    allows: Vec<u32>,
 }
 
 pub(crate) fn lint(rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
@@ -31,6 +34,7 @@ pub(crate) fn lint(rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
         final_rules: HashMap::new(),
         routing: None,
         default_backend: None,
+        allows: Vec::new(),
     };
     let mut conditions = 0;
     for (number, (section, line)) in (1..).zip(syntax::lines_in_sections(&config)) {
@@ -52,6 +56,7 @@ pub(crate) fn lint(rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
 impl<'a> Linter<'a> {
     fn start_section(&mut self) {
         self.final_rules.clear();
+        self.allows.clear();
         (self.routing, self.default_backend) = (None, None);
     }
 
@@ -64,12 +69,17 @@ impl<'a> Linter<'a> {
 
     fn rule(&mut self, number: u32, kind: &'a str, line: &str) {
         let argument = line.split_whitespace().nth(1).unwrap_or_default();
+        match (kind, argument) {
+            ("http-request", "allow") => self.allows.push(number),
+            ("http-request", "lua.decide") => self.decision(),
+            _ => {}
+        }
         if let Some(earlier) = self.final_rules.get(kind) {
             let message =
                 format!("this rule never applies, because the one at {CONFIG_PATH}:{earlier} has no condition");
             return self.warn(number, &message, "move it before that rule, or remove it");
         }
-        if kind == "use_backend" && argument.starts_with("%[var(") {
+        if kind == "use_backend" && argument == "%[var(txn.backend)]" {
             self.routing = Some(number);
         } else if kind == "use_backend" && self.routing.is_some_and(|routing| !self.source(routing).is_users()) {
             let message =
@@ -82,6 +92,21 @@ impl<'a> Linter<'a> {
         }
     }
 
+    fn decision(&mut self) {
+        for number in std::mem::take(&mut self.allows) {
+            let message = "this rule skips routing or access control, so the requests that it matches fail on routes with options";
+            self.warn(number, message, "remove it, and add its negated condition to the rules that it should skip");
+        }
+    }
+
+    /// `txn:done(reply)` runs the rules for responses, whose Lua actions crash HAProxy if they share its Lua state.
+    fn sends_reply_beside_engine(&self, script: &str) -> bool {
+        let files = &self.rendered.files;
+        let script = files.get(script).filter(|_| files.contains_key("general/request-engine.lua"));
+        let text = script.map(|file| String::from_utf8_lossy(&file.content)).unwrap_or_default();
+        text.split(":done(").skip(1).any(|arguments| !arguments.starts_with(')'))
+    }
+
     fn process_setting(&mut self, number: u32, line: &str) {
         let is_read_only = |path: &str| {
             let path = path.trim_start_matches("unix@");
@@ -92,6 +117,12 @@ impl<'a> Linter<'a> {
                 let message =
                     format!("`{keyword}` needs root, so HAProxy does not start with it in an unprivileged pod");
                 self.warn(number, &message, "remove the line, unless haptic runs as root");
+            }
+            ["lua-load-per-thread", script, ..] if self.sends_reply_beside_engine(script) => {
+                let message = format!(
+                    "{script} sends a reply with `txn:done`, which crashes HAProxy on a route that edits responses"
+                );
+                self.warn(number, &message, "load it with `lua-load`, which gives it a Lua state of its own");
             }
             ["pidfile" | "bind", path, ..] | ["stats", "socket", path, ..] if is_read_only(path) => {
                 let message =

@@ -208,7 +208,9 @@ impl Environment for Host<'_> {
         });
         let result = compiled.and_then(|compiled| {
             let mut groups = compiled.1.borrow_mut();
-            let found = compiled.0.captures_read(&mut groups, search.subject).map_err(|_| EngineError::Backtracking)?;
+            let Ok(found) = compiled.0.captures_read(&mut groups, search.subject) else {
+                return search.in_linear_time();
+            };
             let ranges =
                 (0..groups.len().min(MAX_GROUPS)).map(|index| groups.get(index).map(|(start, end)| start..end));
             Ok(found.map(|_| ranges.collect()))

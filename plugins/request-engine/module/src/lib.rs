@@ -37,6 +37,8 @@ use crate::{
 
 /// The version of what the module and the libraries exchange: the functions, the facts and the variables.
 const INTERFACE: u32 = 1;
+/// The libraries of 0.3.0 set this limit, but do not pass it.
+const DEFAULT_MAX_HEADERS: usize = 512;
 const CACHE_INTERVAL: Duration = Duration::from_mins(1);
 const PATTERN_CACHE_BYTES: usize = 16 << 20;
 const ADDRESS_CACHE_BYTES: usize = 1 << 20;
@@ -45,6 +47,8 @@ const ADDRESS_CACHE_BYTES: usize = 1 << 20;
 struct Worker {
     engine: Engine,
     settings: ModuleSettings,
+    /// The value of `tune.http.maxhdr`.
+    max_headers: usize,
     core: Table,
     /// The objects of `Map.new`, with their method `lookup`.
     maps: Vec<(MapName, Table, Function)>,
@@ -80,8 +84,8 @@ fn haptic_engine(lua: &Lua) -> mlua::Result<Table> {
 }
 
 /// Loads the maps, and returns the functions for one thread.
-fn start(lua: &Lua, settings: String) -> mlua::Result<Table> {
-    let worker = Rc::new(Worker::new(lua, serde_json::from_str(&settings).into_lua_err()?)?);
+fn start(lua: &Lua, (settings, max_headers): (String, Option<usize>)) -> mlua::Result<Table> {
+    let worker = Rc::new(Worker::new(lua, serde_json::from_str(&settings).into_lua_err()?, max_headers)?);
     let mut sockets = backend_sockets::Scan::default();
     lua.create_table_from([
         ("scan_sockets", lua.create_function_mut(move |_, timeout_ms| Ok(sockets.step(timeout_ms)))?),
@@ -108,7 +112,7 @@ fn bind<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(
 }
 
 impl Worker {
-    fn new(lua: &Lua, settings: ModuleSettings) -> mlua::Result<Self> {
+    fn new(lua: &Lua, settings: ModuleSettings, max_headers: Option<usize>) -> mlua::Result<Self> {
         let class: Table = lua.globals().get("Map")?;
         let load = |name: MapName| {
             let kind: i64 = class.get(if name.is_prefix() { "_beg" } else { "_str" })?;
@@ -128,6 +132,7 @@ impl Worker {
             }),
             maps: names.map(load).collect::<mlua::Result<_>>()?,
             settings,
+            max_headers: max_headers.unwrap_or(DEFAULT_MAX_HEADERS),
             core: lua.globals().get("core")?,
             patterns: Cache::new(PATTERN_CACHE_BYTES),
             budgets: Budgets::for_patterns(),

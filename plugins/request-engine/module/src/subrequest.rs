@@ -64,7 +64,12 @@ pub(crate) fn mirror(lua: &Lua, worker: &Worker, txn: &Txn, request: &Subrequest
 }
 
 fn client_argument(lua: &Lua, worker: &Worker, request: &Subrequest, internal: (&str, String)) -> Result<Table> {
-    let headers = lua.create_table_with_capacity(0, request.headers.len() + 2)?;
+    let count = request.headers.len() + 2;
+    // HAProxy 3.0 copies them into an array of this size without a check.
+    if count >= worker.max_headers {
+        return Err(mlua::Error::runtime(format!("a subrequest has {count} headers, which exceeds tune.http.maxhdr")));
+    }
+    let headers = lua.create_table_with_capacity(0, count)?;
     for (position, (name, _)) in request.headers.iter().enumerate() {
         if !request.headers[..position].iter().any(|(earlier, _)| earlier == name) {
             let values = request.headers[position..].iter().filter(|(own, _)| own == name);

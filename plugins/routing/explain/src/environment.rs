@@ -111,7 +111,10 @@ impl Environment for OfflineEnvironment<'_, '_> {
     }
 
     fn search(&mut self, _: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt> {
-        let groups = self.render.search(&search.source(), search.subject)?;
+        let groups = match self.render.search(&search.source(), search.subject) {
+            Err(request_engine::EngineError::Backtracking) => search.in_linear_time()?,
+            result => result?,
+        };
         // The key of an Ingress's pattern is `HOST~PATTERN`, and the engine matches it right after its lookup.
         let pattern_of = |entry: &MapEntry| text::decode(entry.key.split_once('~')?.1);
         let map = MapName::PathRegexTargets.file();

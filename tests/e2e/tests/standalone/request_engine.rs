@@ -1,6 +1,7 @@
 //! Tests the request engine against the scripts of the previous edition, and at the limits of its input.
 
 mod generate;
+mod safety;
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -18,7 +18,10 @@ const TEXTS: &str = "\
     6ec88fd4d5e98e59 6c0b3614c7449622 2b984cfceb9f2166 298288dccfb8787f 940867b227d207a8 f504120302d9330c \
     b7fa706812232c50 f001f02f6f77ac2d f6af80d3b8d862b2";
 
-/// The same two lists for release 0.3.0, which has the current edition.
+/// The scripts of the older editions in 0.3.0 that a security fix has changed since.
+const FIXED_TEXTS: &str = "13ca09f9fe4c3632 19a94f44428b6532 3e159e4a2b9ff001 e83991444419dfd9";
+
+/// The snippets and texts of release 0.3.0, which has the current edition.
 const SNIPPETS_0_3: &[(&str, &str)] = &[
     ("annotation-routes", "044538c3423359c1"),
     ("annotations", "f7622bd421144dca"),
@@ -66,7 +69,7 @@ fn joined_snippets(spec: &HAProxyTemplateLibrarySpec) -> String {
 
 /// Returns whether a file or a main template has its released text.
 pub(super) fn has_text(template: &str) -> bool {
-    is_listed(TEXTS, template) || has_digest(TEXTS_0_3, template)
+    is_listed(TEXTS, template) || is_listed(FIXED_TEXTS, template) || has_digest(TEXTS_0_3, template)
 }
 
 fn is_listed(digests: &str, text: &str) -> bool {

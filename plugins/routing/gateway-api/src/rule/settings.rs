@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use translation::text_of;
 
-const DEFAULT_RETRIES: u64 = 2;
+const DEFAULT_RETRIES: u64 = 1;
 /// Before HAProxy 3.4, a request keeps its connection during the pause even if the client has left.
 const MAX_BACKOFF_MILLISECONDS: u64 = 30_000;
 const RETRY_MARGIN_MILLISECONDS: u64 = 1000;
@@ -145,14 +145,14 @@ mod tests {
     #[test]
     fn the_backend_retries_unless_it_would_miss_a_backoff_or_a_status() {
         for (retry, filters, of_backend) in [
-            (json!({ "codes": [503, 500], "backoff": "0s" }), json!({}), "2 500 503"),
+            (json!({ "codes": [503, 500], "backoff": "0s" }), json!({}), "1 500 503"),
             (json!({ "attempts": 0, "codes": [429], "backoff": "1s" }), json!({}), "0"),
             (json!({ "attempts": 3, "backoff": "1s" }), json!({ "retries": 3, "backoff": 1000 }), ""),
-            (json!({ "codes": [503, 429] }), json!({ "retries": 2, "codes": [429, 503] }), ""),
+            (json!({ "codes": [503, 429] }), json!({ "retries": 1, "codes": [429, 503] }), ""),
         ] {
             assert_eq!(settings(json!({}), retry), (filters, of_backend.to_owned(), None));
         }
-        assert_eq!(settings(json!({ "backendRequest": "1s" }), json!({})).1, "2 response-timeout");
+        assert_eq!(settings(json!({ "backendRequest": "1s" }), json!({})).1, "1 response-timeout");
     }
 
     #[test]
@@ -165,7 +165,7 @@ mod tests {
     fn reports_the_part_of_a_retry_that_is_not_served() {
         for (retry, of_backend) in [
             (json!({ "attempts": 11 }), "10"),
-            (json!({ "codes": [200, 503] }), "2 503"),
+            (json!({ "codes": [200, 503] }), "1 503"),
             (json!({ "attempts": -1 }), ""),
             (json!({ "backoff": "31s" }), ""),
         ] {

@@ -63,7 +63,7 @@ async fn invalid_objects_become_conditions() -> Result<()> {
     expect("foreign", "ResolvedRefs=False/RefNotPermitted").await;
     expect("thrift", "ResolvedRefs=False/UnsupportedProtocol").await;
     assert_eq!(status("foreign", "/").await?, 500);
-    assert_eq!((status("slow", "/aac").await?, status("slow", &format!("/{}xc", "a".repeat(5000))).await?), (200, 500));
+    assert_eq!((status("slow", "/aac").await?, status("slow", &format!("/{}xc", "a".repeat(5000))).await?), (200, 404));
     for listener in ["/listeners/0", "/listeners/1"] {
         expect_condition(&haptic, "gateways/shop/late", listener, "Accepted=False/PortUnavailable").await;
     }

@@ -67,6 +67,7 @@ fn routes(deadline: &str, attempts: u8) -> Vec<Value> {
         ("each", json!({ "timeouts": { "backendRequest": "1s" }, "retry": { "attempts": 1 } })),
         ("both", json!({ "timeouts": { "request": "1500ms", "backendRequest": "1s" }, "retry": { "attempts": 9 } })),
         ("native", json!({ "retry": { "attempts": 2, "codes": [503] } })),
+        ("default", json!({ "retry": {} })),
         ("never", json!({ "retry": { "attempts": 0, "codes": [503] } })),
         ("backoff", json!({ "retry": { "attempts": attempts, "codes": [429, 503], "backoff": "100ms" } })),
         ("late", json!({ "timeouts": { "request": "1s" }, "retry": { "codes": [503], "backoff": "1h" } })),
@@ -144,6 +145,7 @@ impl Scene {
     async fn retries(&self) -> Result<()> {
         for (name, script, expected) in [
             ("native", "503", (503, 3)),
+            ("default", "reset,200", (200, 2)),
             ("never", "503,200", (503, 1)),
             ("backoff", "503,429,200", (200, 3)),
             ("backoff", "reset,200", (200, 2)),
@@ -153,6 +155,8 @@ impl Scene {
         ] {
             assert_eq!(self.outcome(name, script).await?, expected, "{name} {script}");
         }
+        let post = self.request("default", "post/reset,200").arguments(&["--data", "x"]);
+        assert_eq!(post.send().await?.status, 502, "a POST that the backend has read must not be repeated");
         let attempts = self.backend.finished("/backoff/429").await;
         assert!(attempts.windows(2).all(|pair| pair[1].time - pair[0].time >= BACKOFF));
 

@@ -65,6 +65,7 @@ fn a_line_in_a_hook_gets_at_most_one_warning() -> Result<()> {
         ("defaults/50-own", "compression algo gzip", None),
         ("routed/99-own", switch, None),
         ("frontend/40-own", switch, Some(1)),
+        ("routed/40-own", "http-request allow if { src 10.0.0.0/8 }", Some(1)),
         ("frontend/60-own", switch, Some(1)),
         ("frontend/40-own", "redirect location /new if { path /old }", Some(1)),
         ("default-backend/50-own", "http-request deny\nhttp-request set-path /never", Some(2)),
