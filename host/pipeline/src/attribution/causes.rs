@@ -1,6 +1,9 @@
 //! Reports each of HAProxy's messages once, on the line that the user can change.
 
-use std::{collections::BTreeSet, sync::LazyLock};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
 
 use haptic_model::{CONFIG_PATH, Finding, Rendered, Severity, syntax};
 use haptic_render::Renderer;
@@ -16,14 +19,17 @@ static PROXY_NAME: LazyLock<Regex> =
 
 /// Converts HAProxy's warnings about an accepted output into findings.
 pub fn from_haproxy(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
-    let convert = |message| match early_rule(message, rendered, renderer) {
+    // Locating a line reads every template, and hundreds of warnings can follow the same few rules.
+    let mut located = BTreeMap::new();
+    let mut is_users =
+        |line| *located.entry(line).or_insert_with(|| LineSource::of(CONFIG_PATH, line, rendered, renderer).is_users());
+    let convert = |message| match early_rule(message, rendered, &mut is_users) {
         Some(cause) => {
             let (finding, _) = message_finding(&cause, Severity::Warning, rendered, renderer);
             finding.hint("move it behind them, for example into a snippet `routed/99-own`")
         }
         None => {
-            let located = at_header(message, rendered)
-                .filter(|it| LineSource::of(&it.file, it.line, rendered, renderer).is_users());
+            let located = at_header(message, rendered).filter(|it| is_users(it.line));
             message_finding(located.as_ref().unwrap_or(message), Severity::Warning, rendered, renderer).0
         }
     };
@@ -44,18 +50,18 @@ pub(super) fn remove_repeats(findings: &mut Vec<Finding>) {
 
 /// HAProxy warns about every rule that follows one of a later phase. If this is a bundled rule, returns the warning for
 /// the user's rule before it.
-fn early_rule(message: &ConfigCheckMessage, rendered: &Rendered, renderer: &Renderer) -> Option<ConfigCheckMessage> {
+fn early_rule(
+    message: &ConfigCheckMessage,
+    rendered: &Rendered,
+    mut is_users: impl FnMut(u32) -> bool,
+) -> Option<ConfigCheckMessage> {
     let kind = MISPLACED.captures(&message.text).filter(|_| message.file == CONFIG_PATH)?.get(1)?.as_str();
-    let is_users = |line| LineSource::of(CONFIG_PATH, line, rendered, renderer).is_users();
-    if is_users(message.line) {
-        return None;
-    }
     let config = String::from_utf8_lossy(&rendered.files.get(CONFIG_PATH)?.content);
     let earlier: Vec<_> = (1..message.line).zip(config.lines()).collect();
     let mut section = earlier.into_iter().rev().take_while(|(_, text)| !syntax::is_section(syntax::keyword(text)));
     let (line, _) = section.find(|(line, text)| text.trim_start().starts_with(kind) && is_users(*line))?;
     let text = format!("this '{kind}' rule is processed after the bundled rules that follow it");
-    Some(ConfigCheckMessage { line, text, ..message.clone() })
+    (!is_users(message.line)).then(|| ConfigCheckMessage { line, text, ..message.clone() })
 }
 
 /// Puts a message that names a proxy, but no line, at the header of that proxy's section.
