@@ -211,7 +211,7 @@ spec:
         sysctls:
         - name: net.ipv4.ip_unprivileged_port_start
           value: '0'
-      runtimeClassName: crun
+      schedulerName: packing
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: topology.kubernetes.io/zone

@@ -8,7 +8,7 @@ controller:
 haproxy:
   strategy: {rollingUpdate: {maxSurge: 50%, maxUnavailable: 0}}
   progressDeadlineSeconds: 900
-  runtimeClassName: crun
+  schedulerName: packing
   readinessProbe: {periodSeconds: 2, timeoutSeconds: 3}
   podSecurityContext: {sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "0"}]}
   securityContext: {runAsUser: 1000}
