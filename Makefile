@@ -66,6 +66,8 @@ BENCH := HAPTIC_BIN=$(DIST) HAPTIC_PLUGINS_DIR=$(PLUGINS) HAPTIC_GUESTS_DIR=$(GU
   TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)/traefik) $(CARGO_TARGET_DIR)/dist/haptic-bench
 BASELINE := $(HAPTIC_CACHE)/previous-release-optimised
 NEEDS_BASELINE = $(filter targets %-baseline,$(or $(filter-out --%,$(ARGS)),targets))
+# The proxies that ARGS selects for bench-requests. If it names none, all run, including the baseline.
+BENCH_PROXIES = $(or $(filter baseline haptic% haproxy% nginx traefik --help,$(ARGS)),baseline)
 DEBUG := $(CARGO_TARGET_DIR)/debug/haptic
 RECORD_SOURCES := tests/tools/share-target.sh record $(CARGO_TARGET_DIR)
 TOOLS_ROOT := $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
@@ -277,8 +279,9 @@ bench: haproxies build-bench guests ## Benchmark the load, calls and memory of p
 	HAPTIC_NATIVE_VALIDATORS=$(CARGO_TARGET_DIR)/release/native-validators $(BENCH) plugins
 
 .PHONY: bench-requests
-bench-requests: bench-tools haproxies build-bench guests ## Benchmark requests against HAProxy, nginx and Traefik; see ARGS=--help
-	PATH=$$PATH:/usr/sbin $(BENCH) requests $(ROUNDS:%=--rounds=%) $(ARGS)
+bench-requests: bench-tools haproxies build-bench guests ## Benchmark requests against the previous release, HAProxy, nginx and Traefik; see ARGS=--help
+	$(if $(HAPTIC_BASELINE),,$(if $(filter baseline,$(BENCH_PROXIES)),tests/tools/install/previous-release.sh $(BASELINE) release))
+	PATH=$$PATH:/usr/sbin HAPTIC_BASELINE=$(or $(HAPTIC_BASELINE),$(BASELINE)) $(BENCH) requests $(ROUNDS:%=--rounds=%) $(ARGS)
 
 .PHONY: bench-kubernetes
 bench-kubernetes: bench-tools haproxies cluster-tools helm-tools conformance-tools build-bench ## Benchmark the chart in a cluster (needs root); see ARGS=--help

@@ -3,7 +3,7 @@
 //! HAPTIC_BIN is the binary under test, and HAPTIC_HAPROXY_DIR contains the HAProxy builds. The first argument selects
 //! the benchmark:
 //!
-//! - `requests`: the CPU time and latency of a request in haptic, HAProxy, nginx and Traefik.
+//! - `requests`: the CPU time and latency of a request in haptic, its previous release, HAProxy, nginx and Traefik.
 //! - `kubernetes`: changes with the Helm chart in a real cluster. Requires root and HAPTIC_REGISTRY_TOOLS_DIR.
 //! - `plugins [SECTION]`: plugin calls. HAPTIC_PLUGINS_DIR and HAPTIC_GUESTS_DIR contain the built plugins, and
 //!   HAPTIC_NATIVE_VALIDATORS is the built `tests/bench/native`.

@@ -22,13 +22,7 @@ pub(crate) enum Target {
 /// Prints a ratio with its target, unless one of its figures was not measured.
 pub(crate) fn print_ratio(label: &str, ratio: Option<f64>, target: Target) {
     let Some(ratio) = ratio else { return };
-    let verdict = |is_met| if is_met { "met" } else { "MISSED" };
-    let target = match target {
-        Target::AtMost(limit) => format!("{:>8} {}", format!("≤ {limit}×"), verdict(ratio <= limit)),
-        Target::Below(limit) => format!("{:>8} {}", format!("< {limit}×"), verdict(ratio < limit)),
-        Target::None => String::new(),
-    };
-    println!("{label:<76} {ratio:>5.2}× {target}");
+    println!("{label:<76} {ratio:>5.2}× {}", target.verdict(ratio));
 }
 
 /// Returns `None` if either time is missing or has no samples.
@@ -40,6 +34,20 @@ pub(crate) fn ratio(time: Option<Duration>, reference: Option<Duration>) -> Opti
 /// Formats a number with a comma before its last three digits.
 pub(crate) fn thousands(number: u128) -> String {
     if number < 1_000 { number.to_string() } else { format!("{},{:03}", number / 1_000, number % 1_000) }
+}
+
+// === impl Target ===
+
+impl Target {
+    /// Returns the limit and whether the ratio meets it, or an empty text if there is no target.
+    pub(crate) fn verdict(self, ratio: f64) -> String {
+        let (limit, is_met) = match self {
+            Self::AtMost(limit) => (format!("≤ {limit}×"), ratio <= limit),
+            Self::Below(limit) => (format!("< {limit}×"), ratio < limit),
+            Self::None => return String::new(),
+        };
+        format!("{limit:>8} {}", if is_met { "met" } else { "MISSED" })
+    }
 }
 
 // === impl Table ===

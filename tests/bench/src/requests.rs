@@ -4,43 +4,59 @@
 //! of a proxy share one core, and the load generator and the backends share another.
 //!
 //! - [`kinds`] lists the routes and verifies that their features act.
+//! - [`variants`] has the headers of a direct client and of a trusted proxy.
 //! - [`proxies`] starts the proxies, and [`manifests`] writes haptic's objects.
 //! - [`load`] measures one round of one case.
 //! - [`results`] prints the tables and ratios, and [`chart`] draws them.
+//! - [`comparison`] prints the ratios against the previous release and Traefik.
 
 mod chart;
+mod comparison;
 mod kinds;
 mod load;
 mod manifests;
 mod proxies;
 mod results;
 mod transfers;
+mod variants;
 
-use std::{collections::BTreeMap, fmt, path::Path, time::Instant};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env, fmt,
+    path::Path,
+    time::Instant,
+};
 
 use anyhow::{Result, ensure};
+use haptic_e2e::Curl;
 
 use self::{
     kinds::Kind,
     load::Protocol,
-    proxies::{Proxy, Testbed},
+    proxies::{BASELINE_VARIABLE, Instance, Proxy, Testbed},
     results::Results,
+    variants::Variant,
 };
 use crate::{Subject, arguments::Arguments};
 
-pub(crate) const USAGE: &str = "usage: haptic-bench requests [KIND...] [PROXY...] [PROTOCOL...] [OPTION...]
+pub(crate) const USAGE: &str =
+    "usage: haptic-bench requests [KIND...] [PROXY...] [VARIANT...] [PROTOCOL...] [OPTION...]
 
 If nothing of a group is named, all of it runs. `plain` always runs.
 
 kinds:      plain httproute address-list rewrite redirect cors weights auth-url password api-key jwt plugin both-phases
-            post download upload handshake
+            post tls-post grpc download upload handshake
 proxies:    haptic           all libraries, without the access log
             haptic-log       the same with the default access log
+            baseline         the previous release; skipped unless HAPTIC_BASELINE names its directory
             haproxy          HAProxy without rules
             haproxy-headers  HAProxy with only the forwarding headers
             nginx
             traefik          TRAEFIK must name its binary
-protocols:  h1 (HTTP/1.1), h2 (HTTP/2 over TLS)
+variants:   direct           a browser connects to the proxy
+            proxied          a trusted proxy forwards the browser's requests; only for haptic, baseline and traefik,
+                             with plain, address-list, rewrite, cors, auth-url, plugin, tls-post and grpc
+protocols:  h1 (HTTP/1.1), h2 (HTTP/2 over TLS); grpc and handshake need h2
 
 options:
   --rounds=N      [default: 7]
@@ -51,10 +67,11 @@ options:
 /// The requests that warm up a case.
 const WARM_UP: usize = 320;
 
-/// One kind of route in one proxy, over one protocol.
+/// One kind of route in one proxy, in one variant and over one protocol.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Case {
     protocol: Protocol,
+    variant: Variant,
     kind: Kind,
     proxy: Proxy,
 }
@@ -62,23 +79,30 @@ struct Case {
 pub(crate) async fn measure(subject: &Subject, arguments: &[&str]) -> Result<()> {
     let mut arguments = Arguments::new(arguments);
     let kinds = arguments.select(&Kind::ALL, |kind| kind.name()).unwrap_or(Kind::ALL.to_vec());
-    let proxies = arguments.select(&Proxy::ALL, |proxy| proxy.name()).unwrap_or(Proxy::ALL.to_vec());
+    let mut proxies = arguments.select(&Proxy::ALL, |proxy| proxy.name()).unwrap_or(Proxy::ALL.to_vec());
+    let variants = arguments.select(&Variant::ALL, |variant| variant.name()).unwrap_or(Variant::ALL.to_vec());
     let protocols = arguments.select(&Protocol::ALL, |protocol| protocol.name()).unwrap_or(Protocol::ALL.to_vec());
     let (rounds, requests) = (arguments.number("--rounds", 7, 1)?, arguments.number("--requests", 2_000, WARM_UP)?);
     let (routes, page) = (arguments.number("--routes", 1_000, 0)?, arguments.text("--page"));
     arguments.finish(USAGE)?;
+    if proxies.contains(&Proxy::Baseline) && env::var_os(BASELINE_VARIABLE).is_none_or(|path| path.is_empty()) {
+        println!("skipping the previous release: {BASELINE_VARIABLE} is not set");
+        proxies.retain(|proxy| *proxy != Proxy::Baseline);
+    }
 
     let mut cases = Vec::new();
     for protocol in protocols {
-        for kind in Kind::ALL.into_iter().filter(|kind| *kind == Kind::Plain || kinds.contains(kind)) {
-            if kind == Kind::Handshake && protocol == Protocol::Http1 {
-                continue;
+        for &variant in &variants {
+            for kind in Kind::ALL.into_iter().filter(|kind| *kind == Kind::Plain || kinds.contains(kind)) {
+                cases.extend(proxies.iter().map(|&proxy| Case { protocol, variant, kind, proxy }));
             }
-            cases.extend(proxies.iter().filter(|proxy| proxy.has(kind)).map(|&proxy| Case { protocol, kind, proxy }));
         }
     }
+    cases.retain(|case| case.is_measured());
+    ensure!(!cases.is_empty(), "the arguments select no case\n\n{USAGE}");
+    let instances: BTreeSet<_> = cases.iter().copied().map(Case::instance).collect();
     let (start, all) = (Instant::now(), cases.len());
-    let testbed = Testbed::start(subject, &proxies, routes).await?;
+    let testbed = Testbed::start(subject, &instances, routes).await?;
     let mut results = Results(BTreeMap::new());
     for &case in &cases {
         match prepare(&testbed, case).await {
@@ -102,6 +126,7 @@ pub(crate) async fn measure(subject: &Subject, arguments: &[&str]) -> Result<()>
         }
     }
     results.print();
+    comparison::print(&results);
     if let Some(page) = page {
         results.write_to(Path::new(page))?;
         chart::write(&results, &Path::new(page).with_file_name("images/requests.svg"))?;
@@ -111,17 +136,34 @@ pub(crate) async fn measure(subject: &Subject, arguments: &[&str]) -> Result<()>
 }
 
 async fn prepare(testbed: &Testbed, case: Case) -> Result<()> {
-    let curl = |path: &str| case.protocol.curl(testbed.address(case), &case.kind.host(), path);
+    let curl = |path: &str| {
+        let curl = case.protocol.curl(testbed.address(case), &case.kind.host(), path);
+        case.variant.headers().fold(curl, Curl::header)
+    };
     case.kind.verify(curl).await?;
     if case.proxy != Proxy::Haproxy && ![Kind::Redirect, Kind::Download].contains(&case.kind.route()) {
-        case.kind.verify_forwarding_headers(curl).await?;
+        case.kind.verify_forwarding_headers(curl, case.variant).await?;
     }
     load::run(testbed, case, WARM_UP).await?;
-    testbed.verify_access_log(case.proxy)
+    testbed.verify_access_log(case.instance())
+}
+
+// === impl Case ===
+
+impl Case {
+    fn instance(self) -> Instance {
+        Instance { proxy: self.proxy, variant: self.variant }
+    }
+
+    fn is_measured(self) -> bool {
+        let has_protocol = self.protocol == Protocol::Http2 || !matches!(self.kind, Kind::Grpc | Kind::Handshake);
+        let is_compared = comparison::KINDS.contains(&self.kind) && comparison::PROXIES.contains(&self.proxy);
+        self.proxy.has(self.kind) && has_protocol && (self.variant == Variant::Direct || is_compared)
+    }
 }
 
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} {}", self.kind.name(), self.proxy.name(), self.protocol.name())
+        write!(f, "{} {} {} {}", self.kind.name(), self.proxy.name(), self.variant.name(), self.protocol.name())
     }
 }

@@ -9,6 +9,8 @@ use haptic_e2e::{Curl, HttpResponse};
 use ring::{digest, hmac};
 use serde_json::json;
 
+use super::variants::Variant;
+
 pub(super) const DOMAIN: &str = "bench.test";
 pub(super) const PATH: &str = "/app/products/42/reviews?page=2";
 /// The path on which the plugin adds a header. It does nothing on all others.
@@ -41,6 +43,8 @@ pub(super) enum Kind {
     Plugin,
     BothPhases,
     Post,
+    TlsPost,
+    Grpc,
     Download,
     Upload,
     Handshake,
@@ -63,7 +67,7 @@ fn token() -> String {
 // === impl Kind ===
 
 impl Kind {
-    pub(super) const ALL: [Self; 17] = [
+    pub(super) const ALL: [Self; 19] = [
         Self::Plain,
         Self::HttpRoute,
         Self::AddressList,
@@ -78,6 +82,8 @@ impl Kind {
         Self::Plugin,
         Self::BothPhases,
         Self::Post,
+        Self::TlsPost,
+        Self::Grpc,
         Self::Download,
         Self::Upload,
         Self::Handshake,
@@ -108,6 +114,8 @@ impl Kind {
             Self::Plugin => ("plugin", "Empty plugin"),
             Self::BothPhases => ("both-phases", "Plugin with both phases"),
             Self::Post => ("post", "POST of 1 KB"),
+            Self::TlsPost => ("tls-post", "POST to a TLS backend"),
+            Self::Grpc => ("grpc", "gRPC call to a TLS backend"),
             Self::Download => ("download", "Download of 10 MB"),
             Self::Upload => ("upload", "Upload of 10 MB"),
             Self::Handshake => ("handshake", "New TLS connection"),
@@ -149,7 +157,7 @@ impl Kind {
     /// Returns the name and the size of the file that is the request's body.
     pub(super) fn body(self) -> Option<(&'static str, usize)> {
         match self {
-            Self::Post => Some(("small-body", 1000)),
+            Self::Post | Self::TlsPost | Self::Grpc => Some(("small-body", 1000)),
             Self::Upload => Some(("large-body", LARGE_BYTES)),
             _ => None,
         }
@@ -159,17 +167,18 @@ impl Kind {
         if self == Self::Redirect { 302 } else { 200 }
     }
 
-    /// Returns the header that a request to this route needs.
-    pub(super) fn header(self) -> Option<String> {
+    /// Returns the headers that a request to this route needs.
+    pub(super) fn headers(self) -> Vec<String> {
         match self {
-            Self::Cors => Some(format!("Origin: {ORIGIN}")),
-            Self::AuthUrl => Some("Authorization: Bearer session".to_owned()),
+            Self::Cors => vec![format!("Origin: {ORIGIN}")],
+            Self::AuthUrl => vec!["Authorization: Bearer session".to_owned()],
             Self::Password => {
-                Some(format!("Authorization: Basic {}", BASE64_STANDARD.encode(format!("ann:{PASSWORD}"))))
+                vec![format!("Authorization: Basic {}", BASE64_STANDARD.encode(format!("ann:{PASSWORD}")))]
             }
-            Self::ApiKey => Some(format!("X-API-Key: {API_KEY}")),
-            Self::Jwt => Some(format!("Authorization: Bearer {}", token())),
-            _ => None,
+            Self::ApiKey => vec![format!("X-API-Key: {API_KEY}")],
+            Self::Jwt => vec![format!("Authorization: Bearer {}", token())],
+            Self::Grpc => vec!["Content-Type: application/grpc".to_owned(), "TE: trailers".to_owned()],
+            _ => Vec::new(),
         }
     }
 
@@ -178,6 +187,10 @@ impl Kind {
         let response = self.send(curl(PATH)).await?;
         let (response, acts) = match self {
             Self::Plain | Self::HttpRoute | Self::Post | Self::Handshake => return Ok(()),
+            Self::TlsPost | Self::Grpc => {
+                let acts = response.header("x-http-version") == Some(if self == Self::Grpc { "2" } else { "1" });
+                (response, acts)
+            }
             Self::Download | Self::Upload => {
                 ensure!(response.body.len() == LARGE_BYTES, "the response has {} bytes", response.body.len());
                 return Ok(());
@@ -225,16 +238,20 @@ impl Kind {
         Ok(())
     }
 
-    pub(super) async fn verify_forwarding_headers(self, curl: impl Fn(&str) -> Curl) -> Result<()> {
+    pub(super) async fn verify_forwarding_headers(self, curl: impl Fn(&str) -> Curl, variant: Variant) -> Result<()> {
         let request = self.send(curl(PATH).header("X-Reflect: 1")).await?.body;
         let has_all = FORWARDING_HEADERS.iter().all(|name| request.contains(&format!("\n{name}: ")));
         ensure!(has_all, "the backend's request lacks a forwarding header:\n{request}");
+        for header in variant.proxy_headers() {
+            let is_trusted = request.contains(&format!("\n{}", header.to_ascii_lowercase()));
+            ensure!(is_trusted, "the backend's request lacks the trusted proxy's `{header}`:\n{request}");
+        }
         Ok(())
     }
 
     /// Sends a request that the route must accept.
     async fn send(self, curl: Curl) -> Result<HttpResponse> {
-        let response = self.header().iter().fold(curl, |curl, header| curl.header(header)).send().await?;
+        let response = self.headers().iter().fold(curl, |curl, header| curl.header(header)).send().await?;
         ensure!(response.status == self.status(), "unexpected response: {response:?}");
         Ok(response)
     }

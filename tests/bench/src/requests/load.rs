@@ -13,17 +13,6 @@ use super::{
 };
 use crate::{processes::ThreadTimes, stats::Samples};
 
-/// The headers of a browser.
-const HEADERS: [&str; 8] = [
-    "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0",
-    "Accept: text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8",
-    "Accept-Language: en-US,en;q=0.5",
-    "Accept-Encoding: gzip, deflate, br, zstd",
-    "Referer: http://www.example.com/products/42",
-    "Cookie: session=3f9c2a7be1d04c58a6b0e7d2915c4f83; theme=dark; consent=necessary",
-    "Upgrade-Insecure-Requests: 1",
-    "Priority: u=0, i",
-];
 /// The first responses wait for connections and handshakes, so their latency does not count.
 const FIRST_RESPONSES: usize = 128;
 /// The time for the work that follows the last response, such as counting its log record.
@@ -39,12 +28,14 @@ pub(super) enum Protocol {
 pub(super) struct Sample {
     /// The CPU time of all the proxy's processes per request.
     pub(super) cpu: Duration,
+    /// The part of that time that HAProxy's processes use.
+    pub(super) haproxy_cpu: Duration,
     pub(super) p99: Duration,
 }
 
 /// Keeps 32 requests in flight. Fails unless each gets the route's status.
 pub(super) async fn run(testbed: &Testbed, case: Case, requests: usize) -> Result<Sample> {
-    let (log, pid) = (testbed.file("latencies"), testbed.pid(case.proxy)?);
+    let (log, pid) = (testbed.file("latencies"), testbed.pid(case.instance())?);
     // h2load appends to the file.
     fs::write(&log, "")?;
     let mut h2load = Command::from(testbed.beside_proxies("h2load"));
@@ -62,13 +53,16 @@ pub(super) async fn run(testbed: &Testbed, case: Case, requests: usize) -> Resul
     // Each proxy would otherwise choose its own cipher and key exchange.
     h2load.args(["--tls13-ciphers=TLS_AES_128_GCM_SHA256", "--groups=X25519", "--connection-inactivity-timeout=10s"]);
     h2load.args([format!("--requests={requests}"), format!("--connect-to={}", testbed.address(case))]);
-    h2load.args(HEADERS.into_iter().chain(case.kind.header().as_deref()).flat_map(|header| ["--header", header]));
+    for header in case.variant.headers().map(str::to_owned).chain(case.kind.headers()) {
+        h2load.arg("--header").arg(header);
+    }
     h2load.arg("--log-file").arg(&log).arg(case.protocol.url(&case.kind.host(), PATH));
 
-    let before = ThreadTimes::read(pid);
+    let (before, haproxy_before) = (ThreadTimes::read(pid), ThreadTimes::read_haproxy(pid));
     let output = h2load.output().await.context("running h2load")?;
     sleep(AFTERMATH).await;
     let cpu = ThreadTimes::read(pid).since(&before) / u32::try_from(requests)?;
+    let haproxy_cpu = ThreadTimes::read_haproxy(pid).since(&haproxy_before) / u32::try_from(requests)?;
 
     let expected = case.kind.status().to_string();
     let latency = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
@@ -82,7 +76,8 @@ pub(super) async fn run(testbed: &Testbed, case: Case, requests: usize) -> Resul
         latencies.len(),
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
     );
-    Ok(Sample { cpu, p99: latencies.into_iter().skip(FIRST_RESPONSES.min(requests / 4)).collect::<Samples>().p99() })
+    let p99 = latencies.into_iter().skip(FIRST_RESPONSES.min(requests / 4)).collect::<Samples>().p99();
+    Ok(Sample { cpu, haproxy_cpu, p99 })
 }
 
 // === impl Protocol ===

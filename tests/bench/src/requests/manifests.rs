@@ -10,8 +10,9 @@ use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use haptic_e2e::{helm::chart, ingress, request_plugin::RequestPlugin, service};
 use serde_json::{Value, json};
 
-use super::kinds::{
-    API_KEY, DOMAIN, JWT_ISSUER, JWT_KEY, Kind, LOCATION, NETWORKS, ORIGIN, PLUGIN_PROBE, password_file,
+use super::{
+    kinds::{API_KEY, DOMAIN, JWT_ISSUER, JWT_KEY, Kind, LOCATION, NETWORKS, ORIGIN, PLUGIN_PROBE, password_file},
+    variants::{TRUSTED_NETWORK, Variant},
 };
 
 pub(super) const PORTS: [u16; 2] = [8080, 8443];
@@ -19,6 +20,8 @@ pub(super) const PORTS: [u16; 2] = [8080, 8443];
 pub(super) const GATEWAY_PORTS: [u16; 2] = [9080, 9443];
 const LIBRARIES: &str = "base ssl ingress tcp routing route-policies route-access route-rules annotation-routes \
     annotations ingress-nginx haproxytech haproxy-ingress gateway-listeners gateway-routes gateway metrics";
+/// The libraries that only provide macros for an operator's own configuration.
+const UNUSED_LIBRARIES: [&str; 1] = ["service-servers"];
 
 /// The servers behind every proxy.
 pub(super) struct Backends {
@@ -26,18 +29,25 @@ pub(super) struct Backends {
     pub(super) canary: SocketAddr,
     pub(super) auth: SocketAddr,
     pub(super) transfers: SocketAddr,
+    /// HTTP/1.1 over TLS.
+    pub(super) tls: SocketAddr,
+    /// HTTP/2 over TLS.
+    pub(super) grpc: SocketAddr,
 }
 
 /// Returns the configuration, with these settings for the access log.
-pub(super) fn config(address: Ipv4Addr, access_log: &Value) -> Result<String> {
+pub(super) fn config(address: Ipv4Addr, access_log: &Value, variant: Variant) -> Result<String> {
     let references: Vec<_> = LIBRARIES.split(' ').map(|name| json!({ "name": name, "bundled": true })).collect();
     let files = fs::read_dir(chart("libraries")).context("listing charts/libraries")?.count();
-    ensure!(files == references.len(), "charts/libraries has a new file: add it to LIBRARIES");
+    let known = references.len() + UNUSED_LIBRARIES.len();
+    ensure!(files == known, "charts/libraries has a new file: add it to LIBRARIES");
+    let trusted_proxies = if variant == Variant::Proxied { vec![TRUSTED_NETWORK] } else { Vec::new() };
     let spec = json!({
         "libraryRefs": references, "plugins": [{ "name": "guest" }],
         "extraContext": {
             "bind_address": address, "http_port": PORTS[0], "https_port": PORTS[1], "threads": 1,
             "default_certificate": { "namespace": "shop", "name": "tls" }, "access_log": access_log,
+            "trusted_proxies": trusted_proxies,
         },
     });
     let config = object("haptic.rs/v1alpha1", "HAProxyTemplateConfig", "bench", spec);
@@ -62,10 +72,17 @@ pub(super) fn routes(backends: &Backends, [certificate, key]: [&str; 2], further
         service("canary", backends.canary, None),
         service("auth", backends.auth, None),
         service("transfers", backends.transfers, None),
+        service("tls", backends.tls, None),
+        service("grpc", backends.grpc, None),
     ];
     objects.extend(gateway());
     for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::HttpRoute && kind.route() == *kind) {
-        let backend = if kind == Kind::Download { "transfers" } else { "web" };
+        let backend = match kind {
+            Kind::Download => "transfers",
+            Kind::TlsPost => "tls",
+            Kind::Grpc => "grpc",
+            _ => "web",
+        };
         let mut route: Value = serde_json::from_str(&ingress(kind.name(), &kind.host(), "/", &[], backend))?;
         route["metadata"]["annotations"] = annotations(kind);
         if kind == Kind::Rewrite {
@@ -88,6 +105,8 @@ fn annotations(kind: Kind) -> Value {
     match kind {
         Kind::Plain | Kind::HttpRoute | Kind::Weights | Kind::Post | Kind::Handshake => json!({}),
         Kind::Download | Kind::Upload => json!({ "nginx.ingress.kubernetes.io/proxy-body-size": "0" }),
+        Kind::TlsPost => json!({ "nginx.ingress.kubernetes.io/backend-protocol": "HTTPS" }),
+        Kind::Grpc => json!({ "nginx.ingress.kubernetes.io/backend-protocol": "GRPCS" }),
         Kind::AddressList => json!({ "nginx.ingress.kubernetes.io/whitelist-source-range": NETWORKS.join(",") }),
         Kind::Rewrite => json!({
             "nginx.ingress.kubernetes.io/use-regex": "true", "nginx.ingress.kubernetes.io/rewrite-target": "/$2",

@@ -1,7 +1,7 @@
 //! Starts the proxies and their backends, each on its own loopback address.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ffi::OsStr,
     fs::{self, DirBuilder, File},
     net::{Ipv4Addr, SocketAddr},
@@ -26,9 +26,12 @@ use super::{
     kinds::{DOMAIN, Kind, LOCATION, NETWORKS, ORIGIN, password_file},
     load::Protocol,
     manifests::{self, Backends, GATEWAY_PORTS, PORTS},
+    variants::{TRUSTED_NETWORK, Variant},
 };
 use crate::{Subject, arguments::path_in, processes};
 
+/// The environment variable that names the directory with the previous release's binary.
+pub(super) const BASELINE_VARIABLE: &str = "HAPTIC_BASELINE";
 const START_TIMEOUT: Duration = Duration::from_mins(5);
 const BACKEND_PORT: u16 = 9001;
 
@@ -36,15 +39,23 @@ const BACKEND_PORT: u16 = 9001;
 pub(super) enum Proxy {
     Haproxy,
     HaproxyWithHeaders,
+    Baseline,
     Haptic,
     HapticWithLog,
     Nginx,
     Traefik,
 }
 
+/// A proxy with the configuration of one variant. Each has its own processes, because trust is a global setting.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Instance {
+    pub(super) proxy: Proxy,
+    pub(super) variant: Variant,
+}
+
 /// The running proxies and backends.
 pub(super) struct Testbed {
-    proxies: BTreeMap<Proxy, Process>,
+    proxies: BTreeMap<Instance, Process>,
     backend_process: Option<Process>,
     backends: Backends,
     /// The core of the load generator and the backends, and that of the proxies.
@@ -62,8 +73,15 @@ struct Process {
 // === impl Proxy ===
 
 impl Proxy {
-    pub(super) const ALL: [Self; 6] =
-        [Self::Haproxy, Self::HaproxyWithHeaders, Self::Haptic, Self::HapticWithLog, Self::Nginx, Self::Traefik];
+    pub(super) const ALL: [Self; 7] = [
+        Self::Haproxy,
+        Self::HaproxyWithHeaders,
+        Self::Baseline,
+        Self::Haptic,
+        Self::HapticWithLog,
+        Self::Nginx,
+        Self::Traefik,
+    ];
 
     pub(super) fn name(self) -> &'static str {
         self.names().0
@@ -77,6 +95,7 @@ impl Proxy {
         match self {
             Self::Haproxy => ("haproxy", "HAProxy without rules"),
             Self::HaproxyWithHeaders => ("haproxy-headers", "HAProxy with the forwarding headers"),
+            Self::Baseline => ("baseline", "The previous release"),
             Self::Haptic => ("haptic", "haptic"),
             Self::HapticWithLog => ("haptic-log", "haptic with its access log"),
             Self::Nginx => ("nginx", "nginx"),
@@ -87,7 +106,8 @@ impl Proxy {
     /// Returns whether this kind of route is measured in this proxy.
     pub(super) fn has(self, kind: Kind) -> bool {
         match self {
-            Self::Haptic => true,
+            Self::Baseline | Self::Haptic => true,
+            Self::Nginx if matches!(kind, Kind::TlsPost | Kind::Grpc) => false,
             Self::Nginx | Self::Traefik => {
                 !matches!(kind, Kind::HttpRoute | Kind::ApiKey | Kind::Jwt | Kind::Plugin | Kind::BothPhases)
             }
@@ -97,21 +117,30 @@ impl Proxy {
     }
 }
 
+// === impl Instance ===
+
+impl Instance {
+    /// Returns the name in messages and files.
+    fn name(self) -> String {
+        format!("{}-{}", self.proxy.name(), self.variant.name())
+    }
+}
+
 // === impl Testbed ===
 
 impl Testbed {
     /// Starts the backends and these proxies, and waits until they serve. haptic also gets `routes` plain Ingresses.
-    pub(super) async fn start(subject: &Subject, proxies: &[Proxy], routes: usize) -> Result<Self> {
+    pub(super) async fn start(subject: &Subject, instances: &BTreeSet<Instance>, routes: usize) -> Result<Self> {
         // Keep the path short: a Unix socket path is limited to 97 characters.
         let (directory, network) = (tempfile::Builder::new().prefix("hb").tempdir_in("/tmp")?, Network::claim()?);
-        let [web, canary, auth, transfers] =
-            [1, 2, 3, 4].map(|last| SocketAddr::from((network.address(last), BACKEND_PORT)));
+        let [web, canary, auth, transfers, tls, grpc] =
+            [1, 2, 3, 4, 5, 6].map(|last| SocketAddr::from((network.address(last), BACKEND_PORT)));
         let allowed = sched_getaffinity(None)?;
         let cores: Vec<_> = (0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core)).collect();
         let mut testbed = Self {
             proxies: BTreeMap::new(),
             backend_process: None,
-            backends: Backends { web, canary, auth, transfers },
+            backends: Backends { web, canary, auth, transfers, tls, grpc },
             // Two neighbours could be threads of one physical core.
             cores: [cores[0], cores[(cores.len() - 1).min(2)]],
             network,
@@ -127,28 +156,28 @@ impl Testbed {
         fs::write(testbed.file("routes.yaml"), manifests::routes(&testbed.backends, [&certificate, &key], routes)?)?;
 
         let mut backends = testbed.beside_proxies(&subject.haproxy.path);
-        backends.arg("-f").arg(testbed.configure("backends.cfg", include_str!("backends.cfg"), Proxy::Haproxy)?);
+        let bare = Instance { proxy: Proxy::Haproxy, variant: Variant::Direct };
+        backends.arg("-f").arg(testbed.configure("backends.cfg", include_str!("backends.cfg"), bare)?);
         testbed.backend_process = Some(Process::start(backends, testbed.file("backends.log"))?);
-        for &proxy in proxies {
-            let process =
-                Process::start(testbed.command(subject, proxy)?, testbed.file(&format!("{}.log", proxy.name())));
-            testbed.proxies.insert(proxy, process?);
+        for &instance in instances {
+            let process = Process::start(testbed.command(subject, instance)?, testbed.log(instance))?;
+            testbed.proxies.insert(instance, process);
         }
-        for &proxy in proxies {
-            let address = SocketAddr::from((testbed.ip(proxy), PORTS[0]));
-            let process = testbed.proxies.get_mut(&proxy).context("the proxy was not started")?;
-            process.wait_until_serving(address).await.with_context(|| format!("starting {}", proxy.name()))?;
+        for &instance in instances {
+            let address = SocketAddr::from((testbed.ip(instance), PORTS[0]));
+            let process = testbed.proxies.get_mut(&instance).context("the proxy was not started")?;
+            process.wait_until_serving(address).await.with_context(|| format!("starting {}", instance.name()))?;
         }
         Ok(testbed)
     }
 
     pub(super) fn address(&self, case: Case) -> SocketAddr {
         let [http, https] = if case.kind == Kind::HttpRoute { GATEWAY_PORTS } else { PORTS };
-        SocketAddr::from((self.ip(case.proxy), if case.protocol == Protocol::Http1 { http } else { https }))
+        SocketAddr::from((self.ip(case.instance()), if case.protocol == Protocol::Http1 { http } else { https }))
     }
 
-    pub(super) fn pid(&self, proxy: Proxy) -> Result<i32> {
-        Ok(self.proxies.get(&proxy).context("the proxy was not started")?.pid())
+    pub(super) fn pid(&self, instance: Instance) -> Result<i32> {
+        Ok(self.proxies.get(&instance).context("the proxy was not started")?.pid())
     }
 
     pub(super) fn file(&self, name: &str) -> PathBuf {
@@ -161,50 +190,60 @@ impl Testbed {
     }
 
     /// Fails if a proxy has logged the requests so far although it should not, or the other way round.
-    pub(super) fn verify_access_log(&self, proxy: Proxy) -> Result<()> {
-        let output = fs::read_to_string(self.file(&format!("{}.log", proxy.name())))?;
+    pub(super) fn verify_access_log(&self, instance: Instance) -> Result<()> {
+        let output = fs::read_to_string(self.log(instance))?;
         let has_log = output.contains("/products/42/reviews");
-        ensure!(has_log == (proxy == Proxy::HapticWithLog), "the access log is {}", if has_log { "on" } else { "off" });
+        ensure!(
+            has_log == (instance.proxy == Proxy::HapticWithLog),
+            "the access log is {}",
+            if has_log { "on" } else { "off" }
+        );
         Ok(())
     }
 
-    fn ip(&self, proxy: Proxy) -> Ipv4Addr {
-        self.network.address(10 + proxy as u8)
+    fn log(&self, instance: Instance) -> PathBuf {
+        self.file(&format!("{}.log", instance.name()))
     }
 
-    fn command(&self, subject: &Subject, proxy: Proxy) -> Result<Command> {
+    fn ip(&self, instance: Instance) -> Ipv4Addr {
+        self.network.address(10 + 10 * (instance.variant as u8) + instance.proxy as u8)
+    }
+
+    fn command(&self, subject: &Subject, instance: Instance) -> Result<Command> {
+        let (Instance { proxy, variant }, name, ip) = (instance, instance.name(), self.ip(instance));
         let mut command;
         match proxy {
             Proxy::Haproxy | Proxy::HaproxyWithHeaders => {
                 command = on_core(self.cores[1], &subject.haproxy.path);
-                command.arg("-f").arg(self.configure(proxy.name(), include_str!("haproxy.cfg"), proxy)?);
+                command.arg("-f").arg(self.configure(&name, include_str!("haproxy.cfg"), instance)?);
                 command.envs((proxy == Proxy::HaproxyWithHeaders).then_some(("FORWARDING_HEADERS", "1")));
             }
-            Proxy::Haptic | Proxy::HapticWithLog => {
-                let (manifests, state) = (self.file(proxy.name()), self.file(&format!("{}-state", proxy.name())));
+            Proxy::Baseline | Proxy::Haptic | Proxy::HapticWithLog => {
+                let binary = match proxy {
+                    Proxy::Baseline => path_in(BASELINE_VARIABLE)?.join("haptic"),
+                    _ => subject.haptic.clone(),
+                };
+                let (manifests, state) = (self.file(&name), self.file(&format!("{name}-state")));
                 // The compiled plugins are kept between runs, as in the end-to-end tests.
-                let cache = subject.haptic.with_file_name("e2e-plugin-cache");
+                let cache = binary.with_file_name("e2e-plugin-cache");
                 for directory in [&manifests, &state, &cache] {
                     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
                 }
                 symlink(fs::canonicalize(cache)?, state.join("plugin-cache"))?;
                 let access_log = json!({ "enabled": proxy == Proxy::HapticWithLog });
-                fs::write(manifests.join("config.yaml"), manifests::config(self.ip(proxy), &access_log)?)?;
+                fs::write(manifests.join("config.yaml"), manifests::config(ip, &access_log, variant)?)?;
                 fs::copy(self.file("routes.yaml"), manifests.join("routes.yaml"))?;
-                command = on_core(self.cores[1], &subject.haptic);
+                command = on_core(self.cores[1], binary);
                 command.args(["run", "--standalone"]).arg(manifests).arg("--state").arg(state);
                 command.arg("--haproxy").arg(&subject.haproxy.path);
             }
             Proxy::Nginx => {
                 command = on_core(self.cores[1], "nginx");
-                command.arg("-c").arg(self.configure("nginx.conf", include_str!("nginx.conf"), proxy)?);
+                command.arg("-c").arg(self.configure("nginx.conf", include_str!("nginx.conf"), instance)?);
                 command.args(["-e", "stderr", "-p"]).arg(self.directory.path());
             }
             Proxy::Traefik => {
-                let (routes, ip) = (
-                    self.configure("traefik-routes.yaml", include_str!("traefik-routes.yaml"), proxy)?,
-                    self.ip(proxy),
-                );
+                let routes = self.configure(&format!("{name}.yaml"), include_str!("traefik-routes.yaml"), instance)?;
                 command = on_core(self.cores[1], path_in("TRAEFIK")?);
                 command.env("GOMAXPROCS", "1").args([
                     "--global.checknewversion=false",
@@ -214,6 +253,12 @@ impl Testbed {
                     &format!("--entrypoints.web.address={ip}:{}", PORTS[0]),
                     &format!("--entrypoints.websecure.address={ip}:{}", PORTS[1]),
                 ]);
+                if variant == Variant::Proxied {
+                    for entry_point in ["web", "websecure"] {
+                        command
+                            .arg(format!("--entrypoints.{entry_point}.forwardedheaders.trustedips={TRUSTED_NETWORK}"));
+                    }
+                }
             }
         }
         command.current_dir(self.directory.path());
@@ -221,14 +266,18 @@ impl Testbed {
     }
 
     /// Fills in the placeholders of a configuration file, writes it and returns its path.
-    fn configure(&self, name: &str, template: &str, proxy: Proxy) -> Result<PathBuf> {
+    fn configure(&self, name: &str, template: &str, instance: Instance) -> Result<PathBuf> {
         let values = [
-            ("@HTTP@", format!("{}:{}", self.ip(proxy), PORTS[0])),
-            ("@HTTPS@", format!("{}:{}", self.ip(proxy), PORTS[1])),
+            ("@HTTP@", format!("{}:{}", self.ip(instance), PORTS[0])),
+            ("@HTTPS@", format!("{}:{}", self.ip(instance), PORTS[1])),
             ("@WEB@", self.backends.web.to_string()),
             ("@CANARY@", self.backends.canary.to_string()),
             ("@AUTH@", self.backends.auth.to_string()),
             ("@TRANSFERS@", self.backends.transfers.to_string()),
+            ("@TLS@", self.backends.tls.to_string()),
+            ("@GRPC@", self.backends.grpc.to_string()),
+            // The client's position in X-Forwarded-For, from the right. With 0, the client is the peer.
+            ("@FORWARDED_DEPTH@", u8::from(instance.variant == Variant::Proxied).to_string()),
             ("@DIRECTORY@", self.directory.path().display().to_string()),
             ("@DOMAIN@", DOMAIN.to_owned()),
             ("@LOCATION@", LOCATION.to_owned()),

@@ -9,6 +9,7 @@ use super::{
     kinds::Kind,
     load::{Protocol, Sample},
     proxies::Proxy,
+    variants::Variant,
 };
 use crate::{
     report::{Table, Target, print_ratio, ratio},
@@ -24,13 +25,22 @@ pub(super) struct Results(pub(super) BTreeMap<Case, Vec<Sample>>);
 // === impl Results ===
 
 impl Results {
-    /// Returns the medians of all rounds. For the peers, an HTTPRoute is a plain route.
+    /// Returns the medians of the direct requests. For the peers, an HTTPRoute is a plain route.
     pub(super) fn median(&self, protocol: Protocol, kind: Kind, proxy: Proxy) -> Option<Sample> {
-        let is_plain = kind == Kind::HttpRoute && self.0.contains_key(&Case { protocol, kind, proxy: Proxy::Haptic });
-        let kind = if is_plain && proxy != Proxy::Haptic { Kind::Plain } else { kind };
-        let samples = self.0.get(&Case { protocol, kind, proxy })?;
+        let case = Case { protocol, variant: Variant::Direct, kind, proxy };
+        let is_plain = kind == Kind::HttpRoute && self.0.contains_key(&Case { proxy: Proxy::Haptic, ..case });
+        self.median_of(if is_plain && !proxy.has(kind) { Case { kind: Kind::Plain, ..case } } else { case })
+    }
+
+    /// Returns the medians of all rounds.
+    pub(super) fn median_of(&self, case: Case) -> Option<Sample> {
+        let samples = self.0.get(&case)?;
         let median = |figure: fn(&Sample) -> Duration| samples.iter().map(figure).collect::<Samples>().median();
-        Some(Sample { cpu: median(|sample| sample.cpu), p99: median(|sample| sample.p99) })
+        Some(Sample {
+            cpu: median(|sample| sample.cpu),
+            haproxy_cpu: median(|sample| sample.haproxy_cpu),
+            p99: median(|sample| sample.p99),
+        })
     }
 
     pub(super) fn print(&self) {
