@@ -28,6 +28,7 @@ mod reference;
 mod release;
 mod request_plugin;
 mod restart;
+mod rollout;
 mod traffic;
 mod webhook;
 

@@ -69,7 +69,7 @@ async fn plugin_runs(haproxy: &str) -> Result<()> {
 }
 
 /// Prepares a cluster of its own, because other tests run without the Gateway API.
-async fn prepare() -> Result<Release> {
+pub(crate) async fn prepare() -> Result<Release> {
     let env = TestEnv::open_isolated_bare("checks").await?;
     let definitions = tools::program("gateway-conformance", "conformance-tools").join("crds");
     for plural in ["gatewayclasses", "gateways", "httproutes"] {
