@@ -16,7 +16,7 @@ use minijinja::{
 };
 
 use crate::{
-    RawText, Template, TemplateSet, UnitFailure, WriteAccess,
+    RawText, Template, TemplateSet, UnitFailure, WriteAccess, assignments,
     bind::ConstantBinds,
     builtins::joins,
     call_sites, declare, failure,
@@ -106,6 +106,7 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
                 .hint("rename the filter in the plugin, or remove one of the two plugins"),
         );
     }
+    assignments::register(&mut env);
     call_sites::register(&mut env);
     request_check::register(&mut env, filters.request_checks());
     add_context(&mut env, &set.extra_context, &mut findings);
@@ -149,9 +150,10 @@ fn add_templates(env: &mut Environment<'static>, names: &Names) -> Vec<Finding> 
         if template.source.contains(sink::MARKS) {
             let message = "a template must not contain the characters U+0001 to U+0004";
             findings.push(Finding::error(FindingCode::ConfigInvalid, message).at(Arc::clone(&template.name), 0, 0));
-        } else if let Err(error) =
-            env.add_template_owned(name.to_string(), call_sites::mark(&template.name, &template.source).into_owned())
-        {
+            continue;
+        }
+        let source = call_sites::mark(&template.name, &template.source);
+        if let Err(error) = env.add_template_owned(name.to_string(), assignments::mark(&source).into_owned()) {
             findings.push(failure::finding(names, &error, None));
         }
     }

@@ -11,6 +11,7 @@
 
 mod align;
 mod assemble;
+mod assignments;
 mod bind;
 mod blocks;
 mod builtins;

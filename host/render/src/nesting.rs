@@ -19,6 +19,16 @@ static TAGS: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&format!(r"(?s)\{{#.*?#\}}|{raw}|(\{{[{{%][-+]?\s*)")).expect("the pattern is a constant")
 });
 
+/// A statement or an expression in a template's source.
+pub(crate) struct Tag<'a> {
+    /// The position of `content` in the source.
+    pub(crate) start: usize,
+    /// The text from the first token to the closing brace, without that brace.
+    pub(crate) content: &'a str,
+    pub(crate) is_statement: bool,
+    longest_chain: usize,
+}
+
 /// Runs `compile` with a stack that suffices for the templates, or rejects the first one that is too deep.
 pub(crate) fn with_stack<'a, T: Send>(
     templates: impl Iterator<Item = &'a Template>,
@@ -43,34 +53,46 @@ pub(crate) fn with_stack<'a, T: Send>(
 
 /// Returns an upper bound of the depth that chains add.
 fn depth(Template { name, source }: &Template) -> Result<usize, Vec<Finding>> {
-    let (mut position, mut deepest, mut branches) = (0, 0, 0);
+    let (mut deepest, mut branches) = (0, 0);
     // The value of `branches` at each open `if`.
     let mut outer = Vec::new();
-    while let Some(tag) = TAGS.captures_at(source, position) {
-        position = tag.get_match().end();
-        let Some(opening) = tag.get(1) else { continue };
-        let content = &source[position..];
-        match content.split(|c: char| !c.is_ascii_alphabetic()).next().filter(|_| opening.as_str().contains('%')) {
+    for tag in tags(source) {
+        match tag.content.split(|c: char| !c.is_ascii_alphabetic()).next().filter(|_| tag.is_statement) {
             Some("if") => outer.push(branches),
             Some("elif") => branches += 1,
             Some("endif") => branches = outer.pop().unwrap_or_default(),
             _ => {}
         }
-        let (length, tokens) = longest_chain(content);
-        deepest = deepest.max(branches + tokens);
+        deepest = deepest.max(branches + tag.longest_chain);
         if deepest > MAX_DEPTH {
-            let line = u32::try_from(source[..position].lines().count()).unwrap_or(0);
+            let line = u32::try_from(source[..tag.start].lines().count()).unwrap_or(0);
             let message = format!("a chain of `elif` branches or operators has more than {MAX_DEPTH} parts");
             let finding = Finding::error(FindingCode::TemplateFailed, message).at(name.clone(), line, 0);
             return Err(vec![finding.hint("look the value up in a map, or join a list")]);
         }
-        position += length;
     }
     Ok(deepest)
 }
 
+/// Returns the tags outside of comments and raw blocks.
+pub(crate) fn tags(source: &str) -> impl Iterator<Item = Tag<'_>> {
+    let mut position = 0;
+    std::iter::from_fn(move || {
+        loop {
+            let found = TAGS.captures_at(source, position)?;
+            position = found.get_match().end();
+            let Some(opening) = found.get(1) else { continue };
+            let start = position;
+            let (length, tokens) = longest_chain(&source[start..]);
+            position += length;
+            let is_statement = opening.as_str().contains('%');
+            return Some(Tag { start, content: &source[start..position], is_statement, longest_chain: tokens });
+        }
+    })
+}
+
 /// Reads the content of a tag. Returns its length, and the most tokens that follow each other without a comma.
-fn longest_chain(content: &str) -> (usize, usize) {
+pub(crate) fn longest_chain(content: &str) -> (usize, usize) {
     let (mut tokens, mut longest, mut quote, mut in_word) = (0, 0, None, false);
     // For each open bracket, the values of `tokens` and `longest` before it.
     let mut brackets = Vec::new();

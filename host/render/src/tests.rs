@@ -1,5 +1,6 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod assignments;
 mod builtins;
 mod declare;
 mod fallback;

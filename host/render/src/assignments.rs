@@ -1,0 +1,190 @@
+//! Bounds the depth of values, because the engine recurses when it compares, prints or drops one.
+//!
+//! Only an attribute of a `namespace()` outlives an iteration of a loop, so only its assignment can build a cycle or a
+//! value of any depth. The engine has no hook there, so each assigned expression is wrapped when it is compiled.
+
+use std::{borrow::Cow, collections::VecDeque, sync::LazyLock};
+
+use haptic_model::FindingCode;
+use minijinja::{
+    Environment, Error, State, Value,
+    tests::is_sameas,
+    value::{Rest, Tuple, ValueKind, ValueOrKwargs},
+};
+use regex::Regex;
+
+use crate::{failure::Cause, nesting};
+
+const MAX_DEPTH: usize = 64;
+const MAX_ELEMENTS: u64 = 1_000_000;
+/// The most nested namespaces to which a template assigns further ones.
+const MAX_LINKS: usize = 16;
+/// How many of the last assigned namespaces are recognized as nested.
+const REMEMBERED_NAMESPACES: usize = 64;
+const ELEMENTS_PER_FUEL: u64 = 8;
+
+/// The running template's nested namespaces. A chain of them grows at its end, where each assigned value is shallow.
+#[derive(Default)]
+struct Chains {
+    /// The namespaces in the last assigned values.
+    nested: VecDeque<Value>,
+    /// The nested namespaces that were assigned another one.
+    links: Vec<Value>,
+}
+
+/// A traversal of an assigned value.
+struct Traversal<'a> {
+    /// The namespaces that get the value.
+    targets: &'a [Value],
+    elements: u64,
+    /// The namespaces in the value.
+    namespaces: Vec<Value>,
+}
+
+/// The kinds of objects that a traversal distinguishes. The engine's types are private, so their names identify them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Container {
+    /// A watched object or a view of the store. It holds no value of a template.
+    Host,
+    Namespace,
+    /// A slice or a concatenation. It keeps its operands alive, at a depth that its elements do not show.
+    Lazy,
+    /// A list, a tuple or a map.
+    Collection,
+    Other,
+}
+
+pub(crate) fn register(env: &mut Environment<'static>) {
+    env.add_function("_assigned", assigned);
+}
+
+/// Wraps the values that a template assigns to attributes. The lines keep their numbers.
+pub(crate) fn mark(source: &str) -> Cow<'_, str> {
+    static ASSIGNMENT: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?s)^set\b\s*([\w\s,()]*\.[\w\s,().]*?)\s*=\s*(\S.*?)\s*[-+]?%$").expect("the pattern is valid")
+    });
+    static ATTRIBUTE: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(\w[\w.]*)\s*\.\s*\w+").expect("the pattern is valid"));
+    let (mut marked, mut copied) = (String::new(), 0);
+    for tag in nesting::tags(source).filter(|tag| tag.is_statement) {
+        let Some(found) = ASSIGNMENT.captures(tag.content) else { continue };
+        let (target, expression) = (&found[1], found.get(2).expect("the group is not optional"));
+        let value = appended(target, expression.as_str()).unwrap_or(expression.as_str());
+        let namespaces: String = ATTRIBUTE.captures_iter(target).map(|it| format!(", {}", &it[1])).collect();
+        let end = tag.start + expression.end();
+        marked += &format!("{}_assigned(({value}){namespaces})", &source[copied..end - value.len()]);
+        copied = end;
+    }
+    if marked.is_empty() { source.into() } else { (marked + &source[copied..]).into() }
+}
+
+/// Returns the operand of `TARGET + operand`. Traversing the whole sum would make a loop that collects items quadratic.
+fn appended<'a>(target: &str, expression: &'a str) -> Option<&'a str> {
+    static OPERAND: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"^[\w.]*(?:\s*\|\s*\w+)*$").expect("the pattern is valid"));
+    let operand = expression.strip_prefix(target)?.trim_start().strip_prefix('+')?.trim_start();
+    let (mut outside_brackets, mut rest) = (String::new(), operand);
+    while let Some((before, inside)) = rest.split_once(['(', '[', '{']) {
+        outside_brackets += before;
+        rest = inside.get(nesting::longest_chain(inside).0 + 1..)?;
+    }
+    outside_brackets += rest;
+    (!operand.is_empty() && OPERAND.is_match(&outside_brackets)).then_some(operand)
+}
+
+/// `_assigned(value, namespace…)`: returns the value without its lazy parts, unless it exceeds a limit.
+fn assigned(state: &mut State, arguments: Rest<ValueOrKwargs>) -> Result<Value, Error> {
+    let arguments = arguments.into_values();
+    let Some((value, targets)) = arguments.split_first() else { return Ok(Value::UNDEFINED) };
+    let mut traversal = Traversal { targets, elements: 0, namespaces: Vec::new() };
+    let replacement = traversal.visit(value, 0)?;
+    state.consume_fuel(traversal.elements / ELEMENTS_PER_FUEL)?;
+    if !traversal.namespaces.is_empty() {
+        state.get_or_insert_extension_with(Chains::default).record(targets, traversal.namespaces)?;
+    }
+    Ok(replacement.unwrap_or_else(|| value.clone()))
+}
+
+fn rejected(message: impl Into<String>) -> Error {
+    Cause::data(FindingCode::TemplateFailed, message).hint("collect the items in a flat list or map").into()
+}
+
+// === impl Chains ===
+
+impl Chains {
+    fn record(&mut self, targets: &[Value], namespaces: Vec<Value>) -> Result<(), Error> {
+        for target in targets {
+            let is_target = |known: &Value| is_sameas(known, target);
+            if self.nested.iter().any(is_target) && !self.links.iter().any(is_target) {
+                self.links.push(target.clone());
+            }
+        }
+        if self.links.len() > MAX_LINKS {
+            return Err(rejected(format!("at most {MAX_LINKS} nested namespaces can be assigned further ones")));
+        }
+        for namespace in namespaces {
+            self.nested.push_front(namespace);
+        }
+        self.nested.truncate(REMEMBERED_NAMESPACES);
+        Ok(())
+    }
+}
+
+// === impl Traversal ===
+
+impl Traversal<'_> {
+    /// Returns a copy of the value if it has lazy parts.
+    fn visit(&mut self, value: &Value, depth: usize) -> Result<Option<Value>, Error> {
+        self.elements += 1;
+        if depth > MAX_DEPTH || self.elements > MAX_ELEMENTS {
+            let limits = format!("{MAX_DEPTH} levels and {MAX_ELEMENTS} elements");
+            return Err(rejected(format!("an attribute of a namespace is limited to {limits}")));
+        }
+        let Some(object) = value.as_object() else { return Ok(None) };
+        let container = Container::of(value, object.type_name());
+        if container == Container::Host {
+            return Ok(None);
+        }
+        if container == Container::Namespace {
+            if self.targets.iter().any(|target| is_sameas(target, value)) {
+                return Err(rejected("a namespace cannot contain itself"));
+            }
+            self.namespaces.push(value.clone());
+        }
+        let (mut pairs, mut has_lazy_part) = (Vec::new(), false);
+        for (key, element) in object.try_iter_pairs().into_iter().flatten() {
+            let new_key = if key.as_object().is_some() { self.visit(&key, depth + 1)? } else { None };
+            let new_element = self.visit(&element, depth + 1)?;
+            has_lazy_part |= new_key.is_some() || new_element.is_some();
+            pairs.push((new_key.unwrap_or(key), new_element.unwrap_or(element)));
+        }
+        let is_copied = container == Container::Lazy || (container == Container::Collection && has_lazy_part);
+        Ok(is_copied.then(|| collect_like(value, pairs)))
+    }
+}
+
+fn collect_like(original: &Value, pairs: Vec<(Value, Value)>) -> Value {
+    if original.kind() == ValueKind::Map {
+        return Value::from_pairs(pairs);
+    }
+    let elements: Vec<Value> = pairs.into_iter().map(|(_, element)| element).collect();
+    if original.is_tuple() { Value::from(Tuple::from(elements)) } else { Value::from(elements) }
+}
+
+// === impl Container ===
+
+impl Container {
+    fn of(value: &Value, type_name: &str) -> Self {
+        if type_name.starts_with("haptic_") {
+            Self::Host
+        } else if type_name.starts_with("alloc::") || value.is_tuple() {
+            Self::Collection
+        } else if type_name.ends_with("::Namespace") {
+            Self::Namespace
+        } else if value.kind() == ValueKind::Iterable || type_name.contains("::merge_object::") {
+            Self::Lazy
+        } else {
+            Self::Other
+        }
+    }
+}
