@@ -19,7 +19,9 @@ use tokio::time::Instant;
 
 use crate::{
     attribution::{
-        HAProxyRejection, from_haproxy, lint, rejection, traps::causes_of_failure, units::rejected_by_validators,
+        HAProxyRejection, from_haproxy, lint, rejection,
+        traps::{Suspects, causes_of_failure},
+        units::rejected_by_validators,
         validator_findings,
     },
     config_check::{Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult},
@@ -158,17 +160,22 @@ impl Pipeline {
     ) -> Result<Output, PipelineError> {
         let mut timing = PipelineTiming::default();
         let mut rejected = Vec::new();
+        let mut suspects = Suspects::new(memo.suspects.clone());
         loop {
             let rendered = self.render(snapshot, haproxy, exclusions.quarantined.clone(), memo, &mut timing)?;
             let mut validate = || -> Result<_, Rejection> {
                 let files = without_checks(&rendered.files);
-                let mut warnings = self.validate(Phase::Auxiliary, &files, &rendered, now, &mut timing.auxiliary)?;
+                let mut run_validators = |phase, elapsed: &mut Duration| {
+                    self.validate(phase, &files, &rendered, now, &mut suspects, elapsed)
+                };
+                let mut warnings = run_validators(Phase::Auxiliary, &mut timing.auxiliary)?;
                 warnings.extend(semantic(&rendered)?);
-                warnings.extend(self.validate(Phase::External, &files, &rendered, now, &mut timing.external)?);
+                warnings.extend(run_validators(Phase::External, &mut timing.external)?);
                 Ok(warnings)
             };
             match validate() {
                 Ok(mut findings) => {
+                    memo.suspects = suspects.found;
                     findings.extend(rendered.findings.iter().cloned().chain(exclusions.findings));
                     return Ok(Output {
                         rendered,
@@ -238,6 +245,7 @@ impl Pipeline {
         files: &FileSet,
         rendered: &Rendered,
         now: Now,
+        suspects: &mut Suspects,
         elapsed: &mut Duration,
     ) -> Result<Vec<Finding>, Rejection> {
         let call = |files: &FileSet| match phase {
@@ -249,7 +257,7 @@ impl Pipeline {
         let verdict = validator_findings(&reports, rendered, &self.renderer).map_err(|findings| {
             let mut units = rejected_by_validators(&reports, rendered, &self.renderer);
             if units.is_empty() {
-                units = causes_of_failure(&reports, files, rendered, &self.renderer, &call);
+                units = causes_of_failure(&reports, files, rendered, &self.renderer, suspects, &call);
             }
             Rejection { error: PipelineError { phase, findings }, units }
         });

@@ -4,12 +4,12 @@
 //! the units whose item or reads changed are visited, so the cost of a render is proportional to the change.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     sync::Arc,
 };
 
 use foldhash::quality::RandomState;
-use haptic_model::{MinorVersion, ObjectRef};
+use haptic_model::{Digest, MinorVersion, ObjectRef};
 use haptic_store::{Changes, HttpContents, HttpRequest, Presence, Read, ReadError, Selection, Snapshot, Stamp};
 use minijinja::Value;
 
@@ -61,6 +61,9 @@ pub struct Memo {
     pub(crate) values: Collections,
     pub(crate) http: HttpCalls,
     pub(crate) meter: Option<Arc<dyn UnitMeter>>,
+    /// The digests of the outputs on which a validator failed after the last render, by unit. They only direct the
+    /// pipeline's next search.
+    pub suspects: BTreeMap<Arc<str>, BTreeSet<Digest>>,
     hits: u64,
     misses: u64,
     pub(crate) visited: u64,

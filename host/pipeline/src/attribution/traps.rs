@@ -1,9 +1,15 @@
 //! Finds the output on which a validator fails without a verdict, by calling it with parts of the render.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    cell::Cell,
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::Arc,
+    time::Duration,
+};
 
 use haptic_model::{
-    CONFIG_PATH, Entries, File, FilePath, FileSet, Rendered,
+    CONFIG_PATH, Digest, Entries, File, FilePath, FileSet, Framer, Rendered,
     traits::{Diagnostic, PluginFailureKind, PluginReport},
 };
 use haptic_render::Renderer;
@@ -11,8 +17,17 @@ use haptic_render::Renderer;
 use super::units::rejected_by_validators;
 use crate::quarantine::RejectedUnit;
 
-/// A plugin that fails on more units than this, or on most of them, counts as broken itself.
-const MAX_CULPRITS: usize = 16;
+/// The longest time that a search spends in calls that time out. A plugin that needs more counts as broken.
+const TIMEOUT_BUDGET: Duration = Duration::from_mins(1);
+
+/// The outputs on which validators have failed. They direct a search, and exclude nothing without a new failure.
+pub(crate) struct Suspects {
+    /// Those of the previous run of the pipeline.
+    earlier: OutputsByUnit,
+    pub(crate) found: OutputsByUnit,
+}
+
+type OutputsByUnit = BTreeMap<Arc<str>, BTreeSet<Digest>>;
 
 /// A line of `haproxy.cfg`, an entry of a map or crt-list, or a whole other file.
 #[derive(Clone)]
@@ -23,46 +38,61 @@ struct Piece<'a> {
 }
 
 /// The pieces that one unit wrote.
-type UnitPieces<'a> = Vec<Piece<'a>>;
+struct UnitPieces<'a> {
+    key: Arc<str>,
+    pieces: Vec<Piece<'a>>,
+}
 
 struct Search<'a> {
     /// The pieces outside of units, which every call gets.
     common: Vec<Piece<'a>>,
+    units: Vec<UnitPieces<'a>>,
     plugin: &'a str,
     validate: &'a dyn Fn(&FileSet) -> Vec<PluginReport>,
+    /// The time that calls have spent until their timeouts.
+    timed_out: Cell<Duration>,
 }
 
-/// Returns the content that causes the first reproducible failure in `reports`, which `validate` returned for `files`.
+/// Returns the content that causes the first failure in `reports`, which `validate` returned for `files`.
 pub(crate) fn causes_of_failure(
     reports: &[PluginReport],
     files: &FileSet,
     rendered: &Rendered,
     renderer: &Renderer,
+    suspects: &mut Suspects,
     validate: &dyn Fn(&FileSet) -> Vec<PluginReport>,
 ) -> Vec<RejectedUnit> {
-    let Some(report) = reports.iter().find(|report| has_reproducible_failure(report)) else { return Vec::new() };
+    let Some(report) = reports.iter().find(|report| may_fail_on_content(report)) else { return Vec::new() };
     let (common, units) = split(files, rendered);
-    let search = Search { common, plugin: &report.plugin, validate };
+    let search = Search { common, units, plugin: &report.plugin, validate, timed_out: Cell::default() };
     let message = format!("the output of this object cannot be checked: {}", haptic_util::join(&report.failure, ""));
-    let diagnostic = |unit| {
-        let piece = search.first_failing_piece(unit);
-        Diagnostic { path: piece.file.path.to_string(), line: piece.line, column: 0, message: message.clone() }
-    };
-    let errors = search.culprits(&units).into_iter().map(|index| diagnostic(&units[index])).collect();
+    let mut errors = Vec::new();
+    for index in search.culprits(&suspects.earlier) {
+        let unit = &search.units[index];
+        let piece = search.first_failing_piece(&unit.pieces);
+        let path = piece.file.path.to_string();
+        errors.push(Diagnostic { path, line: piece.line, column: 0, message: message.clone() });
+        suspects.found.entry(unit.key.clone()).or_default().insert(unit.digest());
+    }
+    if search.is_over_budget() {
+        return Vec::new();
+    }
     rejected_by_validators(&[PluginReport { errors, failure: None, ..report.clone() }], rendered, renderer)
 }
 
-/// A timeout depends on the machine's load, and searching for its cause would delay every change many times over.
-fn has_reproducible_failure(report: &PluginReport) -> bool {
-    use PluginFailureKind::{Contract, MemoryLimit, Reported, StackLimit, Trap};
+fn may_fail_on_content(report: &PluginReport) -> bool {
+    use PluginFailureKind::{Contract, MemoryLimit, Reported, StackLimit, Timeout, Trap};
     let kind = report.failure.as_ref().map(|failure| &failure.kind);
     report.is_blocking()
-        && matches!(kind, Some(Trap { .. } | StackLimit | MemoryLimit { .. } | Contract { .. } | Reported { .. }))
+        && matches!(
+            kind,
+            Some(Trap { .. } | StackLimit | MemoryLimit { .. } | Timeout { .. } | Contract { .. } | Reported { .. })
+        )
 }
 
 /// Returns the pieces outside of units, and those of each unit.
 fn split<'a>(files: &'a FileSet, rendered: &Rendered) -> (Vec<Piece<'a>>, Vec<UnitPieces<'a>>) {
-    let (mut common, mut units) = (Vec::new(), BTreeMap::<_, UnitPieces>::new());
+    let (mut common, mut units) = (Vec::new(), BTreeMap::<&Arc<str>, Vec<Piece>>::new());
     for (path, file) in files {
         let has_lines = path.as_str() == CONFIG_PATH
             || rendered.plan.files.get(path).is_some_and(|record| !matches!(record.entries, Entries::Opaque));
@@ -80,44 +110,92 @@ fn split<'a>(files: &'a FileSet, rendered: &Rendered) -> (Vec<Piece<'a>>, Vec<Un
             }
         }
     }
-    (common, units.into_values().collect())
+    (common, units.into_iter().map(|(key, pieces)| UnitPieces { key: Arc::clone(key), pieces }).collect())
 }
 
+// === impl Suspects ===
+
+impl Suspects {
+    pub(crate) fn new(earlier: OutputsByUnit) -> Self {
+        Self { earlier, found: OutputsByUnit::new() }
+    }
+}
+
+// === impl UnitPieces ===
+
+impl UnitPieces<'_> {
+    fn digest(&self) -> Digest {
+        let mut framer = Framer::default();
+        for piece in &self.pieces {
+            framer.field(piece.file.path.as_str()).field(&piece.file.content[piece.bytes.clone()]);
+        }
+        framer.finish()
+    }
+}
+
+// === impl Search ===
+
 impl<'a> Search<'a> {
-    /// Returns the positions of the units that make the plugin fail, both alone and among all that do not.
-    fn culprits(&self, units: &[UnitPieces<'a>]) -> Vec<usize> {
-        let limit = MAX_CULPRITS.min(units.len() / 2);
-        if limit == 0 || self.fails(&[]) {
+    /// Returns the positions of the units that make the plugin fail, both alone and among all that do not. A plugin that
+    /// fails without any unit, or on each of them, counts as broken itself.
+    fn culprits(&self, earlier: &OutputsByUnit) -> Vec<usize> {
+        if self.units.len() < 2 || self.fails_on(&[]) {
             return Vec::new();
         }
-        let (mut suspects, mut ranges) = (Vec::new(), Vec::new());
-        ranges.push(0..units.len());
-        while let Some(range) = ranges.pop() {
-            if range.len() == 1 {
-                suspects.push(range.start);
-            } else {
-                let middle = range.start.midpoint(range.end);
-                let halves = [range.start..middle, middle..range.end];
-                ranges.extend(halves.into_iter().filter(|half| self.fails(units[half.clone()].iter().flatten())));
-            }
-            if suspects.len() > limit {
+        let fails_again = |index: &usize| earlier.contains_key(&self.units[*index].key) && self.fails_on(&[*index]);
+        let (mut suspects, mut others): (Vec<usize>, Vec<usize>) = (0..self.units.len()).partition(fails_again);
+        if suspects.is_empty() || self.fails_on(&others) {
+            let failing = self.bisect(&others);
+            others.retain(|index| !failing.contains(index));
+            if failing.is_empty() || self.fails_on(&others) {
                 return Vec::new();
             }
+            suspects.extend(failing);
         }
-        // A unit may fail alone only because it refers to the output of another one.
-        let others = || (0..units.len()).filter(|index| !suspects.contains(index)).flat_map(|index| &units[index]);
-        if self.fails(others()) {
+        if others.is_empty() {
             return Vec::new();
         }
-        suspects.iter().copied().filter(|index| self.fails(others().chain(&units[*index]))).collect()
+        // A unit may fail alone only because it refers to the output of another one. Ruling that out costs a call with
+        // the whole output, so it is done once for each output of a unit.
+        suspects.retain(|index| {
+            let unit = &self.units[*index];
+            earlier.get(&unit.key).is_some_and(|outputs| outputs.contains(&unit.digest()))
+                || self.fails_on(&[others.as_slice(), &[*index]].concat())
+        });
+        suspects
     }
 
-    fn first_failing_piece<'u>(&self, unit: &'u UnitPieces<'a>) -> &'u Piece<'a> {
-        let lengths = (1..unit.len()).collect::<Vec<_>>();
-        &unit[lengths.partition_point(|length| !self.fails(&unit[..*length]))]
+    /// Returns the units that fail alone, among some that fail together.
+    fn bisect(&self, units: &[usize]) -> BTreeSet<usize> {
+        let (mut failing, mut groups) = (BTreeSet::new(), vec![units]);
+        while let Some(group) = groups.pop() {
+            if group.len() < 2 {
+                failing.extend(group.iter().copied());
+            } else {
+                groups.extend(group.chunks(group.len().div_ceil(2)).filter(|half| self.fails_on(half)));
+            }
+        }
+        failing
     }
 
+    fn first_failing_piece<'u>(&self, pieces: &'u [Piece<'a>]) -> &'u Piece<'a> {
+        let lengths = (1..pieces.len()).collect::<Vec<_>>();
+        &pieces[lengths.partition_point(|length| !self.fails(&pieces[..*length]))]
+    }
+
+    fn is_over_budget(&self) -> bool {
+        self.timed_out.get() > TIMEOUT_BUDGET
+    }
+
+    fn fails_on(&self, units: &[usize]) -> bool {
+        self.fails(units.iter().flat_map(|index| &self.units[*index].pieces))
+    }
+
+    /// Calls the validators with these pieces. Over the budget it returns `false` instead, which ends the search.
     fn fails<'p>(&'p self, pieces: impl IntoIterator<Item = &'p Piece<'a>>) -> bool {
+        if self.is_over_budget() {
+            return false;
+        }
         let mut by_file = BTreeMap::<&FilePath, Vec<&Piece>>::new();
         for piece in self.common.iter().chain(pieces) {
             by_file.entry(&piece.file.path).or_default().push(piece);
@@ -129,7 +207,13 @@ impl<'a> Search<'a> {
             (path.clone(), File { sensitive: file.sensitive, ..File::new(path.clone(), file.kind, content.concat()) })
         });
         let reports = (self.validate)(&files.collect());
-        reports.iter().any(|report| *report.plugin == *self.plugin && has_reproducible_failure(report))
+        let failures = reports.iter().filter_map(|report| report.failure.as_ref());
+        let timeouts = failures.filter_map(|failure| match failure.kind {
+            PluginFailureKind::Timeout { limit_ms } => Some(Duration::from_millis(limit_ms)),
+            _ => None,
+        });
+        self.timed_out.set(self.timed_out.get() + timeouts.max().unwrap_or_default());
+        reports.iter().any(|report| *report.plugin == *self.plugin && may_fail_on_content(report))
     }
 }
 

@@ -7,3 +7,4 @@ mod guards;
 mod ingress;
 mod limits;
 mod tls;
+mod validators;

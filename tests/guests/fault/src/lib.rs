@@ -37,6 +37,9 @@ struct Config {
     /// The fault to trigger in `validate` and `call`.
     #[serde(default)]
     on_call: Fault,
+    /// The text that a file must contain to trigger the fault in `validate`.
+    #[serde(default)]
+    when: String,
     /// The report that [`Fault::Answer`] returns.
     #[serde(default)]
     answer: Answer,
@@ -208,9 +211,12 @@ fn configure(config: &str) -> Result<(), String> {
 }
 
 fn validate(file: &File) -> Result<Report, PluginError> {
-    let fault = CONFIG.with_borrow(|config| config.on_call);
-    let path = file.path();
-    let lines = u32::try_from(file.read_all().split(|byte| *byte == b'\n').count()).unwrap_or(u32::MAX);
+    let (path, content) = (file.path(), file.read_all());
+    let fault = CONFIG.with_borrow(|config| {
+        let is_triggered = config.when.is_empty() || String::from_utf8_lossy(&content).contains(&config.when);
+        if is_triggered { config.on_call } else { Fault::None }
+    });
+    let lines = u32::try_from(content.split(|byte| *byte == b'\n').count()).unwrap_or(u32::MAX);
     let finding = |line, column| Finding { path: path.clone(), line, column, message: "wrong".to_owned() };
     match fault {
         Fault::ContradictoryVerdict => Ok(Report { verdict: Verdict::Valid, ..report(finding(1, 1)) }),

@@ -1,13 +1,12 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{sync::Arc, time::Duration};
-
 use haptic_model::{
     MinorVersion,
     traits::{Contract, FailurePolicy, Now, OutputValidators, PluginFailure},
 };
 use haptic_render::{Memo, Template};
 use haptic_store::RawChange;
+use parking_lot::Mutex;
 use serde_json::json;
 
 use super::*;
@@ -20,32 +19,51 @@ use crate::{
 const UNIT: &str =
     "backend {{ item.metadata.name }}\n{{ map_entry('hosts.map', key=item.metadata.name ~ '.test', value='x') }}";
 
-/// A validator that traps if a function of all files' text is true.
-struct Trapping(fn(&str) -> bool);
+/// A validator that fails if a function of all files' text is true.
+struct Failing {
+    condition: Mutex<Condition>,
+    kind: PluginFailureKind,
+    /// The text of each call.
+    calls: Mutex<Vec<String>>,
+}
 
-impl OutputValidators for Trapping {
+type Condition = fn(&str) -> bool;
+
+impl Failing {
+    fn new(kind: PluginFailureKind, condition: Condition) -> Arc<Self> {
+        Arc::new(Self { condition: Mutex::new(condition), kind, calls: Mutex::default() })
+    }
+
+    fn trapping(condition: Condition) -> Arc<Self> {
+        Self::new(PluginFailureKind::Trap { message: "unreachable".to_owned() }, condition)
+    }
+}
+
+impl OutputValidators for Failing {
     fn validate_auxiliary(&self, _: &FileSet, _: Now) -> Vec<PluginReport> {
         Vec::new()
     }
 
     fn validate_output(&self, files: &FileSet, _: Now) -> Vec<PluginReport> {
         let text: String = files.values().map(|file| String::from_utf8_lossy(&file.content)).collect();
-        let kind = PluginFailureKind::Trap { message: "unreachable".to_owned() };
+        let condition = *self.condition.lock();
+        self.calls.lock().push(text.clone());
         vec![PluginReport {
             plugin: "rules".into(),
             contract: Contract::RenderedOutput,
             path: CONFIG_PATH.to_owned(),
             warnings: Vec::new(),
             errors: Vec::new(),
-            failure: self.0(&text).then(|| PluginFailure { plugin: "rules".into(), kind }),
+            failure: condition(&text).then(|| PluginFailure { plugin: "rules".into(), kind: self.kind.clone() }),
             failure_policy: FailurePolicy::Fail,
             elapsed: Duration::ZERO,
         }]
     }
 }
 
-/// Returns the objects with a finding among a hundred, or `None` if the whole render fails.
-fn skipped(traps: fn(&str) -> bool) -> Option<String> {
+/// Returns a function that runs the pipeline on a hundred objects. That returns the ones with a finding, or `None` if the
+/// whole render fails.
+fn reconciler(validator: Arc<Failing>) -> impl FnMut() -> Option<String> {
     let mut candidate =
         candidate("global\n# {{ map_file('hosts.map') }}\n{{ render_each('unit', resources.services.list()) }}");
     candidate.templates.snippets.insert("unit".into(), Template { name: "unit".into(), source: UNIT.into() });
@@ -56,17 +74,18 @@ fn skipped(traps: fn(&str) -> bool) -> Option<String> {
     };
     let mut store = compiled.store.into_inner();
     store.sync(&(0..100).map(service).collect::<Vec<_>>());
-    let pipeline = Pipeline { validators: Arc::new(Trapping(traps)), ..compiled.pipeline };
-    let output = pipeline.execute(
-        &store.snapshot(),
-        MinorVersion::new(3, 4),
-        Exclusions::default(),
-        &mut Memo::default(),
-        Now(0),
-    );
-    let mut names: Vec<_> = output.ok()?.findings.into_iter().map(|finding| finding.object.unwrap().name).collect();
-    names.sort();
-    Some(names.join(" "))
+    let pipeline = Pipeline { validators: validator, ..compiled.pipeline };
+    let (snapshot, mut memo) = (store.snapshot(), Memo::default());
+    move || {
+        let output = pipeline.execute(&snapshot, MinorVersion::new(3, 4), Exclusions::default(), &mut memo, Now(0));
+        let mut names: Vec<_> = output.ok()?.findings.into_iter().map(|finding| finding.object.unwrap().name).collect();
+        names.sort();
+        Some(names.join(" "))
+    }
+}
+
+fn skipped(traps: Condition) -> Option<String> {
+    reconciler(Failing::trapping(traps))()
 }
 
 #[test]
@@ -80,4 +99,36 @@ fn a_broken_plugin_removes_no_object() {
     assert_eq!(skipped(|_| true), None);
     assert_eq!(skipped(|text| text.contains(".test")), None);
     assert_eq!(skipped(|text| text.matches(".test").count() > 10), None);
+}
+
+#[test]
+fn any_number_of_trapping_objects_is_isolated() {
+    let names = skipped(|text| text.matches(".test").count() > usize::from(text.contains("s07.test"))).unwrap();
+    assert_eq!((names.split(' ').count(), names.contains("s07")), (99, false));
+}
+
+#[test]
+fn a_known_trap_is_reproduced_without_a_search() {
+    let validator = Failing::trapping(|text| text.contains("s42.test") || text.contains("s77.test"));
+    let mut reconcile = reconciler(validator.clone());
+    assert_eq!(reconcile().unwrap(), "s42 s77");
+    validator.calls.lock().clear();
+    assert_eq!(reconcile().unwrap(), "s42 s77");
+    let objects: Vec<_> = validator.calls.lock().iter().map(|text| text.matches(".test").count()).collect();
+    // The whole output, the output without the suspects, and the render that is published.
+    assert_eq!(objects.into_iter().filter(|count| *count > 1).collect::<Vec<_>>(), [100, 98, 98]);
+
+    *validator.condition.lock() = |text| text.contains("s42.test") || text.contains("s03.test");
+    assert_eq!(reconcile().unwrap(), "s03 s42", "no verdict is remembered");
+    *validator.condition.lock() = |_| false;
+    assert_eq!(reconcile().unwrap(), "");
+}
+
+#[test]
+fn a_timeout_costs_only_the_object_that_causes_it() {
+    let timing_out =
+        |limit_ms, condition: Condition| reconciler(Failing::new(PluginFailureKind::Timeout { limit_ms }, condition))();
+    assert_eq!(timing_out(100, |text| text.contains("s42.test")).unwrap(), "s42");
+    assert_eq!(timing_out(100, |text| text.matches(".test").count() > 60), None, "the output is too large");
+    assert_eq!(timing_out(30_000, |text| text.contains("s42.test")), None, "the search is too slow");
 }
