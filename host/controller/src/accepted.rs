@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
     keeper::Keeper,
-    restore::{Restored, restore},
+    restore::{Restored, not_loaded, restore},
 };
 
 /// What the active configuration was loaded from.

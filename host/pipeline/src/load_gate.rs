@@ -79,6 +79,8 @@ pub struct Inheritance {
     pub last_good: LastGood,
     /// The candidate was the active configuration there, so it drops no object.
     pub was_active: bool,
+    /// Warnings about the stored state that could not be taken over.
+    pub losses: Vec<Finding>,
 }
 
 // === impl AcceptedConfig ===
@@ -110,7 +112,7 @@ impl ValidatedConfig {
         let check_budget = candidate.settings.check_budget;
         let pipeline = Pipeline { renderer: self.renderer, validators: self.plugins.clone(), check_budget };
         // Keep the memo of this render, so that the first render after activation is warm.
-        let Inheritance { last_good, was_active } = self.inheritance;
+        let Inheritance { last_good, was_active, losses } = self.inheritance;
         let (fetched, mut memo) = match active {
             Some(ActiveState { compiled, .. }) => {
                 let fetched = compiled.store.lock().snapshot().http().clone();
@@ -150,6 +152,7 @@ impl ValidatedConfig {
         let general = strict_output.rendered.findings.iter().filter(|finding| finding.object.is_none());
         let template_warnings = located(general.cloned().collect());
         let mut warnings = compiled.store.lock().locate(located(strict_output.findings));
+        warnings.splice(0..0, losses);
         warnings.extend(candidate.warnings.iter().cloned());
         // Later renders log only their errors.
         warnings

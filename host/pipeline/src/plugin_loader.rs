@@ -108,7 +108,11 @@ impl PluginLoader {
             let (spec, validators) = (&named.plugin.spec, scopes(candidate, &named.raw.name));
             let (state, module) = self.load_one(named, &candidate.attached, candidate.pure_plugins);
             match (&state.progress, spec.failure_policy) {
-                (Ok(()), _) => {}
+                (Ok(()), _) => {
+                    let requests = requests_of(named, &candidate.attached);
+                    let faults = requests.iter().filter_map(|request| self.modules.local_file_error(request));
+                    result.warnings.extend(faults.map(|fault| stored_copy_warning(named, &fault.into())));
+                }
                 (Err(fault), _) if validators.is_empty() && only_closes_routes(spec, &state) => {
                     result.warnings.push(closed_routes_warning(named, fault));
                 }
@@ -165,17 +169,7 @@ impl PluginLoader {
 
     /// Returns the modules and data files of a candidate that have to be fetched.
     pub fn wanted(candidate: &Candidate) -> Vec<ModuleRequest> {
-        // Invalid sources are skipped here and reported by the load.
-        let mut wanted = Vec::new();
-        for named in &candidate.plugins {
-            wanted.extend(Module::remote(named, &candidate.attached).ok().flatten());
-            for file in data_files(named) {
-                if let Ok(Module::Remote(request)) = Module::of_data(named, file, &candidate.attached) {
-                    wanted.push(request);
-                }
-            }
-        }
-        wanted
+        candidate.plugins.iter().flat_map(|named| requests_of(named, &candidate.attached)).collect()
     }
 
     fn load_one(
@@ -275,6 +269,23 @@ impl LoadedPlugins {
             vec![finding.hint("fix spec.plugins and spec.validators in the configuration")]
         })
     }
+}
+
+/// Returns the module and data files of a plugin that have to be fetched. The load reports invalid sources.
+fn requests_of(named: &NamedPlugin, attached: &[Arc<RawObject>]) -> Vec<ModuleRequest> {
+    let mut requests = Vec::new();
+    requests.extend(Module::remote(named, attached).ok().flatten());
+    for file in data_files(named) {
+        if let Ok(Module::Remote(request)) = Module::of_data(named, file, attached) {
+            requests.push(request);
+        }
+    }
+    requests
+}
+
+fn stored_copy_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
+    let message = format!("plugin `{}` uses a stored copy ({}): {}", named.raw.name, fault.reason, fault.message);
+    locate(named, Finding::warning(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
 }
 
 fn load_error(named: &NamedPlugin, fault: &PluginError) -> Finding {

@@ -217,6 +217,13 @@ impl Fetcher {
         cache.module(pin)
     }
 
+    /// Returns why a local file is not the pinned module. Blocks.
+    pub(crate) fn local_file_error(&self, wanted: &ModuleRequest) -> Option<FetchError> {
+        let (Source::File { path }, Some(pin)) = (&wanted.source, wanted.pin) else { return None };
+        let module = from_file(path, self.for_kind(wanted.kind).transport.limits.module_bytes);
+        module.and_then(|module| Fetched::plain(module, &wanted.source.redacted(), pin)).err()
+    }
+
     /// Returns whether [`Self::open`] can return a module from this source after [`Self::fetch`].
     pub(crate) fn is_persistent(&self, source: &Source) -> bool {
         self.cache.is_some() || matches!(source, Source::File { .. })

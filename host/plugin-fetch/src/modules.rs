@@ -155,6 +155,11 @@ impl Modules {
         None
     }
 
+    /// Returns why a local file is not the pinned module. [`Self::open`] then returns the stored copy, if any. Blocks.
+    pub fn local_file_error(&self, wanted: &ModuleRequest) -> Option<FetchError> {
+        self.fetcher.local_file_error(wanted)
+    }
+
     /// Returns the files with which another process can open an available module without fetching it. Blocks.
     pub fn export(&self, wanted: &ModuleRequest) -> Vec<File> {
         let image = match &wanted.source {

@@ -1,8 +1,8 @@
 //! Reads the accepted state when a process starts.
 
-use std::sync::Arc;
+use std::{fmt::Display, sync::Arc};
 
-use haptic_model::{Digest, FileSet};
+use haptic_model::{Digest, FileSet, Finding, FindingCode};
 use haptic_pipeline::{config::ConfigObjects, load_gate::LastGood};
 use haptic_plugin_fetch::Modules;
 use tokio::task::spawn_blocking;
@@ -15,7 +15,7 @@ pub(crate) struct Restored {
     /// `None` on a first start.
     pub objects: Option<ConfigObjects>,
     pub last_good: LastGood,
-    /// The parts that do not match their digests.
+    /// The parts that do not match their digests, or cannot be read.
     pub damaged: Vec<String>,
 }
 
@@ -38,7 +38,11 @@ pub(crate) async fn restore<S: Storage>(
             }
         }
         let last_good = LastGood::from_files(files(&last_good), &outdated).unwrap_or_default();
-        Restored { objects: objects::from_files(&files(&config), &live), last_good, damaged }
+        let objects = objects::from_files(&files(&config), &live);
+        if objects.is_none() && !config.is_empty() {
+            damaged.push("config".to_owned());
+        }
+        Restored { objects, last_good, damaged }
     };
     Ok(spawn_blocking(unpack).await.unwrap_or_default())
 }
@@ -62,10 +66,22 @@ pub(super) async fn read<S: Storage>(
     Ok(archive)
 }
 
+/// Logs and returns the warning for a stored configuration that does not pass the load gate.
+pub(crate) fn not_loaded(error: impl Display) -> Finding {
+    loss(format!("haptic started without the last accepted configuration, which failed to load: {error}"))
+}
+
+fn loss(message: String) -> Finding {
+    let hint = "check that the active configuration is the intended one; its next change clears this warning";
+    let warning = Finding::warning(FindingCode::ConfigInvalid, message).hint(hint);
+    tracing::warn!(target: "haptic::config", "{warning}");
+    warning
+}
+
 impl Restored {
-    pub(crate) fn log_damage(&self) {
-        if !self.damaged.is_empty() {
-            tracing::warn!(parts = ?self.damaged, "starting without the damaged sections of the retained configuration");
-        }
+    /// Logs and returns a warning for each damaged part.
+    pub(crate) fn report_damage(&self) -> Vec<Finding> {
+        let message = |part| format!("haptic started without the damaged part `{part}` of the retained configuration");
+        self.damaged.iter().map(message).map(loss).collect()
     }
 }

@@ -133,3 +133,13 @@ async fn a_module_that_does_not_fit_is_reported_and_the_others_are_kept() {
     restore(&storage, ConfigObjects::default(), second.clone()).await.unwrap();
     assert_eq!(requests.map(|request| second.open(&request).is_some()), [false, true]);
 }
+
+#[tokio::test]
+async fn only_a_damaged_part_is_reported() {
+    let mut storage = Memory::default();
+    assert!(restored(&storage).await.report_damage().is_empty(), "a first start loses nothing");
+    Keeper::new(modules().0).sync(&mut storage, &config(""), None).await.unwrap();
+    assert!(restored(&storage).await.report_damage().is_empty());
+    storage.parts.borrow_mut().insert("config-0".to_owned(), b"damaged".to_vec());
+    assert!(restored(&storage).await.report_damage()[0].message.contains("`config-0`"));
+}

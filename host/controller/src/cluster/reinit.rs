@@ -54,6 +54,8 @@ pub(super) struct Reinitialization {
     fallback_failed: bool,
     /// The versions to fall back on while no iteration is active.
     last_good: LastGood,
+    /// Warnings about the stored state that this process could not use. The first active iteration reports them.
+    losses: Vec<Finding>,
 }
 
 enum BuildOutcome {
@@ -81,6 +83,7 @@ impl Reinitialization {
             short_lived: 0,
             fallback_failed: false,
             last_good: LastGood::default(),
+            losses: Vec::new(),
         }
     }
 
@@ -194,6 +197,9 @@ impl Reinitialization {
         let first = self.successor.take_if(|it| it.number == self.number);
         let mut next = first.unwrap_or_else(|| Iteration::new(self.shared.clone(), self.number));
         next.inheritance.last_good = self.last_good.clone();
+        if self.last_active.is_none() {
+            next.inheritance.losses.clone_from(&self.losses);
+        }
         // Drop the old successor only after the next one exists, so that health checks do not report it as stopped.
         self.drop_successor().await;
         next

@@ -25,6 +25,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct RetainedDirectory {
     path: PathBuf,
     index: Index,
+    /// Whether the index existed at the start, but could not be read.
+    is_damaged: bool,
     modules: Arc<Modules>,
 }
 
@@ -40,23 +42,26 @@ pub(super) struct Writer {
 impl RetainedDirectory {
     pub(super) async fn open(state_dir: &Path, modules: Arc<Modules>) -> Self {
         let path = state_dir.join("retained");
-        let index = fs::read(path.join(INDEX_FILE)).await.and_then(|json| Ok(serde_json::from_slice(&json)?));
-        let index = index.unwrap_or_else(|error| {
-            if error.kind() != io::ErrorKind::NotFound {
-                tracing::warn!(%error, path = %path.display(), "starting without the retained configuration");
-            }
-            Index::default()
-        });
-        Self { path, index, modules }
+        let index: io::Result<Index> =
+            fs::read(path.join(INDEX_FILE)).await.and_then(|json| Ok(serde_json::from_slice(&json)?));
+        let error = index.as_ref().err().filter(|error| error.kind() != io::ErrorKind::NotFound);
+        if let Some(error) = error {
+            tracing::warn!(%error, path = %path.display(), "cannot read the index of the retained configuration");
+        }
+        let is_damaged = error.is_some();
+        Self { path, index: index.unwrap_or_default(), is_damaged, modules }
     }
 
     /// Reads the accepted state, unless its configuration object is gone from `live`.
     pub(super) async fn restore(&self, live: &ConfigObjects) -> Restored {
+        let damaged = |part: String| Restored { damaged: vec![part], ..Restored::default() };
+        if self.is_damaged {
+            return damaged(INDEX_FILE.to_owned());
+        }
         let restored = accepted::restore(self, live.clone(), self.modules.clone()).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, path = %self.path.display(), "starting without the retained configuration");
-            Restored::default()
+            tracing::warn!(%error, path = %self.path.display(), "cannot read the retained configuration");
+            damaged(self.path.display().to_string())
         });
-        restored.log_damage();
         let mut stored = restored.objects.iter().flat_map(|objects| &objects.configs);
         let exists = stored.all(|stored| live.configs.iter().any(|config| config.key() == stored.key()));
         if exists { restored } else { Restored::default() }

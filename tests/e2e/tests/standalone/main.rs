@@ -1,5 +1,6 @@
 //! End-to-end tests that need only the `haptic` binary and HAProxy: standalone mode, the agent and the commands.
 
+mod address_lists;
 mod agent_service;
 mod annotations;
 mod authoring;
@@ -49,6 +50,7 @@ mod request_engine;
 mod request_tests;
 mod request_traces;
 mod resilience;
+mod retained;
 mod route_list;
 mod sensitive;
 mod serve;

@@ -9,10 +9,13 @@ use haptic_util::ErrorChain;
 use tokio::time::sleep;
 
 use super::{BACKOFF, Reinitialization};
-use crate::cluster::{
-    config::{load::LoadError, reload_authority::Reload, watch::ObservedConfig},
-    iteration::{Attempt, Iteration, StartError},
-    retained::last_accepted,
+use crate::{
+    accepted::not_loaded,
+    cluster::{
+        config::{load::LoadError, reload_authority::Reload, watch::ObservedConfig},
+        iteration::{Attempt, Iteration, StartError},
+        retained::last_accepted,
+    },
 };
 
 /// The longest time for which the validation of the live configuration delays the start.
@@ -23,11 +26,11 @@ impl Reinitialization {
     pub(super) async fn resume(&mut self) {
         let first = self.successor.insert(Iteration::new(self.shared.clone(), self.number + 1));
         first.wait_for_config().await;
-        let (stored, last_good) = last_accepted(&self.shared).await;
-        self.last_good = last_good;
+        let (stored, inheritance) = last_accepted(&self.shared).await;
+        (self.last_good, self.losses) = (inheritance.last_good, inheritance.losses);
         let Some(stored) = stored else { return };
         if let Err(error) = self.prepare_stored(&stored).await {
-            tracing::warn!("cannot continue with the last accepted configuration: {}", ErrorChain(&error));
+            self.losses.push(not_loaded(ErrorChain(&error)));
             return;
         }
         (self.active_iteration, self.retry) = (self.successor.take(), None);

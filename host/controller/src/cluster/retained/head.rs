@@ -67,6 +67,8 @@ pub(super) struct StoredHead {
     pub(super) head: Head,
     /// `None` if the Secret does not exist.
     pub(super) resource_version: Option<String>,
+    /// Whether the Secret has a head that cannot be parsed.
+    pub(super) is_damaged: bool,
 }
 
 /// The Secrets of one configuration object.
@@ -100,8 +102,10 @@ impl Secrets {
         };
         let secret: Secret = decode(&secret)?;
         let resource_version = secret.metadata.resource_version.clone();
-        let head = serde_json::from_slice(&self.content(secret, HEAD_KEY)).unwrap_or_default();
-        Ok(StoredHead { head, resource_version })
+        let content = self.content(secret, HEAD_KEY);
+        let head = serde_json::from_slice::<Head>(&content);
+        let is_damaged = head.is_err() && !content.is_empty();
+        Ok(StoredHead { head: head.unwrap_or_default(), resource_version, is_damaged })
     }
 
     /// Replaces the head. The API server reports a conflict if it has changed since `previous` was read.
@@ -110,7 +114,7 @@ impl Secrets {
         let mut secret = self.secret(&name, HEAD_KEY, &serde_json::to_vec(&head).expect("a head is plain data"));
         secret.metadata.resource_version.clone_from(&previous.resource_version);
         let written = self.objects.apply(&name, &to_json(&secret)).await?;
-        Ok(StoredHead { head, resource_version: decode_metadata(&written)?.resource_version })
+        Ok(StoredHead { head, resource_version: decode_metadata(&written)?.resource_version, is_damaged: false })
     }
 
     /// Reads a part. Returns `None` if its Secret does not exist.

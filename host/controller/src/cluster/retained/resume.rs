@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use haptic_kubernetes::ApiError;
-use haptic_pipeline::load_gate::LastGood;
+use haptic_pipeline::load_gate::Inheritance;
 use tokio::time::sleep;
 
 use crate::{
@@ -19,12 +19,15 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Parts also differ from their digests while the leader writes them.
 const READS_OF_DAMAGED_PARTS: u32 = 10;
 
-/// Returns the configuration that was active last, with the current credentials, and its last good versions.
-pub(crate) async fn last_accepted(shared: &ProcessContext) -> (Option<Arc<ObservedConfig>>, LastGood) {
-    let Restored { objects, last_good, .. } = read_with_retries(shared).await;
+/// Returns the configuration that was active last, with the current credentials, and what every first iteration inherits.
+pub(crate) async fn last_accepted(shared: &ProcessContext) -> (Option<Arc<ObservedConfig>>, Inheritance) {
+    let restored = read_with_retries(shared).await;
+    let losses = restored.report_damage();
+    let Restored { objects, last_good, .. } = restored;
+    let inheritance = Inheritance { last_good, was_active: false, losses };
     let config = objects.as_ref().and_then(|objects| objects.configs.first().cloned());
-    let Some((objects, config)) = objects.zip(config) else { return (None, last_good) };
-    let Some(key) = credentials_of(&config) else { return (None, last_good) };
+    let Some((objects, config)) = objects.zip(config) else { return (None, inheritance) };
+    let Some(key) = credentials_of(&config) else { return (None, inheritance) };
     // The live configuration may name another Secret.
     shared.credentials_in_use.send_replace(Some(key.clone()));
     let secret = |observed: &Option<Arc<ObservedConfig>>| observed.as_ref()?.secret(|it| *it == key).cloned();
@@ -32,17 +35,14 @@ pub(crate) async fn last_accepted(shared: &ProcessContext) -> (Option<Arc<Observ
     let credentials = updates.wait_for(|observed| secret(observed).is_some()).await.ok().and_then(|it| secret(&it));
     let (owner, generation) = (shared.owner(), config.generation());
     let observed = ObservedConfig { objects, credentials_in_use: credentials.clone(), credentials, owner, generation };
-    (Some(Arc::new(observed)), last_good)
+    (Some(Arc::new(observed)), inheritance)
 }
 
 async fn read_with_retries(shared: &ProcessContext) -> Restored {
     let mut reads = 1;
     loop {
         match read(shared).await {
-            Ok(restored) if restored.damaged.is_empty() || reads == READS_OF_DAMAGED_PARTS => {
-                restored.log_damage();
-                return restored;
-            }
+            Ok(restored) if restored.damaged.is_empty() || reads == READS_OF_DAMAGED_PARTS => return restored,
             Ok(_) => reads += 1,
             Err(error) if error.is_forbidden() => {
                 let hint = "apply the output of `haptic rbac`";
@@ -60,5 +60,9 @@ async fn read(shared: &ProcessContext) -> Result<Restored, ApiError> {
     let Some(owner) = &live.owner else { return Ok(Restored::default()) };
     let secrets = Secrets::new(&shared.api, owner);
     let storage = AcceptedSecrets { secrets: &secrets, stored: &mut secrets.head().await? };
-    restore(&storage, live.objects.clone(), shared.gate.loader.modules().clone()).await
+    let mut restored = restore(&storage, live.objects.clone(), shared.gate.loader.modules().clone()).await?;
+    if storage.stored.is_damaged {
+        restored.damaged.push("head".to_owned());
+    }
+    Ok(restored)
 }

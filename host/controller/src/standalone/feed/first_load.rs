@@ -24,7 +24,7 @@ use super::{
     validation::{ConfigLoader, FetchRetry, LoadResult},
 };
 use crate::{
-    accepted::{ConfigSource, Restored},
+    accepted::{ConfigSource, Restored, not_loaded},
     standalone::{retained::RetainedDirectory, source::Directories},
 };
 
@@ -122,13 +122,15 @@ impl FirstLoader<'_> {
         cache: &RawObjects,
     ) -> Result<(Option<Passed>, Inheritance), FeedError> {
         let Some(retained) = self.retained else { return Ok((None, Inheritance::default())) };
-        let Restored { objects, last_good, .. } = retained.restore(live).await;
+        let restored = retained.restore(live).await;
+        let losses = restored.report_damage();
+        let Restored { objects, last_good, .. } = restored;
         let was_active = objects.as_ref().is_some_and(|stored| stored.is_same(live));
-        let inheritance = Inheritance { last_good, was_active };
+        let mut inheritance = Inheritance { last_good, was_active, losses };
         let Some(stored) = objects.filter(|_| !was_active) else { return Ok((None, inheritance)) };
         let result = self.load(stored, cache, None, Inheritance { was_active: true, ..inheritance.clone() }).await?;
-        for error in result.outcome.as_ref().err().into_iter().flatten() {
-            tracing::warn!(target: "haptic::config", "cannot continue with the last accepted configuration: {error}");
+        if let Err(errors) = &result.outcome {
+            inheritance.losses.push(not_loaded(haptic_util::join(errors, "; ")));
         }
         Ok((result.outcome.ok().map(Passed::new), inheritance))
     }
