@@ -241,8 +241,11 @@ fn unsupported_access_annotations_close_the_route_and_others_only_warn() {
         let objects = format!("{SHOP}ingresses:\n{web}");
         let outcome = |fixture: Fixture| {
             let rendered = fixture.render(&objects);
-            let severities: Vec<_> = rendered.findings.iter().map(|finding| finding.severity).collect();
-            (text(&rendered, "maps/path-exact.map"), severities)
+            let (closures, causes): (Vec<_>, Vec<_>) =
+                rendered.findings.iter().partition(|finding| finding.reason() == "RouteClosed");
+            let routes = text(&rendered, "maps/path-exact.map");
+            assert_eq!(closures.len(), routes.matches("haptic-closed").count(), "{annotations}");
+            (routes, causes.iter().map(|finding| finding.severity).collect::<Vec<_>>())
         };
         let open = ("a.b/ shop_web_web_http\n".to_owned(), vec![Severity::Warning]);
         let expected = if closed { ("a.b/ haptic-closed\n".to_owned(), vec![Severity::Error]) } else { open.clone() };

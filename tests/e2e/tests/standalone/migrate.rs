@@ -93,6 +93,17 @@ fn ids(report: &Value, name: &str) -> String {
 
 #[test]
 #[ignore = "make test-proxy"]
+fn counts_the_routes_that_access_annotations_of_the_go_haptic_close() -> Result<()> {
+    let password = [("haproxy-haptic.org/auth-secret", "users"), ("haproxy-haptic.org/auth-type", "basic")];
+    let harmless = [("haproxy-haptic.org/request-id", "true")];
+    let report = report(&[on_own_host("protected", &password), on_own_host("open", &harmless)], &[], 1)?;
+    assert_eq!(find(&report["ingresses"], "name", "protected")["closed"], true, "{report:#}");
+    assert_eq!(report["summary"]["closed"], 1, "{report:#}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test-proxy"]
 fn classes_every_key_and_gives_each_ingress_a_verdict() -> Result<()> {
     let password = [("auth-secret", "users"), ("auth-type", "basic")];
     // The name, the annotations in the order of their keys, the verdict, and the classes.

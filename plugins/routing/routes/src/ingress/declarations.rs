@@ -18,7 +18,7 @@ use self::{
 use super::{
     Spec,
     facts::{HostFacts, Hosts},
-    guards::{Closer, Condition},
+    guards::{Closer, Condition, closed_routes},
     plan, sharing,
 };
 use crate::{backends::rules::Rules, entries::Encoder, is_default, options::OptionMap};
@@ -80,6 +80,7 @@ pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) 
     translation.wait()?;
     if admitted.is_closed && plan.annotated.is_none() {
         closer.close(translation, Condition::Now)?;
+        translation.warn(&closed_routes());
     }
     let certificates = tls::certificates(&closer, &admitted, plan.annotated.as_ref());
     let outline = own.map(|own| outline::of(translation, &plan, &admitted, &own, &certificates)).transpose()?;
