@@ -40,6 +40,12 @@ async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled(
     let uid = services(env, &["deleted", "edge", "moved", "renamed"]).await?[1]["metadata"]["uid"].clone();
     admission::check(env).await?;
 
+    // Without a pod, the Gateway keeps its address but is not programmed.
+    for (replicas, status) in [("--replicas=0", "False"), ("--replicas=1", "True")] {
+        env.cluster().kubectl(&["scale", "--namespace", env.system(), "deployment/haptic-haproxy", replicas]).await?;
+        assert_eq!(programmed(env, status).await?, addresses);
+    }
+
     // Each pruned Service shows that the controller has acted on the render in which `edge` is not served.
     let mut class = env.objects.get(CLASS, "", "haptic").await?;
     env.objects.delete(CLASS, "", "haptic").await?;

@@ -29,6 +29,7 @@ mod release;
 mod request_plugin;
 mod restart;
 mod rollout;
+mod server_metrics;
 mod traffic;
 mod webhook;
 

@@ -80,3 +80,24 @@ async fn findings_contain_only_current_problems() {
     inputs.apply_event(gate_completed(2, GateVerdict::Passed), Timestamp(0));
     assert_eq!(inputs.findings().count(), 0);
 }
+
+#[tokio::test]
+async fn nothing_counts_as_deployed_without_a_pod() {
+    let (first, correlation) = (render(1, "a"), Correlation(1));
+    let mut inputs = StatusInputs::default();
+    let mut is_deployed_after = |event| {
+        inputs.apply_event(event, Timestamp(0));
+        inputs.settled.is_some() && !inputs.is_unserved
+    };
+    let found = |names: &[&str]| Event::HAProxyPodsDiscovered {
+        correlation,
+        pods: names.iter().map(|name| pod(name)).collect(),
+    };
+    assert!(!is_deployed_after(found(&[])));
+    assert!(!is_deployed_after(Event::TemplateRendered { correlation, render: first.clone() }));
+    for name in ["first", "replacement"] {
+        assert!(!is_deployed_after(found(&[name])));
+        assert!(is_deployed_after(completed(&first, &[(name, PodOutcome::Serving)])));
+        assert!(!is_deployed_after(found(&[])));
+    }
+}
