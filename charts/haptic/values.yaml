@@ -8,6 +8,7 @@ imageRegistry: ""
 imagePullSecrets: []
 platformChoosesUser: false
 allowInterruption: false
+extraObjects: []
 
 libraries: [base, ssl, ingress]
 nativeAnnotations: null
@@ -90,6 +91,8 @@ webhook:
   objectSelector: {}
   matchIngressClass: true
   extraIngressClasses: []
+  labels: {}
+  annotations: {}
 
 controller:
   image:
@@ -188,7 +191,12 @@ haproxy:
       http: 80
       https: 443
     nodePorts: {}
+    appProtocols: {}
     spec: {}
+    labels: {}
+    annotations: {}
+  extraServices: {}
+  serviceAccount:
     labels: {}
     annotations: {}
   preStopSeconds: 3
@@ -249,6 +257,7 @@ metrics:
     perServer: null
   serviceMonitor:
     enabled: false
+    namespace: ""
     scrapeTimeout: ""
     relabelings: []
     metricRelabelings: []
@@ -256,6 +265,7 @@ metrics:
     annotations: {}
   podMonitor:
     enabled: false
+    namespace: ""
     scrapeTimeout: ""
     relabelings: []
     metricRelabelings: []
@@ -263,11 +273,13 @@ metrics:
     annotations: {}
   prometheusRule:
     enabled: false
+    namespace: ""
     docsBaseUrl: ""
     labels: {}
     annotations: {}
   dashboards:
     enabled: false
+    namespace: ""
     labels:
       grafana_dashboard: "1"
     annotations: {}

@@ -150,7 +150,8 @@ metadata:
   namespace: {{ $root.Release.Namespace }}
   {{- include "haptic.metadata" (list $root (index . 1)) | nindent 2 }}
 spec:
-  maxUnavailable: {{ $workload.disruptionBudget.maxUnavailable }}
+  {{- $field := ternary "minAvailable" "maxUnavailable" (hasKey $workload.disruptionBudget "minAvailable") }}
+  {{ $field }}: {{ get $workload.disruptionBudget $field }}
   # Unready pods must not block a node drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:

@@ -149,3 +149,37 @@ server-side apply, Helm merges ports by number alone, which would for example tu
 {{- end -}}
 {{- end -}}
 {{- end -}}
+
+{{- /* (list . NAME SERVICE PORTS): a Service for the HAProxy pods. */ -}}
+{{- define "haptic.haproxyService" -}}
+{{- $root := index . 0 -}}
+{{- $service := index . 2 -}}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ index . 1 }}
+  namespace: {{ $root.Release.Namespace }}
+  {{- include "haptic.metadata" (list $root "haproxy" $service) | nindent 2 }}
+spec:
+  type: {{ $service.type | default "ClusterIP" }}
+  selector:
+    {{- include "haptic.selector" (list $root "haproxy") | nindent 4 }}
+  {{- with $service.spec }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+  ports:
+    {{- range last . }}
+    - name: {{ .name | quote }}
+      port: {{ .servicePort }}
+      targetPort: {{ .name | quote }}
+      {{- if ne .protocol "TCP" }}
+      protocol: {{ .protocol }}
+      {{- end }}
+      {{- with get ($root.Values.haproxy.service.appProtocols | default dict) .name }}
+      appProtocol: {{ quote . }}
+      {{- end }}
+      {{- with .nodePort }}
+      nodePort: {{ . }}
+      {{- end }}
+    {{- end }}
+{{- end -}}

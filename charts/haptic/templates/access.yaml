@@ -14,7 +14,7 @@ kind: ServiceAccount
 metadata:
   name: {{ $fullname }}-haproxy
   namespace: {{ .Release.Namespace }}
-  {{- include "haptic.metadata" (list . "haproxy") | nindent 2 }}
+  {{- include "haptic.metadata" (list . "haproxy" .Values.haproxy.serviceAccount) | nindent 2 }}
 # The HAProxy pods do not use the Kubernetes API.
 automountServiceAccountToken: false
 {{- if .Values.rbac.create }}

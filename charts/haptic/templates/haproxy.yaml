@@ -196,31 +196,25 @@ spec:
         {{- end }}
 {{- if $haproxy.service.enabled }}
 ---
-apiVersion: v1
-kind: Service
-metadata:
-  name: {{ $fullname }}-haproxy
-  namespace: {{ .Release.Namespace }}
-  {{- include "haptic.metadata" (list . "haproxy" $haproxy.service) | nindent 2 }}
-spec:
-  type: {{ $haproxy.service.type }}
-  selector:
-    {{- include "haptic.selector" (list . "haproxy") | nindent 4 }}
-  {{- with $haproxy.service.spec }}
-  {{- toYaml . | nindent 2 }}
-  {{- end }}
-  ports:
-    {{- range $ports }}
-    - name: {{ .name | quote }}
-      port: {{ .servicePort }}
-      targetPort: {{ .name | quote }}
-      {{- if ne .protocol "TCP" }}
-      protocol: {{ .protocol }}
-      {{- end }}
-      {{- with .nodePort }}
-      nodePort: {{ . }}
-      {{- end }}
-    {{- end }}
+{{ include "haptic.haproxyService" (list . (printf "%s-haproxy" $fullname) $haproxy.service $ports) }}
+{{- end }}
+{{- range $suffix, $service := $haproxy.extraServices }}
+{{- $name := printf "%s-haproxy-%s" $fullname $suffix }}
+{{- if gt (len $name) 63 }}
+{{- fail (printf "haproxy.extraServices.%s: the name %s exceeds 63 characters; shorten the key" $suffix $name) }}
+{{- end }}
+{{- $exposed := list }}
+{{- range $ports }}
+{{- if or (not $service.ports) (has .name $service.ports) }}
+{{- /* A node port belongs to one Service. */}}
+{{- $exposed = append $exposed (omit . "nodePort") }}
+{{- end }}
+{{- end }}
+{{- if lt (len $exposed) (len ($service.ports | default list)) }}
+{{- fail (printf "haproxy.extraServices.%s.ports: a name is unknown or repeated; use the port names of the HAProxy Service" $suffix) }}
+{{- end }}
+---
+{{ include "haptic.haproxyService" (list $ $name $service $exposed) }}
 {{- end }}
 {{- $mostPods := ternary ($haproxy.autoscaling).maxReplicas $haproxy.replicas $autoscaled }}
 {{- /* Kubernetes cannot compute this budget for a DaemonSet, and a drain leaves its pods alone. */}}

@@ -15,9 +15,13 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ $fullname }}-controller
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ $metrics.serviceMonitor.namespace | default .Release.Namespace }}
   {{- include "haptic.metadata" (list . "controller" $metrics.serviceMonitor) | nindent 2 }}
 spec:
+  {{- if $metrics.serviceMonitor.namespace }}
+  namespaceSelector:
+    matchNames: [{{ quote .Release.Namespace }}]
+  {{- end }}
   selector:
     matchLabels:
       {{- include "haptic.selector" (list . "controller") | nindent 6 }}
@@ -33,9 +37,13 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ $fullname }}-haproxy
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ $metrics.podMonitor.namespace | default .Release.Namespace }}
   {{- include "haptic.metadata" (list . "haproxy" $metrics.podMonitor) | nindent 2 }}
 spec:
+  {{- if $metrics.podMonitor.namespace }}
+  namespaceSelector:
+    matchNames: [{{ quote .Release.Namespace }}]
+  {{- end }}
   selector:
     matchLabels:
       {{- include "haptic.selector" (list . "haproxy") | nindent 6 }}
@@ -57,7 +65,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ $fullname }}-{{ base $path | trimSuffix ".yaml" }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $metrics.prometheusRule.namespace | default $.Release.Namespace }}
   {{- include "haptic.metadata" (list $ "controller" $metrics.prometheusRule) | nindent 2 }}
 spec:
   {{- $rules := $.Files.Get $path | fromYaml }}
@@ -79,7 +87,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $fullname }}-dashboard-{{ base $path | trimSuffix ".json" }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $metrics.dashboards.namespace | default $.Release.Namespace }}
   {{- include "haptic.metadata" (list $ "controller" $metrics.dashboards) | nindent 2 }}
 data:
   {{ base $path }}: |-

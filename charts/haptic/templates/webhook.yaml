@@ -27,7 +27,7 @@ metadata:
   {{- if eq .Values.certificates.mode "cert-manager" }}
   {{- $_ := set $annotations "cert-manager.io/inject-ca-from" (printf "%s/%s" .Release.Namespace $secrets.webhook) }}
   {{- end }}
-  {{- include "haptic.metadata" (list . "controller" (dict "annotations" $annotations)) | nindent 2 }}
+  {{- include "haptic.metadata" (list . "controller" (dict "labels" .Values.webhook.labels "annotations" (merge $annotations (.Values.webhook.annotations | default dict)))) | nindent 2 }}
 webhooks:
 {{- range $name, $kind := $checked }}
 {{- /* Deletions have a webhook that ignores failures, so that a namespace can be deleted while no controller runs. */}}
