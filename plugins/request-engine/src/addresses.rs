@@ -1,11 +1,18 @@
 //! Address lists.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    net::{IpAddr, SocketAddr},
+    rc::Rc,
+};
 
 use bstr::ByteSlice as _;
 use ipnet::IpNet;
+use route_model::{AddressPage, ListReference, PageResult};
 
-use crate::{Engine, EngineError};
+use crate::{Engine, EngineError, Environment, Interrupt, MapName};
+
+/// A parsed page takes about this many times the size of its text.
+const PARSED_PAGE_FACTOR: usize = 3;
 
 /// Sorted networks that do not overlap.
 pub(crate) struct Networks(Vec<IpNet>);
@@ -26,6 +33,37 @@ impl Engine {
         }
         let networks = self.networks.get(list, || Networks::parse(list).ok_or(EngineError::InvalidTarget))?;
         Ok(networks.contains(client.ok_or(EngineError::NoClientAddress)?))
+    }
+
+    /// Like [`Self::includes`], for an item of a policy's `addresses`, which may refer to a stored list.
+    pub(crate) fn rule_includes(
+        &self,
+        environment: &mut dyn Environment,
+        list: &str,
+        client: Option<IpAddr>,
+    ) -> Result<bool, Interrupt> {
+        let Some(reference) = ListReference::parse(list) else { return Ok(self.includes(list, client)?) };
+        let client = client.ok_or(EngineError::NoClientAddress)?;
+        let mut page = self.address_page(environment, reference.digest)?;
+        for _ in 0..AddressPage::MAX_DEPTH {
+            let next = match page.find(client) {
+                PageResult::Included => return Ok(!reference.is_inverted),
+                PageResult::Excluded => return Ok(reference.is_inverted),
+                PageResult::Next(digest) => self.address_page(environment, digest)?,
+            };
+            page = next;
+        }
+        Err(EngineError::InvalidTarget.into())
+    }
+
+    /// Returns a page of a stored list. Its key is its digest, so no cached page becomes outdated.
+    fn address_page(&self, environment: &mut dyn Environment, digest: &str) -> Result<Rc<AddressPage>, Interrupt> {
+        self.address_pages.get_sized(digest, || {
+            let key = format!("@{digest}");
+            let text = environment.lookup(MapName::Routes, key.as_bytes())?.ok_or(EngineError::MissingFragment)?;
+            let page = AddressPage::parse(&text).ok_or(EngineError::InvalidTarget)?;
+            Ok((page, text.len() * PARSED_PAGE_FACTOR))
+        })
     }
 }
 

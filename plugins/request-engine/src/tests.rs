@@ -1,5 +1,6 @@
 //! Runs the engine on maps in memory, with PCRE2 and scripted services.
 
+mod address_lists;
 mod policies;
 mod routes;
 mod texts;

@@ -1,6 +1,6 @@
 //! Access control: client certificates, address lists, passwords and API keys, and how their results combine.
 
-use std::rc::Rc;
+use std::{net::IpAddr, rc::Rc};
 
 use base64::{
     Engine as _, alphabet,
@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{Evaluation, Step, Stop};
 use crate::{
-    EngineError, Field, MapName,
+    Engine, EngineError, Environment, Field, Interrupt, MapName,
     passwords::{PasswordAttempt, PasswordVerdict, StoredHash},
     paths,
 };
@@ -45,6 +45,21 @@ struct Login {
     password: Vec<u8>,
     hash: String,
     slow_hash: Option<Rc<str>>,
+}
+
+/// Returns whether the first list that includes the client allows it.
+fn first_rule<'r>(
+    engine: &Engine,
+    environment: &mut dyn Environment,
+    client: Option<IpAddr>,
+    rules: impl Iterator<Item = (bool, &'r String)>,
+) -> Result<Option<bool>, Interrupt> {
+    for (is_allowed, list) in rules {
+        if engine.rule_includes(environment, list, client)? {
+            return Ok(Some(is_allowed));
+        }
+    }
+    Ok(None)
 }
 
 impl Verdict {
@@ -103,28 +118,23 @@ impl Evaluation<'_> {
     }
 
     fn check_addresses(&mut self) -> Step<Verdict> {
+        let (engine, client) = (self.engine, self.client);
         let of_snippet = self.rules.blocks.iter().map(|block| &block.access).rfind(|list| !list.is_empty());
         let of_snippet = of_snippet.into_iter().flatten().map(|[access, list]| (access == "allow", list));
-        let by_snippet = self.first_rule(of_snippet)?;
+        let by_snippet = first_rule(engine, self.environment, client, of_snippet)?;
         if by_snippet == Some(false) && self.rules.is_in_location {
             return Err(self.reply(403));
         }
         let own = self.level.policy.addresses.iter().map(|(access, list)| (*access == Access::Allow, list));
-        let result = if by_snippet == Some(false) { by_snippet } else { self.first_rule(own)?.or(by_snippet) };
+        let result = if by_snippet == Some(false) {
+            by_snippet
+        } else {
+            first_rule(engine, self.environment, client, own)?.or(by_snippet)
+        };
         let Some(is_allowed) = result else { return Ok(Verdict::NotApplicable) };
         self.environment
             .note(format_args!("an address list {} the client", if is_allowed { "allows" } else { "denies" }));
         Ok(if is_allowed { Verdict::Allow } else { Verdict::deny(403) })
-    }
-
-    /// Returns whether the first list that includes the client allows it.
-    fn first_rule<'r>(&self, rules: impl Iterator<Item = (bool, &'r String)>) -> Result<Option<bool>, EngineError> {
-        for (is_allowed, list) in rules {
-            if self.engine.includes(list, self.client)? {
-                return Ok(Some(is_allowed));
-            }
-        }
-        Ok(None)
     }
 
     fn check_password(&mut self) -> Step<Verdict> {

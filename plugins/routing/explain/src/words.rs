@@ -1,6 +1,6 @@
 //! Describes filters and policies in words. Header values and query strings are omitted, because they may be credentials.
 
-use route_model::{Access, Block, Check, Destination, Filters, Level, Limits, Policy, Target};
+use route_model::{Access, Block, Check, Destination, Filters, Level, Limits, ListReference, Policy, Target};
 
 #[derive(Default)]
 struct Sentences(Vec<String>);
@@ -88,6 +88,8 @@ fn of_policy(policy: &Policy) -> Vec<String> {
         let verb = if *access == Access::Allow { "allows" } else { "denies" };
         if list == "all" {
             format!("{verb} all other clients")
+        } else if let Some(ListReference { digest, is_inverted }) = ListReference::parse(list) {
+            format!("{verb} clients {} the stored list @{digest}", if is_inverted { "outside" } else { "in" })
         } else {
             format!("{verb} clients in {}", list.replace(',', ", "))
         }

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::{regex, text};
 
 /// The size of one entry. It fits into a runtime command for an old worker.
-const FRAGMENT_BYTES: usize = 7_000;
+pub(crate) const FRAGMENT_BYTES: usize = 7_000;
 /// Up to this size, a text stays in its place.
 const SHORT_BYTES: usize = 128;
 
@@ -42,11 +42,17 @@ impl Fragments {
         let chunks = text.as_bytes().chunks(FRAGMENT_BYTES).map(String::from_utf8_lossy);
         let mut keys = String::new();
         for chunk in chunks {
-            let key = format!("@{}", text::digest(&chunk, Self::DIGITS));
-            keys.push_str(&key);
-            self.0.insert(key, chunk.into_owned());
+            keys.push('@');
+            keys.push_str(&self.insert(chunk.into_owned()));
         }
         keys
+    }
+
+    /// Stores one fragment, and returns its digest.
+    pub(crate) fn insert(&mut self, fragment: String) -> String {
+        let digest = text::digest(&fragment, Self::DIGITS);
+        self.0.insert(format!("@{digest}"), fragment);
+        digest
     }
 }
 

@@ -3,6 +3,7 @@
 //! Unknown fields are errors, because a misspelt restriction must never leave a route open.
 #![forbid(unsafe_code)]
 
+mod address_lists;
 mod block;
 mod checks;
 mod filters;
@@ -20,6 +21,7 @@ mod target;
 mod tests;
 pub mod text;
 
+pub use address_lists::{AddressPage, ListReference, MAX_NETWORKS, PageResult, store_networks};
 pub use block::{Block, Location, LocationMatch, Rule};
 pub use checks::Check;
 pub use filters::Filters;

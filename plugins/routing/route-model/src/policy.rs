@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::{Block, Header, Rule, text};
+use crate::{Block, Header, ListReference, Rule, text};
 
 /// A regular expression, and the text that replaces a match.
 pub type Replacement = [String; 2];
@@ -181,7 +181,8 @@ impl Policy {
 
     pub(crate) fn validate(&self) -> Result<(), String> {
         self.guards.iter().try_for_each(|access| Self::from(access.clone()).validate())?;
-        let lists = self.addresses.iter().map(|(_, list)| list).chain(self.limits.iter().flat_map(|it| &it.exempt));
+        let inline = self.addresses.iter().map(|(_, list)| list).filter(|list| ListReference::parse(list).is_none());
+        let lists = inline.chain(self.limits.iter().flat_map(|it| &it.exempt));
         let mut networks =
             lists.chain(&self.trusted_proxies).filter(|list| *list != "all").flat_map(|list| list.split(','));
         if let Some(invalid) = networks.find(|network| !text::is_network(network)) {
