@@ -11,6 +11,7 @@ spec:
     default_annotations: {}
     shared_secrets: []
     shared_services: []
+    shared_configmaps: []
     annotation_forms:
       boolean: {expected: "true or false"}
       integer: {expected: an integer}
@@ -46,6 +47,7 @@ spec:
       identity-header: {expected: "a header name, except `Host`, those of the connection and `X-Haptic-*`"}
       plugins: {expected: "up to 4 plugin names separated by commas, or a YAML list of `{name, settings, failurePolicy}`"}
       secret: {expected: a Secret as NAME or NAMESPACE/NAME}
+      config-map: {expected: "a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`"}
       service: {expected: "a Service as NAME or NAMESPACE/NAME, with an optional `:PORT`"}
     annotation_vocabularies:
       haptic:
@@ -120,6 +122,8 @@ spec:
           # Access control
           allow-list: {form: networks, access: true, text: Rejects all other clients with 403.}
           deny-list: {form: networks, access: true, text: Rejects these clients with 403.}
+          allow-list-config-map: {form: config-map, access: true, text: "Rejects all clients with 403 that this ConfigMap does not list. The default key is `networks`. Beside `allow-list`, a client must be in both."}
+          deny-list-config-map: {form: config-map, access: true, text: "Rejects the clients with 403 that this ConfigMap lists. The default key is `networks`."}
           basic-auth-secret: {form: secret, access: true, text: Requires a user name and password from this Secret.}
           basic-auth-format: {values: {htpasswd: htpasswd, map: map}, access: true, text: "`htpasswd` (the default) reads a password file from the key `auth`. `map` reads one key for each user."}
           basic-auth-forward: {form: boolean, text: Sends the header with the password to the backend.}
@@ -170,7 +174,7 @@ spec:
           oidc-id-token-header: {form: identity-header, access: true, text: "Sends the ID token to the backend in this header. In `Authorization`, it is a bearer token."}
           oidc-pass-preflight: {form: boolean, access: true, text: *preflight}
           issuer-ca-secret: {form: secret, access: true, text: "Also trusts the Secret's `ca.crt` for requests to the provider of `jwt-issuer` and `oidc-issuer`."}
-          issuer-ca-config-map: {pattern: *secret, expected: a ConfigMap in the same namespace, access: true, text: "Like `issuer-ca-secret`, but reads a ConfigMap. Needs the library `gateway`, which watches them."}
+          issuer-ca-config-map: {pattern: *secret, expected: a ConfigMap in the same namespace, access: true, text: "Like `issuer-ca-secret`, but reads a ConfigMap. ConfigMaps must be watched, as the Helm chart and the library `gateway` do."}
           issuer-token-secret: {form: secret, access: true, text: "Requests the discovery document and the keys with the Secret's `token` as a bearer token, as a Kubernetes API server needs."}
           shared-rate-limit: {form: rates, access: true, text: "Limits the requests of each client across all HAProxy pods. Requests over the limit get `limit-status`."}
           shared-rate-limit-key: {pattern: "address|header:[A-Za-z0-9._-]{1,128}|claim:[!-~]{1,256}", expected: "`address`, `header:NAME` or `claim:NAME`", access: true, text: "What `shared-rate-limit` counts by. The default is the client's address, which also stands in for a missing header or claim."}
@@ -232,6 +236,10 @@ spec:
       items: &shared {type: string, pattern: "^(?:\\*|[a-z0-9-]+/(?:\\*|[a-z0-9.-]+))$"}
     shared_services:
       description: The Services that annotations in other namespaces may use, as `NAMESPACE/NAME`, `NAMESPACE/*` or `*`.
+      type: array
+      items: *shared
+    shared_configmaps:
+      description: The ConfigMaps whose address lists annotations in other namespaces may use, as `NAMESPACE/NAME`, `NAMESPACE/*` or `*`.
       type: array
       items: *shared
     annotation_forms:

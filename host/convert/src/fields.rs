@@ -71,7 +71,7 @@ impl Row {
         match self.form.as_str() {
             "duration" => Some(json!(duration(value.as_u64()?))),
             "size" => Some(with_unit(value.as_u64()?, &SIZE_UNITS).map_or(value.clone(), Value::from)),
-            "secret" | "service" => Some(json!(local())),
+            "secret" | "service" | "config-map" => Some(json!(local())),
             "headers" => pairs("name", "value"),
             "claim-headers" => pairs("name", "claim"),
             "replacements" => pairs("pattern", "replacement"),

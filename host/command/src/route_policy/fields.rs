@@ -46,9 +46,13 @@ const INGRESS_ONLY: [&str; 7] = [
 
 /// The parser's limit for a row without `max`.
 const MAX_NUMBER: u64 = (1 << 31) - 1;
-/// The parser's limit for any value.
+/// The options that take more networks than other lists, and the parser's limit for them.
+const ADDRESS_LISTS: [&str; 2] = ["allow-list", "deny-list"];
+const MAX_NETWORKS: u64 = 50_000;
+/// The parser's limit for any other value.
 const MAX_CHARACTERS: u64 = 32_768;
 const MAX_TEMPLATE_CHARACTERS: u64 = 4096;
+const MAX_CONFIG_MAP_CHARACTERS: u64 = 600;
 const MAX_REGEX_CHARACTERS: u64 = 512;
 /// The largest count that Go's `regexp` accepts in a repetition.
 const MAX_REPETITIONS: u64 = 1000;
@@ -86,6 +90,9 @@ impl<'a> Table<'a> {
     pub(super) fn fields(&self) -> impl Iterator<Item = (String, Value)> {
         self.rows.iter().map(|(option, row)| {
             let mut schema = row.schema();
+            if ADDRESS_LISTS.contains(&option.as_str()) {
+                schema["maxItems"] = MAX_NETWORKS.into();
+            }
             schema["description"] = self.describe(option, row, &schema).into();
             if let Some(expected) = self.expected(row) {
                 let value = if schema["items"].is_object() { &mut schema["items"] } else { &mut schema };
@@ -157,6 +164,10 @@ impl Row {
             "url" => self.text(URL, MAX_TEMPLATE_CHARACTERS),
             "location" => self.text(&format!(r"{URL}|[/$]\S*"), MAX_TEMPLATE_CHARACTERS),
             "secret" => self.text(&format!("{NAMESPACE}[a-z0-9][a-z0-9.-]{{0,252}}"), MAX_CHARACTERS),
+            "config-map" => self.text(
+                &format!("{NAMESPACE}[a-z0-9][a-z0-9.-]{{0,252}}(?::[A-Za-z0-9._-]{{1,253}})?"),
+                MAX_CONFIG_MAP_CHARACTERS,
+            ),
             "service" => self.text(&format!("{NAMESPACE}[a-z0-9-]{{1,63}}(?::[a-z0-9-]{{1,15}})?"), MAX_CHARACTERS),
             "names" => self.list(matching("[A-Za-z0-9*._-]{1,128}"), Some(100)),
             "networks" => {

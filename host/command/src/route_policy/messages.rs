@@ -8,10 +8,16 @@ pub(super) const EXPECTED: &str = "x-expected";
 const MAX_CHARACTERS: u64 = 32_768;
 const MAX_ITEM_CHARACTERS: u64 = 300;
 const MAX_ITEMS: u64 = 2048;
+/// For the items of a longer list, a rule would exceed the API server's cost limit. They keep their pattern.
+const MAX_ITEMS_WITH_RULE: u64 = 4096;
 
 pub(super) fn replace_patterns(schema: &mut Value) {
     let Some(fields) = schema.as_object_mut() else { return };
+    let is_long = fields.get("maxItems").and_then(Value::as_u64).is_some_and(|count| count > MAX_ITEMS_WITH_RULE);
     if let Some(items) = fields.get_mut("items") {
+        if is_long && let Some(items) = items.as_object_mut() {
+            items.remove(EXPECTED);
+        }
         let has_pattern = items["pattern"].is_string();
         if has_pattern && items["maxLength"].is_null() {
             items["maxLength"] = MAX_ITEM_CHARACTERS.into();

@@ -1,6 +1,7 @@
 //! The filters with which the bundled libraries translate Ingresses, annotations and RoutePolicies into the route model.
 #![forbid(unsafe_code)]
 
+mod address_lists;
 mod annotations;
 mod backends;
 mod checks;
@@ -31,6 +32,7 @@ impl TemplateFilters for Routes {
         "haptic_misplaced_annotations" => translating(annotations::labels::report): "Reports those among labels.",
         "haptic_unenforced_keys" => translating(annotations::restricting::unenforced): "Finds ignored restrictions.",
         "haptic_ingress_options" => translating(ingress::summary::read): "Reads all annotations of an Ingress.",
+        "haptic_address_list" => translating(address_lists::config_maps::share): "Stores the list of a ConfigMap.",
         "haptic_ingress_canary" => translating(ingress::canary::offer): "Offers the paths of a canary.",
         "haptic_ingress_host_claims" => translating(ingress::owners::claim): "Claims the host names of an Ingress.",
         "haptic_ingress_host_owner" => translating(ingress::owners::decide): "Gives a host name to one namespace.",

@@ -133,6 +133,8 @@ options! {
     trusted_proxies: Vec<String> => Parameter,
     allow_list: Vec<String> => Restriction,
     deny_list: Vec<String> => Restriction,
+    allow_list_config_map: String => Restriction,
+    deny_list_config_map: String => Restriction,
     satisfy: Satisfy => Parameter,
     server_block: Block => Restriction,
     server_block_closes: bool,

@@ -2,6 +2,7 @@
 
 pub(crate) mod filters;
 pub(crate) mod ingress;
+mod lists;
 mod merge;
 pub(crate) mod outer;
 mod ownership;
@@ -15,6 +16,7 @@ use serde_json::{Value, json};
 use translation::{Finding, Metadata, Query, Reason, Result, Translation, parse, without_nulls};
 
 use crate::{
+    address_lists::config_maps::{self, Loader},
     annotations::{self, AnnotationSettings, Origin, fields},
     checks::{self, Family, Owner},
     ingress::references::{References, Resolved},
@@ -122,6 +124,7 @@ impl Reading {
             // An Ingress would report incomplete options as its own error.
             reading.annotations.retain(|key, _| Family::of(key).is_none() && !key.contains("/api-key-"));
         }
+        lists::store(translation, namespace, &mut reading)?;
         if json!(reading.options).to_string().len() > MAX_BYTES {
             let message = format!("the fields need more than {MAX_BYTES} bytes");
             translation.warn(&Finding::invalid(message, "shorten the lists, for example by merging networks"));
@@ -147,6 +150,7 @@ impl Reading {
         options.backend_directives = options.backend_snippet.take();
         let references = References { namespace };
         let mut resolved = references.resolve(translation, &options, &["route".to_owned()])?;
+        resolved.is_closed |= !config_maps::resolve(translation, references, &mut self.options, Loader::ThisUnit)?;
         if let Some(secret) = self.options.client_ca() {
             resolved.is_closed |= !references.has_client_ca(translation, secret)?;
         }

@@ -277,8 +277,14 @@ const HARMFUL_RULES: &str = r"  templateSnippets:
 
 async fn input_beyond_a_buffer_is_whole_and_errors_close_one_request(haproxy: HaproxyBuild) -> Result<()> {
     let networks: Vec<_> = (0..800).map(|index| format!("10.{}.{}.0/24", index / 128, index % 128 * 2)).collect();
-    let options =
-        [("allow-list", &*networks.join(",")), ("request-headers", "X-Copy: $http_x_last"), ("use-regex", "true")];
+    // Unlike an allow list, the exemptions stay in the policy at any length.
+    let options = [
+        ("limit-exempt", &*networks.join(",")),
+        ("rate-limit", "1000/s"),
+        ("allow-list", "10.1.2.0/24"),
+        ("request-headers", "X-Copy: $http_x_last"),
+        ("use-regex", "true"),
+    ];
     let shop = open(&[route("large", "/(?!open)", "haptic.rs/", &options)?]).await?;
     shop.edit(CONFIG, "  templateSnippets:\n", HARMFUL_RULES)?;
     let haptic = Haptic::start(&shop, &haproxy, RunOptions::default())?;

@@ -7,6 +7,10 @@ use translation::{Query, Result, Stop, Translation};
 
 use super::{AnnotationInput, AnnotationSettings, Origin, Table};
 use crate::{
+    address_lists::{
+        self,
+        config_maps::{self, Loader},
+    },
     checks::Family,
     ingress::{access, references::References},
     options::{OptionMap, Options, Role},
@@ -61,15 +65,18 @@ pub(crate) fn access(
         matches!(Role::of(name), Some(Role::Restriction | Role::Parameter))
             && (default_auth || !name.starts_with("auth-"))
     });
-    let options = Options { client_ca_secret: None, client_subject_pattern: None, ..given };
-    let resolved = References { namespace: &namespace }.resolve_access(translation, &options, &["route".to_owned()])?;
-    let policy = if options.auth_url.is_some() && resolved.auth.is_none() {
+    let mut options = Options { client_ca_secret: None, client_subject_pattern: None, ..given };
+    let references = References { namespace: &namespace };
+    let resolved = references.resolve_access(translation, &options, &["route".to_owned()])?;
+    let has_lists = address_lists::store_long(translation, &mut options)?.is_some()
+        && config_maps::resolve(translation, references, &mut options, Loader::ThisUnit)?;
+    let policy = if !has_lists || (options.auth_url.is_some() && resolved.auth.is_none()) {
         Policy { addresses: vec![(Access::Deny, "all".to_owned())], ..Policy::default() }
     } else {
         Some(access::of(&options, resolved.auth.as_ref())?).filter(Policy::restricts_access).unwrap_or_default()
     };
     let needs_host = resolved.auth.is_some_and(|auth| auth.name.as_deref() == Some("$host"));
-    let closed = resolved.is_closed || has_client_ca;
+    let closed = resolved.is_closed || has_client_ca || !has_lists;
     let access = json!({ "closed": closed, "needs_host": needs_host, "has_checks": has_checks, "policy": policy });
     translation.emit("default-access", json!([default_auth.to_string()]), access);
     Ok(())

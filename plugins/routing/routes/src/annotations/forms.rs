@@ -1,7 +1,7 @@
 //! The forms of annotation values. Each parser returns `None` for an invalid text.
 
 use route_model::{
-    Header, Replacement, pattern, regex,
+    Header, MAX_NETWORKS, Replacement, pattern, regex,
     text::{is_host, is_line, is_lower_word, is_network, is_word, word_prefix},
 };
 use serde_json::{Value, json};
@@ -56,6 +56,7 @@ pub(super) fn parse(form: &str, untrimmed: &str, input: &AnnotationInput) -> Res
         "claim-headers" => json!(check_forms::claim_headers(text)),
         "identity-header" => text_if(check_forms::is_identity_header(text)),
         "secret" => json!(reference(text, &input.namespace, is_secret)),
+        "config-map" => json!(reference(text, &input.namespace, is_config_map_key)),
         "service" => json!(reference(text, &input.namespace, is_service)),
         "nginx-next-upstream" => json!(ingress_nginx::next_upstream(text)),
         "nginx-replacement" => json!(ingress_nginx::replacement(text)),
@@ -93,6 +94,20 @@ pub(super) fn names(text: &str) -> Option<Vec<String>> {
 
 pub(super) fn networks(text: &str) -> Option<Vec<String>> {
     checked(words(&text.to_ascii_lowercase()), usize::MAX, is_network)
+}
+
+/// Returns what is wrong with a list that is too long for a finding to quote.
+pub(super) fn long_list_problem(text: &str) -> Option<String> {
+    let all = || items(text).flat_map(str::split_whitespace);
+    let count = all().count();
+    if count > MAX_NETWORKS {
+        return Some(format!("at most {MAX_NETWORKS} networks, but it has {count}"));
+    }
+    // Whether the list may have exceptions with `!` is left to its form.
+    let is_item = |item: &str| item == "!" || is_network(item.trim_start_matches('!'));
+    let (position, item) = all().enumerate().find(|(_, item)| !is_item(item))?;
+    let start: String = item.chars().take(64).collect();
+    Some(format!("IP addresses or networks, but item {} is `{start}`", position + 1))
 }
 
 /// Returns whether the text is one line in which every `$` starts a known variable, a group or `$$`.
@@ -242,6 +257,11 @@ fn reference(text: &str, own_namespace: &str, is_name: fn(&str) -> bool) -> Opti
 
 fn is_secret(name: &str) -> bool {
     is_lower_word(name, 1..=253, ".-") && !name.starts_with(['.', '-'])
+}
+
+fn is_config_map_key(text: &str) -> bool {
+    let (name, key) = text.split_once(':').unwrap_or((text, "any"));
+    is_secret(name) && is_word(key, 1..=253, "._-")
 }
 
 fn is_service(text: &str) -> bool {

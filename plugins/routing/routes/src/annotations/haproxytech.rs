@@ -93,8 +93,12 @@ fn intersection(one: &[String], other: &[String]) -> Vec<String> {
     };
     let (one, other) = (parse(one), parse(other));
     let within = |inner: &[IpNet], outer: &[IpNet]| {
-        let covered = inner.iter().filter(|network| outer.iter().any(|it| it.contains(*network)));
-        covered.map(IpNet::to_string).collect::<Vec<_>>()
+        // Aggregated networks are sorted and disjoint, so only one can contain another network.
+        let is_covered = |network: &&IpNet| {
+            let before = &outer[..outer.partition_point(|it| it.network() <= network.network())];
+            before.last().is_some_and(|it| it.contains(*network))
+        };
+        inner.iter().filter(is_covered).map(IpNet::to_string).collect::<Vec<_>>()
     };
     distinct([within(&one, &other), within(&other, &one)].concat())
 }

@@ -14,6 +14,8 @@ use super::{
 use crate::options::{Fields, Options, positive};
 
 const MAX_CHARACTERS: usize = 32_768;
+/// The number of characters of a value that a finding quotes.
+const EXCERPT_CHARACTERS: usize = 200;
 
 pub(super) struct TableReader<'a> {
     pub(super) input: &'a AnnotationInput,
@@ -137,9 +139,25 @@ impl<'a> TableReader<'a> {
     fn set_option(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<Option<String>, String> {
         let (option, is_native) = (key.option.as_deref().unwrap_or(annotation.name), self.table.is_native());
         let text = if is_native { &spellings::plain(option, &annotation.text) } else { annotation.text.trim() };
+        let is_address_list = key.access
+            && option != "trusted-proxies"
+            && ["networks", "haproxy-ingress-allowlist"].contains(&key.form.as_str());
+        if is_address_list
+            && text.len() > EXCERPT_CHARACTERS
+            && let Some(expected) = forms::long_list_problem(text)
+        {
+            return Ok(Some(expected));
+        }
+        let is_long = text.chars().count() > MAX_CHARACTERS;
+        if is_address_list && is_long && !self.input.resolved.accepts_long_lists {
+            self.progress.pending.has_long_list = true;
+            return Ok(Some(format!(
+                "at most {MAX_CHARACTERS} characters, unless the current library routing is loaded"
+            )));
+        }
         let value = match (&key.values, &key.pattern) {
             (Some(values), _) => values.get(&text.to_lowercase()).cloned().unwrap_or_default(),
-            _ if text.is_empty() || text.chars().count() > MAX_CHARACTERS => Value::Null,
+            _ if text.is_empty() || (is_long && !is_address_list) => Value::Null,
             (_, Some(pattern)) => self.matches(pattern, text).then_some(text).into(),
             _ if is_native && key.form == "boolean" => values::switch(text).into(),
             _ if is_native && option == "cors-methods" => forms::names(text)
@@ -200,7 +218,7 @@ impl<'a> TableReader<'a> {
 /// Returns the start of a value, without credentials.
 pub(super) fn excerpt(text: &str) -> String {
     let start: String = text.chars().take(MAX_CHARACTERS).collect();
-    regex!("//[^/]*@|(?i:authorization:).*").replace_all(&start, "***").chars().take(200).collect()
+    regex!("//[^/]*@|(?i:authorization:).*").replace_all(&start, "***").chars().take(EXCERPT_CHARACTERS).collect()
 }
 
 /// Returns `None` if the text or the pattern needs Unicode support.

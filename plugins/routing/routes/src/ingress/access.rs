@@ -1,9 +1,12 @@
 //! The part of a policy that controls access.
 
-use route_model::{Access, ApiKey, BasicAuth, ClientCertificate, Destination, ExternalAuth, Header, Policy};
+use route_model::{ApiKey, BasicAuth, ClientCertificate, Destination, ExternalAuth, Header, Policy};
 use translation::pair;
 
-use crate::options::{CertificateMode, Options, Satisfy, is_on};
+use crate::{
+    address_lists,
+    options::{CertificateMode, Options, Satisfy, is_on},
+};
 
 /// The headers that describe the client's certificate, with their variables.
 pub(super) const CERTIFICATE_HEADERS: [(&str, &str); 4] = [
@@ -14,13 +17,10 @@ pub(super) const CERTIFICATE_HEADERS: [(&str, &str); 4] = [
 ];
 
 pub(crate) fn of(options: &Options, destination: Option<&Destination>) -> Result<Policy, String> {
-    let rule =
-        |access, list: &Option<Vec<String>>| list.as_ref().filter(|it| !it.is_empty()).map(|it| (access, it.join(",")));
-    let allowed = rule(Access::Allow, &options.allow_list).map(|allowed| [allowed, (Access::Deny, "all".to_owned())]);
     let destination =
         options.auth_url.as_ref().map(|_| destination.ok_or("auth-url has no destination")).transpose()?;
     Ok(Policy {
-        addresses: rule(Access::Deny, &options.deny_list).into_iter().chain(allowed.into_iter().flatten()).collect(),
+        addresses: address_lists::rules(options),
         address_header: options.client_address_header.clone(),
         trusted_proxies: options.trusted_proxies.as_ref().map(|networks| networks.join(",")),
         satisfy_any: options.satisfy == Some(Satisfy::Any),

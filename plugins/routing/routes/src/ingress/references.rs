@@ -119,6 +119,17 @@ impl References<'_> {
         self.is_permitted(translation, "Secret", secret, Source(option, ""))
     }
 
+    /// Returns whether an option with this value may read the ConfigMap `NAMESPACE/NAME`.
+    pub(crate) fn may_read_config_map(
+        self,
+        translation: &mut Translation,
+        option: &str,
+        config_map: &str,
+        value: &str,
+    ) -> Result<bool> {
+        self.is_permitted(translation, "ConfigMap", config_map, Source(option, value))
+    }
+
     /// Returns whether a Secret can verify client certificates.
     pub(crate) fn has_client_ca(self, translation: &mut Translation, secret: &str) -> Result<bool> {
         if !self.is_permitted(translation, "Secret", secret, Source("client-ca-secret", secret))? {

@@ -8,6 +8,7 @@ use translation::{Finding, Metadata, Query, Reason, Result, Translation, distinc
 
 use super::{Spec, facts, guards, marks};
 use crate::{
+    address_lists::config_maps,
     annotations::{self, AnnotationSettings, Origin, Table, basic},
     options::{OptionMap, Options, ProxyProtocol, is_on, restricts_access},
 };
@@ -15,6 +16,8 @@ use crate::{
 /// The options that take part in access control without restricting it themselves, and need to read the request.
 const HTTP_CONTROLS: [&str; 5] =
     ["client-address-header", "client-certificate", "default-auth", "backend-snippet", "backend-directives"];
+/// The address lists of TLS passthrough are ACLs, which each connection tries one by one.
+const MAX_PASSTHROUGH_NETWORKS: usize = 4096;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -96,6 +99,9 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
     if let Some(options) = summary.options.as_ref().filter(|_| input.publishes && !summary.is_canary()) {
         facts::publish(translation, &metadata, &reader.spec, options)?;
         marks::publish(translation, &metadata, &reader.spec, options, &summary.own, &all);
+    }
+    if let Some(options) = summary.options.as_ref().filter(|_| input.publishes) {
+        config_maps::request(translation, options);
     }
     summary.read_services(translation, &mut reader, services)?;
     let snippet = all.get("haptic.rs/backend-snippet").map(text_of);
@@ -200,6 +206,12 @@ impl Summary {
             && settings.passthrough_lists
             && self.services.values().all(|service| !service.restricts)
             && restrictions.names().iter().all(|name| name.ends_with("-list"));
+        let lists = [&restrictions.allow_list, &restrictions.deny_list];
+        if has_only_lists && lists.into_iter().flatten().any(|list| list.len() > MAX_PASSTHROUGH_NETWORKS) {
+            self.closed = true;
+            let message = format!("with TLS passthrough, an address list can have {MAX_PASSTHROUGH_NETWORKS} networks");
+            return translation.warn(&Finding::error(Reason::LimitExceeded, message, "merge or remove some networks"));
+        }
         let is_unenforced = self.protected && !has_only_lists;
         if is_unenforced || !settings.tls_passthrough {
             self.closed = true;

@@ -9,7 +9,10 @@ use translation::{
     text_of,
 };
 
-use super::merge::{CUMULATIVE, Merged, lost_fields};
+use super::{
+    lists,
+    merge::{CUMULATIVE, Merged, lost_fields},
+};
 use crate::{
     annotations::fields::{PREFIX, path_of},
     checks::{Declared, Family},
@@ -53,7 +56,8 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
     }
     findings.extend(conflicts(translation, &namespace, &named)?);
     let level = level_of(translation, namespace, &name, &named)?;
-    let Merged { reading, invalid, .. } = Merged::of(translation, &level)?;
+    let Merged { mut reading, invalid, .. } = Merged::of(translation, &level)?;
+    lists::expand(translation, &level.namespace, &mut reading.annotations);
     let mut invalid = problem.or(invalid);
     let replaced: Vec<_> = reading.annotations.keys().filter_map(|key| Family::of(key)).collect();
     annotations.retain(|key, _| {

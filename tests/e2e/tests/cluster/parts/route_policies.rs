@@ -52,7 +52,9 @@ async fn api_server_validates_the_fields() -> Result<()> {
     for (field, value) in invalid.iter().filter_map(Value::as_object).flatten() {
         let result = apply(&json!({ field: value })).await;
         let error = format!("{:#}", result.err().with_context(|| format!("{field} was accepted"))?);
-        assert!(error.contains(&format!("spec.{field}")) && !error.contains("should match"), "{field}: {error}");
+        // An address list is too long for a rule with a message.
+        let has_message = field == "denyList" || !error.contains("should match");
+        assert!(error.contains(&format!("spec.{field}")) && has_message, "{field}: {error}");
     }
     env.close().await
 }

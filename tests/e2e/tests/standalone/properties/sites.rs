@@ -142,7 +142,7 @@ impl Site {
             }
             Guard::OverlongLine => {
                 let networks: Vec<_> = (0..1200).map(|number| format!("2001:db8:{number:x}::/48")).collect();
-                json!({ "haptic.rs/allow-list": networks.join(",") })
+                json!({ "haptic.rs/allow-list": "2001:db8::/32", "haptic.rs/trusted-proxies": networks.join(",") })
             }
             Guard::UnusableSnippet => {
                 json!({ "haptic.rs/backend-snippet": format!("http-request deny unless {{ src {insider} }}") })

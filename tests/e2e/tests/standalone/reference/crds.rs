@@ -157,7 +157,8 @@ fn constraints(schema: &Value) -> Vec<String> {
             None => {}
         }
     }
-    if let Some(pattern) = schema["pattern"].as_str() {
+    // The descriptions of RoutePolicy's fields already state their patterns in words.
+    if let Some(pattern) = schema["pattern"].as_str().filter(|pattern| !pattern.starts_with(r"^\s*(?:")) {
         found.push(format!("matches `{pattern}`"));
     }
     found

@@ -9,6 +9,10 @@ use translation::{Metadata, Result, Translation, non_empty};
 
 use super::{Annotated, Context, PathTarget, Plan, PlannedPath, implicit};
 use crate::{
+    address_lists::{
+        self,
+        config_maps::{self, Loader},
+    },
     annotations::basic,
     checks::ingress::IngressChecks,
     ingress::{
@@ -28,7 +32,10 @@ use crate::{
 
 /// The options of an Ingress or of one of its Services, with their references.
 struct Scope {
+    /// The options, with references in the place of stored address lists.
     options: Options,
+    /// The options that those references have replaced.
+    written_lists: Options,
     /// `None` if the paths are closed.
     resolved: Option<Resolved>,
 }
@@ -75,7 +82,9 @@ pub(super) fn translate(
         let Some(checks) = checks.as_ref().filter(|_| !is_closed) else { return Ok(()) };
         checks.protect_headers(translation, &mut scope.options);
         let resolved = references.resolve(translation, &scope.options, &names)?;
-        scope.resolved = Some(Resolved { checks: checks.own.clone(), ..resolved }).filter(|it| !it.is_closed);
+        if !resolved.is_closed && scope.store_lists(translation, references)? {
+            scope.resolved = Some(Resolved { checks: checks.own.clone(), ..resolved });
+        }
         Ok(())
     };
     resolve(&mut main, summary.closed)?;
@@ -144,7 +153,23 @@ fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
 impl Scope {
     fn new(mut options: Options, overrides: &OptionMap) -> Result<Self> {
         options.set_all(overrides)?;
-        Ok(Self { options, resolved: None })
+        Ok(Self { options, written_lists: Options::default(), resolved: None })
+    }
+
+    /// Replaces address lists with references, once for all paths. Returns false after a finding if one is unusable.
+    fn store_lists(&mut self, translation: &mut Translation, references: References<'_>) -> Result<bool> {
+        let Some(replaced) = address_lists::store_long(translation, &mut self.options)? else { return Ok(false) };
+        self.written_lists = replaced;
+        self.written_lists.allow_list_config_map.clone_from(&self.options.allow_list_config_map);
+        self.written_lists.deny_list_config_map.clone_from(&self.options.deny_list_config_map);
+        config_maps::resolve(translation, references, &mut self.options, Loader::SharedUnit)
+    }
+
+    /// Returns options of this scope with the address lists as the user has written them.
+    fn as_written(&self, options: &Options) -> Options {
+        let mut written = options.clone();
+        written.overlay(self.written_lists.clone());
+        written
     }
 }
 
@@ -189,7 +214,7 @@ impl Planner<'_> {
             return Ok(PathTarget::default());
         }
         let offer = facts.canary(&path.text).filter(|_| service.is_some());
-        let offer = offer.filter(|offer| offer.is_admitted(translation, namespace, &scope.options));
+        let offer = offer.filter(|offer| offer.is_admitted(translation, namespace, &scope.as_written(&scope.options)));
         let mut canary = offer.map(|offer| offer.options.clone());
         let mut is_down = |service: &ServiceRef| {
             !is_on(options.service_upstream) && !has_endpoints(translation, namespace, &service.name)
@@ -229,7 +254,7 @@ impl Planner<'_> {
         }
         let variant = service.and_then(|_| self.variant(options, resolved));
         let index = Some(intern(&mut self.annotated.targets, target));
-        let options = self.keeps_options.then(|| options.clone());
+        let options = self.keeps_options.then(|| scope.as_written(options));
         let mut planned = PathTarget { index, variant, fallback, options, ..PathTarget::default() };
         if let Some(offer) = offer {
             let mut options = scope.options.clone();

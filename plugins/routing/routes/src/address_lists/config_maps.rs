@@ -1,0 +1,157 @@
+//! The address lists in ConfigMaps. An option names one as `NAMESPACE/NAME[:KEY]`.
+
+use route_model::{MAX_NETWORKS, text};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use translation::{Finding, Query, Reason, Result, Translation};
+
+use crate::{ingress::references::References, options::Options};
+
+const DEFAULT_KEY: &str = "networks";
+/// The collection of the lists that Ingresses use, and that of their results.
+const WANTED: &str = "_address-list-sources";
+const LOADED: &str = "_address-lists";
+
+/// The unit that reads a ConfigMap and declares its pages.
+#[derive(Clone, Copy)]
+pub(crate) enum Loader {
+    /// The current one, whose result many routes use.
+    ThisUnit,
+    /// The one that [`request`] has caused, which all Ingresses share.
+    SharedUnit,
+}
+
+/// The reference to a list, or why there is none.
+type Loaded = std::result::Result<String, Problem>;
+
+/// A finding that each user of a list reports.
+#[derive(Serialize, Deserialize)]
+struct Problem {
+    reason: Reason,
+    message: String,
+    hint: String,
+}
+
+/// Makes a later unit load the lists that the options name.
+pub(crate) fn request(translation: &mut Translation, options: &Options) {
+    for source in options.allow_list_config_map.iter().chain(&options.deny_list_config_map) {
+        translation.emit(WANTED, json!([source]), true.into());
+    }
+}
+
+/// Loads a requested list, and emits the result.
+pub(crate) fn share(translation: &mut Translation, [source]: [String; 1]) -> Result<()> {
+    let loaded = load(translation, &source)?;
+    translation.emit_typed(LOADED, [source], loaded);
+    Ok(())
+}
+
+/// Replaces the name of each ConfigMap with the reference to its list. Returns false after a finding if one has none.
+pub(crate) fn resolve(
+    translation: &mut Translation,
+    references: References<'_>,
+    options: &mut Options,
+    loader: Loader,
+) -> Result<bool> {
+    let sources = [
+        ("allow-list-config-map", &mut options.allow_list_config_map),
+        ("deny-list-config-map", &mut options.deny_list_config_map),
+    ];
+    let mut is_resolved = true;
+    for (option, source) in sources {
+        let Some(source) = source else { continue };
+        if !references.may_read_config_map(translation, option, split(source).0, source)? {
+            is_resolved = false;
+            continue;
+        }
+        let loaded = match loader {
+            Loader::ThisUnit => load(translation, source)?,
+            Loader::SharedUnit => find_shared(translation, source)?,
+        };
+        match loaded {
+            Ok(reference) => *source = reference,
+            Err(Problem { reason, message, hint }) => {
+                // An error would make the webhook deny an object for the state of another one.
+                translation.warn(&Finding::warning(reason, format!("{option}: {message}"), &hint));
+                is_resolved = false;
+            }
+        }
+    }
+    Ok(is_resolved)
+}
+
+/// Returns the ConfigMap as `NAMESPACE/NAME`, and the key.
+fn split(source: &str) -> (&str, &str) {
+    source.split_once(':').unwrap_or((source, DEFAULT_KEY))
+}
+
+fn find_shared(translation: &mut Translation, source: &str) -> Result<Loaded> {
+    let loaded: Option<Loaded> = translation.get(Query::first(LOADED, json!([source])))?;
+    Ok(loaded.unwrap_or_else(|| {
+        let message = format!("ConfigMap {} cannot be read", split(source).0);
+        Err(Problem::new(Reason::UnresolvedReference, message, "see the findings of the configuration"))
+    }))
+}
+
+fn load(translation: &mut Translation, source: &str) -> Result<Loaded> {
+    let (config_map, key) = split(source);
+    let object = Query::object("configmaps", &config_map.splitn(2, '/').collect::<Vec<_>>());
+    let exists = !translation.value(object.clone().field(&["metadata", "name"])).is_null();
+    let content = translation.value(object.field(&["data", key]));
+    let unresolved =
+        |message: String, hint: &str| -> Loaded { Err(Problem::new(Reason::UnresolvedReference, message, hint)) };
+    if !super::can_be_stored(translation)? {
+        let message = format!("the loaded libraries cannot enforce the list in ConfigMap {config_map}");
+        return Ok(unresolved(message, "use the bundled library routing, and upgrade all HAProxy pods"));
+    }
+    if !exists {
+        let message = format!("ConfigMap {config_map} does not exist, or is not watched");
+        let hint = "create it; the configuration needs `watchedResources.configmaps: {apiVersion: v1, resources: \
+            configmaps, store: on-demand}`, which the Helm chart and the library gateway set";
+        return Ok(unresolved(message, hint));
+    }
+    let Some(content) = content.as_str() else {
+        let message = format!("ConfigMap {config_map} has no text under the key {key}");
+        return Ok(unresolved(message, "add the key to its data, or name another as NAME:KEY"));
+    };
+    Ok(match parse(content) {
+        Ok(networks) => Ok(super::store(translation, networks)?),
+        Err(problem) => {
+            Err(Problem { message: format!("ConfigMap {config_map}, key {key}: {}", problem.message), ..problem })
+        }
+    })
+}
+
+/// Returns the networks of a text. Commas and white space separate them, and `#` starts a comment.
+fn parse(content: &str) -> std::result::Result<Vec<&str>, Problem> {
+    let content = content.trim_start_matches('\u{feff}');
+    // An empty text is more likely a failed download than a wish for an empty list.
+    if content.trim().is_empty() {
+        let hint = "add networks, or a line that starts with # for an empty list";
+        return Err(Problem::new(Reason::InvalidValue, "the text is empty".to_owned(), hint));
+    }
+    let mut networks = Vec::new();
+    let lines = content.lines().flat_map(|line| line.split('\r'));
+    for (index, line) in lines.enumerate() {
+        let (number, items) = (index + 1, line.split_once('#').map_or(line, |(items, _)| items));
+        for item in items.split(|c: char| c == ',' || c.is_whitespace()).filter(|item| !item.is_empty()) {
+            if !text::is_network(item) {
+                let start: String = item.chars().take(64).collect();
+                let message = format!("line {number} has `{start}`, which is not an IP address or network");
+                return Err(Problem::new(Reason::InvalidValue, message, "fix the ConfigMap"));
+            }
+            if networks.len() == MAX_NETWORKS {
+                let message = format!("line {number} exceeds the limit of {MAX_NETWORKS} networks");
+                return Err(Problem::new(Reason::LimitExceeded, message, "merge or remove some networks"));
+            }
+            networks.push(item);
+        }
+    }
+    Ok(networks)
+}
+
+impl Problem {
+    fn new(reason: Reason, message: String, hint: &str) -> Self {
+        Self { reason, message, hint: hint.to_owned() }
+    }
+}
