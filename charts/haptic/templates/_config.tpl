@@ -37,6 +37,20 @@ libraries:
 {{- end }}
 {{- end -}}
 
+{{- /*
+The watch for the ConfigMaps with address lists, unless the library `gateway` or the values have one. It covers the
+namespaces whose Secrets the controller reads, so that a release that is limited to namespaces stays so.
+*/ -}}
+{{- define "haptic.configMapWatch" -}}
+{{- $names := include "haptic.libraryNames" . | fromYamlArray -}}
+{{- $given := .Values.config.watchedResources | default dict -}}
+{{- if and (has "annotations" $names) (has "ssl" $names) (not (has "gateway" $names)) (not $given.configmaps) -}}
+{{- $watch := dict "apiVersion" "v1" "resources" "configmaps" "store" "on-demand" -}}
+{{- with ($given.secrets).namespaces -}}{{- $_ := set $watch "namespaces" . -}}{{- end -}}
+{{- toYaml $watch -}}
+{{- end -}}
+{{- end -}}
+
 {{- /* All watched resources by name. Later libraries replace whole entries, and the configuration is applied last. */ -}}
 {{- define "haptic.watchedResources" -}}
 {{- $watched := dict -}}
@@ -48,6 +62,7 @@ libraries:
 {{- range $name, $resource := .Values.config.watchedResources -}}
 {{- $_ := set $watched $name $resource -}}
 {{- end -}}
+{{- with include "haptic.configMapWatch" . | fromYaml -}}{{- $_ := set $watched "configmaps" . -}}{{- end -}}
 {{- /* A user's library may be an older copy of `ingress`, to which the controller adds this watch. */ -}}
 {{- if and $watched.ingresses .Values.config.libraryRefs (not $watched.haptic_routepolicies) -}}
 {{- $ingress := .Files.Get "libraries/ingress.yaml" | fromYaml -}}
@@ -182,6 +197,9 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- if (($spec.watchedResources).ingresses).namespaces -}}
 {{- $policies := (include "haptic.watchedResources" . | fromYaml).haptic_routepolicies -}}
 {{- if ($policies).namespaces -}}{{- $_ := set $spec.watchedResources "haptic_routepolicies" $policies -}}{{- end -}}
+{{- end -}}
+{{- with include "haptic.configMapWatch" . | fromYaml -}}
+{{- $_ := set $spec "watchedResources" (merge ($spec.watchedResources | default dict) (dict "configmaps" .)) -}}
 {{- end -}}
 {{- if has "base" .Values.libraries -}}
 {{- $pods := dict "haptic_pods" (include "haptic.podWatch" . | fromYaml) -}}

@@ -76,6 +76,10 @@ fn values(release: &Release) -> Value {
                 "secrets": watched("secrets", "v1", "metadata.name", json!({ "store": "on-demand" })),
                 "endpointslices": watched("endpointslices", "discovery.k8s.io/v1",
                                           "metadata.labels['kubernetes.io/service-name']", json!({})),
+                // It replaces the chart's watch, whose `get` only a route with an address list would use.
+                "configmaps": {
+                    "apiVersion": "v1", "resources": "configmaps", "namespaces": [release.env.shop()], "indexBy": ["metadata.name"],
+                },
                 "gadgets": {
                     "apiVersions": ["asked.example.com/v1", "asked.example.com/v1beta1"], "resources": "gadgets",
                     "namespaces": [release.env.shop()], "indexBy": ["metadata.name"], "enableValidationWebhook": true,
