@@ -69,7 +69,7 @@
       fix: Follow the finding's next step.
     UnresolvedReference:
       cause: >-
-        A Service, port, Secret or other referenced object does not exist or lacks what the route needs, or a check names a plugin, firewall
+        A Service, port, Secret, ConfigMap or other referenced object does not exist or lacks what the route needs, or a check names a plugin, firewall
         or provider that it cannot use.
       fix: Create or complete the object, or correct the reference.
     UnsafeValue:
@@ -97,8 +97,10 @@
     LimitExceeded:
       cause: >-
         The password hashes of a namespace cost too much in total, so some users cannot log in. Or `proxy-buffer-size` is larger than the
-        limit for headers.
-      fix: Use [cheaper hashes](../annotations.md#passwords) or external authentication. For headers, raise the setting `max_header_bytes`.
+        limit for headers, or an [address list](../access-control.md#address-lists) has too many networks.
+      fix: >-
+        Use [cheaper hashes](../annotations.md#passwords) or external authentication. For headers, raise the setting `max_header_bytes`.
+        For a list, merge or remove networks.
     ReferenceNotPermitted:
       cause: An annotation or a RoutePolicy refers to an object in another namespace.
       fix: Use an object in the same namespace, or have the operator [share it](../annotations.md#other-namespaces).
