@@ -59,6 +59,8 @@ pub const FEATURE_REQUEST_HOST: &str = "request_host";
 pub const FEATURE_CHUNKS: &str = "chunks";
 /// The feature flag of an agent that supports [`Op::MapRetain`].
 pub const FEATURE_MAP_RETAIN: &str = "map_retain";
+/// The feature flag of an agent whose probe has found interface 2 in the request engine's module.
+pub const FEATURE_ENGINE_INTERFACE_2: &str = "engine_interface_2";
 /// Maximum size of a Wasm module, in bytes.
 pub const MAX_MODULE_BYTES: usize = 100 << 20;
 /// Maximum size of the machine code of a module, in bytes.
@@ -304,7 +306,7 @@ pub struct HaproxyState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RequestEngine {
-    /// The module loads, and has this interface.
+    /// The module loads, and this is its oldest interface. Newer ones are features, which older controllers ignore.
     Interface(u32),
     /// The module does not load, for this reason.
     Error(String),

@@ -25,10 +25,11 @@ use std::{
 
 use haptic_agent_api::{
     API_VERSION, AgentState, ApplyResult, BindAddress, ConflictReason, FEATURE_CHUNKS, FEATURE_CRT_LIST_DEL_ENTRY,
-    FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_MAP_RETAIN, FEATURE_REQUEST_HOST, FailedCheck,
-    HaproxyState, Inventory, RequestEngine, Serving, WorkerIdentity,
+    FEATURE_ENGINE_INTERFACE_2, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_MAP_RETAIN,
+    FEATURE_REQUEST_HOST, FailedCheck, HaproxyState, Inventory, RequestEngine, Serving, WorkerIdentity,
 };
 use haptic_haproxy::{
+    engine::NEWEST_INTERFACE,
     engine_probe::InstalledEngine,
     inspect::Inspector,
     process::{Exit, Launch, Master, ProcessIdentity, Running},
@@ -392,6 +393,7 @@ impl AgentTask {
             worker: identity(running.worker),
         });
         let plan = self.record.applied.filter(|_| with_plan).and_then(|applied| self.stored_plan(applied.plan));
+        let has_newest_interface = self.installed_engine().is_some_and(|it| it.interfaces.contains(&NEWEST_INTERFACE));
         AgentState {
             api_version: API_VERSION,
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -404,11 +406,13 @@ impl AgentTask {
                 FEATURE_CHUNKS,
                 FEATURE_MAP_RETAIN,
             ]
+            .into_iter()
+            .chain(has_newest_interface.then_some(FEATURE_ENGINE_INTERFACE_2))
             .map(str::to_owned)
-            .into(),
+            .collect(),
             haproxy,
             request_engine: self.request_engine.as_ref().map(|probed| match probed {
-                Ok(installed) => RequestEngine::Interface(installed.interface),
+                Ok(installed) => RequestEngine::Interface(*installed.interfaces.start()),
                 Err(reason) => RequestEngine::Error(reason.clone()),
             }),
             token: self.record.token,

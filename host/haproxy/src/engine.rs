@@ -3,6 +3,7 @@
 //! The module must match the CPU and C library of the machine, so it is part of the binary and not of a file set.
 
 use std::{
+    collections::BTreeSet,
     fmt,
     fs::{self, File},
     io::{self, Write as _},
@@ -18,15 +19,20 @@ use rustix::{
     io::Errno,
 };
 
-/// The version of the calls between the libraries' script and the module.
+/// The oldest version of the calls between the libraries' script and the module. A controller of 0.3.0 requires an
+/// agent to report exactly this one.
 pub const INTERFACE: u32 = 1;
+/// The version that the current libraries call.
+pub const NEWEST_INTERFACE: u32 = 2;
+/// The module's field with its newest interface. Only a script that needs [`NEWEST_INTERFACE`] has this word.
+pub const NEWEST_INTERFACE_FIELD: &str = "newest_interface";
 /// The script that loads the module. A file set that has it does not load without the module.
 pub const SCRIPT_PATH: &str = "general/request-engine.lua";
 /// The name of the module's file. Without [`PATH_VARIABLE`], the script loads it from the working directory.
 pub const FILE_NAME: &str = "request-engine.so";
 /// The environment variable with the path of the module.
 pub const PATH_VARIABLE: &str = "HAPTIC_REQUEST_ENGINE";
-/// The environment variable with the interface and the digest of the module.
+/// The environment variable with the newest interface and the digest of the module.
 pub const BUILD_VARIABLE: &str = "HAPTIC_REQUEST_ENGINE_BUILD";
 
 /// The content of the module.
@@ -35,9 +41,43 @@ pub struct EngineModule {
     memory: OnceLock<File>,
 }
 
+/// A part of the request engine that an HAProxy may lack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum EnginePart {
+    Module,
+    /// [`NEWEST_INTERFACE`], in a module that loads.
+    NewestInterface,
+}
+
+/// What one or more HAProxy processes lack to run the current libraries, and why.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EngineFailure {
+    pub missing: BTreeSet<EnginePart>,
+    pub reason: String,
+}
+
 /// Returns whether HAProxy needs the module to load `files`.
 pub fn is_needed_by(files: &FileSet) -> bool {
     files.contains_key(SCRIPT_PATH)
+}
+
+/// Returns whether HAProxy needs [`NEWEST_INTERFACE`] to load `files`.
+pub fn needs_newest_interface(files: &FileSet) -> bool {
+    files
+        .get(SCRIPT_PATH)
+        .is_some_and(|script| String::from_utf8_lossy(&script.content).contains(NEWEST_INTERFACE_FIELD))
+}
+
+// === impl EngineFailure ===
+
+impl EngineFailure {
+    pub fn new(missing: EnginePart, reason: impl Into<String>) -> Self {
+        Self { missing: BTreeSet::from([missing]), reason: reason.into() }
+    }
+
+    pub fn lacks(&self, part: EnginePart) -> bool {
+        self.missing.contains(&part)
+    }
 }
 
 // === impl EngineModule ===

@@ -3,6 +3,7 @@
 
 use std::{
     fs, io,
+    ops::RangeInclusive,
     path::{Path, PathBuf},
     process::Stdio,
     time::Duration,
@@ -28,8 +29,9 @@ const PROBE_OUTPUT: &str = "request engine interface ";
 pub struct InstalledEngine {
     module: &'static EngineModule,
     pub path: PathBuf,
-    pub interface: u32,
-    /// The interface and the digest of the module, as `INTERFACE-DIGEST`.
+    /// The interfaces that the module serves.
+    pub interfaces: RangeInclusive<u32>,
+    /// The newest interface and the digest of the module, as `INTERFACE-DIGEST`.
     pub build: String,
 }
 
@@ -51,8 +53,8 @@ pub fn check_failure(checker: &ConfigChecker) -> Result<Option<String>, ConfigCh
     }
 }
 
-/// Loads the module at `path` in `haproxy -c`, without a jail, and returns its interface.
-async fn probe(binary: &Path, path: &Path, scratch: &Path, timeout: Duration) -> io::Result<u32> {
+/// Loads the module at `path` in `haproxy -c`, without a jail, and returns its interfaces.
+async fn probe(binary: &Path, path: &Path, scratch: &Path, timeout: Duration) -> io::Result<RangeInclusive<u32>> {
     let directory = tempfile::Builder::new().prefix("probe-").tempdir_in(scratch)?;
     fs::write(directory.path().join(CONFIG_PATH), PROBE_CONFIG)?;
     fs::write(directory.path().join(PROBE_SCRIPT_PATH), PROBE_SCRIPT)?;
@@ -60,11 +62,15 @@ async fn probe(binary: &Path, path: &Path, scratch: &Path, timeout: Duration) ->
     command.args(["-c", "-f", CONFIG_PATH]).current_dir(directory.path()).env(PATH_VARIABLE, path);
     let output = tokio::time::timeout(timeout, command.stdin(Stdio::null()).kill_on_drop(true).output()).await??;
     let text = String::from_utf8_lossy(&output.stderr);
-    let interface = text.lines().find_map(|line| line.strip_prefix(PROBE_OUTPUT)?.parse().ok());
-    interface.filter(|_| output.status.success()).ok_or_else(|| {
+    text.lines().find_map(parse_interfaces).filter(|_| output.status.success()).ok_or_else(|| {
         let reason = first_error(&load_messages(&text, &FileSet::default()));
         io::Error::other(reason.unwrap_or_else(|| format!("HAProxy exited with {}", output.status)))
     })
+}
+
+fn parse_interfaces(line: &str) -> Option<RangeInclusive<u32>> {
+    let (oldest, newest) = line.strip_prefix(PROBE_OUTPUT)?.split_once(" to ")?;
+    Some(oldest.parse().ok()?..=newest.parse().ok()?)
 }
 
 fn first_error(messages: &[ConfigCheckMessage]) -> Option<String> {
@@ -85,9 +91,9 @@ impl InstalledEngine {
     ) -> Result<Self, String> {
         let load = async |path: io::Result<PathBuf>| {
             let path = std::path::absolute(path?)?;
-            let interface = probe(binary, &path, directory, timeout).await?;
-            let build = format!("{interface}-{}", Digest::of(module.content).short());
-            io::Result::Ok(Self { module, path, interface, build })
+            let interfaces = probe(binary, &path, directory, timeout).await?;
+            let build = format!("{}-{}", interfaces.end(), Digest::of(module.content).short());
+            io::Result::Ok(Self { module, path, interfaces, build })
         };
         let from_file = match load(module.write_to(directory)).await {
             Ok(installed) => return Ok(installed),
@@ -111,8 +117,9 @@ impl InstalledEngine {
     }
 
     /// Returns whether a reload should replace the module of a worker with this `build`. The files of a worker with
-    /// another interface would not load, so it keeps its module until the controller replaces them.
+    /// a newer interface would not load, so it keeps its module until the controller replaces them.
     pub fn supersedes(&self, build: &str) -> bool {
-        build != self.build && build.starts_with(&format!("{}-", self.interface))
+        let interface = build.split_once('-').and_then(|(interface, _)| interface.parse::<u32>().ok());
+        build != self.build && interface.is_some_and(|interface| self.interfaces.contains(&interface))
     }
 }

@@ -84,7 +84,7 @@ impl AgentTask {
         Ok(self.launch.configure(&settings).await?)
     }
 
-    fn installed_engine(&self) -> Option<&InstalledEngine> {
+    pub(super) fn installed_engine(&self) -> Option<&InstalledEngine> {
         self.request_engine.as_ref()?.as_ref().ok()
     }
 

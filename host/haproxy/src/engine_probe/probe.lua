@@ -1,6 +1,7 @@
--- Loads the request engine as the libraries do, and prints its interface.
+-- Loads the request engine as the libraries do, and prints its oldest and newest interface.
 local path = os.getenv("HAPTIC_REQUEST_ENGINE") or "./request-engine.so"
 local open, reason = package.loadlib(path, "luaopen_haptic_engine")
 if not open then error(reason, 0) end
-local interface = open().interface
-io.stderr:write("request engine interface ", interface, "\n")
+local probed = open()
+local interface = probed.interface
+io.stderr:write("request engine interface ", interface, " to ", probed.newest_interface or interface, "\n")
