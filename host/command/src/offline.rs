@@ -16,6 +16,7 @@ use bytes::Bytes;
 use clap::Args;
 use haptic_haproxy::{
     config_check::{ConfigCheckLimits, ConfigChecker, Starter},
+    engine::EngineFailure,
     version::{HaproxyBinary, Search, VersionError},
 };
 use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity, traits::Now};
@@ -52,8 +53,8 @@ pub struct HaproxyChoice {
     haproxy: Option<PathBuf>,
 }
 
-/// A function that returns why HAProxy cannot load the request engine.
-pub(crate) type EngineFailure<'a> = &'a dyn Fn() -> Option<String>;
+/// A function that returns why HAProxy cannot load the request engine, or its newest interface.
+pub(crate) type EngineProbe<'a> = &'a dyn Fn() -> Option<EngineFailure>;
 
 /// The objects read from the directories, and the configuration built from them.
 pub struct Loaded {
@@ -94,7 +95,7 @@ impl Manifests {
     }
 
     /// Reads like [`Self::load`], with an edition of the libraries that does without an unavailable request engine.
-    pub fn load_for(&self, engine_failure: EngineFailure<'_>) -> anyhow::Result<Result<Loaded, Vec<Finding>>> {
+    pub fn load_for(&self, engine_failure: EngineProbe<'_>) -> anyhow::Result<Result<Loaded, Vec<Finding>>> {
         let paths = [&self.paths[..], &self.standalone].concat();
         // Standard input may be a terminal, so it is read before the progress is shown.
         input::open(&paths);
@@ -118,7 +119,7 @@ impl Manifests {
     pub fn render(
         &self,
         haproxy: MinorVersion,
-        engine_failure: EngineFailure<'_>,
+        engine_failure: EngineProbe<'_>,
     ) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
         self.render_with(haproxy, engine_failure, |_| {})
     }
@@ -127,7 +128,7 @@ impl Manifests {
     pub fn render_with(
         &self,
         haproxy: MinorVersion,
-        engine_failure: EngineFailure<'_>,
+        engine_failure: EngineProbe<'_>,
         adjust: impl FnOnce(&mut Candidate),
     ) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
         let rendered = match self.load_for(engine_failure)? {
@@ -273,7 +274,7 @@ impl HaproxyChoice {
     }
 
     /// Returns why this HAProxy cannot load the request engine. A command that needs HAProxy reports a missing one.
-    pub fn engine_failure(&self) -> Option<String> {
+    pub fn engine_failure(&self) -> Option<EngineFailure> {
         self.checkers().ok()?.1.engine_failure()
     }
 }

@@ -21,7 +21,7 @@ use haptic_admin::{
     DebugState, Health, SharedRegistry,
     overview::{IterationInfo, ProcessInfo},
 };
-use haptic_haproxy::config_check::ConfigChecker;
+use haptic_haproxy::{config_check::ConfigChecker, engine::EngineFailure};
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
     clock::WallClock,
@@ -76,8 +76,8 @@ pub struct StandaloneOptions {
     pub haproxy: MinorVersion,
     /// The agent's Unix socket.
     pub agent_socket: PathBuf,
-    /// Why the agent's HAProxy cannot load the request engine.
-    pub engine_failure: Option<String>,
+    /// Why the agent's HAProxy cannot load the request engine, or its newest interface.
+    pub engine_failure: Option<EngineFailure>,
     /// Whether a release before 0.3.0 has created the state directory.
     pub is_upgraded: bool,
     pub plugin_host: Arc<PluginHost>,

@@ -11,6 +11,7 @@ use haptic_command::{
     output::{self, OutputOption},
 };
 use haptic_haproxy::{
+    engine::EngineFailure,
     plan::{Baseline, Diff, Inventory, diff},
     runtime::describe,
 };
@@ -42,8 +43,8 @@ struct Running {
     haproxy: Option<MinorVersion>,
     pending_deletes: BTreeSet<String>,
     reload_pending: bool,
-    /// Why the running HAProxy cannot load the request engine.
-    engine_failure: Option<String>,
+    /// Why the running HAProxy cannot load the request engine, or its newest interface.
+    engine_failure: Option<EngineFailure>,
 }
 
 // === impl DiffOptions ===

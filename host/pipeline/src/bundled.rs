@@ -16,7 +16,7 @@ pub struct BundledLibrary {
     pub summary: &'static str,
     /// The library's name in findings, in place of a path.
     pub file: &'static str,
-    /// The manifest of an older edition. Those of the current one are in [`CURRENT_MANIFESTS`].
+    /// The manifest of older templates. The current ones are in [`CURRENT_MANIFESTS`].
     frozen_text: Option<&'static str>,
     decoded: OnceLock<Library>,
     /// The keys of the maps in `spec`.
@@ -40,6 +40,16 @@ macro_rules! libraries {
         static V1: [BundledLibrary; 18] = [$(libraries!(
             $name, $summary, "<bundled-v1>/", Some(include_str!(concat!("../editions/v1/", $name, ".yaml")))
         ),)* libraries!(@without_editions)];
+    };
+    (@frozen $name:literal, $file:literal) => {
+        BundledLibrary {
+            name: $name,
+            summary: "",
+            file: concat!("<bundled>/", $file),
+            frozen_text: Some(include_str!(concat!("../editions/", $file))),
+            decoded: OnceLock::new(),
+            keys: OnceLock::new(),
+        }
     };
     (@without_editions) => {
         libraries!("service-servers", "The endpoints of a Service as servers of your own sections", "<bundled>/", None)
@@ -75,6 +85,17 @@ libraries! {
     "gateway": "Gateway API",
     "metrics": "HAProxy's Prometheus exporter",
 }
+
+/// The templates of the current edition for interface 1 of the request engine. Its other libraries work with both.
+static FIRST_INTERFACE: [BundledLibrary; 3] = [
+    libraries!(@frozen "routing", "interface-1/routing.yaml"),
+    libraries!(@frozen "route-policies", "interface-1/route-policies.yaml"),
+    libraries!(@frozen "ingress-nginx", "interface-1/ingress-nginx.yaml"),
+];
+/// The snippets that `routing` of the first two editions lacks to enforce access control beside a user's `allow` rule.
+pub(crate) static SCRIPTS_GUARD: BundledLibrary = libraries!(@frozen "routing", "guards/scripts.yaml");
+/// The same for `routing` of 0.3.0.
+pub(crate) static ENGINE_GUARD: BundledLibrary = libraries!(@frozen "routing", "guards/engine.yaml");
 
 pub(crate) fn libraries_of(edition: LibraryEdition) -> &'static [BundledLibrary] {
     match edition {
@@ -158,6 +179,16 @@ impl BundledLibrary {
         [LibraryEdition::V3, LibraryEdition::V2, LibraryEdition::V1].map(|edition| self.in_edition(edition))
     }
 
+    /// Returns this library's templates for interface 1 of the request engine, if it has other ones for that.
+    pub(crate) fn for_first_interface(&self) -> Option<&'static Self> {
+        FIRST_INTERFACE.iter().find(|it| it.name == self.name)
+    }
+
+    /// Returns this library in each edition, and for interface 1.
+    pub(crate) fn versions(&self) -> Vec<&'static Self> {
+        self.editions().into_iter().chain(self.for_first_interface()).collect()
+    }
+
     /// Returns the text of a snippet.
     pub fn snippet(&self, name: &str) -> Option<&str> {
         self.may_have(name).then(|| self.spec().template_snippets.get(name)).flatten().map(|it| it.template.as_str())
@@ -179,7 +210,7 @@ impl BundledLibrary {
         if BUNDLED_LIBRARIES.iter().flat_map(Self::editions).any(|bundled| *raw.source.file == *bundled.file) {
             return *raw.name == *self.name;
         }
-        self.editions().into_iter().any(|bundled| {
+        self.versions().into_iter().any(|bundled| {
             let shared = other.spec.template_snippets.keys().filter(|name| bundled.snippet(name).is_some()).count();
             let has_watch = |name| bundled.spec().watched_resources.contains_key(name);
             shared > 0

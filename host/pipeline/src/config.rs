@@ -26,6 +26,7 @@ use haptic_api::{
     HAProxyPlugin, HAProxyTemplateConfig, HAProxyTemplateLibrary, LeaderElection, ValidationTest, Validator,
     WatchedResource,
 };
+use haptic_haproxy::engine::EngineFailure;
 use haptic_model::{Finding, FindingCode};
 use haptic_render::TemplateSet;
 use haptic_store::{RawChange, RawKey, RawObject};
@@ -184,12 +185,12 @@ impl ConfigObjects {
         self.candidate_for(&|| None)
     }
 
-    /// Decodes and merges the objects. `engine_failure` returns why the request engine is unavailable, and is called
-    /// only if the libraries need it.
+    /// Decodes and merges the objects. `engine_failure` returns why a part of the request engine is unavailable, and is
+    /// called only if the libraries need it.
     ///
     /// # Errors
     /// Returns all errors in the objects, each with its file and line.
-    pub fn candidate_for(&self, engine_failure: &dyn Fn() -> Option<String>) -> Result<Candidate, Vec<Finding>> {
+    pub fn candidate_for(&self, engine_failure: &dyn Fn() -> Option<EngineFailure>) -> Result<Candidate, Vec<Finding>> {
         let raw = match self.configs.as_slice() {
             [] => {
                 let finding = Finding::error(FindingCode::ConfigInvalid, "no HAProxyTemplateConfig found")

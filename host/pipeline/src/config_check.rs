@@ -7,6 +7,7 @@ use haptic_haproxy::{
     config_check::{
         ConfigCheckError, ConfigCheckLimits, ConfigCheckSeverity, ConfigCheckVerdict, ConfigChecker, load_messages,
     },
+    engine::{EngineFailure, EnginePart},
     engine_probe,
     process::is_rejection,
 };
@@ -23,7 +24,7 @@ pub trait ConfigCheck: Send + Sync {
 
     /// Returns why a configuration check cannot load the request engine, with the name of the binary. Only the first
     /// call blocks.
-    fn engine_failure(&self) -> Option<String> {
+    fn engine_failure(&self) -> Option<EngineFailure> {
         None
     }
 }
@@ -83,7 +84,7 @@ pub struct ConfigCheckMessage {
 #[derive(Clone, Debug, Default)]
 pub struct ConfigCheckers {
     by_version: BTreeMap<MinorVersion, ConfigChecker>,
-    engine_failure: OnceLock<Option<String>>,
+    engine_failure: OnceLock<Option<EngineFailure>>,
 }
 
 // === impl ConfigCheckers ===
@@ -112,11 +113,12 @@ impl ConfigCheck for ConfigCheckers {
         }
     }
 
-    fn engine_failure(&self) -> Option<String> {
+    fn engine_failure(&self) -> Option<EngineFailure> {
         // A probe that did not finish says nothing about the module. The load gate reports a check that cannot run.
         let probe = |checker: &ConfigChecker| {
             let reason = engine_probe::check_failure(checker).ok()??;
-            Some(format!("`{} -c` cannot load it: {reason}", checker.binary().display()))
+            let reason = format!("`{} -c` cannot load it: {reason}", checker.binary().display());
+            Some(EngineFailure::new(EnginePart::Module, reason))
         };
         self.engine_failure.get_or_init(|| self.by_version.values().find_map(probe)).clone()
     }

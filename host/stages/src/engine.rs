@@ -1,47 +1,62 @@
-//! Describes the pods that cannot load the request engine.
+//! Describes the pods that cannot load the request engine, or lack its newest interface.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use haptic_agent_api::{AgentState, RequestEngine};
-use haptic_haproxy::engine::{self, INTERFACE};
+use haptic_agent_api::{AgentState, FEATURE_ENGINE_INTERFACE_2, RequestEngine};
+pub use haptic_haproxy::engine::EngineFailure;
+use haptic_haproxy::engine::{self, EnginePart, INTERFACE, NEWEST_INTERFACE};
 use haptic_model::FileSet;
 
 /// Maximum numbers of reasons, and of pods for each, that a description names.
 const MAX_REASONS: usize = 3;
 const MAX_PODS: usize = 10;
 
-/// Returns why a pod cannot run the files that need the engine, or `None` if it can.
-pub fn failure(state: &AgentState) -> Option<String> {
-    match &state.request_engine {
-        Some(RequestEngine::Interface(INTERFACE)) => None,
-        Some(RequestEngine::Interface(other)) => {
-            Some(format!("the agent has interface {other} instead of {INTERFACE}"))
+/// Returns why a pod cannot run all files that need the engine, or `None` if it can.
+pub fn failure(state: &AgentState) -> Option<EngineFailure> {
+    let has_newest_interface = state.features.iter().any(|feature| feature == FEATURE_ENGINE_INTERFACE_2);
+    let (missing, reason) = match &state.request_engine {
+        Some(RequestEngine::Interface(INTERFACE)) if has_newest_interface => return None,
+        Some(RequestEngine::Interface(INTERFACE)) => {
+            (EnginePart::NewestInterface, format!("the agent has only interface {INTERFACE}"))
         }
-        Some(RequestEngine::Error(reason)) => Some(format!("HAProxy cannot load it: {reason}")),
-        None => Some("the agent is from a release without it".to_owned()),
-    }
+        Some(RequestEngine::Interface(other)) => {
+            (EnginePart::Module, format!("the agent has interface {other} instead of {INTERFACE}"))
+        }
+        Some(RequestEngine::Error(reason)) => (EnginePart::Module, format!("HAProxy cannot load it: {reason}")),
+        None => (EnginePart::Module, "the agent is from a release without it".to_owned()),
+    };
+    Some(EngineFailure::new(missing, reason))
 }
 
 /// Returns the error for a pod with this `failure` that must not get `files`.
-pub fn rejection(files: &FileSet, failure: Option<&str>) -> Option<String> {
-    let failure = failure.filter(|_| engine::is_needed_by(files))?;
-    Some(format!("the configuration needs the request engine, but {failure}"))
+pub fn rejection(files: &FileSet, failure: Option<&EngineFailure>) -> Option<String> {
+    let failure = failure?;
+    let reason = &failure.reason;
+    if failure.lacks(EnginePart::Module) {
+        engine::is_needed_by(files).then(|| format!("the configuration needs the request engine, but {reason}"))
+    } else {
+        engine::needs_newest_interface(files).then(|| {
+            format!("the configuration needs interface {NEWEST_INTERFACE} of the request engine, but {reason}")
+        })
+    }
 }
 
-/// Describes pods, each given by its name and its [`failure`]. Returns `None` if there are none.
-pub fn describe<'a>(pods: impl IntoIterator<Item = (&'a str, &'a str)>) -> Option<String> {
-    let mut by_failure = BTreeMap::<_, Vec<_>>::new();
+/// Combines the failures of pods, each given by its name and its [`failure`]. Returns `None` if there are none.
+pub fn describe<'a>(pods: impl IntoIterator<Item = (&'a str, &'a EngineFailure)>) -> Option<EngineFailure> {
+    let mut missing = BTreeSet::new();
+    let mut by_reason = BTreeMap::<_, Vec<_>>::new();
     for (pod, failure) in pods {
-        by_failure.entry(failure).or_default().push(pod.to_owned());
+        missing.extend(failure.missing.iter().copied());
+        by_reason.entry(failure.reason.as_str()).or_default().push(pod.to_owned());
     }
-    let sentences: Vec<_> = by_failure
+    let sentences: Vec<_> = by_reason
         .iter()
-        .map(|(failure, pods)| {
+        .map(|(reason, pods)| {
             let noun = if pods.len() == 1 { "pod" } else { "pods" };
-            format!("in {noun} {}, {failure}", abridged(pods, MAX_PODS, ", "))
+            format!("in {noun} {}, {reason}", abridged(pods, MAX_PODS, ", "))
         })
         .collect();
-    (!sentences.is_empty()).then(|| abridged(&sentences, MAX_REASONS, "; "))
+    (!sentences.is_empty()).then(|| EngineFailure { missing, reason: abridged(&sentences, MAX_REASONS, "; ") })
 }
 
 fn abridged(items: &[String], limit: usize, separator: &str) -> String {

@@ -25,6 +25,7 @@ use haptic_pipeline::clock::sleep_until_due;
 use haptic_stages::{
     agent::Connect,
     bus::{EventBus, Subscription},
+    engine::EngineFailure,
     events::{Event, EventKind},
     pod::{Endpoint, Pod},
 };
@@ -89,7 +90,7 @@ struct FleetSenders {
     pods: watch::Sender<Arc<[Pod]>>,
     rejected: watch::Sender<Arc<[RejectedPod]>>,
     terminating: watch::Sender<Vec<Endpoint>>,
-    without_engine: watch::Sender<Option<String>>,
+    without_engine: watch::Sender<Option<EngineFailure>>,
     seen_epoch: watch::Sender<u64>,
     synced: watch::Sender<bool>,
     settled: watch::Sender<u64>,

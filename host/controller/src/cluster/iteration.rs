@@ -266,10 +266,10 @@ impl Iteration {
         webhook.install(Reviewer::new(self.number, prepared.pinned.clone(), admission, self.shared.api.clone()));
     }
 
-    /// Returns whether the discovered pods need another edition of the libraries than this iteration has.
+    /// Returns whether the discovered pods need another edition or interface of the libraries than this iteration has.
     pub(crate) fn has_outdated_edition(&self) -> bool {
         let Some(Prepared { engine: Some(engine), fleet, gate, .. }) = &self.prepared else { return false };
-        engine.is_outdated(engine_watch::observe(fleet, gate).as_deref())
+        engine.is_outdated(engine_watch::observe(fleet, gate).as_ref())
     }
 
     pub(crate) fn as_predecessor(&self) -> Option<Predecessor> {

@@ -102,7 +102,8 @@ fn run_check(binary: &HaproxyBinary) -> anyhow::Result<ConfigCheckVerdict> {
 fn check_engine(binary: &HaproxyBinary, report: &mut Report) {
     let failure = offline::checker(&binary.path).and_then(|checker| Ok(engine_probe::check_failure(&checker)?));
     match failure.unwrap_or_else(|error| Some(format!("{error:#}"))) {
-        None => report.ok("request engine", format!("HAProxy loads the module, with interface {}", engine::INTERFACE)),
+        None => report
+            .ok("request engine", format!("HAProxy loads the module, with interface {}", engine::NEWEST_INTERFACE)),
         Some(reason) => report.warn(
             "request engine",
             format!("HAProxy cannot load the module, so annotations and Gateway API use edition v2: {reason}"),

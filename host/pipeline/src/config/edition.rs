@@ -3,6 +3,8 @@
 
 mod copies;
 mod engine;
+mod guard;
+mod interface;
 mod own;
 mod plain_rules;
 mod released;
@@ -10,13 +12,18 @@ mod v1;
 mod v2;
 
 use haptic_api::{FieldError, FileTemplate, HAProxyTemplateLibrarySpec, LibraryEdition};
+use haptic_haproxy::engine::EngineFailure;
 use haptic_model::Finding;
 use haptic_store::RawObject;
 
-use self::own::{Need, OwnLayer, path};
 pub use self::{
     engine::EngineUse,
     v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override},
+};
+use self::{
+    engine::{RuleOptions, Rules},
+    interface::Interfaces,
+    own::{Need, OwnLayer, path},
 };
 pub(super) use self::{plain_rules::remove_plain_rules, v1::limit_tables, v2::mark_newer_keys};
 use super::{merge::located, unused::warning};
@@ -29,9 +36,20 @@ const FIELD: [&str; 2] = ["templating", "libraryEdition"];
 pub(super) struct Selection {
     pub(super) edition: LibraryEdition,
     pub(super) libraries: Vec<Library>,
-    /// Why an older edition is in use, and which private snippets are replaced.
+    /// Why an older edition or interface is in use, and which private snippets are replaced.
     pub(super) warnings: Vec<Finding>,
     pub(super) engine: Option<EngineUse>,
+}
+
+/// The objects of a configuration.
+#[derive(Clone, Copy)]
+struct Sources<'a> {
+    config: &'a RawObject,
+    libraries: &'a [Library],
+    /// Those of `libraries` that belong to the current edition.
+    current: &'a [&'a Library],
+    /// The other libraries, and the configuration.
+    layers: &'a [OwnLayer<'a>],
 }
 
 /// Chooses the edition, and puts it in the place of the bundled libraries and their unedited copies.
@@ -39,7 +57,7 @@ pub(super) fn select(
     config: &RawObject,
     named: Option<LibraryEdition>,
     libraries: &[Library],
-    engine_failure: &dyn Fn() -> Option<String>,
+    engine_failure: &dyn Fn() -> Option<EngineFailure>,
 ) -> Result<Selection, Vec<Finding>> {
     let (current, own): (Vec<_>, Vec<_>) = libraries.iter().partition(|library| is_current(library));
     let layers: Vec<_> = own.into_iter().map(OwnLayer::of_library).chain([OwnLayer::of_config(config)]).collect();
@@ -58,19 +76,8 @@ pub(super) fn select(
         needs = vec![Need { edition, layer: config, path: path(&FIELD), cause, remedy }];
     }
     if edition == LibraryEdition::CURRENT {
-        let engine = engine::is_loaded_by(&current).then(|| {
-            let named = named.map(|it| format!("spec.templating.libraryEdition is {}", it.name()));
-            let obstacle = named.or_else(|| obstacle_to_older(&layers, &current));
-            let obstacle = obstacle.or_else(|| v2::missing_template(&layers, &current).map(|name| only_current(&name)));
-            EngineUse::new(config, obstacle, engine_failure())
-        });
-        let mut warnings: Vec<_> = engine.iter().filter_map(EngineUse::initial_warning).collect();
-        if engine.as_ref().is_some_and(EngineUse::is_replaced) {
-            let edition = LibraryEdition::V2;
-            return Ok(Selection { edition, libraries: in_edition(libraries, edition), warnings, engine });
-        }
-        warnings.extend(layers.iter().flat_map(|layer| private_overrides(layer, &current)));
-        return Ok(Selection { edition, libraries: libraries.to_vec(), warnings, engine });
+        let sources = Sources { config, libraries, current: &current, layers: &layers };
+        return select_rules(sources, named, engine_failure);
     }
     if let Some(obstacle) = obstacle_to_older(&layers, &current) {
         let summary = format!("{obstacle}, but {} is needed", edition.name());
@@ -80,6 +87,47 @@ pub(super) fn select(
         format!("the bundled libraries of edition {} are in use, which get only security fixes", edition.name());
     let warnings = needs.iter().map(|need| warning(need.layer, need.describe(&summary))).collect();
     Ok(Selection { edition, libraries: in_edition(libraries, edition), warnings, engine: None })
+}
+
+/// Chooses the rules of a configuration whose templates allow the current edition.
+fn select_rules(
+    sources: Sources<'_>,
+    named: Option<LibraryEdition>,
+    engine_failure: &dyn Fn() -> Option<EngineFailure>,
+) -> Result<Selection, Vec<Finding>> {
+    let Sources { config, libraries, current, layers } = sources;
+    let interfaces = Interfaces::of(libraries);
+    let overrides = layers.iter().flat_map(|layer| private_overrides(layer, current, &interfaces));
+    if !engine::is_loaded_by(current) {
+        let (edition, libraries) = (LibraryEdition::CURRENT, libraries.to_vec());
+        return Ok(Selection { edition, libraries, warnings: overrides.collect(), engine: None });
+    }
+    let needs = interfaces.needs(current, layers);
+    let obstacle_to_first_interface = interfaces.obstacle(current, layers);
+    if let Some(obstacle) = obstacle_to_first_interface.as_ref().filter(|_| !needs.is_empty()) {
+        let summary = format!("{obstacle}, but the rules for interface 1 of the request engine are needed");
+        return Err(needs.iter().map(|need| located(need.layer, need.describe(&summary))).collect());
+    }
+    let obstacle_to_second_edition = named
+        .map(|it| format!("spec.templating.libraryEdition is {}", it.name()))
+        .or_else(|| obstacle_to_older(layers, current))
+        .or_else(|| v2::missing_template(layers, current, &interfaces).map(|name| only_current(&name)));
+    let usual = if needs.is_empty() { Rules::Current } else { Rules::FirstInterface };
+    let options = RuleOptions { usual, obstacle_to_first_interface, obstacle_to_second_edition };
+    let engine = EngineUse::new(config, options, engine_failure());
+
+    let (edition, libraries) = match engine.rules() {
+        Rules::Current => (LibraryEdition::CURRENT, interface::with_current(libraries)),
+        Rules::FirstInterface => (LibraryEdition::CURRENT, interface::with_first(libraries)),
+        Rules::SecondEdition => (LibraryEdition::V2, in_edition(libraries, LibraryEdition::V2)),
+    };
+    let mut warnings = Vec::from_iter(engine.initial_warning());
+    if edition == LibraryEdition::CURRENT {
+        let summary = "the rules for interface 1 of the request engine are in use, which get only security fixes";
+        warnings.extend(needs.iter().map(|need| warning(need.layer, need.describe(summary))));
+        warnings.extend(overrides);
+    }
+    Ok(Selection { edition, libraries, warnings, engine: Some(engine) })
 }
 
 /// Returns why no older edition can replace the current one.
@@ -96,10 +144,12 @@ fn only_current(name: &str) -> String {
 /// Puts an older edition in the place of the bundled libraries and their unedited copies.
 fn in_edition(libraries: &[Library], edition: LibraryEdition) -> Vec<Library> {
     let replaced = libraries.iter().map(|library| match original_of(library) {
-        Some(original) if is_current(library) || edition == LibraryEdition::V1 => replace(library, original, edition),
+        Some(original) if is_current(library) || edition == LibraryEdition::V1 => {
+            replace(library, original.in_edition(edition))
+        }
         _ => library.clone(),
     });
-    copies::completed(replaced.collect(), edition)
+    guard::guarded(copies::completed(replaced.collect(), edition), edition)
 }
 
 /// Returns whether a library is a current one, or a copy of it.
@@ -110,12 +160,16 @@ fn is_current(library: &Library) -> bool {
 
 /// Returns whether a library has other templates than every current one. Further files do not count.
 fn is_edited(library: &Library) -> bool {
+    !released::is_of_current_edition(library) && !has_current_templates(library)
+}
+
+/// Returns whether a library has the templates of a bundled one of this release. Further files do not count.
+fn has_current_templates(library: &Library) -> bool {
     let own = &library.1.spec;
-    !released::is_of_current_edition(library)
-        && unchanged(LibraryEdition::CURRENT, library).map(BundledLibrary::spec).is_none_or(|bundled| {
-            bundled.haproxy_config != own.haproxy_config
-                || bundled.files.iter().any(|(name, file)| !has_file(own, name, file))
-        })
+    unchanged(LibraryEdition::CURRENT, library).map(BundledLibrary::spec).is_some_and(|bundled| {
+        bundled.haproxy_config == own.haproxy_config
+            && bundled.files.iter().all(|(name, file)| has_file(own, name, file))
+    })
 }
 
 fn has_file(spec: &HAProxyTemplateLibrarySpec, name: &str, file: &FileTemplate) -> bool {
@@ -129,9 +183,9 @@ fn original_of(library: &Library) -> Option<&'static BundledLibrary> {
 }
 
 /// Replaces only the bundled templates, because an exported copy may have other settings, watches or files.
-fn replace((_, library): &Library, original: &BundledLibrary, edition: LibraryEdition) -> Library {
-    let (wanted, mut library) = (original.in_edition(edition), library.clone());
-    let (spec, known) = (&mut library.spec, || original.editions().into_iter().map(BundledLibrary::spec));
+fn replace((_, library): &Library, wanted: &BundledLibrary) -> Library {
+    let mut library = library.clone();
+    let (spec, known) = (&mut library.spec, || wanted.versions().into_iter().map(BundledLibrary::spec));
     spec.template_snippets.clone_from(&wanted.spec().template_snippets);
     let has_released_main = spec.haproxy_config.as_ref().is_some_and(|main| released::has_text(&main.template));
     if has_released_main || known().any(|it| it.haproxy_config == spec.haproxy_config) {
@@ -144,8 +198,10 @@ fn replace((_, library): &Library, original: &BundledLibrary, edition: LibraryEd
     (wanted.object().clone(), library)
 }
 
-fn private_overrides(layer: &OwnLayer<'_>, current: &[&Library]) -> Vec<Finding> {
-    let private = layer.snippets().filter(|(name, _)| !REPLACEABLE_SNIPPETS.contains(name));
+fn private_overrides(layer: &OwnLayer<'_>, current: &[&Library], interfaces: &Interfaces) -> Vec<Finding> {
+    // An override that selects interface 1 has its own warning.
+    let private =
+        layer.snippets().filter(|(name, _)| !REPLACEABLE_SNIPPETS.contains(name) && !interfaces.has_changed(name));
     let warnings = private.filter_map(|(name, _)| {
         let (owner, _) = current.iter().find(|(_, library)| library.spec.template_snippets.contains_key(name))?;
         let message = format!("`{name}` replaces a private snippet of the library {}", owner.name);

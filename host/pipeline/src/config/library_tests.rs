@@ -1,10 +1,13 @@
 //! Tests of which libraries and plugins a configuration loads.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod interfaces;
+
 use haptic_api::{
     HAProxyTemplateConfigSpec,
     LibraryEdition::{self, V1, V2, V3},
 };
+use haptic_haproxy::engine::{EngineFailure, EnginePart};
 use haptic_model::Finding;
 use haptic_test_support::repository_path;
 use serde_json::{Value, json};
@@ -202,7 +205,7 @@ fn edited_copy_keeps_its_edition_and_is_never_mixed_with_another() {
 }
 
 fn load_without_engine(names: &str, objects: &[Value], spec: Value) -> Candidate {
-    select(names, objects, spec).candidate_for(&|| Some("the reason".to_owned())).unwrap()
+    select(names, objects, spec).candidate_for(&|| Some(EngineFailure::new(EnginePart::Module, "the reason"))).unwrap()
 }
 
 #[test]
@@ -216,7 +219,8 @@ fn second_edition_replaces_only_libraries_that_need_an_unavailable_engine() {
         assert_eq!((edition(&candidate), candidate.warnings.len()), expected, "{names}");
         assert!(candidate.warnings.iter().all(|it| it.message.contains("the reason")), "{:?}", candidate.warnings);
         assert!(!candidate.templates.files.contains_key("request-engine.lua"), "{names}");
-        assert!(candidate.engine.is_none_or(|it| it.is_outdated(None) && !it.is_outdated(Some("another reason"))));
+        let other = EngineFailure::new(EnginePart::Module, "another reason");
+        assert!(candidate.engine.is_none_or(|it| it.is_outdated(None) && !it.is_outdated(Some(&other))));
     }
     let older = load_without_engine("annotations", &[], json!({ "files": { "routing.lua": { "template": "" } } }));
     assert!(edition(&older) == V2 && older.engine.is_none(), "an override has selected the edition");

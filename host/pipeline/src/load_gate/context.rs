@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use haptic_haproxy::engine::EngineFailure;
 use haptic_model::MinorVersion;
 use parking_lot::Mutex;
 
@@ -23,8 +24,8 @@ pub struct LoadContext {
     pub fetch_timeout: Duration,
     /// The state of each plugin of the newest configuration.
     pub plugins: Arc<PluginStates>,
-    /// The pods that cannot load the request engine, and why, as last observed.
-    pub pods_without_engine: Arc<Mutex<Option<String>>>,
+    /// The pods that lack a part of the request engine, and why, as last observed.
+    pub pods_without_engine: Arc<Mutex<Option<EngineFailure>>>,
     /// The value of `installation.upgraded`.
     pub is_upgraded: bool,
 }
@@ -32,8 +33,8 @@ pub struct LoadContext {
 // === impl LoadContext ===
 
 impl LoadContext {
-    /// Returns why a configuration check or a pod cannot load the request engine. The first call blocks.
-    pub fn engine_failure(&self) -> Option<String> {
+    /// Returns why a configuration check or a pod lacks a part of the request engine. The first call blocks.
+    pub fn engine_failure(&self) -> Option<EngineFailure> {
         self.checker.engine_failure().or_else(|| self.pods_without_engine.lock().clone())
     }
 

@@ -9,7 +9,10 @@ use haptic_agent_api::{
     API_VERSION, AgentState, ApplyResult, FEATURE_CHUNKS, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS,
     FEATURE_REQUEST_HOST, FailedCheck, Serving, WorkerIdentity,
 };
-use haptic_haproxy::plan::{Baseline, Inventory};
+use haptic_haproxy::{
+    engine::EngineFailure,
+    plan::{Baseline, Inventory},
+};
 use haptic_model::{
     Digest, File, FilePath, FileSet, MinorVersion, Mode, Op, PLAN_SCHEMA_VERSION, Plan, PlanId, Rendered,
 };
@@ -38,8 +41,8 @@ pub(super) struct PodBaseline {
     /// Whether the agent accepts file patches.
     pub(super) accepts_patches: bool,
     features: Vec<String>,
-    /// Why the pod cannot load the request engine.
-    pub(super) engine_failure: Option<String>,
+    /// Why the pod cannot load the request engine, or its newest interface.
+    pub(super) engine_failure: Option<EngineFailure>,
     inventory: Inventory,
     pending_deletes: BTreeSet<String>,
     pub(super) failed_checks: Vec<FailedCheck>,

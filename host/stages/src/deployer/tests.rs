@@ -95,6 +95,24 @@ async fn files_that_need_the_request_engine_reach_only_an_agent_that_has_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn agent_with_only_the_first_interface_gets_no_script_for_the_second() {
+    let with_script = |number, name, script: &'static str| {
+        let mut needing = Render::clone(&render(number, name));
+        let file = File::new(FilePath::new(SCRIPT_PATH).unwrap(), FileKind::General, script);
+        Arc::make_mut(&mut needing.output.rendered.files).insert(file.path.clone(), file);
+        Arc::new(needing)
+    };
+    let mut fixture = Fixture::new();
+    fixture.agent.modify_state(|state| state.features.retain(|it| it != haptic_agent_api::FEATURE_ENGINE_INTERFACE_2));
+    fixture.schedule(&with_script(1, "a", "assert(module.newest_interface)"));
+    assert_eq!(fixture.report().await.outcome, PodOutcome::Failed);
+    assert!(fixture.agent.applies().is_empty());
+
+    fixture.schedule(&with_script(2, "b", "assert(module.interface == 1)"));
+    assert_eq!(fixture.report().await.outcome, PodOutcome::Serving);
+}
+
+#[tokio::test(start_paused = true)]
 async fn skips_unchanged_plan() {
     let mut fixture = Fixture::new();
     fixture.schedule(&render(1, "a"));

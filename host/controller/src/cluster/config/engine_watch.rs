@@ -1,8 +1,9 @@
-//! Requests a new iteration when the pods need another edition of the libraries, and keeps the warning about the
-//! request engine current as pods come and go.
+//! Requests a new iteration when the pods need another edition or interface of the libraries, and keeps the warning
+//! about the request engine current as pods come and go.
 
 use std::sync::Arc;
 
+use haptic_haproxy::engine::EngineFailure;
 use haptic_model::Finding;
 use haptic_pipeline::{config::EngineUse, load_gate::LoadContext};
 use haptic_status::{config_state::ConfigState, fleet::Fleet};
@@ -22,8 +23,8 @@ pub(crate) struct EngineWatch {
     pub stop: CancellationToken,
 }
 
-/// Records the fleet's state for the next candidate, and returns why the engine is unavailable.
-pub(crate) fn observe(fleet: &Fleet, gate: &LoadContext) -> Option<String> {
+/// Records the fleet's state for the next candidate, and returns why a part of the engine is unavailable.
+pub(crate) fn observe(fleet: &Fleet, gate: &LoadContext) -> Option<EngineFailure> {
     // Until discovery has synced, any pod that has not responded may lack the engine.
     let is_synced = *fleet.synced.borrow();
     let pods = fleet.without_engine.borrow().clone();
@@ -40,8 +41,9 @@ impl EngineWatch {
         loop {
             let failure = observe(&self.fleet, &self.gate);
             // A repeated request would cancel the successor. One after a change back cancels a needless successor.
-            if self.engine.is_outdated(failure.as_deref()) != was_outdated {
+            if self.engine.is_outdated(failure.as_ref()) != was_outdated {
                 was_outdated = !was_outdated;
+                let failure = failure.as_ref().map(|failure| failure.reason.as_str());
                 tracing::info!(failure, "the availability of the request engine changed");
                 self.authority.engine_changed();
             }

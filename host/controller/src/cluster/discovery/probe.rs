@@ -4,6 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use haptic_agent_api::ClientError;
+use haptic_haproxy::engine::EngineFailure;
 use haptic_model::MinorVersion;
 use haptic_stages::agent::{Agent, AgentError, StateQuery};
 use haptic_util::Backoff;
@@ -51,8 +52,8 @@ pub(super) struct AgentInfo {
     pub(super) leader_epoch: u64,
     /// `None` while HAProxy is not running. The first apply starts it.
     pub(super) haproxy: Option<HaproxyVersion>,
-    /// Why the pod cannot load the request engine.
-    pub(super) engine_failure: Option<String>,
+    /// Why the pod cannot load the request engine, or its newest interface.
+    pub(super) engine_failure: Option<EngineFailure>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use haptic_kubernetes::Update;
 use haptic_model::MinorVersion;
 use haptic_stages::{
     agent::Connect,
-    engine,
+    engine::{self, EngineFailure},
     pod::{Endpoint, Pod},
 };
 use haptic_status::fleet::RejectedPod;
@@ -64,7 +64,7 @@ enum PodState {
     TimedOut,
     Admitted {
         haproxy: Option<MinorVersion>,
-        engine_failure: Option<String>,
+        engine_failure: Option<EngineFailure>,
     },
     Rejected(Rejection),
     /// The pod is terminating, and its agent is gone or runs no HAProxy. An apply must not start one.
@@ -197,10 +197,10 @@ impl PodRegistry {
         terminating.map(|candidate| Endpoint::Tls(candidate.identity.agent)).collect()
     }
 
-    /// Describes the pods that cannot load the request engine. One that has never responded does not count.
-    pub(super) fn without_engine(&self) -> Option<String> {
+    /// Describes the pods that lack a part of the request engine. One that has never responded does not count.
+    pub(super) fn without_engine(&self) -> Option<EngineFailure> {
         engine::describe(self.pods.iter().filter_map(|(name, entry)| match &entry.state {
-            PodState::Admitted { engine_failure, .. } => Some((&**name, engine_failure.as_deref()?)),
+            PodState::Admitted { engine_failure, .. } => Some((&**name, engine_failure.as_ref()?)),
             _ => None,
         }))
     }

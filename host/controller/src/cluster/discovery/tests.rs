@@ -3,6 +3,7 @@
 use std::{collections::HashMap, net::SocketAddr, time::Duration};
 
 use haptic_agent_api::{API_VERSION, HaproxyState};
+use haptic_haproxy::engine::{EngineFailure, EnginePart};
 use haptic_kubernetes::{Effect, Jitter};
 use haptic_model::MinorVersion;
 use haptic_pipeline::testing::raw;
@@ -473,13 +474,24 @@ async fn pods_without_the_request_engine_are_named_until_the_last_one_has_stoppe
     }
     world.list(&[pod("old-a", 1), deleted(pod("old-b", 2)), pod("new", 3)]).await;
     world.fleet.synced().wait_for(|synced| *synced).await.unwrap();
-    let named = world.fleet.without_engine.borrow().clone().unwrap();
+    let named = world.fleet.without_engine.borrow().clone().unwrap().reason;
     assert!(named.contains("pods old-a, old-b,") && !named.contains("new"), "{named}");
 
     world.send_update(vec![gone("old-a")], false).await;
-    let only_terminating = |pods: &Option<String>| pods.as_ref().is_some_and(|it| it.contains("pod old-b,"));
-    world.fleet.without_engine.wait_for(only_terminating).await.unwrap();
+    let is_only_terminating = |failure: &EngineFailure| failure.reason.contains("pod old-b,");
+    world.fleet.without_engine.wait_for(|pods| pods.as_ref().is_some_and(is_only_terminating)).await.unwrap();
     world.agent(2).modify_state(|state| state.haproxy = None);
     world.fleet.probe_all().completed().await;
     assert_eq!(*world.fleet.without_engine.borrow(), None);
+}
+
+#[tokio::test]
+async fn terminating_pod_with_only_the_first_interface_is_named() {
+    let mut world = World::start().await;
+    world.agent(1).modify_state(|state| state.features.clear());
+    world.list(&[deleted(pod("old", 1)), pod("new", 2)]).await;
+    world.fleet.synced().wait_for(|synced| *synced).await.unwrap();
+    let failure = world.fleet.without_engine.wait_for(Option::is_some).await.unwrap().clone().unwrap();
+    assert!(failure.lacks(EnginePart::NewestInterface) && !failure.lacks(EnginePart::Module), "{failure:?}");
+    assert!(failure.reason.contains("pod old,"), "{failure:?}");
 }

@@ -302,7 +302,7 @@ async fn apply(
     if checks::has_checks(files) && !state.features.iter().any(|feature| feature == FEATURE_REQUEST_HOST) {
         return Err(checks::AGENT_TOO_OLD.to_owned());
     }
-    if let Some(error) = engine::rejection(files, engine::failure(state).as_deref()) {
+    if let Some(error) = engine::rejection(files, engine::failure(state).as_ref()) {
         return Err(error);
     }
     let mut ordered: Vec<_> = files.values().collect();

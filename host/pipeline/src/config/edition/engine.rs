@@ -1,58 +1,105 @@
-//! The current edition's need for the request engine. The second edition replaces it while the engine is unavailable.
+//! The current edition's need for the request engine. Older rules replace the current ones while a part of the engine is
+//! unavailable.
 
 use haptic_api::FieldError;
-use haptic_haproxy::engine::SCRIPT_PATH;
+use haptic_haproxy::engine::{EngineFailure, EnginePart, SCRIPT_PATH};
 use haptic_model::Finding;
 use haptic_store::RawObject;
 
 use super::own::path;
 use crate::{bundled::Library, config::unused::warning};
 
-/// The choice of an edition for libraries that need the request engine.
+/// The choice of rules for libraries that need the request engine.
 #[derive(Clone, Debug)]
 pub struct EngineUse {
-    /// Why the engine was unavailable at the time of the choice.
-    failure: Option<String>,
-    /// Why the configuration cannot use the second edition.
-    obstacle: Option<String>,
+    /// What was unavailable at the time of the choice.
+    failure: Option<EngineFailure>,
+    options: RuleOptions,
     /// The warning without its message.
     warning: Finding,
 }
 
+/// A text of the libraries, by what it needs from the engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rules {
+    Current,
+    FirstInterface,
+    SecondEdition,
+}
+
+/// The rules that a configuration can use.
+#[derive(Clone, Debug)]
+pub(super) struct RuleOptions {
+    /// The rules while the whole engine is available.
+    pub(super) usual: Rules,
+    pub(super) obstacle_to_first_interface: Option<String>,
+    pub(super) obstacle_to_second_edition: Option<String>,
+}
+
+/// Returns the name of the script that loads the module, among the `files` of a library.
+pub(super) fn script_name() -> &'static str {
+    SCRIPT_PATH.trim_start_matches("general/")
+}
+
 pub(super) fn is_loaded_by(libraries: &[&Library]) -> bool {
-    let name = SCRIPT_PATH.trim_start_matches("general/");
-    libraries.iter().any(|(_, library)| library.spec.files.contains_key(name))
+    libraries.iter().any(|(_, library)| library.spec.files.contains_key(script_name()))
 }
 
 impl EngineUse {
-    pub(super) fn new(config: &RawObject, obstacle: Option<String>, failure: Option<String>) -> Self {
+    pub(super) fn new(config: &RawObject, options: RuleOptions, failure: Option<EngineFailure>) -> Self {
         let hint = Some("update the HAProxy pods, or see `haptic docs editions`".to_owned());
         let warning = warning(config, FieldError { path: path(&["libraryRefs"]), message: String::new(), hint });
-        Self { failure, obstacle, warning }
+        Self { failure, options, warning }
     }
 
-    /// Returns whether the second edition was chosen.
-    pub fn is_replaced(&self) -> bool {
-        self.obstacle.is_none() && self.failure.is_some()
+    /// Returns the rules that were chosen.
+    pub(super) fn rules(&self) -> Rules {
+        self.rules_for(self.failure.as_ref())
     }
 
-    /// Returns whether the other edition would be chosen now.
-    pub fn is_outdated(&self, failure: Option<&str>) -> bool {
-        self.obstacle.is_none() && self.failure.is_some() != failure.is_some()
+    /// Returns whether other rules would be chosen now.
+    pub fn is_outdated(&self, failure: Option<&EngineFailure>) -> bool {
+        self.rules_for(failure) != self.rules()
     }
 
     /// Returns the warning that the candidate has.
     pub fn initial_warning(&self) -> Option<Finding> {
-        self.failure.as_deref().map(|failure| self.warning(failure))
+        self.failure.as_ref().map(|failure| self.warning(failure))
     }
 
-    /// Returns the warning for a reason why the engine is unavailable.
-    pub fn warning(&self, failure: &str) -> Finding {
-        let summary = match &self.obstacle {
-            Some(obstacle) => format!("{obstacle}, so edition v3 is in use although"),
-            None if self.is_replaced() => "the bundled libraries of edition v2 are in use, because".to_owned(),
-            None => "edition v3 is still in use although".to_owned(),
+    /// Returns the warning for an unavailable part of the engine.
+    pub fn warning(&self, failure: &EngineFailure) -> Finding {
+        let summary =
+            if failure.lacks(EnginePart::Module) { self.without_module() } else { self.without_newest_interface() };
+        Finding { message: format!("{summary} is unavailable: {}", failure.reason), ..self.warning.clone() }
+    }
+
+    fn rules_for(&self, failure: Option<&EngineFailure>) -> Rules {
+        let lacks = |part| failure.is_some_and(|failure| failure.lacks(part));
+        if lacks(EnginePart::Module) && self.options.obstacle_to_second_edition.is_none() {
+            Rules::SecondEdition
+        } else if lacks(EnginePart::NewestInterface) && self.options.obstacle_to_first_interface.is_none() {
+            Rules::FirstInterface
+        } else {
+            self.options.usual
+        }
+    }
+
+    fn without_module(&self) -> String {
+        let summary = match (&self.options.obstacle_to_second_edition, self.rules()) {
+            (Some(obstacle), _) => format!("{obstacle}, so edition v3 is in use although"),
+            (None, Rules::SecondEdition) => "the bundled libraries of edition v2 are in use, because".to_owned(),
+            (None, _) => "edition v3 is still in use although".to_owned(),
         };
-        Finding { message: format!("{summary} the request engine is unavailable: {failure}"), ..self.warning.clone() }
+        format!("{summary} the request engine")
+    }
+
+    fn without_newest_interface(&self) -> String {
+        let summary = match (&self.options.obstacle_to_first_interface, self.rules()) {
+            (Some(obstacle), _) => format!("{obstacle}, so the current rules are in use although"),
+            (None, Rules::FirstInterface) => "the rules for interface 1 are in use, because".to_owned(),
+            (None, _) => "the rules for interface 1 are not yet in use although".to_owned(),
+        };
+        format!("{summary} interface 2 of the request engine")
     }
 }

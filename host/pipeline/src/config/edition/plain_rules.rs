@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use haptic_api::LibraryEdition;
 use haptic_render::{FileTemplate, Template};
 
+use super::guard;
 use crate::bundled::{BundledLibrary, libraries_of};
 
 const PLAIN_SNIPPETS: [&str; 5] =
@@ -37,7 +38,7 @@ pub(in crate::config) fn remove_plain_rules(
                 .iter()
                 .any(|(name, original)| files.get(name).is_some_and(|file| original.template != *file.template.source))
     };
-    let is_skipped = |name: &str| SKIPPED_SNIPPETS.iter().any(|start| name.starts_with(start));
+    let is_skipped = |name: &str| name != guard::FILTER && SKIPPED_SNIPPETS.iter().any(|start| name.starts_with(start));
     if PLAIN_SNIPPETS.iter().any(|name| snippets.contains_key(*name))
         && (snippets.iter().any(|(name, template)| is_skipped(name) && !is_bundled(name, template))
             || bundled.iter().filter(|it| LIBRARIES_WITH_SCRIPTS.contains(&it.name)).any(has_own_script))

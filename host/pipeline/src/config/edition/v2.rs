@@ -4,6 +4,7 @@ use haptic_api::{HAProxyTemplateLibrarySpec, LibraryEdition, yaml::Step};
 use serde_json::{Map, Value};
 
 use super::{
+    interface::Interfaces,
     own::{Need, OwnLayer, entries, loaded, path},
     v1::tables::{TABLES, option_of, options_of},
 };
@@ -50,10 +51,15 @@ const REPLACEMENTS: [(&[&str], &str); 9] = [
     (&["rout"], "a snippet in the hook `routed` or `filters`, or a request plugin"),
 ];
 
-/// Returns the text that an override of this snippet replaces, which is that of the edition that it selects.
+/// Returns the text that an override of this snippet replaces, which is that of the edition or interface that it selects.
 pub fn snippet_to_override(library: &BundledLibrary, name: &str) -> Option<&'static str> {
     let [current, v2, v1] = library.editions();
-    let editions = if REPLACEABLE_SNIPPETS.contains(&name) { [current, v2, v1] } else { [v2, v1, current] };
+    let first_interface = library.for_first_interface().unwrap_or(current);
+    let editions = if REPLACEABLE_SNIPPETS.contains(&name) {
+        [current, first_interface, v2, v1]
+    } else {
+        [v2, v1, first_interface, current]
+    };
     editions.into_iter().find_map(|edition| edition.snippet(name))
 }
 
@@ -69,7 +75,10 @@ pub(super) fn needs<'a>(
     let is_taken = |name: &str| {
         layers.iter().flat_map(OwnLayer::snippets).any(|(own, _)| own == name)
             && loaded.iter().all(|it| it.snippet(name).is_none())
-            && loaded.iter().any(|it| it.in_edition(LibraryEdition::CURRENT).snippet(name).is_some())
+            && loaded.iter().any(|it| {
+                let mut later = it.for_first_interface().into_iter().chain([it.in_edition(LibraryEdition::CURRENT)]);
+                later.any(|library| library.snippet(name).is_some())
+            })
     };
     for layer in layers.iter().filter(|_| !loaded.is_empty()) {
         let mut add = |path, cause, remedy| {
@@ -134,13 +143,17 @@ pub(super) fn newer_override<'a>(layers: &'a [OwnLayer<'_>], current: &[&Library
 }
 
 /// Returns a snippet or file of the current edition that the user's templates replace or use, and that this one lacks.
-pub(super) fn missing_template(layers: &[OwnLayer<'_>], current: &[&Library]) -> Option<String> {
+pub(super) fn missing_template(
+    layers: &[OwnLayer<'_>],
+    current: &[&Library],
+    interfaces: &Interfaces,
+) -> Option<String> {
     let is_missing = |name: &String| {
         let has = |spec: &HAProxyTemplateLibrarySpec| {
             spec.template_snippets.contains_key(name) || spec.files.contains_key(name)
         };
         let older = || BUNDLED_LIBRARIES.iter().map(|it| it.in_edition(LibraryEdition::V2));
-        current.iter().any(|(_, library)| has(&library.spec))
+        (current.iter().any(|(_, library)| has(&library.spec)) || interfaces.first_has(name))
             && older().all(|it| it.snippet(name).is_none() && !it.has_file(name))
     };
     let replaced = layers.iter().flat_map(|layer| ["templateSnippets", "files"].map(|field| &layer.spec[field]));

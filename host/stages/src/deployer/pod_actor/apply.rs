@@ -54,7 +54,7 @@ impl PodActor {
             report.verdict = Some(decision.verdict);
             report.error = (has_checks && !baseline.supports_checks())
                 .then(|| checks::AGENT_TOO_OLD.to_owned())
-                .or_else(|| engine::rejection(&render.output.rendered.files, baseline.engine_failure.as_deref()));
+                .or_else(|| engine::rejection(&render.output.rendered.files, baseline.engine_failure.as_ref()));
             if report.error.is_some() {
                 return Err(DeployError::Failed { report: Box::new(report), failure: Failure::Transient });
             }
