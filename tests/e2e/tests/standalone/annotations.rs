@@ -192,6 +192,11 @@ fn selection() -> String {
     env::var("HAPTIC_CASES").unwrap_or_default()
 }
 
+/// Returns the release whose libraries replace the current ones.
+fn release() -> Option<String> {
+    env::var("HAPTIC_CASES_RELEASE").ok()
+}
+
 async fn run_cases(
     haproxy: &HaproxyBuild,
     directory: &str,
@@ -203,7 +208,8 @@ async fn run_cases(
     run_sources(haproxy, sources.into_iter().filter(filter).collect(), variants).await
 }
 
-async fn run_sources(haproxy: &HaproxyBuild, sources: Vec<Source>, variants: &[Variant]) -> Result<()> {
+async fn run_sources(haproxy: &HaproxyBuild, mut sources: Vec<Source>, variants: &[Variant]) -> Result<()> {
+    sources.retain(|source| release().is_none() || source.case.suits_a_release());
     let keys = vocabulary::keys()?;
     let groups = groups_of(sources);
     let runs = groups.iter().map(|group| run::group(haproxy, group, &keys, variants));

@@ -1,6 +1,7 @@
 //! Compatibility with each release, from the fixtures in `tests/cases/compatibility`.
 
 mod checks;
+mod guards;
 mod names;
 mod overrides;
 mod plugin;

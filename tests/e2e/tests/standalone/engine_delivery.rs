@@ -3,7 +3,8 @@
 use std::fs;
 
 use anyhow::Result;
-use haptic_e2e::{Haptic, RunOptions, Shop, builds};
+use haptic_e2e::{Haptic, RunOptions, Shop, builds, eventually};
+use haptic_haproxy::engine::NEWEST_INTERFACE_FIELD;
 
 use crate::first_use::Directory;
 
@@ -65,6 +66,29 @@ async fn second_edition_serves_with_a_corrupt_module_and_every_command_gives_the
     haptic.wait_until_served(&shop).await;
     haptic.wait_for_message(0, &["edition v2", REASON]).await;
     assert!(!haptic.config()?.contains(SCRIPT));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
+async fn agent_with_only_the_first_interface_gets_its_rules_until_it_is_updated() -> Result<()> {
+    let (shop, directory, haproxy) = (open().await?, Directory::new()?, builds(&["3.4"]).remove(0));
+    // Hides the newest interface from the agent's probe.
+    let rename = "s/probed[.]newest_interface/probed.absent_interface/g";
+    directory.ok(&format!("LC_ALL=C sed '{rename}' .bin/haptic >older && chmod +x older"))?;
+    let launcher = vec!["sh", "-c", r#"exec "$OLDER" "$@""#];
+    let environment = vec![("OLDER", directory.0.path().join("older").display().to_string())];
+    let mut older = Haptic::start(&shop, &haproxy, RunOptions { launcher, environment, ..RunOptions::default() })?;
+    older.wait_until_served(&shop).await;
+    older.wait_for_message(0, &["the rules for interface 1 are in use"]).await;
+    let script = shop.state().join("haproxy").join(SCRIPT);
+    assert!(!fs::read_to_string(&script)?.contains(NEWEST_INTERFACE_FIELD));
+    older.stop().await;
+    drop(older);
+
+    let _updated = Haptic::serve(&shop, &haproxy).await?;
+    let is_current = async || fs::read_to_string(&script).ok().filter(|text| text.contains(NEWEST_INTERFACE_FIELD));
+    eventually("the current script", is_current).await;
     Ok(())
 }
 

@@ -272,6 +272,13 @@ impl Case {
         self.settings.is_empty() && self.config.is_empty() && !self.alone
     }
 
+    /// Returns whether the case can run with a release's libraries: it needs no newer feature and no private snippet.
+    pub(super) fn suits_a_release(&self) -> bool {
+        let mut snippets =
+            self.config.get("templateSnippets").and_then(Value::as_object).into_iter().flat_map(Map::keys);
+        !self.current_edition_only && !snippets.any(|name| name.starts_with('_') || name.starts_with("annotation-"))
+    }
+
     /// Returns whether a request uses the result of an earlier one.
     pub(super) fn is_sequential(&self) -> bool {
         self.requests.iter().any(Request::needs_previous)

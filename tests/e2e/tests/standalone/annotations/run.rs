@@ -1,5 +1,7 @@
 //! Runs the cases that share one haptic process.
 
+mod differential;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     env, fs,
@@ -100,35 +102,9 @@ async fn try_group(
     variants: &[Variant],
     failures: &mut Vec<String>,
 ) -> Result<()> {
-    let mut stage = Stage::open().await?;
-    let expanded = sources.iter().map(|source| Ok((source, source.expand(&stage.placeholders)?)));
-    let expanded = expanded.collect::<Result<Vec<_>>>()?;
-    stage.configure(&expanded[0].1)?;
-    if variants.iter().any(|variant| variant.version == Version::Http3) {
-        stage.shop.configure(&json!({ "http3": { "enabled": true } }))?;
-    }
-    stage.start_programs(haproxy, &expanded).await?;
-    let has_routes = sources.iter().any(|source| !source.case.routes.is_empty());
-    let ingress_proxy = if has_routes { stage.add_gateways()? } else { stage.haptic() };
-    let names = keys.iter().filter(|key| key.row["reload"] == true).flat_map(|key| &key.names);
-    let reloading: BTreeSet<_> = names.flat_map(|name| field_name(name).into_iter().chain([name.clone()])).collect();
-    let (mut cases, mut ingresses, mut addresses) = (Vec::new(), 0, GATEWAY_ADDRESSES);
-    for (source, case) in expanded {
-        let is_marked = case.keys().chain(case.policy_fields().map(String::as_str)).any(|key| reloading.contains(key));
-        let reloads = !haproxy.has_dynamic_backends() || case.reload || is_marked;
-        let step = if reloads { Step::All } else { Step::WithoutReload(ingresses / INGRESSES_PER_BATCH) };
-        ingresses += if reloads { 0 } else { case.ingresses.len() + case.routes.len() };
-        let mut objects = manifests::objects(&stage, source, &case)?;
-        let proxy = match &case.gateway {
-            Some(written) => {
-                let proxy = stage.proxy_at(addresses.next().context("too many cases have a Gateway")?)?;
-                objects.push(gateways::gateway(&stage, &source.namespace, proxy.http, "tls", written));
-                proxy
-            }
-            None if case.routes.is_empty() => ingress_proxy,
-            None => stage.haptic(),
-        };
-        cases.push(Prepared { source, case, objects, proxy, moved: BTreeMap::new(), step });
+    let (stage, mut cases) = prepare(haproxy, sources, keys, variants).await?;
+    if let Some(release) = super::release() {
+        stage.use_release(&release)?;
     }
     let is_converted = cases[0].case.converted;
     if is_converted {
@@ -161,6 +137,46 @@ async fn try_group(
     run.deploy(Step::Plain).await?;
     failures.extend(changed_files(&plain, &run.haptic.file_set()?));
     Ok(())
+}
+
+/// Writes the configuration, starts the other programs, and builds the objects of each case.
+async fn prepare<'a>(
+    haproxy: &HaproxyBuild,
+    sources: &'a [Source],
+    keys: &[Key],
+    variants: &[Variant],
+) -> Result<(Stage, Vec<Prepared<'a>>)> {
+    let mut stage = Stage::open().await?;
+    let expanded = sources.iter().map(|source| Ok((source, source.expand(&stage.placeholders)?)));
+    let expanded = expanded.collect::<Result<Vec<_>>>()?;
+    stage.configure(&expanded[0].1)?;
+    if variants.iter().any(|variant| variant.version == Version::Http3) {
+        stage.shop.configure(&json!({ "http3": { "enabled": true } }))?;
+    }
+    stage.start_programs(haproxy, &expanded).await?;
+    let has_routes = sources.iter().any(|source| !source.case.routes.is_empty());
+    let ingress_proxy = if has_routes { stage.add_gateways()? } else { stage.haptic() };
+    let names = keys.iter().filter(|key| key.row["reload"] == true).flat_map(|key| &key.names);
+    let reloading: BTreeSet<_> = names.flat_map(|name| field_name(name).into_iter().chain([name.clone()])).collect();
+    let (mut cases, mut ingresses, mut addresses) = (Vec::new(), 0, GATEWAY_ADDRESSES);
+    for (source, case) in expanded {
+        let is_marked = case.keys().chain(case.policy_fields().map(String::as_str)).any(|key| reloading.contains(key));
+        let reloads = !haproxy.has_dynamic_backends() || case.reload || is_marked;
+        let step = if reloads { Step::All } else { Step::WithoutReload(ingresses / INGRESSES_PER_BATCH) };
+        ingresses += if reloads { 0 } else { case.ingresses.len() + case.routes.len() };
+        let mut objects = manifests::objects(&stage, source, &case)?;
+        let proxy = match &case.gateway {
+            Some(written) => {
+                let proxy = stage.proxy_at(addresses.next().context("too many cases have a Gateway")?)?;
+                objects.push(gateways::gateway(&stage, &source.namespace, proxy.http, "tls", written));
+                proxy
+            }
+            None if case.routes.is_empty() => ingress_proxy,
+            None => stage.haptic(),
+        };
+        cases.push(Prepared { source, case, objects, proxy, moved: BTreeMap::new(), step });
+    }
+    Ok((stage, cases))
 }
 
 /// Replaces the Ingresses. Of a case that the converter reports, only the denials are checked.

@@ -20,7 +20,7 @@ use tokio::{
 };
 
 use super::{
-    case::{Case, Placeholders, Source, merge},
+    case::{Case, Placeholders, Source, merge, text},
     client::{Proxy, Request},
     gateways,
     mock::Mocks,
@@ -71,6 +71,9 @@ const NGINX_WITH_PROXY_PROTOCOL: u8 = 65;
 /// The HTTP and HTTPS ports of the Ingresses while Gateways have the usual ones.
 pub(super) const MOVED_PORTS: (u16, u16) = (8180, 8543);
 const BACKEND_NAME: &str = "backend.test";
+/// haptic updates unedited copies of these libraries, so each gets an empty snippet. The first also displaces the guard.
+const PINNING_SNIPPETS: [(&str, &str); 3] =
+    [("routing", "routed/99-may-forward"), ("route-policies", "_pinned-policies"), ("ingress-nginx", "_pinned-nginx")];
 
 // === impl Stage ===
 
@@ -163,6 +166,28 @@ impl Stage {
         self.shop.add_libraries(&["gateway"])?;
         self.shop.apply("gateways", &gateways::shared(self))?;
         Ok(ingresses)
+    }
+
+    /// Replaces the configuration's libraries with those of a release in `tests/cases/compatibility`.
+    pub(super) fn use_release(&self, release: &str) -> Result<()> {
+        let mut config: Value = serde_norway::from_str(&self.shop.read(CONFIG)?)?;
+        let references = config["spec"]["libraryRefs"].as_array().into_iter().flatten();
+        let mut names: Vec<_> = references.map(|reference| text(&reference["name"])).collect();
+        if let Some(position) = names.iter().position(|name| name == "gateway") {
+            names.insert(position, "gateway-routes".to_owned());
+            names.insert(position, "gateway-listeners".to_owned());
+        }
+        for name in &names {
+            let path = repository_path(format!("tests/cases/compatibility/{release}/libraries/{name}.yaml"));
+            let manifest = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
+            let mut library: Value = serde_norway::from_str(&manifest)?;
+            if let Some((_, snippet)) = PINNING_SNIPPETS.iter().find(|(pinned, _)| pinned == name) {
+                library["spec"]["templateSnippets"][*snippet] = json!({ "template": "{# Empty. #}" });
+            }
+            self.shop.write(&format!("common/libraries/{name}.yaml"), &library.to_string())?;
+        }
+        config["spec"]["libraryRefs"] = names.iter().map(|name| json!({ "name": name })).collect();
+        self.shop.write(CONFIG, &config.to_string())
     }
 
     /// Starts the programs that these cases need.
