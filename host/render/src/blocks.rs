@@ -94,13 +94,20 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
 /// Declares a named `defaults` section that is loaded even while no backend uses it, so that the first backend with
 /// this content needs no reload.
 pub(crate) fn profile(state: &mut State, kwargs: Kwargs) -> Result<Value, Error> {
+    let purpose: Option<String> = kwargs.get("purpose")?;
+    if purpose.as_ref().is_some_and(|purpose| purpose.contains(char::is_control)) {
+        return Err(Cause::usage("the purpose of a profile must be one line").into());
+    }
     let options = ProfileOptions::take(&kwargs)?;
     let body = options.body(state)?;
     let lines = body_lines(&body);
     if let Some(line) = lines.iter().find(|line| !is_hoistable(line)) {
         return Err(Cause::usage(format!("`{line}` is not allowed in a profile")).into());
     }
-    let section = profile_section(&options, &lines)?;
+    let mut section = profile_section(&options, &lines)?;
+    if let Some(purpose) = purpose {
+        Arc::make_mut(&mut section).purpose = Some(purpose.into());
+    }
     with(|session| session.records().add_profile(&section))?;
     Ok(safe(""))
 }
@@ -198,7 +205,7 @@ fn profile_section(options: &ProfileOptions, lines: &[&str]) -> Result<Arc<Profi
         let text: Arc<str> = format!("defaults {name}{key}").into();
         let server_lines = content.lines().filter_map(server_line).collect();
         let record = ProfileRecord { name, text: Digest::of(text.as_bytes()), mode: options.mode, server_lines };
-        ProfileSection { record, from: options.from.as_deref().map(Arc::from), text }
+        ProfileSection { record, from: options.from.as_deref().map(Arc::from), text, purpose: None }
     };
     with(|session| session.memo.profiles.intern(format!("{from}\n{content}"), section))
 }

@@ -101,7 +101,7 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ),
     (
         "profile",
-        "{% call profile(from=, mode=, balance=) %}…{% endcall %}: declares a profile that is loaded even if unused",
+        "{% call profile(from=, mode=, balance=, purpose=) %}…{% endcall %}: declares a profile that is loaded even if unused",
     ),
     ("render_each", "render_each(snippet, items): renders the snippet once per item, as isolated units"),
     (

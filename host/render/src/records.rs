@@ -63,6 +63,8 @@ pub(crate) struct ProfileSection {
     /// The `defaults` section that the profile inherits from.
     pub(crate) from: Option<Arc<str>>,
     pub(crate) text: Arc<str>,
+    /// The backends for which the profile is loaded in advance.
+    pub(crate) purpose: Option<Arc<str>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -338,7 +340,7 @@ impl UnitOutput {
         let mut framer = Framer::default();
         framer.field(&*self.text);
         for profile in self.profiles.iter() {
-            framer.field(&*profile.text);
+            framer.field(&*profile.text).field(profile.purpose.as_deref().unwrap_or_default());
         }
         for backend in self.backends.iter() {
             framer.field(&*backend.record.name).field(&*backend.record.profile).field(&*backend.record.body);

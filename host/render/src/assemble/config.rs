@@ -1,4 +1,5 @@
-//! Writes `haproxy.cfg`: the core sections, then the profiles and the backends, both sorted by name.
+//! Writes `haproxy.cfg`: the core sections, the profiles in use, the backends, and last the spare profiles. All but the
+//! first are sorted by name.
 
 use std::{cmp::Ordering, sync::Arc};
 
@@ -10,7 +11,7 @@ use super::{
     core::{Core, LineKind},
     profile_section, section,
 };
-use crate::records::{BackendSection, UnitOutput};
+use crate::records::{BackendSection, ProfileSection, UnitOutput};
 
 /// The printed core sections.
 struct CoreText {
@@ -25,14 +26,16 @@ struct CoreText {
 #[derive(Clone)]
 pub(super) struct ConfigText {
     pub(super) text: Content,
-    /// The plan's sections in text order: core, profiles, backends.
+    /// The plan's sections: core, profiles, backends.
     pub(super) sections: SharedList<SectionRecord>,
     /// The origin of each range of lines.
     pub(super) spans: Arc<SourceSpans>,
     /// The index of the first backend's span. The spans of the other backends follow it.
     first_span: usize,
-    /// The size of each backend, in name order. The backends are at the end of the text.
+    /// The size of each backend, in name order.
     sizes: Vec<Size>,
+    /// The size of each spare profile. These follow the backends.
+    spare_sizes: Vec<Size>,
     /// The size of the text before the backends.
     head: Size,
 }
@@ -44,7 +47,7 @@ pub(super) enum Edit {
     Inserted { section: Arc<BackendSection>, origin: Arc<Origin> },
 }
 
-/// The size of a backend's text, including the blank line before it.
+/// The size of a section's text, including the blank line before it.
 #[derive(Clone, Copy)]
 pub(super) struct Size {
     bytes: usize,
@@ -74,11 +77,13 @@ pub(super) fn write(
     let mut line = 1 + lines(&core.text);
     spans.push(line, Arc::clone(&outside));
     for profile in profiles.values() {
+        sections.push_back(profile_section(&profile.section.record));
+    }
+    for profile in profiles.values().filter(|profile| !profile.is_spare()) {
         text.extend_from_slice(b"\n");
         text.extend_from_slice(profile.section.text.as_bytes());
         spans.push(line + 1, origin_of(profile.owner));
         line += 1 + lines(&profile.section.text);
-        sections.push_back(profile_section(&profile.section.record));
     }
     let first_span = spans.first_lines.len();
     let head = Size { bytes: text.len(), lines: line - 1 };
@@ -92,7 +97,23 @@ pub(super) fn write(
         sizes.push(size);
         sections.push_back(backend_section(&backend.record, backend.digest));
     }
-    ConfigText { text: text.freeze().into(), sections, spans: Arc::new(spans), first_span, sizes, head }
+    let mut spare_sizes = Vec::new();
+    for profile in profiles.values().filter(|profile| profile.is_spare()) {
+        let section = spare_text(&profile.section);
+        text.extend_from_slice(section.as_bytes());
+        spans.push(line + 1, origin_of(profile.owner));
+        let size = Size { bytes: section.len(), lines: lines(&section) };
+        line += size.lines;
+        spare_sizes.push(size);
+    }
+    ConfigText { text: text.freeze().into(), sections, spans: Arc::new(spans), first_span, sizes, spare_sizes, head }
+}
+
+/// Returns the section with the blank line before it, and with a comment on why it is there.
+fn spare_text(profile: &ProfileSection) -> String {
+    let (header, settings) = profile.text.split_once('\n').unwrap_or_default();
+    let purpose = profile.purpose.as_deref().unwrap_or("a backend with these settings");
+    format!("\n{header}\n  # Not in use. It is loaded so that no reload is needed for {purpose}.\n{settings}")
 }
 
 fn lines(text: &str) -> u32 {
@@ -114,7 +135,7 @@ impl Edit {
         !matches!(self, Self::Inserted { .. })
     }
 
-    fn updated(&self) -> Option<&BackendSection> {
+    pub(super) fn updated(&self) -> Option<&BackendSection> {
         match self {
             Self::Removed { .. } => None,
             Self::Replaced { updated } => Some(updated),
@@ -182,7 +203,7 @@ impl ConfigText {
         }
     }
 
-    /// Recomputes the first line of each backend.
+    /// Recomputes the first line of each backend and spare profile.
     fn move_spans(&mut self, edits: &[Edit], positions: &[usize]) {
         let spans = Arc::make_mut(&mut self.spans);
         // Iterate in reverse, so that earlier indexes stay valid.
@@ -195,7 +216,7 @@ impl ConfigText {
         }
         spans.first_lines.truncate(self.first_span);
         let mut line = 1 + self.head.lines;
-        for size in &self.sizes {
+        for size in self.sizes.iter().chain(&self.spare_sizes) {
             spans.first_lines.push(line + 1);
             line += size.lines;
         }

@@ -188,7 +188,7 @@ fn inherit_from_copy(core: &Core, parent: usize, profile: &mut ProfileSection) -
         format!("defaults {name}{from}\n  # A copy of `{}` for profiles.\n{settings}", original.lines[0].text.trim());
     let digest = Digest::of(text.as_bytes());
     let record = ProfileRecord { name: name.into(), text: digest, mode: profile.record.mode, server_lines: Vec::new() };
-    ProfileSection { record, from: None, text: text.into() }
+    ProfileSection { record, from: None, text: text.into(), purpose: None }
 }
 
 /// Returns the lines before the first directive of an `.if` block that extends beyond them.

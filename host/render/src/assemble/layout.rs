@@ -36,6 +36,8 @@ pub(super) struct UsedProfile {
     /// The first unit that declares the profile, which is quarantined if HAProxy rejects it. `None` if it is declared
     /// outside of units.
     pub(super) owner: Option<usize>,
+    /// The number of sections that inherit from the profile.
+    heirs: usize,
 }
 
 /// Backends by name, each with the origin of the unit that declared it.
@@ -91,6 +93,7 @@ impl Layout {
         let mut backends = backends(&outcome, &mut declared_twice, &mut conflicts);
         for (section, _) in backends.values_mut() {
             *section = inheritance.complete(section);
+            profiles.entry(Arc::clone(&section.record.profile)).and_modify(|used| used.heirs += 1);
         }
         let binds = outcome.records.binds.iter().chain(outcome.units.iter().flat_map(|unit| unit.binds.iter()));
         let mut binds: Vec<_> = binds.flat_map(crate::bind::BindLine::records).collect();
@@ -133,7 +136,7 @@ impl Layout {
     ) -> Result<(Self, ChangedBackends), Box<SessionOutput>> {
         let Some(edits) = self.edits(&outcome, steps) else { return Err(Box::new(outcome)) };
         self.count_profiles(&outcome.units, steps);
-        if self.profiles.values().any(|used| used.uses == 0) {
+        if self.count_heirs(&edits) || self.profiles.values().any(|used| used.uses == 0) {
             return Err(Box::new(outcome));
         }
         self.renumber(steps);
@@ -272,6 +275,28 @@ impl Layout {
         }
     }
 
+    /// Returns true if a profile becomes or stops being spare, which moves it in the text.
+    fn count_heirs(&mut self, edits: &[Edit]) -> bool {
+        let mut changes = BTreeMap::<&Arc<str>, isize>::new();
+        for edit in edits {
+            if let Some((old, _)) = self.backends.get(edit.name()) {
+                *changes.entry(&old.record.profile).or_default() -= 1;
+            }
+            if let Some(new) = edit.updated() {
+                *changes.entry(&new.record.profile).or_default() += 1;
+            }
+        }
+        let mut has_moved = false;
+        for (name, change) in changes {
+            if let Some(used) = self.profiles.get_mut(name) {
+                let was_spare = used.is_spare();
+                used.heirs = used.heirs.saturating_add_signed(change);
+                has_moved |= was_spare != used.is_spare();
+            }
+        }
+        has_moved
+    }
+
     /// Updates the indexes of the profiles' owners after units were added or removed. The removal of an owner has
     /// already forced a rebuild.
     fn renumber(&mut self, steps: &[UnitChange]) {
@@ -310,7 +335,12 @@ impl Layout {
 impl UsedProfile {
     /// Creates a profile that stays for as long as the core sections and the other profiles do.
     pub(super) fn of_core(section: Arc<ProfileSection>) -> Self {
-        Self { section, uses: 1, owner: None }
+        Self { section, uses: 1, owner: None, heirs: 1 }
+    }
+
+    /// Returns whether the profile is loaded only for backends that may be added later.
+    pub(super) fn is_spare(&self) -> bool {
+        self.heirs == 0
     }
 }
 
@@ -343,7 +373,7 @@ fn profiles(outcome: &SessionOutput) -> Profiles {
             if let Some(used) = profiles.get_mut(&section.record.name) {
                 used.uses += 1;
             } else {
-                let used = UsedProfile { section: Arc::clone(section), uses: 1, owner };
+                let used = UsedProfile { section: Arc::clone(section), uses: 1, owner, heirs: 0 };
                 profiles.insert(Arc::clone(&section.record.name), used);
             }
         }

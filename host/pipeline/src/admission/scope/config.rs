@@ -8,6 +8,8 @@ use memchr::{memchr, memmem};
 use super::{count_lines, references::mentions};
 
 const HEADER: &str = "backend ";
+/// The spare profiles follow the last backend.
+const PROFILE_HEADER: &str = "defaults ";
 
 pub(super) struct ConfigText<'a> {
     /// Each chunk consists of whole lines.
@@ -48,7 +50,7 @@ impl<'a> ConfigText<'a> {
         Some(text)
     }
 
-    /// Returns the range of the core sections and the profiles.
+    /// Returns the range of the core sections and the profiles in use.
     pub(super) fn core(&self) -> Range<Position> {
         Position::default()..self.core_end
     }
@@ -67,7 +69,8 @@ impl<'a> ConfigText<'a> {
         }
         let mut headers = self.headers(low);
         let start = headers.find(|header| header.starts(backend))?.position;
-        Some(start..headers.next().map_or(Position { chunk: self.chunks.len(), offset: 0 }, |next| next.position))
+        let next = headers.next().or_else(|| self.lines_starting(PROFILE_HEADER, start).next());
+        Some(start..next.map_or(Position { chunk: self.chunks.len(), offset: 0 }, |next| next.position))
     }
 
     /// Returns the names of the backends whose text mentions `name`. It reads all backends.
@@ -103,8 +106,12 @@ impl<'a> ConfigText<'a> {
 
     /// Returns the headers from `start` on, which must be the start of a line.
     fn headers(&self, start: Position) -> impl Iterator<Item = Header<'a>> {
-        self.pieces(start).flat_map(|(start, text)| {
-            let offsets = memmem::find_iter(text, HEADER).filter(move |at| *at == 0 || text[at - 1] == b'\n');
+        self.lines_starting(HEADER, start)
+    }
+
+    fn lines_starting(&self, keyword: &'static str, start: Position) -> impl Iterator<Item = Header<'a>> {
+        self.pieces(start).flat_map(move |(start, text)| {
+            let offsets = memmem::find_iter(text, keyword).filter(move |at| *at == 0 || text[at - 1] == b'\n');
             offsets.map(move |at| {
                 let end = memchr(b'\n', &text[at..]).map_or(text.len(), |end| at + end);
                 Header { position: Position { offset: start.offset + at, ..start }, line: &text[at..end] }
