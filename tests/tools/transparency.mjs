@@ -1,14 +1,16 @@
-// Starts an HTTP/1.1 and an HTTP/2 backend, and prints the manifests of routes with and without a hop inside HAProxy.
-// After a line of input, it checks that the proxy does not change their traffic, and prints the failures.
+// Starts HTTP/1.1 and HTTP/2 backends with and without TLS, and prints the manifests of routes with and without a hop
+// inside HAProxy. After a line of input, it checks that the proxy does not change their traffic, and prints the failures.
 //
 // usage: node transparency.mjs ADDRESS HAPROXY_VERSION
 // The proxy listens there on 8080, and on 8090 for the Gateway shop/edge.
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
 import http from "node:http";
 import http2 from "node:http2";
+import https from "node:https";
 import net from "node:net";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -30,7 +32,9 @@ const ingresses = {
   rated: { "rate-limit": "1/1h" },
   small: { "max-body-size": "1k" },
 };
-const EVERY_HOP = ["plain", "metered", "limited", "timed"];
+/** These routes lead to the backends with TLS. */
+const withTls = { kept: {}, "kept-metered": ingresses.limited };
+const EVERY_HOP = ["plain", "metered", "limited", "timed", ...Object.keys(withTls)];
 
 /** What the backends have seen, by path. */
 const [seen, executions] = [new EventEmitter(), new Map()];
@@ -76,12 +80,20 @@ function respond(request, response) {
 }
 
 async function manifests() {
-  const servers = { http1: http.createServer(respond), http2: http2.createServer({ maxSessionMemory: 1000 }, respond) };
+  const command = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=backend -keyout -";
+  const pem = execFileSync("openssl", command.split(" "), { stdio: ["ignore", "pipe", "ignore"] });
+  const [tls, memory] = [{ key: pem, cert: pem }, { maxSessionMemory: 1000 }];
+  const servers = {
+    http1: http.createServer(respond), https1: https.createServer(tls, respond),
+    http2: http2.createServer(memory, respond), https2: http2.createSecureServer({ ...tls, ...memory }, respond),
+  };
   // Node.js itself rejects raw bytes in a URL.
-  servers.http1.on("clientError", ({ rawPacket }, socket) => {
-    const status = String(rawPacket).startsWith("GET /?q=ü ") ? "200 OK" : "400 Bad Request";
-    socket.end(`HTTP/1.1 ${status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n`);
-  });
+  for (const server of [servers.http1, servers.https1]) {
+    server.on("clientError", ({ rawPacket }, socket) => {
+      const status = String(rawPacket).startsWith("GET /?q=ü ") ? "200 OK" : "400 Bad Request";
+      socket.end(`HTTP/1.1 ${status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n`);
+    });
+  }
   const object = (apiVersion, kind, metadata, rest) => ({ apiVersion, kind, metadata: { namespace: "shop", ...metadata }, ...rest });
   const objects = [object("v1", "Secret", { name: "keys" }, { stringData: { acme: "an-invented-key" } })];
   for (const [name, server] of Object.entries(servers)) {
@@ -95,11 +107,16 @@ async function manifests() {
     );
   }
   const prefixes = [["/", "http1"], ["/http2", "http2"]];
-  const paths = prefixes.map(([path, name]) => ({ path, pathType: "Prefix", backend: { service: { name, port: { number: 80 } } } }));
-  for (const [name, options] of Object.entries(ingresses)) {
+  const addIngress = (name, host, options, services) => {
+    const paths = services.map(([path, name]) => ({ path, pathType: "Prefix", backend: { service: { name, port: { number: 80 } } } }));
     const annotations = Object.fromEntries(Object.entries(options).map(([key, value]) => [`haptic.rs/${key}`, value]));
-    const spec = { ingressClassName: "haptic", rules: [{ host: `${name}.test`, http: { paths } }] };
+    const spec = { ingressClassName: "haptic", rules: [{ host: `${host}.test`, http: { paths } }] };
     objects.push(object("networking.k8s.io/v1", "Ingress", { name, annotations }, { spec }));
+  };
+  for (const [name, options] of Object.entries(ingresses)) addIngress(name, name, options, prefixes);
+  for (const [name, options] of Object.entries(withTls)) {
+    addIngress(`${name}-1`, name, { ...options, "backend-protocol": "https" }, [["/", "https1"]]);
+    addIngress(`${name}-2`, name, { ...options, "backend-protocol": "h2" }, [["/http2", "https2"]]);
   }
   const rules = prefixes.map(([value, name]) => (
     { matches: [{ path: { value } }], backendRefs: [{ name, port: 80 }], timeouts: { request: "1h" } }
@@ -163,7 +180,7 @@ const scenarios = {
       }
     }
   }],
-  "safe and repeatable requests reuse connections": [["plain", "repeatable"], async (client, route) => {
+  "safe and repeatable requests, and all with TLS, reuse connections": [["plain", "repeatable", ...Object.keys(withTls)], async (client, route) => {
     const cases = route === "plain" ? [["GET", "/port"]] : [["POST", "/port"], ["POST", "/http2/port"]];
     for (const [method, path] of cases) {
       const ports = new Set();

@@ -87,10 +87,9 @@ libraries! {
 }
 
 /// The templates of the current edition for interface 1 of the request engine. Its other libraries work with both.
-static FIRST_INTERFACE: [BundledLibrary; 3] = [
+static FIRST_INTERFACE: [BundledLibrary; 2] = [
     libraries!(@frozen "routing", "interface-1/routing.yaml"),
     libraries!(@frozen "route-policies", "interface-1/route-policies.yaml"),
-    libraries!(@frozen "ingress-nginx", "interface-1/ingress-nginx.yaml"),
 ];
 /// The snippets that `routing` of the first two editions lacks to enforce access control beside a user's `allow` rule.
 pub(crate) static SCRIPTS_GUARD: BundledLibrary = libraries!(@frozen "routing", "guards/scripts.yaml");

@@ -12,6 +12,8 @@ pub type Field = (Vec<u8>, Vec<u8>);
 type Text<'a> = Cow<'a, [u8]>;
 
 const USUAL_FIELDS: usize = 32;
+/// What the index of a buffer needs for a header.
+const INDEX_BYTES: usize = 8;
 /// The headers that concern only one connection or the framing.
 const HOP_HEADERS: [&str; 8] =
     ["connection", "content-length", "expect", "host", "keep-alive", "te", "transfer-encoding", "upgrade"];
@@ -29,6 +31,11 @@ pub struct Headers<'a> {
 pub struct HeaderEdits {
     pub removed: Vec<Vec<u8>>,
     pub added: Vec<Field>,
+}
+
+/// Returns the number of bytes that fields take in one of HAProxy's buffers.
+pub(crate) fn buffered_size<'a>(fields: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> usize {
+    fields.map(|(name, value)| name.len() + value.len() + INDEX_BYTES).sum()
 }
 
 pub(crate) fn is_hop_header(name: &[u8]) -> bool {

@@ -10,6 +10,7 @@ mod cache;
 mod decision;
 mod environment;
 mod headers;
+pub mod inspection;
 pub mod passwords;
 mod paths;
 mod pattern;
@@ -24,6 +25,8 @@ mod template;
 mod tests;
 
 use std::rc::Rc;
+
+use route_model::AddressPage;
 
 use crate::{addresses::Networks, routing::RouteCaches, target::ParsedTarget};
 pub use crate::{
@@ -42,12 +45,15 @@ pub use crate::{
 
 /// The size of one generation of each cache.
 const CACHE_BYTES: usize = 8 << 20;
+/// A buffer holds this much more than the largest headers.
+const SPARE_BUFFER_BYTES: usize = 4096;
 
 /// The settings of the libraries, and the parsed forms of the map values that requests have used.
 pub struct Engine {
     settings: EngineSettings,
     targets: Cache<ParsedTarget>,
     networks: Cache<Networks>,
+    address_pages: Cache<AddressPage>,
     routes: RouteCaches,
 }
 
@@ -68,12 +74,20 @@ pub struct EngineSettings {
     pub forwards_trailers: bool,
 }
 
+impl EngineSettings {
+    /// Returns the size of a message that fits into a buffer, besides its reserve.
+    fn buffer_bytes(&self) -> usize {
+        self.max_target_bytes.saturating_add(SPARE_BUFFER_BYTES)
+    }
+}
+
 impl Engine {
     pub fn new(settings: EngineSettings) -> Self {
         Self {
             settings,
             targets: Cache::new(CACHE_BYTES),
             networks: Cache::new(CACHE_BYTES),
+            address_pages: Cache::new(CACHE_BYTES),
             routes: RouteCaches::new(),
         }
     }
@@ -82,6 +96,7 @@ impl Engine {
     pub fn age_caches(&self) {
         self.targets.age();
         self.networks.age();
+        self.address_pages.age();
         self.routes.age();
     }
 

@@ -283,6 +283,7 @@ pub(crate) fn reason_of(status: u16) -> &'static str {
         401 => "authentication required\n",
         403 => "forbidden\n",
         404 => "not found\n",
+        414 => "URI too long\n",
         421 => "misdirected request\n",
         429 => "too many requests\n",
         500 => "internal error\n",

@@ -61,7 +61,7 @@ pub use process::{Haptic, RunOptions, is_alive, stop_processes_of};
 pub use registry::{Cosign, PASSWORD, Registry, RegistryAccess, RegistryStorage, SignatureFormat, USER, docker_config};
 pub use scrape::{Metric, Sample, Scrape};
 pub use secret::Certificate;
-pub use shop::{CONFIG, SLICES, Shop, ingress, service};
+pub use shop::{CONFIG, SLICES, Shop, http2_request, ingress, service};
 pub use sink::{OtlpSink, Received, ReceivedSpan};
 pub use wait::{eventually, exclusive, within};
 

@@ -316,6 +316,14 @@ pub fn service(name: &str, endpoint: SocketAddr, app_protocol: Option<&str>) -> 
     format!("{service}\n---\n{slice}\n")
 }
 
+/// Returns the command `tests/tools/http2-request.mjs` for the shop's HTTP port.
+pub fn http2_request(shop: &Shop, headers: &serde_json::Value, timing: &[&str]) -> tokio::process::Command {
+    let mut command = tokio::process::Command::new("node");
+    command.arg(repository_path("tests/tools/http2-request.mjs"));
+    command.args([shop.http().to_string(), headers.to_string()]).args(timing).kill_on_drop(true);
+    command
+}
+
 fn example() -> PathBuf {
     repository_path("tests/examples/shop")
 }

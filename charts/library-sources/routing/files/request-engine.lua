@@ -13,7 +13,7 @@ local LOST_BACKEND_MS = tonumber("{{ lost_backend_seconds | default(0) }}") * 10
 local SCAN_INTERVAL_MS = 2000
 
 local module = assert(package.loadlib(MODULE, "luaopen_haptic_engine"))()
-assert(module.interface == 1, "the request engine belongs to another release of haptic")
+assert(module.newest_interface == 2, "the request engine belongs to another release of haptic")
 -- The engine loads these maps. They are named here, because a scoped check has only the files that a text names.
 --   {{ map_file("path-exact.map") }} {{ map_file("path-prefix-exact.map") }} {{ map_file("path-prefix.map") }}
 --   {{ map_file("host-default.map") }} {{ map_file("path-regex.map") }} {{ map_file("path-regex-targets.map") }}
@@ -24,8 +24,7 @@ local has_started, engine = pcall(module.start, SETTINGS, MAX_HEADERS)
 -- HAProxy prints only errors that are strings.
 if not has_started then error(tostring(engine)) end
 
--- The engine of an earlier agent lacks this function.
-if core.thread == 1 and LOST_BACKEND_MS > 0 and engine.scan_sockets then
+if core.thread == 1 and LOST_BACKEND_MS > 0 then
   core.register_task(function()
     while true do
       core.msleep(engine.scan_sockets(LOST_BACKEND_MS) and 1 or SCAN_INTERVAL_MS)
@@ -33,7 +32,13 @@ if core.thread == 1 and LOST_BACKEND_MS > 0 and engine.scan_sockets then
   end)
 end
 
-local waits, mirrors_in_flight = { sleep = core.msleep }, {}
+local waits, mirrors_in_flight = {}, {}
+
+-- Without the yield, the expired timer would stay on HAProxy 3.0, and a later wait-for-body would respond with 408.
+function waits.sleep(milliseconds)
+  core.msleep(milliseconds)
+  core.yield()
+end
 
 function waits.fetch(request)
   request.dst, request.timeout = SUBREQUEST_SOCKET, SUBREQUEST_TIMEOUT_MS
@@ -76,6 +81,11 @@ end
 for _, name in ipairs({ "routing_path", "find_holder", "try_route", "try_decision" }) do
   core.register_converters(name, engine[name])
 end
+-- HAProxy would continue after an error.
+core.register_action("inspect_target", { "http-req" }, function(txn)
+  local has_run, is_valid = pcall(engine.inspect, txn)
+  return not has_run and act.ERROR or is_valid and act.CONTINUE or act.INVALID
+end)
 core.register_action("find_route", { "http-req", "tcp-req" }, action(engine.find_route))
 core.register_action("decide", { "http-req" }, action(engine.decide))
 core.register_action("resume_upload", { "http-req" }, engine.resume_upload)

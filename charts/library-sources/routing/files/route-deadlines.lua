@@ -1,4 +1,4 @@
--- Deadlines and retries behind the hop of frontends/95-routing-timed. All times are in milliseconds.
+-- Deadlines and retries behind the hop of the backend haptic-timed. All times are in milliseconds.
 
 -- A timer cannot be cancelled, and one that expires unhandled stalls the worker, so it is moved this far ahead.
 local FAR_AHEAD = 20 * 24 * 3600 * 1000
@@ -46,7 +46,9 @@ end)
 
 local function is_retriable(txn, status)
   if not txn:get_var("txn.responded") then
-    return status == "502" or status == "503" or status == "504" and parameter(txn, "attempt")
+    -- Only after 503 is it certain that no backend has processed the request.
+    local is_idempotent = txn.sf:method() ~= "POST" and txn.sf:method() ~= "PATCH"
+    return status == "503" or is_idempotent and (status == "502" or status == "504" and parameter(txn, "attempt"))
   end
   for code in (parameter(txn, "codes") or ""):gmatch("%d%d%d") do
     if code == status then return true end
@@ -65,13 +67,15 @@ function Deadlines:new() return setmetatable({}, self) end
 
 -- HAProxy calls this for the response's channel whenever an attempt has its connection, which may be after the deadline.
 function Deadlines:start_analyze(txn, channel)
-  if not channel:is_resp() then return filter.CONTINUE end
+  if not self.is_timed or not channel:is_resp() then return filter.CONTINUE end
   self.sent = now(txn)
   local left = self.received and time_left(txn, self.received)
   return left and left < -ABANDONED_AFTER and filter.ERROR or filter.CONTINUE
 end
 
 function Deadlines:http_headers(txn, message)
+  self.is_timed = txn:get_var("txn.timed")
+  if not self.is_timed then return end
   if not message:is_resp() then
     self.received = tonumber(txn:get_var("txn.received"))
     if not self.received then filter.register_data_filter(self, message.channel) end
@@ -95,6 +99,7 @@ function Deadlines:http_payload(txn, message)
 end
 
 function Deadlines:http_end(txn, message)
+  if not self.is_timed then return filter.CONTINUE end
   if message:is_resp() then filter.wake_time(FAR_AHEAD) else self.received = now(txn) end
   return filter.CONTINUE
 end

@@ -628,6 +628,7 @@ spec:
       template: |
         # A rule such as `http-request allow` may have skipped the engine. Such a request reaches no backend.
         use_backend haptic-invalid if { var(txn.filters) -m found } !{ var(txn.decision) -m beg forward } !haptic_plain || !{ var(req.has_target) -m found } { var(txn.backend) -m found } haptic_needs_lookup
+        use_backend haptic-invalid if !{ var(req.has_target) -m found } { var(req.of_any_host) -m found } { var(txn.path),lower,map_beg({{ map_file("path-regex.map") }}) -m found }
     routed/99-more-hops:
       template: |
         {# Only a filter can end a response that keeps sending, and a backend that has one cannot be added at run time.

@@ -6,10 +6,12 @@ use mlua::{BString, Lua, LuaString, ObjectLike as _, Result, Value};
 use request_engine::{Action, Decision, Mirror, Reply, ResponsePlan};
 
 use crate::{
-    Txn, Worker, facts,
+    Txn, Worker,
+    budget::TICK,
+    facts,
     host::{Host, read_answer},
     output::Output,
-    session::{Session, Wait},
+    session::{Answer, Session, Wait},
     subrequest,
     txn::Message,
     upload,
@@ -23,6 +25,8 @@ const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
 const NEARLY_FULL_BYTES: (usize, usize) = (3 * 1024, 17 * 1024);
 /// The level of `set_loglevel` that logs nothing.
 const SILENT: i32 = -1;
+/// HAProxy abandons an action that waits if the client leaves. With these variables, it logs that as the client's abort.
+const IF_ABANDONED: [(&str, &str); 2] = [("txn.decision", "page=400"), ("txn.hop_state", "CR")];
 
 /// What remains to do after the decision.
 pub(crate) struct Admitted {
@@ -60,14 +64,28 @@ pub(crate) fn step(lua: &Lua, worker: &Worker, (txn, is_resumed, result): (Txn, 
     let is_known = is_resumed || !txn.take("txn.waits")?.is_empty();
     let mut session =
         if is_known { Session::of(&txn)? } else { Session::new(facts::fetch_request(&txn)?).attach(lua, &txn)? };
+    if is_resumed && session.admitted.is_none() {
+        IF_ABANDONED.iter().try_for_each(|(name, _)| txn.unset(name))?;
+    }
+    let wait = advance(lua, worker, &txn, &mut session, &result)?;
+    if session.admitted.is_none() && !matches!(wait, Wait::None | Wait::Close) {
+        IF_ABANDONED.iter().try_for_each(|(name, value)| txn.set(name, *value))?;
+    }
+    Ok(wait)
+}
+
+fn advance(lua: &Lua, worker: &Worker, txn: &Txn, session: &mut Session, result: &Value) -> Result<Wait> {
     if let Some(sleep) = session.remaining_sleep(worker) {
         return Ok(sleep);
     }
     if session.admitted.is_none() {
-        read_answer(worker, &txn, &mut session, &result)?;
+        if read_answer(worker, txn, session, result)?.is_some_and(Answer::is_outage) {
+            // HAProxy also skips a service if the client has left. Only the attempt to wait shows that.
+            return Ok(Wait::Sleep(TICK));
+        }
         let text = session.facts.clone();
         let request = facts::read_request(&text).ok_or_else(facts::incomplete)?;
-        let mut host = Host::new(lua, worker, Some(&txn), &mut session);
+        let mut host = Host::new(lua, worker, Some(txn), session);
         host.random = facts::read_random(&text);
         let Ok(decision) = worker.engine.decide(&mut host, &request) else { return Ok(host.wait) };
         if decision.is_silent {
@@ -77,9 +95,9 @@ pub(crate) fn step(lua: &Lua, worker: &Worker, (txn, is_resumed, result): (Txn, 
             return Ok(Wait::Close);
         }
         // The rest of the session is freed now, because Lua's collector does not know its size.
-        *session = Session { admitted: Some(apply(worker, &txn, decision, request.target)?), ..Session::new([]) };
+        *session = Session { admitted: Some(apply(worker, txn, decision, request.target)?), ..Session::new([]) };
     }
-    session.admitted.as_mut().map_or(Ok(Wait::None), |admitted| admitted.take_body(lua, worker, &txn))
+    session.admitted.as_mut().map_or(Ok(Wait::None), |admitted| admitted.take_body(lua, worker, txn))
 }
 
 fn apply(worker: &Worker, txn: &Txn, decision: Decision, target: &[u8]) -> Result<Admitted> {

@@ -62,10 +62,15 @@ pub(crate) struct Host<'a> {
     pub(crate) wait: Wait,
 }
 
-/// Reads the result of a wait into the session.
-pub(crate) fn read_answer(worker: &Worker, txn: &Txn, session: &mut Session, result: &Value) -> mlua::Result<()> {
+/// Reads the result of a wait into the session, and returns it.
+pub(crate) fn read_answer<'a>(
+    worker: &Worker,
+    txn: &Txn,
+    session: &'a mut Session,
+    result: &Value,
+) -> mlua::Result<Option<&'a Answer>> {
     let answer = match session.awaited.take() {
-        None => return Ok(()),
+        None => return Ok(None),
         Some(Awaited::Connections) => Answer::Connections(txn.get("txn.connection_count")?.unwrap_or(u64::MAX)),
         Some(Awaited::Checks) => Answer::Checks(checks::read_result(txn)?.map(Rc::new)),
         Some(Awaited::Review) => {
@@ -85,7 +90,7 @@ pub(crate) fn read_answer(worker: &Worker, txn: &Txn, session: &mut Session, res
     session.answers.push(answer);
     // The time of this wait does not count towards that for a turn.
     session.meter.deadline = None;
-    Ok(())
+    Ok(session.answers.last())
 }
 
 impl<'a> Host<'a> {

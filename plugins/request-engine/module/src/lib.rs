@@ -9,6 +9,7 @@ mod checks;
 mod decide;
 mod facts;
 mod host;
+mod inspect;
 mod output;
 mod passwords;
 mod respond;
@@ -35,8 +36,9 @@ use crate::{
     txn::Txn,
 };
 
-/// The version of what the module and the libraries exchange: the functions, the facts and the variables.
-const INTERFACE: u32 = 1;
+/// The versions of what the module and the libraries exchange: the functions, the facts and the variables.
+const OLDEST_INTERFACE: u32 = 1;
+const NEWEST_INTERFACE: u32 = 2;
 /// The libraries of 0.3.0 set this limit, but do not pass it.
 const DEFAULT_MAX_HEADERS: usize = 512;
 const CACHE_INTERVAL: Duration = Duration::from_mins(1);
@@ -74,12 +76,17 @@ struct ModuleSettings {
     forwards_trailers: bool,
     /// Whether the rules can apply header edits, with `add-headers-bin` and `del-headers-bin`.
     has_header_blocks: bool,
+    #[serde(default)]
+    normalizes_paths: bool,
+    #[serde(default)]
+    admits_raw_urls: bool,
 }
 
 #[mlua::lua_module]
 fn haptic_engine(lua: &Lua) -> mlua::Result<Table> {
     let module = lua.create_table_from([("start", lua.create_function(start)?)])?;
-    module.set("interface", INTERFACE)?;
+    module.set("interface", OLDEST_INTERFACE)?;
+    module.set("newest_interface", NEWEST_INTERFACE)?;
     Ok(module)
 }
 
@@ -89,6 +96,7 @@ fn start(lua: &Lua, (settings, max_headers): (String, Option<usize>)) -> mlua::R
     let mut sockets = backend_sockets::Scan::default();
     lua.create_table_from([
         ("scan_sockets", lua.create_function_mut(move |_, timeout_ms| Ok(sockets.step(timeout_ms)))?),
+        ("inspect", bind(lua, &worker, inspect::inspect)?),
         ("routing_path", bind(lua, &worker, |lua, worker, input| Ok(route::routing_path(lua, worker, input)))?),
         ("find_holder", bind(lua, &worker, route::find_holder)?),
         ("try_route", bind(lua, &worker, |lua, worker, input| Ok(route::convert(lua, worker, input)))?),

@@ -76,6 +76,13 @@ pub(crate) enum Wait {
     Close,
 }
 
+impl Answer {
+    /// Returns whether a service that the rules call has returned nothing.
+    pub(crate) fn is_outage(&self) -> bool {
+        matches!(self, Self::Checks(None) | Self::Firewall(FirewallVerdict::Denied(503)))
+    }
+}
+
 impl UserData for Session {}
 
 impl Session {

@@ -1,4 +1,4 @@
-//! The requests that go through HAProxy's HTTP client to the frontends `haptic-subrequests` and `routing-mirror`.
+//! The requests that go through HAProxy's HTTP client to the frontend `haptic-subrequests`.
 //!
 //! That client has few methods and cannot select a backend, so a header names both.
 

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     EngineError, Field, Headers, Remote, Subrequest, Subresponse,
-    headers::{escape_value, is_hop_header},
+    headers::{buffered_size, escape_value, is_hop_header},
     paths,
 };
 
@@ -93,12 +93,25 @@ impl<'a> Evaluation<'a> {
             headers.set(name, &self.expand(text)?);
         }
         headers.set("x-haptic-depth", &[&marks, mark.as_bytes()].concat());
-        let request = Subrequest {
+        let mut request = Subrequest {
             method: method.to_owned(),
             reads_body: auth.relay,
             ..self.subrequest(&auth.destination, headers)?
         };
+        self.fit_into_buffer(&mut request)?;
         Ok(self.environment.fetch(&request)?)
+    }
+
+    /// Several headers repeat the target. A service may decide on any of them but the one for a sign-in's redirect.
+    fn fit_into_buffer(&mut self, request: &mut Subrequest) -> Step {
+        let capacity = self.engine.settings.buffer_bytes();
+        let size = |request: &Subrequest| {
+            request.target.len() + buffered_size(request.headers.iter().map(|(name, value)| (&name[..], &value[..])))
+        };
+        if size(request) > capacity {
+            request.headers.retain(|(name, _)| name != b"x-auth-request-redirect");
+        }
+        if size(request) > capacity { Err(self.reply(414)) } else { Ok(()) }
     }
 
     /// Prepares Gateway API's external authorization, which gets the request's own method and path. Returns the method.

@@ -4,16 +4,13 @@ use route_model::Check;
 
 use super::{Evaluation, Step, Stop};
 use crate::{
-    Interrupt, Reply, ResponseChecks, ResponsePlan, TargetEdit, paths,
+    Interrupt, Reply, ResponseChecks, ResponsePlan, TargetEdit,
+    headers::buffered_size,
+    paths,
     response::Edit,
     routing::{Protection, Router, TargetText},
     target::Level,
 };
-
-/// A buffer holds this much more than the largest headers, besides its index and its reserve.
-const SPARE_BUFFER_BYTES: usize = 4096;
-/// What the index of a buffer needs for a header.
-const INDEX_BYTES: usize = 8;
 
 /// Returns the IDs of a level's response phases as places in the plan, in the order in which the response passes them.
 pub(super) fn places_of(level: &Level) -> impl Iterator<Item = Edit> {
@@ -37,8 +34,7 @@ impl Evaluation<'_> {
             _ => length.unwrap_or(u64::MAX).min(check.body_bytes),
         };
         let bytes = readers.map(needed).max().unwrap_or(0);
-        let headers: usize = self.headers.iter().map(|(name, value)| name.len() + value.len() + INDEX_BYTES).sum();
-        let capacity = self.engine.settings.max_target_bytes + SPARE_BUFFER_BYTES;
+        let (headers, capacity) = (buffered_size(self.headers.iter()), self.engine.settings.buffer_bytes());
         if bytes <= capacity.saturating_sub(headers + self.request.target.len()) as u64
             || !self.environment.may_upload()?
         {

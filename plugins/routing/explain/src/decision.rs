@@ -118,6 +118,11 @@ impl Frontend {
             Protocol::Stream => {
                 Action::Forward { backend: backend.to_owned(), target: None, edited_headers: [].into() }
             }
+            _ if self.has_invalid_escape => {
+                environment
+                    .note(format_args!("the path has an invalid escape, which is rejected before the route applies"));
+                Action::Reply { status: 400, location: None }
+            }
             _ if is_closed_by_namespace => Action::to_backend(CLOSED_BACKEND, String::new(), &Forward::default()),
             _ => self.decide(
                 environment,

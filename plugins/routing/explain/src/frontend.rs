@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use request_engine::{Engine, EngineSettings, Forwarding, Interrupt};
+use request_engine::{Engine, EngineSettings, Forwarding, Interrupt, inspection};
 use route_model::text;
 use serde::Deserialize;
 
@@ -33,13 +33,16 @@ pub(crate) struct Frontend {
     pub(crate) sent: SentRequest,
     /// The normalized path.
     pub(crate) path: String,
+    /// Whether the proxy rejects the path.
+    pub(crate) has_invalid_escape: bool,
     redirects_to_https: bool,
     public_https_port: u64,
 }
 
 impl Frontend {
     pub(crate) fn new(render: &mut Render<'_>, mut sent: SentRequest) -> translation::Result<Self> {
-        let normalizes = render.config_contains("normalize-uri path-strip-dotdot");
+        let by_rules = render.config_contains("normalize-uri path-strip-dotdot");
+        let (by_engine, is_wanted) = (render.config_contains("lua.inspect_target"), render.setting("normalize_paths"));
         let [header_bytes, proxies, redirect, port] =
             ["max_header_bytes", "trusted_proxies", "https_redirect", "public_https_port"].map(|it| render.setting(it));
         let nginx_defaults = render.setting("nginx_defaults");
@@ -55,11 +58,16 @@ impl Frontend {
             relays_forwarded_host: false,
             forwards_trailers: false,
         });
-        let path = if normalizes { text::normalize_path(&sent.path) } else { sent.path.clone() };
+        let normal = if by_rules || by_engine && is_wanted == true {
+            inspection::normalize_path(sent.path.as_bytes()).and_then(|path| String::from_utf8(path).ok())
+        } else {
+            Some(sent.path.clone())
+        };
         Ok(Self {
             engine,
+            has_invalid_escape: normal.is_none(),
+            path: normal.unwrap_or_else(|| sent.path.clone()),
             sent,
-            path,
             redirects_to_https: redirect == true,
             public_https_port: port.as_u64().unwrap_or(443),
         })

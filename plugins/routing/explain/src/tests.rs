@@ -249,3 +249,10 @@ fn policies_are_described_without_credentials() {
     ]);
     assert_eq!(trace(&json!([route("a/web", "prefix", "/", target)]), "shop.example", "/")["policies"], expected);
 }
+
+#[test]
+fn a_path_with_an_invalid_escape_gets_400() {
+    let entries = entries_of_lines(&[("path-prefix.map", "shop.example/", "shop_web")]);
+    assert_eq!(trace_with(&entries, json!({ "path": "/50%" }))["decision"]["status"], 400);
+    assert_eq!(trace_with(&entries, json!({ "path": "/50%25" }))["decision"]["action"], "forward");
+}

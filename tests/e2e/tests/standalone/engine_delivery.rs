@@ -52,7 +52,7 @@ async fn second_edition_serves_with_a_corrupt_module_and_every_command_gives_the
     directory.ok(&format!("LC_ALL=C sed '{rename}' .bin/haptic >broken && chmod +x broken"))?;
     let report = directory.ok("./broken doctor")?;
     assert!(report.lines().any(|line| line.starts_with("warn request engine: ") && line.contains(REASON)), "{report}");
-    for command in ["validate --requests never", "render --out out"] {
+    for command in ["validate --requests never", "render --out out", "explain --host shop.localhost"] {
         let output = directory.run(&format!("./broken {command} {}", paths(&shop)))?;
         assert!(output.code == 0 && output.err.contains("edition v2") && output.err.contains(REASON), "{}", output.err);
     }

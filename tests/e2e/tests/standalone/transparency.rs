@@ -39,9 +39,13 @@ async fn traffic_is_unchanged(haproxy: HaproxyBuild) -> Result<()> {
 
     node.stdin.take().context("node has no stdin")?.write_all(b"\n").await?;
     assert_eq!(lines.next_line().await?.context("the clients did not finish")?, "failures: []");
-    for path in ["/die/", "/http2/die/"] {
-        haptic.wait_for_message(0, &[r#""host":"plain.test""#, &format!(r#""path":"{path}"#), r#""status":502"#]).await;
+    for host in [r#""host":"plain.test""#, r#""host":"kept.test""#] {
+        for path in ["/die/", "/http2/die/"] {
+            haptic.wait_for_message(0, &[host, &format!(r#""path":"{path}"#), r#""status":502"#]).await;
+        }
     }
+    let line = haptic.wait_for_message(0, &[r#""host":"kept.test""#, r#""path":"/port""#]).await;
+    assert!(line.contains(r#""service":"https1""#) && !line.contains("internal") && !line.contains(":-1"), "{line}");
     Ok(())
 }
 

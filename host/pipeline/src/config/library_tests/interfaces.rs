@@ -9,7 +9,7 @@ use crate::config::{BUNDLED_LIBRARIES, BundledLibrary, Candidate, snippet_to_ove
 
 const RELEASE: &str = "175f22b6";
 const LOADED: &str = "base routing route-policies ingress-nginx";
-const REWRITTEN: [&str; 3] = ["routing", "route-policies", "ingress-nginx"];
+const REWRITTEN: [&str; 2] = ["routing", "route-policies"];
 const GUARD: &str = "routed/99-may-forward";
 
 fn current(name: &str) -> &'static BundledLibrary {

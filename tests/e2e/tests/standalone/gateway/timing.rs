@@ -155,8 +155,10 @@ impl Scene {
         ] {
             assert_eq!(self.outcome(name, script).await?, expected, "{name} {script}");
         }
-        let post = self.request("default", "post/reset,200").arguments(&["--data", "x"]);
-        assert_eq!(post.send().await?.status, 502, "a POST that the backend has read must not be repeated");
+        for name in ["default", "native", "backoff"] {
+            let post = self.request(name, "post/reset,200").arguments(&["--data", "x"]);
+            assert_eq!(post.send().await?.status, 502, "{name} has repeated a POST that the backend has read");
+        }
         let attempts = self.backend.finished("/backoff/429").await;
         assert!(attempts.windows(2).all(|pair| pair[1].time - pair[0].time >= BACKOFF));
 

@@ -1,7 +1,9 @@
 //! No request crashes HAProxy, no rule skips a decision, and a graceful stop fails no request.
 
+use std::process::Stdio;
+
 use anyhow::{Context as _, Result};
-use haptic_e2e::{CONFIG, Connection, HaproxyBuild, Haptic, Shop, eventually, get, ingress, on_haproxy};
+use haptic_e2e::{CONFIG, Connection, HaproxyBuild, Haptic, Shop, eventually, get, http2_request, ingress, on_haproxy};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -135,6 +137,44 @@ async fn slow_mirror(haproxy: HaproxyBuild) -> Result<()> {
     assert!(next_copy().await.is_err(), "the copy was sent again");
     Ok(())
 }
+
+async fn long_url(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = shop_with(json!({}), &[("auth", AUTH)]).await?;
+    let _haptic = Haptic::serve(&shop, &haproxy).await?;
+    for (query, cookie, status) in [(13_000, 1, 200), (10_500, 8000, 200), (17_500, 1, 200), (30_000, 1, 414)] {
+        let (query, cookie) = ("q".repeat(query), "c".repeat(cookie));
+        let request = format!("GET /?{query} HTTP/1.1\r\nHost: auth.test\r\nCookie: a={cookie}\r\n\r\n");
+        let response = Connection::open(shop.http()).await?.request(&request).await?;
+        assert_eq!(response.status, status, "a query of {} bytes", query.len());
+    }
+    Ok(())
+}
+
+async fn cancelled_request(haproxy: HaproxyBuild) -> Result<()> {
+    let spec = json!({ "extraContext": { "access_log": { "enabled": true } } });
+    let shop = shop_with(spec, &[("auth", ("haptic.rs/auth-url", "http://silent.shop.svc/"))]).await?;
+    let silent = tokio::net::TcpListener::bind((shop.address(40), 9100)).await?;
+    shop.apply("silent", &[haptic_e2e::service("silent", silent.local_addr()?, None)])?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    let mut client = http2_request(&shop, &json!({ ":authority": "auth.test", ":path": "/cancelled" }), &["cancel"]);
+    let mut client = client.stdin(Stdio::piped()).spawn()?;
+    let _subrequest = silent.accept().await?;
+    // This closes its standard input first.
+    assert!(client.wait().await?.success());
+    let line = haptic.wait_for_message(0, &[r#""path":"/cancelled""#]).await;
+    assert!(line.contains(r#""status":400"#) && line.contains(r#""termination_state":"C"#), "{line}");
+    Ok(())
+}
+
+on_haproxy!(long_url:
+    #[ignore = "make test-proxy"] a_long_url_passes_auth_url_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] a_long_url_passes_auth_url_on_3_4 = "3.4",
+);
+
+on_haproxy!(cancelled_request:
+    #[ignore = "make test-proxy"] a_cancelled_request_is_logged_as_an_abort_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"] a_cancelled_request_is_logged_as_an_abort_on_3_4 = "3.4",
+);
 
 on_haproxy!(many_headers:
     #[ignore = "make test-proxy"] many_headers_crash_no_edition_on_3_0 = "3.0",

@@ -3,7 +3,7 @@
 use std::{fs, time::SystemTime};
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{Curl, HaproxyBuild, Scrape, builds, eventually, on_haproxy};
+use haptic_e2e::{Curl, HaproxyBuild, Scrape, builds, eventually, http2_request, ingress, on_haproxy};
 use haptic_test_support::repository_path;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde_json::{Value, json};
@@ -76,6 +76,39 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
     }
     let (right, wrong) = (login("ann:password").await?, login("ann:c").await?);
     assert_eq!((right.status, &right.headers, &right.body), (403, &wrong.headers, &wrong.body));
+    Ok(())
+}
+
+on_haproxy!(signed_bodies_keep_their_status:
+    #[ignore = "make test-proxy"]
+    signed_bodies_keep_their_status_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    signed_bodies_keep_their_status_on_3_4 = "3.4",
+);
+
+async fn signed_bodies_keep_their_status(haproxy: HaproxyBuild) -> Result<()> {
+    let site = Site::open().await?;
+    install(&site, "webhook-signature")?;
+    let metadata = json!({ "name": "webhooks", "namespace": "shop" });
+    let secret =
+        json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": { "key": "open-sesame" } });
+    let signed = select("webhook-signature", &json!({ "format": "github", "secret": "webhooks/key" }));
+    let without_endpoints = ingress("down", "down.test", "/", &[("haptic.rs/plugins", &signed.to_string())], "missing");
+    site.shop.apply("routes", &[secret.to_string(), ingress_with("late", &signed, &[]), without_endpoints])?;
+    let _haptic = site.serve(&haproxy, Vec::new()).await?;
+    site.ingress("late", "/").until(401).await;
+
+    let body = "a".repeat(2000);
+    let headers = json!({
+        ":method": "POST", ":authority": "late.test", "content-length": body.len(),
+        "x-hub-signature-256": format!("sha256={}", sign(body.as_bytes())?),
+    });
+    assert_eq!(http2_request(&site.shop, &headers, &["late", &body]).output().await?.stdout, b"200");
+    for length in [2000, 100_000, 100_001, 100_002, 3_000_000] {
+        let body = random_bytes(length);
+        let request = site.shop.curl("down.test", "/").header(&format!("X-Hub-Signature-256: sha256={}", sign(&body)?));
+        assert_eq!(with_body(&site, request, &body)?.send().await?.status, 503, "{length} bytes");
+    }
     Ok(())
 }
 
