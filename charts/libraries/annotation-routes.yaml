@@ -5,6 +5,7 @@ metadata:
   name: annotation-routes
   annotations:
     haptic.rs/library-edition: v3
+    haptic.rs/engine-interface: '2'
 spec:
   revision: '1'
   extraContext:
@@ -25,8 +26,10 @@ spec:
         {# Loaded from the start, so that selecting one of them needs no reload. Before 3.4, every new backend needs one. #}
         {% set outliers = {"detects_outliers": true, "timeouts": [["check", 5000]]} %}
         {% for balance in ["roundrobin", "leastconn", "random", "first", "source", "uri", "hash var(txn.hash)"] if haproxy.at_least(3, 4) %}
-          {% for options in [{}, {"has_affinity": true}, outliers, dict(outliers, has_affinity=true)] %}
-            {% call profile(from="haptic", balance=balance, hash_type="consistent" if balance | regex_match("^(?:source|uri|hash)") else none) %}
+          {% for label, options in [["", {}], [" and affinity", {"has_affinity": true}], [" and outlier detection", outliers],
+              [", affinity and outlier detection", dict(outliers, has_affinity=true)]] %}
+            {% call profile(from="haptic", balance=balance, hash_type="consistent" if balance | regex_match("^(?:source|uri|hash)") else none,
+                purpose="a route with the algorithm " ~ balance | split | first ~ label) %}
               {% include "ingress-retries" +%}
               {% with rules = dict(options, has_route_timeouts=true) %}{% include "_backend-rules" %}{% endwith %}
               {% include "_last-rules" %}

@@ -5,6 +5,7 @@ metadata:
   name: annotations
   annotations:
     haptic.rs/library-edition: v3
+    haptic.rs/engine-interface: '2'
 spec:
   revision: '1'
   requires:
@@ -22,6 +23,7 @@ spec:
     default_annotations: {}
     shared_secrets: []
     shared_services: []
+    shared_configmaps: []
     annotation_forms:
       boolean:
         expected: true or false
@@ -91,6 +93,8 @@ spec:
         expected: up to 4 plugin names separated by commas, or a YAML list of `{name, settings, failurePolicy}`
       secret:
         expected: a Secret as NAME or NAMESPACE/NAME
+      config-map:
+        expected: a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`
       service:
         expected: a Service as NAME or NAMESPACE/NAME, with an optional `:PORT`
     annotation_vocabularies:
@@ -347,6 +351,14 @@ spec:
             form: networks
             access: true
             text: Rejects these clients with 403.
+          allow-list-config-map:
+            form: config-map
+            access: true
+            text: Rejects all clients with 403 that this ConfigMap does not list. The default key is `networks`. Beside `allow-list`, a client must be in both.
+          deny-list-config-map:
+            form: config-map
+            access: true
+            text: Rejects the clients with 403 that this ConfigMap lists. The default key is `networks`.
           basic-auth-secret:
             form: secret
             access: true
@@ -571,7 +583,7 @@ spec:
             pattern: '[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?'
             expected: a ConfigMap in the same namespace
             access: true
-            text: Like `issuer-ca-secret`, but reads a ConfigMap. Needs the library `gateway`, which watches them.
+            text: Like `issuer-ca-secret`, but reads a ConfigMap. ConfigMaps must be watched, as the Helm chart and the library `gateway` do.
           issuer-token-secret:
             form: secret
             access: true
@@ -777,6 +789,12 @@ spec:
       items:
         type: string
         pattern: ^(?:\*|[a-z0-9-]+/(?:\*|[a-z0-9.-]+))$
+    shared_configmaps:
+      description: The ConfigMaps whose address lists annotations in other namespaces may use, as `NAMESPACE/NAME`, `NAMESPACE/*` or `*`.
+      type: array
+      items:
+        type: string
+        pattern: ^(?:\*|[a-z0-9-]+/(?:\*|[a-z0-9.-]+))$
     annotation_forms:
       description: The forms of annotation values, each with the text that errors and the reference show.
       type: object
@@ -862,6 +880,9 @@ spec:
                 service:
                   x-kubernetes-preserve-unknown-fields: true
   templateSnippets:
+    _address-list:
+      template: |
+        {% do translate("haptic_address_list", item) %}
     _annotations-reader:
       template: |
         {# Reports the findings of the annotations of the Ingress `item`, and emits their summary. #}
@@ -928,6 +949,10 @@ spec:
         {% if default_annotations %}
         {{ render_each("_default-checks", [{"namespace": installation.namespace}]) }}
         {% endif %}
+    units/42-address-lists:
+      template: |
+        {# Loads each address list of a ConfigMap once, for all Ingresses that name it. #}
+        {{ render_each("_address-list", collected_keys("_address-list-sources")) }}
     units/56-login-callbacks:
       template: |
         {# Reports the Ingresses whose login has a redirect path that another Ingress takes. #}

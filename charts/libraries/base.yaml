@@ -5,6 +5,7 @@ metadata:
   name: base
   annotations:
     haptic.rs/library-edition: v3
+    haptic.rs/engine-interface: '2'
 spec:
   revision: '1'
   extraContext:
@@ -489,6 +490,25 @@ spec:
           {% endfor %}
           {{ frontend_rules(hook("frontend-http")) }}
           default_backend haptic-default
+    _inspect-by-rules:
+      template: |
+        {# For a configuration without the request engine. #}
+        {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
+        {% set is_absolute %}{ fc_http_major 1 } !{ url_beg / } !{ url '*' }{% endset %}
+        # An absolute URL must name the same host as the header.
+        http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if {{ is_absolute }}
+        http-request deny deny_status 400 if {{ is_absolute }} !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
+        {% endif %}
+        {% if normalize_paths %}
+        {% set if_needed %}if { var(txn.sent_target) -m found }{% endset %}
+        # The path is normalized if it needs it. These actions would also rewrite the query, so that is saved and restored.
+        http-request set-var(txn.sent_target) pathq if { path -m sub % // /. }
+        http-request set-pathq %[path] {{ if_needed }}
+        {% for step in ["percent-decode-unreserved strict", "percent-to-uppercase strict", "path-merge-slashes", "path-strip-dot", "path-strip-dotdot full"] %}
+        http-request normalize-uri {{ step | split | words }} {{ if_needed }}
+        {% endfor %}
+        http-request set-pathq %[path]%[var(txn.sent_target),regsub('^[^?]*','')] {{ if_needed }}
+        {% endif %}
     _raw-urls:
       template: |
         {# Only for a frontend that repeats HAProxy's checks, or whose requests come from one that does. #}
@@ -533,33 +553,35 @@ spec:
         {% set owner = {"namespace": "%[var(txn.backend),field(-4,_),url_enc]",
             "ingress": "%[var(txn.backend),field(-3,_),url_enc]", "service": "%[var(txn.backend),field(-2,_),url_enc]"} %}
         {# Behind a hop inside HAProxy, `txn.hop_NAME` has the value. For other requests, the first expression sets it and prints nothing. #}
+        {% macro final(name, fetch, otherwise="") %}
+          {{- returns("%{-M}[" ~ fetch ~ ",set-var(txn.hop_" ~ name ~ ",ifnotexists),field(9,|)]%[var(txn.hop_" ~ name ~ otherwise ~ ")]") }}
+        {%- endmacro %}
         {% set formats = {
             "time": ["%[request_date(ms),ms_utime(%Y-%m-%dT%H:%M:%S.%3NZ)]", "word"],
             "client": ["%ci", "word"],
             "method": ["capture.req.method,bytes(0,32)", "text"],
             "scheme": ["%[var(txn.scheme)]", "word"],
-            "host": ["var(txn.log_host)", "text"],
-            "path": ["var(txn.log_path)", "text"],
-            "query": ["var(txn.log_query)", "text"],
-            "protocol": ["HTTP/%[var(txn.log_protocol)]", "word"],
+            "host": ["var(txn.haptic_log),param(host,LINE_FEED)", "text"],
+            "path": ["var(txn.haptic_log),param(path,LINE_FEED)", "text"],
+            "query": ["var(txn.haptic_log),param(query,LINE_FEED)", "text"],
+            "protocol": ["HTTP/%[var(txn.haptic_log),param(protocol,LINE_FEED)]", "word"],
             "tls_version": ["%sslv", "word"],
             "status": ["%ST", "number"],
             "bytes_sent": ["%B", "number"],
             "bytes_received": ["%U", "number"],
             "duration_ms": ["%Ta", "number"],
             "request_ms": ["%TR", "number"],
-            "queue_ms": ["%Tw", "number"],
-            "connect_ms": ["%Tc", "number"],
-            "response_ms": ["%Tr", "number"],
-            "termination_state": ["%{-M}[txn.sess_term_state,set-var(txn.hop_state,ifnotexists),field(9,|)]%[var(txn.hop_state)]", "word"],
+            "queue_ms": [result_of(final, "queue_ms", "req.timer.queue", ",-1"), "number"],
+            "connect_ms": [result_of(final, "connect_ms", "bc.timer.connect", ",-1"), "number"],
+            "response_ms": [result_of(final, "response_ms", "res.timer.hdr", ",-1"), "number"],
+            "termination_state": [result_of(final, "state", "txn.sess_term_state"), "word"],
             "retries": ["%rc%{-M}[var(txn.hop_retries),regsub(^,+)]", "word"],
             "namespace": [owner.namespace, "word"],
             "ingress": [owner.ingress, "word"],
             "service": [owner.service, "word"],
-            "backend": ["%{-M}[be_name,set-var(txn.hop_backend,ifnotexists),field(9,|)]%[var(txn.hop_backend)]", "word"],
-            "server": ["%{-M}[srv_name,set-var(txn.hop_server,ifnotexists),field(9,|)]%[var(txn.hop_server,<NOSRV>)]", "word"],
-            "server_address": ["%{-M}[bc_dst,set-var(txn.hop_address,ifnotexists),field(9,|)]%[var(txn.hop_address)]:"
-                ~ "%{-M}[bc_dst_port,set-var(txn.hop_port,ifnotexists),field(9,|)]%[var(txn.hop_port)]", "word"],
+            "backend": [result_of(final, "backend", "be_name"), "word"],
+            "server": [result_of(final, "server", "srv_name", ",<NOSRV>"), "word"],
+            "server_address": [result_of(final, "address", "bc_dst") ~ ":" ~ result_of(final, "port", "bc_dst_port"), "word"],
             "route": ["%[var(txn.route)]", "word"],
             "request_id": ["%[var(txn.request_id)]", "word"],
             "trace_id": ["%[var(txn.trace_id)]", "word"],
@@ -569,23 +591,27 @@ spec:
         {# The request is gone by the time that it is logged. #}
         {% set saved = {"host": "req.fhdr(host),bytes(0,256)", "path": "path,bytes(0,768)", "query": "query,bytes(0,384)",
             "protocol": "req.ver,url_enc"} %}
-        {% set line = namespace(fields=[]) %}
+        {% set line = namespace(fields=[], saved=[]) %}
         {% if access_log.enabled and not access_log.log_format %}
           {% for name in (access_log.fields + (["checks", "checks_us"] if emitted_anywhere("_request-checks") else [])) | unique %}
             {% set line.fields = line.fields + [[name] + formats[name]] %}
-            {% if name in saved %}
-        http-request set-var(txn.log_{{ name }}) {{ saved[name] }}
-            {% endif %}
+            {% if name in saved %}{% set line.saved = line.saved + [name ~ "=%[" ~ saved[name] ~ "]"] %}{% endif %}
           {% endfor %}
           {% for feature in request_plugin_features() if feature is startingwith("log:") %}
             {% set line.fields = line.fields + [["plugin_" ~ feature[4:], "var(txn.checks.fields),param(" ~ feature[4:] ~ "),url_dec", "text"]] %}
           {% endfor %}
           {% for header in access_log.request_headers | unique %}
             {% set name = header | lower | replace("-", "_") %}
-            {% set line.fields = line.fields + [["header_" ~ name if name in formats else name, "var(txn.log_header_" ~ name ~ ")", "text"]] %}
-        http-request set-var(txn.log_header_{{ name }}) req.fhdr({{ header }}),bytes(0,256)
+            {% set line.fields = line.fields + [["header_" ~ name if name in formats else name, "var(txn.haptic_log),param(header_" ~ name ~ ",LINE_FEED)", "text"]] %}
+            {% set line.saved = line.saved + ["header_" ~ name ~ "=%[req.fhdr(" ~ header ~ "),bytes(0,256)]"] %}
           {% endfor %}
+          {% if line.saved %}
+        http-request set-var-fmt(txn.haptic_log) {% for field in line.saved %}{{ field | literal }}\n{% endfor +%}
+          {% endif %}
         {% endif %}
+        {# No saved value contains a line feed, but `literal` rejects one. #}
+        {% set line_feed %}\n{% endset %}
+        {% set own_format = log_line(line.fields) | replace("LINE_FEED", line_feed) %}
         {% set labels = "namespace=" ~ owner.namespace ~ ",ingress=" ~ owner.ingress ~ ",service=" ~ owner.service %}
         {# A span is a second line of the message, so tracing keeps the plain form unless the configuration replaces that. #}
         {% if _own_log.is_inherited or _own_log.has_format or _own_log.has_target and not request_tracing.enabled %}
@@ -597,7 +623,7 @@ spec:
         {{ log_target() | replace("raw", "rfc5424") }}
         log-format-sd {{ ('[haptic@32473 record="%ST %Ta ' ~ labels ~ '" print="' ~ prints ~ '"]') | literal }}
           {% if not _own_log.has_format and access_log.enabled %}
-        log-format {{ access_log.log_format | literal if access_log.log_format else log_line(line.fields) }}
+        log-format {{ access_log.log_format | literal if access_log.log_format else own_format }}
           {% elif not _own_log.has_format %}
         option httplog
           {% endif %}
@@ -605,7 +631,7 @@ spec:
         {# The limit covers both records. #}
         {{ log_target() | replace("16384", "24576") if request_tracing.enabled else log_target() }}
         log-format {% if request_tracing.enabled %}{{ span_record(labels) }}{% endif %}\x1e{{ ("%ST %Ta " ~ labels) | literal }}
-          {%- if access_log.enabled %}\ {{ access_log.log_format | literal if access_log.log_format else log_line(line.fields) }}{% endif +%}
+          {%- if access_log.enabled %}\ {{ access_log.log_format | literal if access_log.log_format else own_format }}{% endif +%}
         {{ log_errors() }}
         {% endif %}
     defaults/20-error-pages:
@@ -645,18 +671,15 @@ spec:
     frontend/00-allow-raw-urls:
       template: |
         {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
-        {% set http1 %}{ fc_http_major 1 }{% endset %}
-        {% set is_absolute %}{{ http1 }} !{ url_beg / } !{ url '*' }{% endset %}
-        # This option admits bytes above 127 in a URL. It also turns off other checks, which these rules repeat.
+        {% set header_or_end %}[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: |\r\n\z{% endset %}
+        # This option admits bytes above 127 in a URL. It also turns off the checks of the URL, the version and the headers.
         {% include "_raw-urls" %}
-        http-request deny deny_status 400 if { url -m reg '[\x00-\x20\x23\x7f]' } || {{ http1 }} !{ req.ver 1.0 1.1 }
+        http-request deny deny_status 400 if { url -m reg '[\x00-\x20\x23\x7f]' } || { fc_http_major 1 } !{ req.ver 1.0 1.1 }
+          {#- #} || { fc_http_major 1 } { req.hdrs -m reg '\x00' '^(?!{{ header_or_end }})' '\n(?!{{ header_or_end }}|\z)' }
         .if !version_atleast(3.4)
-        http-request set-var-fmt(req.protocol) %HV if {{ http1 }}
-        http-request deny deny_status 400 if {{ http1 }} !{ var(req.protocol) -m beg HTTP/ }
+        http-request set-var-fmt(req.protocol) %HV if { fc_http_major 1 }
+        http-request deny deny_status 400 if { fc_http_major 1 } !{ var(req.protocol) -m beg HTTP/ }
         .endif
-        http-request deny deny_status 400 if {{ http1 }} !{ req.hdrs -m reg '^(?:[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: [^\n\x00]*+\n)*+\r\n\z' }
-        http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if {{ is_absolute }}
-        http-request deny deny_status 400 if {{ is_absolute }} !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
         {% endif %}
     frontend/00-client:
       template: |
@@ -671,9 +694,8 @@ spec:
         {# HAProxy does not split at commas after a quote, so a client could hide the entries that proxies append. #}
         http-request replace-header {{ client_address_header }} '^.*"(.*)$' 'invalid\1' if { var(req.hop) -m found }
         {% for hop in range(1, 9) %}
-        {% set entry = "req.hdr_ip(" ~ client_address_header ~ ",-" ~ hop ~ ")" %}
-        http-request set-src {{ entry }} if { var(req.hop) -m int {{ hop }} }
-        http-request set-var(req.hop) int({{ hop + 1 }}) if { var(req.hop) -m int {{ hop }} } { {{ entry }} -f {{ trusted }} }
+        http-request set-src req.hdr_ip({{ client_address_header }},-{{ hop }}) if { src -f {{ trusted }} }
+          {%- for later in range(1, hop) %} { req.hdr_ip({{ client_address_header }},-{{ later }}) -m found }{% endfor +%}
         {% endfor %}
         {% endif %}
     frontend/00-health:
@@ -714,32 +736,23 @@ spec:
     frontend/00-identify:
       template: |
         # Request ID: an incoming one is kept, so that a request can be traced across proxies, unless it could not be logged as it is.
-        http-request set-var(txn.request_id) req.fhdr(x-request-id) if { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9._:+/=@-]{1,128}$ }
-        http-request set-var(txn.request_id) uuid unless { var(txn.request_id) -m found }
-        http-request set-header X-Request-ID %[var(txn.request_id)]
+        http-request set-header X-Request-ID %[uuid] unless { req.fhdr_cnt(x-request-id) eq 1 } { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9._:+/=@-]{1,128}$ }
+        http-request set-var(txn.request_id) req.fhdr(x-request-id)
     frontend/00-normalize-path:
       template: |
-        {% if normalize_paths %}
-        {% set if_needed %}if { var(txn.sent_target) -m found }{% endset %}
-        # The path is normalized if it needs it. These actions would also rewrite the query, so that is saved and restored.
-        http-request set-var(txn.sent_target) pathq if { path -m sub % // /. }
-        http-request set-pathq %[path] {{ if_needed }}
-        {% for step in ["percent-decode-unreserved strict", "percent-to-uppercase strict", "path-merge-slashes", "path-strip-dot", "path-strip-dotdot full"] %}
-        http-request normalize-uri {{ step | split | words }} {{ if_needed }}
-        {% endfor %}
-        http-request set-pathq %[path]%[var(txn.sent_target),regsub('^[^?]*','')] {{ if_needed }}
-        {% endif %}
+        {% include ["_inspect-by-engine", "_inspect-by-rules"] %}
     frontend/10-forwarded:
       template: |
         # Forwarding headers from clients are untrusted, so they are replaced. CGI-style servers treat _ as -.
-        http-request del-header '^(?:x[-_]forwarded|(?:x[-_](?:real[-_]ip|original-forwarded-for|scheme)|forwarded|proxy)$)|(?:forwarded_for|_forwarded-for)$' -m reg
+        http-request del-header x-forwarded -m beg
+        http-request del-header '^(?:x_forwarded|(?:x[-_](?:real[-_]ip|original-forwarded-for|scheme)|forwarded|proxy)$)|(?:forwarded_for|_forwarded-for)$' -m reg if { req.hdr_names -m reg _|forwarded|proxy|x-scheme }
         http-request add-header X-Forwarded-For %[src]
         http-request add-header X-Forwarded-Proto %[var(txn.scheme)]
-        http-request add-header X-Forwarded-Host %[req.hdr(host)]
+        http-request add-header X-Forwarded-Host %[req.hdr(host,1)]
         {# The pod's own port is not the one that the client used. #}
-        http-request add-header X-Forwarded-Port %[req.hdr(host),port_only] if { req.hdr(host),port_only -m int 1:65535 }
-        http-request add-header X-Forwarded-Port %[var(txn.scheme),regsub(https,443),regsub(http,80)] unless { req.fhdr(x-forwarded-port) -m found }
-        http-request add-header X-Real-IP %[src]
+        http-request add-header X-Forwarded-Port %[str(https),strcmp(txn.scheme),iif(80,443)]
+        http-request set-header X-Forwarded-Port %[req.hdr(host,1),port_only] if { req.hdr(host,1),port_only -m int 1:65535 }
+        http-request set-header X-Real-IP %[src]
     frontend/20-responses:
       template: |
         {% if server_header %}
@@ -760,7 +773,7 @@ spec:
         {%- endmacro %}
         # Route: the host and the path for the lookup.
         {% if not _lacks_ingresses %}
-        http-request set-var(txn.host) req.hdr(host),field(1,:),rtrim(.),lower
+        http-request set-var(txn.host) req.hdr(host,1),field(1,:),rtrim(.),lower
         {% endif %}
         http-request deny deny_status 400 if { var(txn.host) -m sub / }
         http-request set-var(txn.path) path
@@ -773,6 +786,7 @@ spec:
         http-request set-var-fmt(req.of_any_host) '{{ entries("var(txn.path)", "str(*)") }}' if { var(req.of_wildcard) -m str ^^^^ }
         http-request set-var(txn.backend,ifnotempty) var(req.of_host),concat(,req.of_wildcard),concat(,req.of_any_host),word(1,^)
         {% endif %}
+        {% include "_needs-lookup" ignore missing %}
         {{ hook("routed", variables={"_skips": _skips, "_lacks_listeners": _lacks_listeners, "_lacks_ingresses": _lacks_ingresses}) }}
         use_backend %[var(txn.backend)] if { var(txn.backend) -m found }
     global/00-header-count:

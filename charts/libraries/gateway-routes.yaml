@@ -5,6 +5,7 @@ metadata:
   name: gateway-routes
   annotations:
     haptic.rs/library-edition: v3
+    haptic.rs/engine-interface: '2'
 spec:
   revision: '1'
   templateSnippets:
@@ -110,10 +111,8 @@ spec:
         retries {{ rules.route_retry[0] }}
         {% if rules.route_retry[0] != "0" %}
         retry-on {{ (["conn-failure", "empty-response"] + rules.route_retry[1:]) | words }}
-        {% if not rules.route_retry[1:] %}
-        {# The backend may have processed a request to which it has not responded. #}
+        {# The backend may have processed a request to which it has not responded. The hop for deadlines retries these on `codes`. #}
         http-request disable-l7-retry if { method POST PATCH }
-        {% endif %}
         {# The retries stop when the client is gone or the deadline has passed. #}
         option abortonclose
         {{ wait_for_small_body() }}

@@ -5,6 +5,7 @@ metadata:
   name: gateway
   annotations:
     haptic.rs/library-edition: v3
+    haptic.rs/engine-interface: '2'
 spec:
   revision: '1'
   requires:
@@ -592,12 +593,12 @@ spec:
     backends/60-gateway:
       template: |
         {# Loaded from the start, so that a new backend needs no reload on HAProxy 3.4. With policies, `backends/52-annotated` has the others. #}
-        {% call profile(from="haptic", balance="roundrobin") %}
+        {% call profile(from="haptic", balance="roundrobin", purpose="an HTTPRoute or GRPCRoute") %}
           {% include "ingress-retries" +%}
           {% include "routing-backend" %}
           {% include "_last-rules" %}
         {% endcall %}
-        {% call profile(from="haptic-tcp", mode="tcp", balance="leastconn") %}{% endcall %}
+        {% call profile(from="haptic-tcp", mode="tcp", balance="leastconn", purpose="a TCPRoute or TLSRoute") %}{% endcall %}
     frontend/49-shared-gateways:
       template: |
         {# On the ports of the Ingresses, a host that a shared Gateway holds is looked up in that Gateway's tables. The most specific
@@ -607,7 +608,7 @@ spec:
         {% set hosts, parents, domains = map_file("shared-hosts.map"), map_file("shared-parents.map"), map_file("shared-domains.map") %}
         {% set host = "var(req.shared_host)" %}
         # Shared Gateways: the first entry for the host, its parent or a wider domain names the holder. The engine tries longer names.
-        http-request set-var(req.shared_host) req.hdr(host),field(1,:),rtrim(.),lower unless { so_name -m sub routes: }
+        http-request set-var(req.shared_host) req.hdr(host,1),field(1,:),rtrim(.),lower unless { so_name -m sub routes: }
         http-request set-var(req.challenge) path if { path -m beg /.well-known/acme-challenge/ }
         http-request set-var-fmt(req.holders) '%[{{ host }},concat(,req.challenge),map_str({{ hosts }})]^%[{{ host }},map_str({{ hosts }})]^
           {#- #}%[{{ host }},field(2,.,0),map_str({{ parents }})]{% for label in range(2, 10) %}^%[{{ host }},field({{ label }},.,0),map_str({{ domains }})]{% endfor %}'

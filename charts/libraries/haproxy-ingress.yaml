@@ -5,6 +5,7 @@ metadata:
   name: haproxy-ingress
   annotations:
     haptic.rs/library-edition: v3
+    haptic.rs/engine-interface: '2'
 spec:
   revision: '1'
   requires:
@@ -881,4 +882,4 @@ spec:
     frontend/11-haproxy-ingress:
       template: |
         # The backends of haproxy-ingress trust these headers on every route.
-        http-request del-header '^x[-_]ssl[-_]client[-_](cn|dn|sha1|sha2|cert)$' -m reg
+        http-request del-header '^x[-_]ssl[-_]client[-_](cn|dn|sha1|sha2|cert)$' -m reg if { req.hdr_names -m reg ssl }

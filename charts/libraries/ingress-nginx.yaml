@@ -5,6 +5,7 @@ metadata:
   name: ingress-nginx
   annotations:
     haptic.rs/library-edition: v3
+    haptic.rs/engine-interface: '2'
 spec:
   revision: '1'
   requires:
@@ -746,7 +747,7 @@ spec:
         acl haptic_nginx var(txn.filters),param(nginx) -m found
         http-request deny deny_status 405 if METH_TRACE haptic_nginx
         {% if not nginx_defaults.underscores_in_headers %}
-        http-request del-header _ -m sub if { req.hdr_names -m sub _ } {{ unless_exempt("underscores") }}
+        http-request del-header _ -m sub if { req.hdr_names -m reg _ } {{ unless_exempt("underscores") }}
         {% endif %}
         {% if not nginx_defaults.backend_server_header %}
         http-response del-header Server if {{ unless_exempt("server") }}

@@ -5,6 +5,7 @@ metadata:
   name: ingress
   annotations:
     haptic.rs/library-edition: v3
+    haptic.rs/engine-interface: '2'
 spec:
   revision: '1'
   requires:
@@ -316,9 +317,11 @@ spec:
             "slices": resources.endpointslices.fetch(wanted.namespace, wanted.service), "own_rules": own_rules or "",
             "haproxy": haproxy.version, "use_app_protocol": use_app_protocol}) %}
         {% set is_repeatable = resolved | dig("rules", "is_repeatable") %}
+        {% set is_kept %}{% if resolved.keywords | dig("ssl") or resolved | dig("rules", "route_retry") %}{% include "_backend-hops" ignore missing %}{% endif %}{% endset %}
         {# HTTP/2 has no header that ends a connection after one request. #}
         {% if resolved.keywords | dig("proto") == "h2" and not is_repeatable %}
-          {% set resolved = dict(resolved, keywords=dict(resolved.keywords, pool_max_conn=0)) %}
+          {% set pool = {"pool_conn_name": "var(txn.haptic_own_connection)"} if is_kept | trim else {"pool_max_conn": 0} %}
+          {% set resolved = dict(resolved, keywords=dict(resolved.keywords, **pool)) %}
         {% endif %}
 
         {% macro section(name, servers) %}
@@ -540,9 +543,10 @@ spec:
         {% if not _is_repeatable %}
         {# If a reused connection fails, HAProxy tells the client that nothing has happened, and the client repeats the request.
            The TOS stays as it is, but setting one selects a pool of its own, in which `close` leaves no connection. #}
-        # A request that must not run twice gets a new connection.
-        http-request set-bc-tos 0 unless { method GET HEAD OPTIONS }
-        http-request add-header Connection close unless { method GET HEAD OPTIONS }
+        # A request that must not run twice gets a new connection, unless it comes through the backend haptic-kept.
+        http-request set-var(txn.haptic_own_connection) txn.id32 unless { method GET HEAD OPTIONS } || { var(txn.haptic_may_reuse) -m found }
+        http-request set-bc-tos 0 if { var(txn.haptic_own_connection) -m found }
+        http-request add-header Connection close if { var(txn.haptic_own_connection) -m found }
         {% endif %}
         {% if annotation_vocabularies is defined %}
         {# Every other rule sees the normalised path. One that a rule has edited stays as it is. #}
@@ -663,10 +667,10 @@ spec:
           {% endif %}
     backends/50-ingress:
       template: |
-        {# Loaded from the start, so that a plain backend needs no reload on HAProxy 3.4: of `backend`, of `declare_backend`, of an Ingress. #}
-        {% call profile(from="haptic", balance="roundrobin") %}{% endcall %}
-        {% call profile(from="haptic", balance="roundrobin") %}{% include "_last-rules" %}{% endcall %}
-        {% call profile(from="haptic", balance="roundrobin") %}
+        {# Loaded from the start, so that a plain backend needs no reload on HAProxy 3.4. #}
+        {% call profile(from="haptic", balance="roundrobin", purpose="a backend without rules") %}{% endcall %}
+        {% call profile(from="haptic", balance="roundrobin", purpose="a backend of declare_backend") %}{% include "_last-rules" %}{% endcall %}
+        {% call profile(from="haptic", balance="roundrobin", purpose="an Ingress without options") %}
           {% include "ingress-retries" +%}
           {% include "_last-rules" %}
         {% endcall %}

@@ -5,6 +5,7 @@ metadata:
   name: route-policies
   annotations:
     haptic.rs/library-edition: v3
+    haptic.rs/engine-interface: '2'
 spec:
   revision: '1'
   files:
@@ -51,6 +52,19 @@ spec:
         -- process the finished response again, and crash.
         core.register_action("end_response", { "http-res" }, function() return act.ABORT end)
   templateSnippets:
+    _policy-responses:
+      template: |
+        {% set is_replaced %}{ var(txn.replaces_errors) -m found } { var(txn.decision) -m beg reply= }{% endset %}
+        # A Service may have the pages for the backend's errors.
+        http-response lua.replace_error if { var(txn.replaces_errors) -m found }
+        {% if haproxy.at_least(3, 2) %}
+        http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if {{ is_replaced }}
+        {% else %}
+        http-response lua.send_error_page if {{ is_replaced }}
+        http-response lua.end_response if {{ is_replaced }}
+        # The backend haptic-metered has filters, so HAProxy 3.0 applies the client timeout to its tunnels.
+        http-response set-timeout client var(txn.tunnel_timeout) if { var(txn.tunnel_timeout) -m found }
+        {% endif %}
     _policy-waits:
       template: |
         {# The steps that the engine cannot do. The rules have no loop, so each object that may need a step has its own rules. #}
@@ -58,7 +72,9 @@ spec:
         {% set outer = (["default_annotations"] if default_annotations else []) + (["the Gateway", "the ListenerSet"] if has_listeners else []) %}
         {% macro run_checks(object) %}
         # The checks of {{ object | split | words }} run in the request host.
+        {% if "body" in request_plugin_features() %}
         http-request wait-for-body time 10s if { var(txn.waits) -m str checks-with-body }
+        {% endif %}
         http-request send-spoe-group haptic-checks check if { var(txn.waits) -m beg checks }
         http-request lua.decide if { var(txn.waits) -m beg checks }
         {% endmacro %}
@@ -138,6 +154,24 @@ spec:
         spoe-group {{ name }}
           messages {{ name }}
         {% endfor %}
+    _subrequest-rules:
+      template: |
+        http-request allow if { so_name -m str mirror }
+        http-response allow if { so_name -m str mirror }
+        # Authentication and error pages have the further fields filters, tenant and limit. Lua gets a copy of the response that fits a buffer.
+        http-request set-var(txn.filters) var(req.sent),field(4,|)
+        http-request set-var(txn.tenant_limit) var(req.sent),field(6,|)
+        http-request track-sc3 var(req.sent),field(5,|),sha1 table haptic-connections if { var(txn.tenant_limit) -m found }
+        http-request deny deny_status 503 if { sc_conn_cur(3),sub(txn.tenant_limit) gt 0 }
+        {# Lua cannot send `Content-Length: 0`. HAProxy does, and drops the body, if a request that has one loses these headers. #}
+        http-request del-header Content-Length
+        http-request del-header Transfer-Encoding
+        http-response wait-for-body time 5s if { var(txn.filters),param(page) -m found }
+        http-response set-var(txn.page) res.body if { var(txn.filters),param(page) -m found } { internal.htx.has_eom }
+        http-response set-var-fmt(txn.head) '%[status] %[var(txn.address)] %[internal.htx.has_eom]'
+        {# HAProxy 3.0 percent-encodes the line breaks of an lf-string. #}
+        http-response set-var(txn.headers) res.hdrs,regsub(%,%25,g)
+        http-response return status 200 content-type text/plain lf-string '%[var(txn.headers)]%[var(txn.page),base64]' hdr x-haptic-result '%[var(txn.head)]'
     backends/35-request-host:
       template: |
         {# Without `pool-low-conn`, HAProxy reconnects for most calls when several frontends share the backend. #}
@@ -146,127 +180,16 @@ spec:
           mode {{ "spop" if haproxy.at_least(3, 2) else "tcp" }}
           server host "${HAPTIC_REQUEST_SOCKET-unix@/nonexistent}"{% if haproxy.at_least(3, 2) %} pool-low-conn 16{% endif +%}
         {% endif %}
-    defaults/35-trailers:
+    backends/92-haptic-policies:
       template: |
-        {# Some backends merge trailers into the headers, where a client could forge an identity. 3.0 has `filters/00-deny-trailers`. #}
-        {% if haproxy.at_least(3, 2) %}
-        option http-drop-request-trailers
-        {% endif %}
-    filters/60-client-ca:
-      template: |
-        {% if emitted_anywhere("_client-cas") %}
-        # A connection outlives its handshake. After a change of the CA or its revocation list, the client must connect again.
-        {% set current = "map_str(" ~ map_file("client-ca-versions.map") ~ "),strcmp(sess.ca_version)" %}
-        acl haptic_current_ca var(sess.client_ca),{{ current }} eq 0
-        acl haptic_current_ca var(sess.wildcard_ca),{{ current }} eq 0
-        http-request deny deny_status 421 hdr Connection close if { var(sess.ca_version) -m found } !haptic_current_ca
-        {% endif %}
-    filters/66-haptic-error-pages:
-      template: |
-        {% set is_replaced %}{ var(txn.replaces_errors) -m found } { var(txn.decision) -m beg reply= }{% endset %}
-        # A Service may have the pages for the backend's errors.
-        http-response lua.replace_error if { var(txn.replaces_errors) -m found }
-        {% if haproxy.at_least(3, 2) %}
-        http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if {{ is_replaced }}
-        {% else %}
-        http-response lua.send_error_page if {{ is_replaced }}
-        http-response lua.end_response if {{ is_replaced }}
-        {% endif %}
-    filters/86-metered-tunnels:
-      template: |
-        {% if not haproxy.at_least(3, 2) %}
-        # The backend haptic-metered has filters, so HAProxy 3.0 applies the client timeout to its tunnels.
-        http-response set-timeout client var(txn.tunnel_timeout) if { var(txn.tunnel_timeout) -m found }
-        {% endif %}
-    frontend/00-accept-tls:
-      template: |
-        {# HAProxy shares its session cache between host names. A resumed session counts only if a full handshake has verified the
-           same certificate with the same version of the same CA. A wildcard's CA is irrelevant if the host's own certificate was served. #}
-        {% if emitted_anywhere("_client-cas") and not _lacks_ingresses %}
-        {% set cas = map_file("client-cas.map") %}
-        # Client certificates: the CA that has verified the connection.
-        tcp-request session set-var(sess.client_ca) ssl_fc_sni,lower,map_str({{ cas }},-) if { ssl_c_used } { fe_name -m str https }
-        tcp-request session set-var(sess.wildcard_ca) ssl_fc_sni,lower,regsub('^[^.]*','*'),map_str({{ cas }},-) if { ssl_c_used }
-        tcp-request session set-var(sess.served) ssl_f_der,sha2(256),hex if { ssl_c_used }
-        tcp-request session set-var(sess.wildcard_ca) str(-) if { ssl_c_used } { ssl_fc_sni,concat(|,sess.served),lower,map_str({{ cas }}) -m found }
-        {% set versions = map_file("client-ca-versions.map") %}
-        tcp-request session set-var(sess.ca_version) var(sess.wildcard_ca),map_str({{ versions }})
-        tcp-request session set-var(sess.ca_version) var(sess.client_ca),map_str({{ versions }})
-        tcp-request session track-sc4 ssl_c_sha1,hex,concat(|,sess.client_ca),concat(|,sess.wildcard_ca),concat(|,sess.ca_version),sha2 table haptic-client-certificates if { var(sess.client_ca) -m found }
-        tcp-request session sc-set-gpt0(4) 1 if { var(sess.client_ca) -m found } !{ ssl_fc_is_resumed }
-        tcp-request session set-var(sess.client_verified) int(1) if { var(sess.client_ca) -m found } { sc_get_gpt0(4) eq 1 } { ssl_c_verify 0 }
-        {% endif %}
-    frontend/09-address-headers:
-      template: |
-        {# The order is that of `Forwarding::NAMES` in the engine. #}
-        # The next rules replace the forwarding headers, but some options read those of the client.
-        http-request set-var-fmt(txn.sent_forwarding) "{% for name in ["forwarded-for", "forwarded-proto", "forwarded-port", "real-ip",
-            "forwarded-host", "forwarded-method", "forwarded-uri", "forwarded-prefix"] -%}
-          %[req.fhdr(x-{{ name }})]\r{% endfor %}
-          {#- Each proxy may have added a line of its own. -#}
-          {% for line in [-4, -3, -2] %},%[req.fhdr(x-forwarded-for,{{ line }})]{% endfor %}" if { req.hdr_names -m sub x-forwarded x-real-ip }
-    frontends/96-route-policies:
-      template: |
-        {# Any local process can connect to these sockets, so each request carries the worker's token. #}
-        {% from "_routing-hops" import describe_request, outlast_attempts, report_server, read_report %}
+        {% from "_routing-hops" import enter_hop, socket %}
         {% from "_grpc" import is_grpc, set_grpc_status %}
-        {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
-        {% macro field(number) %}req.fhdr(x-haptic-internal),field({{ number }},|){% endmacro %}
-        {# Lua would keep a whole response in memory, so it gets a copy that fits into one buffer. #}
-        frontend haptic-subrequests from haptic
-          {{ bind("haptic-subrequests", address=socket | string | replace("mirror", "subrequests")) }}
-          {% include "_raw-urls" %}
-          http-request deny unless { {{ field(1) }},strcmp(proc.mirror_token) eq 0 }
-          http-request set-var(txn.backend) {{ field(2) }}
-          http-request set-method %[{{ field(3) }}]
-          http-request set-var(txn.filters) {{ field(4) }}
-          http-request set-var(txn.tenant_limit) {{ field(6) }}
-          http-request track-sc3 {{ field(5) }},sha1 table haptic-connections if { var(txn.tenant_limit) -m found }
-          http-request deny deny_status 503 if { sc_conn_cur(3),sub(txn.tenant_limit) gt 0 }
-          http-request del-header x-haptic-internal
-          {# Lua cannot send `Content-Length: 0`. HAProxy does, and drops the body, if a request that has one loses these headers. #}
-          http-request del-header Content-Length
-          http-request del-header Transfer-Encoding
-          http-request set-uri %[pathq]
-          http-response wait-for-body time 5s if { var(txn.filters),param(page) -m found }
-          http-response set-var(txn.page) res.body if { var(txn.filters),param(page) -m found } { internal.htx.has_eom }
-          http-response set-var-fmt(txn.head) '%[status] %[var(txn.address)] %[internal.htx.has_eom]'
-          {# HAProxy 3.0 percent-encodes the line breaks of an lf-string. #}
-          http-response set-var(txn.headers) res.hdrs,regsub(%,%25,g)
-          http-response return status 200 content-type text/plain lf-string '%[var(txn.headers)]%[var(txn.page),base64]' hdr x-haptic-result '%[var(txn.head)]'
-          use_backend %[var(txn.backend)]
-
-        {# HAProxy 3.0 ignores the tunnel timeout of a stream that has a filter, so upgrades have a frontend without one. #}
-        {% for name in ["metered", "upgrade"] %}
-        frontend haptic-{{ name }}-requests from haptic
-          {{ bind("haptic-" ~ name ~ "-requests", address=socket | string | replace("mirror", name)) }}
-          {% if name == "metered" %}
-          filter lua.limit_body abort
-          {% include "_inherited-compression" ignore missing %}
-          {% endif %}
-          http-request deny unless { {{ field(1) }},strcmp(proc.mirror_token) eq 0 }
-          http-request set-var(txn.backend) {{ field(2) }}
-          http-request set-var(txn.filters) {{ field(3) }}
-          http-request set-var(txn.body_limit) var(txn.filters),param(body)
-          http-request set-var(txn.hash,ifnotempty) {{ field(4) }}
-          {% for action in ["src", "src-port", "dst", "dst-port"] %}
-          http-request set-{{ action }} {{ field(loop.index + 4) }}
-          {% endfor %}
-          http-request del-header x-haptic-internal
-          http-request set-uri %[pathq]
-          {{ report_server() }}
-          {% include "filters/85-timed" %}
-          {% include "routed/99-more-hops" %}
-          {% include "routed/99-nearby" ignore missing %}
-          use_backend %[var(txn.backend)]
-          default_backend haptic-default
-
-        {% endfor %}
         backend haptic-metered from haptic
+          # The hop for a request whose bytes are counted, or whose response a plugin must see.
           filter lua.limit_body mark
           filter bwlim-out bandwidth default-limit 1m default-period 1s
           {% include "_inherited-compression" ignore missing %}
-          {{ read_report() }}
+          {{ enter_hop() }}
           {# A filter cannot send a complete response. The one behind the hop aborts the request, and these rules respond. #}
           http-request set-var(txn.failure) 'str("the request body is too large, or the backend failed")' unless {{ is_grpc() }}
           http-error status 502 content-type text/plain lf-string %[var(txn.failure)]
@@ -274,13 +197,11 @@ spec:
           http-response return status 413 if { var(txn.too_large) -m found }
           http-after-response set-status 413 if { var(txn.too_large) -m found }
           {{ set_grpc_status(8, "the request body is too large", "too_large", unless="failure") }}
-          {{ describe_request() }}
           {# HAProxy keeps the framing of a request, except across a hop with HTTP/2. #}
           http-request set-header Content-Length %[req.body_len] if { var(txn.buffered) -m found }
           {# The backend behind the hop enforces its own timeout, unless HAProxy is too full to accept the hop. #}
-          http-request set-timeout server 24d if { lua.can_hop -m str yes }
           {% include "routing-backend" %}
-          {{ outlast_attempts() }}
+          http-request set-timeout server 24d if { lua.can_hop -m str yes }
           http-response set-bandwidth-limit bandwidth limit var(txn.bandwidth) if { var(txn.bandwidth) -m found } !{ status 101 }
           http-response set-var(txn.tunnel_timeout) be_tunnel_timeout if { status 101 }
           http-response set-var(txn.tunnel_timeout) var(txn.filters),param(tunnel) if { status 101 }
@@ -293,9 +214,9 @@ spec:
           {# After 100 Continue over HTTP/2, HAProxy 3.0 loses the end of a response that has no length. #}
           use-server internal-http1 if { req.fhdr(expect) -m found }
           {% endif %}
-          server internal {{ socket | string | replace("mirror", "metered") }} proto h2
-          server internal-http1 {{ socket | string | replace("mirror", "metered") }} weight 0
-          server upgrade {{ socket | string | replace("mirror", "upgrade") }} weight 0
+          server internal {{ socket("metered") }} proto h2
+          server internal-http1 {{ socket("metered") }} weight 0
+          server upgrade {{ socket("upgrade") }} weight 0
 
         {% set own = namespace(ports=[]) %}
         {% for gateway, port, mode in collected_keys("gateway-sockets") if mode in ["http", "https"] %}
@@ -331,14 +252,11 @@ spec:
 
         backend haptic-client-certificates from haptic
           stick-table type binary len 32 size 100k expire 1h store gpt0
-    frontends/97-haptic-uploads:
+    backends/93-haptic-uploads:
       template: |
         {# The hop for a body that a plugin reads and that exceeds a buffer. docs/development/frontend.md describes it. #}
         {% if emitted_anywhere("_request-checks") and "body" in request_plugin_features() %}
-        {% from "_routing-hops" import describe_request, report_server, read_report %}
-        {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
-        {% set socket = socket | string | replace("mirror", "uploads") %}
-        {% macro field(number) %}req.fhdr(x-haptic-internal),field({{ number }},|){% endmacro %}
+        {% from "_routing-hops" import enter_hop, leave_hop, socket %}
         backend haptic-uploads from haptic
           # The agent reads the body for the checks, and sends the request to the frontend haptic-uploaded-requests.
           option http-server-close
@@ -348,10 +266,9 @@ spec:
           timeout server 24d
           {# This rule answers `Expect: 100-continue`. #}
           http-request wait-for-body time 10s at-least 1
-          {{ describe_request() }}
-          http-request set-header x-haptic-upload %[var(txn.upload)]|{{ socket | replace("abns@", "") }}
+          {{ enter_hop() }}
+          http-request set-header x-haptic-upload %[var(txn.upload)]|{{ socket("uploads") | replace("abns@", "") }}
           http-request set-header x-haptic-facts %[var(txn.upload_facts)]
-          {{ read_report() }}
           {% for name in ["time_us", "log", "fields"] %}
           http-response set-var(txn.checks.{{ name }},ifnotempty) res.fhdr(x-haptic-checks),field({{ loop.index }},|)
           {% endfor %}
@@ -359,22 +276,15 @@ spec:
           server agent "${HAPTIC_UPLOAD_SOCKET-unix@/nonexistent}"
 
         frontend haptic-uploaded-requests from haptic
-          {{ bind("haptic-uploaded-requests", address=socket) }}
-          http-request deny unless { {{ field(1) }},strcmp(proc.mirror_token) eq 0 }
+          {{ bind("haptic-uploaded-requests", address=socket("uploads")) }}
           {% include "frontend/00-haptic-reply-status" %}
-          {{ report_server() }}
-          http-request set-var(txn.backend) {{ field(2) }}
-          {% for action in ["src", "src-port", "dst", "dst-port"] %}
-          http-request set-{{ action }} {{ field(loop.index + 4) }}
-          {% endfor %}
+          {{ leave_hop() }}
           http-request lua.resume_upload
           http-request deny deny_status 500 unless { var(txn.filtered) -m found }
-          {% for name in ["internal", "upload", "facts"] %}
+          {% for name in ["upload", "facts"] %}
           http-request del-header x-haptic-{{ name }}
           {% endfor %}
-          {% with _lacks_listeners = false, _has_uploads = false %}{% include "filters/65-haptic-engine" %}{% endwith %}
-          {% include "filters/66-haptic-error-pages" %}
-          {% include "filters/85-timed" %}
+          {% with _lacks_listeners = false, _has_uploads = false %}{% include "_decision-rules" %}{% endwith %}
           http-after-response set-header Strict-Transport-Security %[var(txn.hsts)] if { var(txn.hsts) -i -m beg max-age }
           http-after-response set-header x-haptic-checks %[var(txn.checks.time_us)]|%[var(txn.checks.log)]|%[var(txn.checks.fields)]
           {% include "routed/99-metered" %}
@@ -383,6 +293,48 @@ spec:
           use_backend %[var(txn.backend)]
           default_backend haptic-default
         {% endif %}
+    defaults/35-trailers:
+      template: |
+        {# Some backends merge trailers into the headers, where a client could forge an identity. 3.0 has `filters/00-deny-trailers`. #}
+        {% if haproxy.at_least(3, 2) %}
+        option http-drop-request-trailers
+        {% endif %}
+    filters/60-client-ca:
+      template: |
+        {% if emitted_anywhere("_client-cas") %}
+        # A connection outlives its handshake. After a change of the CA or its revocation list, the client must connect again.
+        {% set current = "map_str(" ~ map_file("client-ca-versions.map") ~ "),strcmp(sess.ca_version)" %}
+        acl haptic_current_ca var(sess.client_ca),{{ current }} eq 0
+        acl haptic_current_ca var(sess.wildcard_ca),{{ current }} eq 0
+        http-request deny deny_status 421 hdr Connection close if { var(sess.ca_version) -m found } !haptic_current_ca
+        {% endif %}
+    frontend/00-accept-tls:
+      template: |
+        {# HAProxy shares its session cache between host names. A resumed session counts only if a full handshake has verified the
+           same certificate with the same version of the same CA. A wildcard's CA is irrelevant if the host's own certificate was served. #}
+        {% if emitted_anywhere("_client-cas") and not _lacks_ingresses %}
+        {% set cas = map_file("client-cas.map") %}
+        # Client certificates: the CA that has verified the connection.
+        tcp-request session set-var(sess.client_ca) ssl_fc_sni,lower,map_str({{ cas }},-) if { ssl_c_used } { fe_name -m str https }
+        tcp-request session set-var(sess.wildcard_ca) ssl_fc_sni,lower,regsub('^[^.]*','*'),map_str({{ cas }},-) if { ssl_c_used }
+        tcp-request session set-var(sess.served) ssl_f_der,sha2(256),hex if { ssl_c_used }
+        tcp-request session set-var(sess.wildcard_ca) str(-) if { ssl_c_used } { ssl_fc_sni,concat(|,sess.served),lower,map_str({{ cas }}) -m found }
+        {% set versions = map_file("client-ca-versions.map") %}
+        tcp-request session set-var(sess.ca_version) var(sess.wildcard_ca),map_str({{ versions }})
+        tcp-request session set-var(sess.ca_version) var(sess.client_ca),map_str({{ versions }})
+        tcp-request session track-sc4 ssl_c_sha1,hex,concat(|,sess.client_ca),concat(|,sess.wildcard_ca),concat(|,sess.ca_version),sha2 table haptic-client-certificates if { var(sess.client_ca) -m found }
+        tcp-request session sc-set-gpt0(4) 1 if { var(sess.client_ca) -m found } !{ ssl_fc_is_resumed }
+        tcp-request session set-var(sess.client_verified) int(1) if { var(sess.client_ca) -m found } { sc_get_gpt0(4) eq 1 } { ssl_c_verify 0 }
+        {% endif %}
+    frontend/09-address-headers:
+      template: |
+        {# The order is that of `Forwarding::NAMES` in the engine. #}
+        # The next rules replace the forwarding headers, but some options read those of the client.
+        http-request set-var-fmt(txn.sent_forwarding) "{% for name in ["forwarded-for", "forwarded-proto", "forwarded-port", "real-ip",
+            "forwarded-host", "forwarded-method", "forwarded-uri", "forwarded-prefix"] -%}
+          %[req.fhdr(x-{{ name }})]\r{% endfor %}
+          {#- Each proxy may have added a line of its own. -#}
+          {% for line in [-4, -3, -2] %},%[req.fhdr(x-forwarded-for,{{ line }})]{% endfor %}" if { req.hdr_names -m reg x-(forwarded|real-ip) }
     global/91-route-policies:
       template: |
         {% do map_file("credentials.map", sensitive=true) %}
@@ -405,7 +357,7 @@ spec:
     routed/99-metered:
       template: |
         {# A filter would slow down every request of its section, and a backend that has one cannot be added at run time. #}
-        # Backend: a request whose bytes are counted, or that has a deadline, takes a second hop inside HAProxy.
+        # Backend: a request whose bytes are counted takes a second hop inside HAProxy.
         use_backend haptic-metered if { var(txn.metered) -m found }
     routing-path/50-decode-slashes:
       template: |

@@ -5,6 +5,7 @@ metadata:
   name: routing
   annotations:
     haptic.rs/library-edition: v3
+    haptic.rs/engine-interface: '2'
 spec:
   revision: '1'
   requires:
@@ -28,7 +29,7 @@ spec:
         local SCAN_INTERVAL_MS = 2000
 
         local module = assert(package.loadlib(MODULE, "luaopen_haptic_engine"))()
-        assert(module.interface == 1, "the request engine belongs to another release of haptic")
+        assert(module.newest_interface == 2, "the request engine belongs to another release of haptic")
         -- The engine loads these maps. They are named here, because a scoped check has only the files that a text names.
         --   {{ map_file("path-exact.map") }} {{ map_file("path-prefix-exact.map") }} {{ map_file("path-prefix.map") }}
         --   {{ map_file("host-default.map") }} {{ map_file("path-regex.map") }} {{ map_file("path-regex-targets.map") }}
@@ -39,8 +40,7 @@ spec:
         -- HAProxy prints only errors that are strings.
         if not has_started then error(tostring(engine)) end
 
-        -- The engine of an earlier agent lacks this function.
-        if core.thread == 1 and LOST_BACKEND_MS > 0 and engine.scan_sockets then
+        if core.thread == 1 and LOST_BACKEND_MS > 0 then
           core.register_task(function()
             while true do
               core.msleep(engine.scan_sockets(LOST_BACKEND_MS) and 1 or SCAN_INTERVAL_MS)
@@ -48,7 +48,13 @@ spec:
           end)
         end
 
-        local waits, mirrors_in_flight = { sleep = core.msleep }, {}
+        local waits, mirrors_in_flight = {}, {}
+
+        -- Without the yield, the expired timer would stay on HAProxy 3.0, and a later wait-for-body would respond with 408.
+        function waits.sleep(milliseconds)
+          core.msleep(milliseconds)
+          core.yield()
+        end
 
         function waits.fetch(request)
           request.dst, request.timeout = SUBREQUEST_SOCKET, SUBREQUEST_TIMEOUT_MS
@@ -91,6 +97,11 @@ spec:
         for _, name in ipairs({ "routing_path", "find_holder", "try_route", "try_decision" }) do
           core.register_converters(name, engine[name])
         end
+        -- HAProxy would continue after an error.
+        core.register_action("inspect_target", { "http-req" }, function(txn)
+          local has_run, is_valid = pcall(engine.inspect, txn)
+          return not has_run and act.ERROR or is_valid and act.CONTINUE or act.INVALID
+        end)
         core.register_action("find_route", { "http-req", "tcp-req" }, action(engine.find_route))
         core.register_action("decide", { "http-req" }, action(engine.decide))
         core.register_action("resume_upload", { "http-req" }, engine.resume_upload)
@@ -113,7 +124,7 @@ spec:
         end)
     route-deadlines.lua:
       template: |
-        -- Deadlines and retries behind the hop of frontends/95-routing-timed. All times are in milliseconds.
+        -- Deadlines and retries behind the hop of the backend haptic-timed. All times are in milliseconds.
 
         -- A timer cannot be cancelled, and one that expires unhandled stalls the worker, so it is moved this far ahead.
         local FAR_AHEAD = 20 * 24 * 3600 * 1000
@@ -161,7 +172,9 @@ spec:
 
         local function is_retriable(txn, status)
           if not txn:get_var("txn.responded") then
-            return status == "502" or status == "503" or status == "504" and parameter(txn, "attempt")
+            -- Only after 503 is it certain that no backend has processed the request.
+            local is_idempotent = txn.sf:method() ~= "POST" and txn.sf:method() ~= "PATCH"
+            return status == "503" or is_idempotent and (status == "502" or status == "504" and parameter(txn, "attempt"))
           end
           for code in (parameter(txn, "codes") or ""):gmatch("%d%d%d") do
             if code == status then return true end
@@ -180,13 +193,15 @@ spec:
 
         -- HAProxy calls this for the response's channel whenever an attempt has its connection, which may be after the deadline.
         function Deadlines:start_analyze(txn, channel)
-          if not channel:is_resp() then return filter.CONTINUE end
+          if not self.is_timed or not channel:is_resp() then return filter.CONTINUE end
           self.sent = now(txn)
           local left = self.received and time_left(txn, self.received)
           return left and left < -ABANDONED_AFTER and filter.ERROR or filter.CONTINUE
         end
 
         function Deadlines:http_headers(txn, message)
+          self.is_timed = txn:get_var("txn.timed")
+          if not self.is_timed then return end
           if not message:is_resp() then
             self.received = tonumber(txn:get_var("txn.received"))
             if not self.received then filter.register_data_filter(self, message.channel) end
@@ -210,16 +225,76 @@ spec:
         end
 
         function Deadlines:http_end(txn, message)
+          if not self.is_timed then return filter.CONTINUE end
           if message:is_resp() then filter.wake_time(FAR_AHEAD) else self.received = now(txn) end
           return filter.CONTINUE
         end
 
         core.register_filter("deadlines", Deadlines, function(prototype) return prototype end)
   templateSnippets:
+    _backend-hops:
+      template: |
+        {# Selects the hops for the unsafe requests of the backend `wanted`, and prints a word if one of them keeps its connections. #}
+        {% set retry = resolved | dig("rules", "route_retry") or [] %}
+        {% if retry[1:] %}
+          {{ map_entry("retried-backends.map", key=wanted.name, value="retries=" ~ retry[0] ~ "&codes=" ~ retry[1:] | select("ne", "response-timeout") | join) }}
+        {% endif %}
+        {# Behind a hop, an operator's rules would see neither the frontend's variables nor the client's connection. #}
+        {% if resolved.keywords | dig("ssl") and resolved.profile.mode == "http"
+            and not (is_repeatable or resolved.external or resolved | dig("rules", "directives") or (own_rules or "") | trim) %}
+          {{ map_entry("kept-backends.map", key=wanted.name, value="1") }}kept
+        {% endif %}
     _closed-by-engine:
       template: |
         {# The engine reads closed-paths.map. The backend's own response would not suffice, since a user's rule may select another. #}
         http-request deny deny_status 403 if { var(txn.backend) -m str haptic-closed-path }
+    _decision-rules:
+      template: |
+        {% from "_engine-facts" import request_facts %}
+        {% macro parameter(name) %}var(txn.decision),param({{ name }}," "){% endmacro %}
+        # Decision: the converter decides if it can. Otherwise the action does, and names in txn.waits what it needs from the rules.
+        http-request set-var-fmt(req.facts) {{ request_facts() }} if { var(txn.filtered) -m found }
+        {% if _has_uploads is true %}
+        http-request set-var(txn.may_upload) int(1) if { var(txn.filtered) -m found } !{ internal.htx.has_eom }
+        {% endif %}
+        http-request set-var(txn.decision,ifnotempty) var(req.facts),lua.try_decision
+        {% if _is_last is true %}
+        # The request is ready if it has no filters, or if the decision needs no edit of it.
+        http-request allow if !{ var(txn.filtered) -m found } || { var(txn.decision) -m str forward } || { var(txn.decision) -m beg 'forward response_' }
+        {% endif %}
+        http-request lua.decide if !{ var(txn.decision) -m found } { var(txn.filtered) -m found }
+        {% include "_policy-waits" ignore missing %}
+        # Replies and denials. A request without a decision is denied too.
+        {% for status in ([400, 403, 413, 503] if firewall_agents is defined and firewall_agents else [400, 413, 503]) | chain(error_pages | map("int")) | reject("eq", 500) | unique | sort %}
+        {% if status | string in error_pages and status not in [400, 413] %}
+        http-request return status {{ status }} default-errorfiles if { var(txn.decision) -m beg page={{ status }} }
+        {% else %}
+        http-request deny deny_status {{ status }} if { var(txn.decision) -m beg page={{ status }} }
+        {% endif %}
+        {% endfor %}
+        {% if not haproxy.at_least(3, 2) %}
+        http-request use-service lua.reply if { var(txn.reply) -m found }
+        # Moves the header to the end. Otherwise the order would show whether a reply has replaced another response.
+        http-after-response set-header content-type %[res.fhdr(content-type)] if { var(txn.decision) -m beg reply= } { res.fhdr(content-type) -m found }
+        {% endif %}
+        http-request return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.reply),b64dec] if { var(txn.decision) -m beg reply= }
+        http-request deny deny_status 500 if !{ var(txn.decision) -m beg forward{% if _has_uploads is true %} upload{% endif %} } { var(txn.filtered) -m found }
+        # Edits of an admitted request, and of the response.
+        http-request set-pathq '%[{{ parameter("target") }}]' if { var(txn.decision) -m beg 'forward target=' }
+        http-request set-var(txn.backend) '{{ parameter("backend") }}'
+        http-request set-timeout client var(txn.client_timeout) if { var(txn.client_timeout) -m found }
+        {% for rule, message in [["http-request", "request"], ["http-after-response", "response"]] if haproxy.at_least(3, 4) %}
+        {% for action, block in [["del", parameter(message ~ "_remove")], ["add", parameter(message ~ "_add")]] %}
+        {{ rule }} {{ action }}-headers-bin '{{ block }},b64dec' if { '{{ block }}' -m found }
+        {% endfor %}
+        {% endfor %}
+        http-after-response lua.edit_response if { var(txn.edits_response) -m found }
+        # If that action fails, so must the response. No rule can deny one, but HAProxy cannot store a name of 256 characters.
+        http-after-response add-header {{ "x" * 256 }} 1 if { var(txn.edits_response) -m found } !{ status 500 }
+        # A request whose body is buffered or mirrored may expect 100 Continue first.
+        http-request wait-for-body time {{ tunnel_timeout }} at-least 1 if { var(txn.waits) -m str body }
+        http-request lua.decide if { var(txn.waits) -m str body }
+        {% include "_policy-responses" ignore missing %}
     _engine-facts:
       template: |
         {# The input of the request engine, with one fact on each line. plugins/request-engine/module/src/facts.rs reads it. #}
@@ -251,28 +326,50 @@ spec:
             "relays_forwarded_host": nginx_defaults is defined and nginx_defaults.forwarded_host is true,
             "restores_nginx_paths": nginx_defaults is undefined or nginx_defaults.original_path is not false,
             "forwards_trailers": annotation_vocabularies is defined and not haproxy.at_least(3, 2),
-            "has_header_blocks": haproxy.at_least(3, 4)} | tojson -}}
+            "has_header_blocks": haproxy.at_least(3, 4), "normalizes_paths": normalize_paths is true,
+            "admits_raw_urls": raw_urls is true and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false)} | tojson -}}
     _inherited-compression:
       template: |
         {# Beside another filter, HAProxy requires a declaration for the compression that a section inherits. #}
         {% if not compression.enabled and hook("defaults") | regex_match("(?m)^\\s*compression\\s") %}
         filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
         {% endif %}
+    _inspect-by-engine:
+      template: |
+        # Unusual targets: the engine normalizes the path, and validates an absolute URL. An escaped space or letter is ordinary.
+        http-request lua.inspect_target if { path -m reg '/[/.]|%([^289A-F]|2[^0]|[89A-F][^0-9A-F]|.?$)' } || { fc_http_major 1 } !{ url_beg / }
     _listener-lookup:
       template: |
         {% from "_routing-rules" import find_route, http_rule %}
-        {{ find_route(http_rule(), "req.hdr(host),field(1,:),rtrim(.),lower", "path", "haptic-default") }}
+        {{ find_route(http_rule(), "req.hdr(host,1),field(1,:),rtrim(.),lower", "path", "haptic-default") }}
     _max-headers:
       template: |
         {{ ([512] + hook("global") | regex_findall("(?m)^\\s*tune\\.http\\.maxhdr\\s+(\\d+)")) | last | int -}}
+    _needs-lookup:
+      template: |
+        {% set has_listeners = not _lacks_listeners or gateway_controller is defined and shared_gateways %}
+        {% set is_closed, has_pattern = "map_str(" ~ map_file("closed-namespaces.map") ~ ")", "lower,map_beg(" ~ map_file("path-regex.map") ~ ")" %}
+        # These lookups are not enough if the path has several readings, the namespace has closed paths, or a pattern may match.
+        http-request set-var(req.needs_lookup) int(1) if { path -m reg '[;\\\x80-\xff]|%(2[^0]|[3-7])|//|/\.\.?(/|$)' }
+          {#- #} || { var(txn.backend),field(1,_),{{ is_closed }} -m found }
+          {%- if annotation_vocabularies is defined and not _lacks_ingresses %}
+            {%- for host in ["txn.host", "txn.wildcard"] %} || { var({{ host }}),concat(,txn.path),{{ has_pattern }} -m found }{% endfor %}
+            {#- #} || { var(req.of_any_host) -m found } { var(txn.path),{{ has_pattern }} -m found }
+          {%- endif %}
+          {%- if has_listeners %} || { var(txn.backend),field(2,|),field(2,/),{{ is_closed }} -m found } || { var(txn.listener) -m str ? }
+            {#- A connection must not reach another listener than that of its SNI name. #}
+            {#- #} || { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found }
+          {%- endif +%}
     _route-support:
       template: |
         {# What `declare_route` may use with this library. #}
         filters
     _routing-hops:
       template: |
-        {# Rules for requests that take a second hop inside HAProxy. docs/timeouts.md describes the hop for deadlines. #}
+        {# Rules for requests that take a second hop inside HAProxy. docs/development/frontend.md describes the hops. #}
         {% macro parameter(name) %}var(txn.filters),param({{ name }}){% endmacro %}
+
+        {% macro socket(name) %}{% filter replace("mirror", name) %}{% include "_routing-mirror-socket" %}{% endfilter %}{% endmacro %}
 
         {# HAProxy retries only a request that it has received completely. A body without a length may be a stream. #}
         {% macro wait_for_small_body(filter=none) %}
@@ -289,36 +386,32 @@ spec:
         http-request set-var(req.limit) var(req.limit),add(req.backoff),add(5000),mul(11)
         http-request set-var(req.limit) {{ parameter("deadline") }},add(20)
         http-request set-var(req.limit) int(2147483647) if { var(req.limit) -m int gt 2147483647 }
-        http-request set-timeout server var(req.limit) if { var(txn.timed) -m found }
-        {% endmacro %}
+        http-request set-timeout server var(req.limit)
+        {%- endmacro %}
+
+        {# A deadline must not end an upgraded connection. #}
+        {% macro is_timed(is_behind_hop) %}
+          {%- set may_hop %}{% if is_behind_hop %}!{ var(txn.timed) -m found } {% endif %}!{ req.fhdr(upgrade) -m found } { lua.can_hop -m str yes }{% endset -%}
+        !{ {{ parameter("plain") }} -m found } { var(txn.filters) -m reg '(^|&)(deadline|attempt|retries)=' } {{ may_hop }}
+          {#- #} || { method POST PATCH } { var(txn.backend),map_str({{ map_file("retried-backends.map") }}) -m found } {{ may_hop }}
+        {%- endmacro %}
+
+        {# The fields of the header x-haptic-internal: each name, the sample that it carries, and the action that restores it. During a
+           reload, the old worker's hops reach the new one, so neither their order nor the names of the sockets can change. #}
+        {% set fields = [["token", "var(proc.mirror_token)", none], ["backend", "var(txn.backend)", "set-var(txn.backend)"],
+            ["filters", "var(req.numbers)", "set-var(txn.filters,ifnotempty)"], ["hash", "var(txn.hash)", "set-var(txn.hash,ifnotempty)"],
+            ["src", "src", "set-src"], ["src_port", "src_port", "set-src-port"], ["dst", "dst", "set-dst"], ["dst_port", "dst_port", "set-dst-port"],
+            ["received", "var(req.received)", "set-var(txn.received,ifnotempty)"], ["id", "var(req.id)", "set-var(txn.id,ifnotempty)"]] %}
+        {# The fields of the header x-haptic-hop. The access log reads `txn.hop_NAME` instead of the fetch. #}
+        {% set reported = [["backend", "be_name"], ["server", "srv_name"], ["address", "bc_dst"], ["port", "bc_dst_port"],
+            ["state", "txn.sess_term_state"], ["retries", "txn.conn_retries"], ["queue_ms", "req.timer.queue"],
+            ["connect_ms", "bc.timer.connect"], ["response_ms", "res.timer.hdr"]] %}
 
         {# For the backend before a hop. The rules behind it need only the filters that are numbers. #}
-        {% macro describe_request() %}
+        {% macro enter_hop() %}
+        # Variables do not cross a hop, so headers carry them.
         http-request set-var(req.numbers) "var(txn.filters),regsub('(^|&)[^&=]*=[0-9]*[^0-9&][^&]*','',g)"
-        http-request set-header x-haptic-internal %[var(proc.mirror_token)]|%[var(txn.backend)]|%[var(req.numbers)]|%[var(txn.hash)]|%[src]|%[src_port]|%[dst]|%[dst_port]|%[var(req.received)]|%[var(req.id)]
-        {% endmacro %}
-
-        {# What the access log reads from `txn.hop_NAME` instead of the fetch. #}
-        {% set reported = [["backend", "be_name"], ["server", "srv_name"], ["address", "bc_dst"], ["port", "bc_dst_port"],
-            ["state", "txn.sess_term_state"], ["retries", "txn.conn_retries"]] %}
-
-        {# For the frontend behind a hop. The first frontend enforces the client's timeout and writes the access log. #}
-        {% macro report_server() %}
-        http-request set-timeout client 24d
-        {% include "_raw-urls" %}
-        http-request set-var(txn.sent_target) req.fhdr(x-haptic-target)
-        http-request set-var(txn.normal_target) pathq if { var(txn.sent_target) -m found }
-        http-request del-header x-haptic-target
-        {% if compression.enabled %}{% include "_compression" %}{% endif %}
-        {% for name, fetch in reported %}
-        http-after-response set-var(txn.hop_{{ name }},ifnotexists) {{ fetch }}
-        {% endfor %}
-        http-after-response set-header x-haptic-hop {% for name, _ in reported %}%[var(txn.hop_{{ name }},-)]|{% endfor %}%[status]
-        {% endmacro %}
-
-        {# For the backend before a hop. Its own termination state counts unless the other side has failed before responding. #}
-        {% macro read_report() %}
-        {# Variables do not cross a hop, so a header carries the path that the client has sent. #}
+        http-request set-header x-haptic-internal {% for _, sample, _ in fields %}%[{{ sample }}]{% if not loop.last %}|{% endif %}{% endfor +%}
         http-request del-header x-haptic-target
         http-request add-header x-haptic-target %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 } { var(txn.sent_target),length le 8192 }
         {% if compression.enabled %}
@@ -329,9 +422,31 @@ spec:
         http-response set-var(txn.hop) res.fhdr(x-haptic-hop)
         http-response del-header x-haptic-hop
         {% for name, _ in reported %}
+          {# This side's termination state counts unless the other has failed before responding. #}
           {% set value = "var(txn.hop),field(" ~ loop.index ~ ",|)" %}
         http-response set-var(txn.hop_{{ name }}) {{ value }}{% if name in ["state", "retries"] %} unless { {{ value }} -m str 0 -- }{% endif +%}
         {% endfor %}
+        {% endmacro %}
+
+        {# For the frontend behind a hop. The first frontend enforces the client's timeout and writes the access log. #}
+        {% macro leave_hop() %}
+        {% include "_raw-urls" %}
+        # Any local process can connect, so a request carries the worker's token. The fields are {{ fields | map("first") | words }}.
+        http-request set-var(req.sent) req.fhdr(x-haptic-internal)
+        http-request deny unless { var(req.sent),field(1,|),strcmp(proc.mirror_token) eq 0 }
+        {% for _, _, action in fields[1:] %}
+        http-request {{ action }} var(req.sent),field({{ loop.index + 1 }},|)
+        {% endfor %}
+        http-request set-var(txn.sent_target) req.fhdr(x-haptic-target)
+        http-request set-var(txn.normal_target) pathq if { var(txn.sent_target) -m found }
+        http-request del-header x-haptic-internal
+        http-request del-header x-haptic-target
+        http-request set-timeout client 24d
+        {% if compression.enabled %}{% include "_compression" %}{% endif %}
+        {% for name, fetch in reported %}
+        http-after-response set-var(txn.hop_{{ name }},ifnotexists) {{ fetch }}
+        {% endfor %}
+        http-after-response set-header x-haptic-hop {% for name, _ in reported %}%[var(txn.hop_{{ name }},-)]|{% endfor %}%[status]
         {% endmacro %}
     _routing-mirror-socket:
       template: |
@@ -368,8 +483,10 @@ spec:
         {{ rule }} set-var(txn.route,ifnotempty) var(txn.backend),field(2,|)
         {{ rule }} set-var(txn.filters,ifnotempty) var(txn.backend),field(3,|)
         {{ rule }} set-var(txn.backend) var(txn.backend),word(1,|)
-        {{ rule }} set-var(req.has_target) int(1)
         {% endmacro %}
+
+        {# The filter `plain` marks a route whose filters concern only requests with a body, and for `https` also those over HTTP. #}
+        {% macro is_plain() %}{ var(txn.filters),param(plain),concat(:,txn.scheme) -m str any:http any:https https:https }{% endmacro %}
 
         {% macro http_rule() %}http-request{% endmacro %}
         {% macro tcp_rule() %}tcp-request content{% endmacro %}
@@ -393,145 +510,76 @@ spec:
     backends/31-ambiguous:
       template: |
         backend haptic-ambiguous from haptic
+          {% if normalize_paths %}
+          # Your rules may need expose-experimental-directives, about which HAProxy warns unless a rule does.
+          http-request normalize-uri path-strip-dot
+          {% endif %}
           http-request deny deny_status 400
-    default-backend/10-outdated:
+    backends/90-haptic-hops:
       template: |
-        {# An old worker gets the access control of new routes, but not their backends. The client must connect again. #}
-        http-request reject if { stopping } { var(txn.filters),param(guard) -m found } !{ var(txn.backend) -m str haptic-default }
-    defaults/00-small-buffers:
-      template: |
-        {# Otherwise HAProxy copies the whole buffer of each request that it may retry. This is not in `base`, whose text is the same
-           for every version, so that a pod with an older HAProxy causes no reload in the others. #}
-        {% if haproxy.at_least(3, 4) %}
-        option use-small-buffers l7-retries
-        {% endif %}
-    filters/65-haptic-engine:
-      template: |
-        {% from "_engine-facts" import request_facts %}
-        {% macro parameter(name) %}var(txn.decision),param({{ name }}," "){% endmacro %}
-        # Decision: the converter decides if it can. Otherwise the action does, and names in txn.waits what it needs from the rules.
-        http-request set-var-fmt(req.facts) {{ request_facts() }} if { var(txn.filtered) -m found }
-        {% if _has_uploads is true %}
-        http-request set-var(txn.may_upload) int(1) if { var(txn.filtered) -m found } !{ internal.htx.has_eom }
-        {% endif %}
-        http-request set-var(txn.decision,ifnotempty) var(req.facts),lua.try_decision
-        http-request lua.decide if !{ var(txn.decision) -m found } { var(txn.filtered) -m found }
-        {% include "_policy-waits" ignore missing %}
-        # Replies and denials. A request without a decision is denied too.
-        {% for status in ([400, 403, 413, 503] if firewall_agents is defined and firewall_agents else [400, 413, 503]) | chain(error_pages | map("int")) | reject("eq", 500) | unique | sort %}
-        {% if status | string in error_pages and status not in [400, 413] %}
-        http-request return status {{ status }} default-errorfiles if { var(txn.decision) -m beg page={{ status }} }
-        {% else %}
-        http-request deny deny_status {{ status }} if { var(txn.decision) -m beg page={{ status }} }
-        {% endif %}
-        {% endfor %}
-        {% if not haproxy.at_least(3, 2) %}
-        http-request use-service lua.reply if { var(txn.reply) -m found }
-        # Moves the header to the end. Otherwise the order would show whether a reply has replaced another response.
-        http-after-response set-header content-type %[res.fhdr(content-type)] if { var(txn.decision) -m beg reply= } { res.fhdr(content-type) -m found }
-        {% endif %}
-        http-request return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.reply),b64dec] if { var(txn.decision) -m beg reply= }
-        http-request deny deny_status 500 if !{ var(txn.decision) -m beg forward{% if _has_uploads is true %} upload{% endif %} } { var(txn.filtered) -m found }
-        # Edits of an admitted request, and of the response.
-        http-request set-pathq '%[{{ parameter("target") }}]' if { var(txn.decision) -m beg 'forward target=' }
-        http-request set-var(txn.backend) '{{ parameter("backend") }}'
-        http-request set-timeout client var(txn.client_timeout) if { var(txn.client_timeout) -m found }
-        {% for rule, message in [["http-request", "request"], ["http-after-response", "response"]] if haproxy.at_least(3, 4) %}
-        {% for action, block in [["del", parameter(message ~ "_remove")], ["add", parameter(message ~ "_add")]] %}
-        {{ rule }} {{ action }}-headers-bin '{{ block }},b64dec' if { '{{ block }}' -m found }
-        {% endfor %}
-        {% endfor %}
-        http-after-response lua.edit_response if { var(txn.edits_response) -m found }
-        # If that action fails, so must the response. No rule can deny one, but HAProxy cannot store a name of 256 characters.
-        http-after-response add-header {{ "x" * 256 }} 1 if { var(txn.edits_response) -m found } !{ status 500 }
-        # A request whose body is buffered or mirrored may expect 100 Continue first.
-        http-request wait-for-body time {{ tunnel_timeout }} at-least 1 if { var(txn.waits) -m str body }
-        http-request lua.decide if { var(txn.waits) -m str body }
-    filters/85-timed:
-      template: |
-        {% if not haproxy.at_least(3, 2) %}
-        # HAProxy never accepts an offer of h2c, but 3.0 leaves its headers, which a hop would take for an upgrade.
-        http-request del-header Upgrade if { req.fhdr(upgrade) -i h2c }
-        http-request del-header Connection if { req.hdr(connection) -i upgrade } !{ req.fhdr(upgrade) -m found }
-        {% endif %}
-        # Deadlines and retries need a hop. A deadline must not end an upgraded connection.
-        http-request set-var(txn.timed) int(1) if { var(txn.filters) -m reg '(^|&)(deadline|attempt|retries)=' } !{ req.fhdr(upgrade) -m found } { lua.can_hop -m str yes }
-    frontend/00-haptic-reply-status:
-      template: |
-        {# This precedes all other rules for responses, so that they see the real status. #}
-        # A rule needs a fixed status, so a reply of the engine gets its own afterwards.
-        http-after-response lua.set_reply_status if { var(txn.decision) -m beg reply= }
-    frontend/49-route-tables:
-      template: |
-        {# Looks up the requests of binds whose name starts with `routes:`. With shared Gateways, the next snippet does. #}
-        {% if _before_lookup %}{{ _before_lookup }}{% endif %}
-        {% if not _lacks_listeners and not (gateway_controller is defined and shared_gateways) %}{% include "_listener-lookup" %}{% endif %}
-    frontends/95-routing-mirror:
-      template: |
-        {# Receives the copies that Lua sends. Any local process can connect to the socket, so a copy carries the worker's token. #}
-        {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
-        frontend routing-mirror from haptic
-          {{ bind("routing-mirror", address=socket) }}
-          {% include "_raw-urls" %}
-          http-request deny unless { req.fhdr(x-haptic-mirror),field(1,|),strcmp(proc.mirror_token) eq 0 }
-          http-request set-var(txn.backend) req.fhdr(x-haptic-mirror),field(2,|)
-          http-request set-method %[req.fhdr(x-haptic-mirror),field(3,|)]
-          http-request del-header x-haptic-mirror
+        {% from "_routing-hops" import enter_hop, leave_hop, outlast_attempts, parameter, socket, wait_for_small_body %}
+        {% set has_policies = annotation_vocabularies is defined %}
+        {% set retried = "var(txn.backend),map_str(" ~ map_file("retried-backends.map") ~ ")" %}
+        backend haptic-kept from haptic
+          # If a reused connection fails, HAProxy closes the client's, and the client repeats the request. Behind this hop, it gets 502.
+          timeout server 24d
+          {{ enter_hop() }}
+          {# HAProxy treats no stream of HTTP/2 as the first request of its connection, for which it would reuse nothing. #}
+          server internal {{ socket("kept") }} proto h2 pool-max-conn 0
+
+        frontend haptic-hops from haptic
+          # The other side of haptic-kept, and of haptic-metered for upgrades. With a filter, HAProxy 3.0 would ignore their timeout.
+          {% for name in ["kept"] + (["upgrade"] if has_policies else []) %}
+          {{ bind("haptic-hops", address=socket(name), name=name) }}
+          {% endfor %}
+          {{ leave_hop() }}
           http-request set-uri %[pathq]
-          {# Lua would keep the whole response in memory. #}
-          http-response return status 204 unless { res.hdr_val(content-length) le 16384 }
+          http-request set-var(txn.haptic_may_reuse) int(1) if { so_name -m str kept }
+          {% include "routed/99-nearby" ignore missing %}
           use_backend %[var(txn.backend)]
-    frontends/95-routing-timed:
-      template: |
-        {# The hop for deadlines, and for the retries that a backend cannot do. For those, the backend `haptic-timed` sends the request
-           again whenever the frontend responds with 425, and the frontend counts the attempts and waits between them. #}
-        {% from "_routing-hops" import describe_request, parameter, wait_for_small_body, outlast_attempts, report_server, read_report %}
-        {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
-        {% set socket = socket | string | replace("mirror", "timed") %}
-        {# Only the library route-policies adds stick counters, and only with it can a route's backend use the first three. #}
-        {% set counter = 3 if annotation_vocabularies is defined else 2 %}
-        {% macro field(number) %}var(req.sent),field({{ number }},|){% endmacro %}
+          default_backend haptic-default
+
         backend haptic-timed from haptic
+          # The other side responds with 425 to have the request sent again. It counts the attempts, and waits between them.
           no option redispatch
-          option abortonclose
           retries 10
           retry-on conn-failure empty-response 425
+          http-request set-var-fmt(txn.filters) %[var(txn.filters)]&%[{{ retried }}] if { method POST PATCH } { {{ retried }} -m found }
           {{ wait_for_small_body("retries") }}
           http-request set-var(req.received) date(0,ms) if { internal.htx.has_eom }
           http-request set-var(req.id) uuid if { var(req.received) -m found } { {{ parameter("retries") }} -m found }
           http-request disable-l7-retry unless { var(req.id) -m found }
           {{ outlast_attempts() }}
-          {{ describe_request() }}
-          {{ read_report() }}
+          {{ enter_hop() }}
           {# A server's own 425 crosses the hop as 500. #}
           http-response set-status 503 if { status 425 }
           http-response set-status 425 if { var(txn.hop),field(-1,|) -m str 425 }
           {# Only gRPC uses HTTP/2, because HAProxy lets a response that the client does not read block the others of a connection. #}
           use-server internal-h2 if { fc_http_major ge 2 } { req.fhdr(content-type) -m reg '^application/(grpc([+;]|$)|connect[+])' }
-          server internal {{ socket }}
-          server internal-h2 {{ socket }} proto h2 weight 0
+          server internal {{ socket("timed") }}
+          server internal-h2 {{ socket("timed") }} proto h2 weight 0
 
         backend haptic-attempts from haptic
           stick-table type binary len 20 size 1m expire 5s store http_req_cnt,conn_cur
 
-        frontend haptic-timed-requests from haptic
-          {{ bind("haptic-timed-requests", address=socket) }}
+        {# Only the library route-policies adds stick counters, and only with it can a route's backend use the first three. #}
+        {% set counter = 3 if has_policies else 2 %}
+        frontend haptic-filtered-hops from haptic
+          # The other side of haptic-timed and haptic-metered. Only a filter can end a body that keeps coming.
+          {% for name in ["timed"] + (["metered"] if has_policies else []) %}
+          {{ bind("haptic-filtered-hops", address=socket(name), name=name) }}
+          {% endfor %}
           filter lua.deadlines
+          {% if has_policies %}filter lua.limit_body abort{% endif +%}
           {% include "_inherited-compression" %}
-          {# Any local process can connect to the socket, so each request carries the worker's token. #}
-          http-request set-var(req.sent) req.fhdr(x-haptic-internal)
-          http-request deny unless { {{ field(1) }},strcmp(proc.mirror_token) eq 0 }
-          http-request del-header x-haptic-internal
-          {% for number, name in [[2, "backend"], [3, "filters"], [4, "hash"], [9, "received"], [10, "id"]] %}
-          http-request set-var(txn.{{ name }},ifnotempty) {{ field(number) }}
-          {% endfor %}
-          {% for action in ["src", "src-port", "dst", "dst-port"] %}
-          http-request set-{{ action }} {{ field(loop.index + 4) }}
-          {% endfor %}
-          {{ report_server() }}
+          {{ leave_hop() }}
+          http-request set-uri %[pathq] if { so_name -m str metered }
+          http-request set-var(txn.body_limit) {{ parameter("body") }} if { so_name -m str metered }
+          http-request set-var(txn.timed) int(1) if { so_name -m str timed }
           http-request set-var(txn.expiry) {{ parameter("deadline") }},add(txn.received)
           http-response deny deny_status 504 if { date(0,ms),sub(txn.expiry) ge 0 }
-
+          http-after-response set-status 500 if { status 425 } { var(txn.timed) -m found }
+          # Retries.
           http-request allow unless { var(txn.id) -m found }
           http-request disable-l7-retry
           http-request track-sc{{ counter }} var(txn.id),sha1 table haptic-attempts
@@ -543,11 +591,63 @@ spec:
           http-request lua.back_off if { var(txn.attempts) -m int gt 1 }
           http-request deny deny_status 504 if { var(txn.expired) -m found }
           http-response set-var(txn.responded) int(1)
-          http-after-response set-status 500 if { status 425 }
           http-after-response lua.request_retry if { var(txn.retries_left) -m int gt 0 } { var(txn.attempts) -m found } { status ge 400 } !{ var(txn.expired) -m found }
+          {% with _is_behind_hop = true %}{% include "routed/99-more-hops" %}{% endwith %}
           {% include "routed/99-nearby" ignore missing %}
           use_backend %[var(txn.backend)]
-          default_backend haptic-invalid
+          default_backend haptic-default
+    backends/91-haptic-subrequests:
+      template: |
+        {% from "_routing-hops" import socket %}
+        frontend haptic-subrequests from haptic
+          # The requests of Lua's HTTP client, which cannot select a backend. A header starts with the fields token, backend and method.
+          {% for name in ["mirror"] + (["subrequests"] if annotation_vocabularies is defined else []) %}
+          {{ bind("haptic-subrequests", address=socket(name), name=name) }}
+          {% endfor %}
+          {% include "_raw-urls" %}
+          http-request set-var(req.sent) req.fhdr(x-haptic-internal)
+          http-request set-var(req.sent) req.fhdr(x-haptic-mirror) if { so_name -m str mirror }
+          http-request deny unless { var(req.sent),field(1,|),strcmp(proc.mirror_token) eq 0 }
+          http-request set-var(txn.backend) var(req.sent),field(2,|)
+          http-request set-method %[var(req.sent),field(3,|)]
+          http-request del-header x-haptic-internal
+          http-request del-header x-haptic-mirror
+          http-request set-uri %[pathq]
+          # Lua would keep the whole response in memory.
+          http-response return status 204 if { so_name -m str mirror } !{ res.hdr_val(content-length) le 16384 }
+          {% include "_subrequest-rules" ignore missing %}
+          use_backend %[var(txn.backend)]
+    default-backend/10-outdated:
+      template: |
+        {# An old worker gets the access control of new routes, but not their backends. The client must connect again. #}
+        http-request reject if { stopping } { var(txn.filters),param(guard) -m found } !{ var(txn.backend) -m str haptic-default }
+    defaults/00-small-buffers:
+      template: |
+        {# Otherwise HAProxy copies the whole buffer of each request that it may retry. This is not in `base`, whose text is the same
+           for every version, so that a pod with an older HAProxy causes no reload in the others. #}
+        {% if haproxy.at_least(3, 4) %}
+        option use-small-buffers l7-retries
+        {% endif %}
+    filters/64-haptic-h2c:
+      template: |
+        {% if not haproxy.at_least(3, 2) %}
+        # HAProxy never accepts an offer of h2c, but 3.0 leaves its headers, which a hop would take for an upgrade.
+        http-request del-header Upgrade if { req.fhdr(upgrade) -i h2c }
+        http-request del-header Connection if { req.hdr(connection) -i upgrade } !{ req.fhdr(upgrade) -m found }
+        {% endif %}
+    filters/65-haptic-engine:
+      template: |
+        {% if not _without_engine %}{% include "_decision-rules" %}{% endif %}
+    frontend/00-haptic-reply-status:
+      template: |
+        {# This precedes all other rules for responses, so that they see the real status. #}
+        # A rule needs a fixed status, so a reply of the engine gets its own afterwards.
+        http-after-response lua.set_reply_status if { var(txn.decision) -m beg reply= }
+    frontend/49-route-tables:
+      template: |
+        {# Looks up the requests of binds whose name starts with `routes:`. With shared Gateways, the next snippet does. #}
+        {% if _before_lookup %}{{ _before_lookup }}{% endif %}
+        {% if not _lacks_listeners and not (gateway_controller is defined and shared_gateways) %}{% include "_listener-lookup" %}{% endif %}
     global/00-buffer-size:
       template: |
         {# With the default of 1 KiB, few requests of browsers would fit the buffers of `defaults/00-small-buffers`. #}
@@ -584,60 +684,46 @@ spec:
       template: |
         {% from "_routing-rules" import http_rule, select_target %}
         {% from "_engine-facts" import route_facts %}
-        {% set has_listeners = not _lacks_listeners or gateway_controller is defined and shared_gateways %}
-        {% set has_patterns = annotation_vocabularies is defined and not _lacks_ingresses %}
-        {% set is_closed, has_pattern = "map_str(" ~ map_file("closed-namespaces.map") ~ ")", "lower,map_beg(" ~ map_file("path-regex.map") ~ ")" %}
-        # Engine: it finds the route if that has tests or weights, the path has several readings, the namespace has closed paths, or
-        # a pattern or a deep wildcard may match.
-        acl haptic_needs_lookup var(txn.backend) -m beg ?
-        acl haptic_needs_lookup path -m reg '[;\\\x80-\xff]|%(2[^0]|[3-7])|//|/\.\.?(/|$)'
-        acl haptic_needs_lookup var(txn.backend),field(1,_),{{ is_closed }} -m found
-        {% if has_patterns %}
-        acl haptic_needs_lookup var(txn.host),concat(,txn.path),{{ has_pattern }} -m found
-        acl haptic_needs_lookup var(txn.wildcard),concat(,txn.path),{{ has_pattern }} -m found
-        {% endif %}
-        {% if has_listeners %}
-        acl haptic_needs_lookup var(txn.backend),field(2,|),field(2,/),{{ is_closed }} -m found
-        acl haptic_needs_lookup var(txn.listener) -m str ?
-        {% endif %}
-        http-request set-var-fmt(req.lookup) {{ route_facts(has_patterns) }} if haptic_needs_lookup
-          {%- if has_patterns %} || { var(req.of_any_host) -m found } { var(txn.path),{{ has_pattern }} -m found }{% endif %}
-          {#- A connection must not reach another listener than that of its SNI name. #}
-          {%- if has_listeners %} || { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found }{% endif +%}
+        # Engine: it then finds the route, as it does for one with tests or weights.
+        http-request set-var-fmt(req.lookup) {{ route_facts(annotation_vocabularies is defined and not _lacks_ingresses) }} if { var(req.needs_lookup) -m found } || { var(txn.backend) -m beg ? }
         {{ select_target(http_rule(), "haptic-invalid") }}
-        {% if has_listeners %}
+        {% if not _lacks_listeners or gateway_controller is defined and shared_gateways %}
         http-request return status 421 content-type text/plain string "misdirected request\n" if { var(txn.backend) -m str haptic-misdirected }
         {% endif %}
     routed/60-filters:
       template: |
-        {# The filter `plain` marks a route whose filters concern only requests with a body, and for `https` also those over HTTP.
-           An earlier rule can set `txn.needs_filters` for a request that needs them anyway. #}
+        {% from "_routing-rules" import is_plain %}
+        {# An earlier rule can set `txn.needs_filters` for a request that needs them anyway. #}
         # Plain routes skip the filters, unless the request has a body.
-        acl haptic_plain var(txn.filters),param(plain),concat(:,txn.scheme) -m str any:http any:https https:https
-        http-request set-var(txn.filtered) int(1) unless !{ var(txn.filters) -m found } || haptic_plain { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found }
-        {% for kind in _skips or [] %}
+        http-request set-var(txn.filtered) int(1) unless !{ var(txn.filters) -m found } || {{ is_plain() }} { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found }
+        {# The engine's rules test its decision, so only those of other snippets must be skipped. #}
+        {% set others = hook("filters", variables={"_lacks_listeners": _lacks_listeners, "_without_engine": true}) | regex_findall("(?m)^\\s*(\\S+)") %}
+        {% for kind in _skips or [] if kind in others %}
         {{ kind }} allow unless { var(txn.filtered) -m found }
         {% endfor %}
-        {# A request rule after the decision would see an upload before its checks. The frontend behind the hop repeats only `85-timed`. #}
-        {% macro request_rules(text) %}{{ returns(text | regex_findall("(?m)^\\s*http-request\\s") | length) }}{% endmacro %}
+        {% set is_last = "http-request" in (_skips or []) and not hook("filters", after="65-haptic-engine") | regex_match("(?m)^\\s*http-request\\s") %}
+        {# A request rule after the decision would see an upload before its checks. #}
         {% set features = request_plugin_features() if emitted_anywhere("_request-checks") else [] %}
-        {% set timed %}{% if "body" in features %}{% include "filters/85-timed" %}{% endif %}{% endset %}
-        {% set has_uploads = "body" in features and "http-request" in (_skips or [])
-            and result_of(request_rules, hook("filters", after="65-haptic-engine")) == result_of(request_rules, timed) %}
+        {% set has_uploads = "body" in features and is_last %}
         {% if "large-body" in features and not has_uploads %}
         {{ warn("plugins cannot read a body that exceeds a buffer, because a frontend has its own http-request rules after the hook `filters/65-`",
             hint="move these rules to an earlier snippet, such as `filters/50-own`; until then such requests get 413") }}
         {% endif %}
-        {{ hook("filters", variables={"_lacks_listeners": _lacks_listeners, "_has_uploads": has_uploads}) }}
+        {{ hook("filters", variables={"_lacks_listeners": _lacks_listeners, "_has_uploads": has_uploads, "_is_last": is_last}) }}
     routed/99-may-forward:
       template: |
+        {% from "_routing-rules" import is_plain %}
         # A rule such as `http-request allow` may have skipped the engine. Such a request reaches no backend.
-        use_backend haptic-invalid if { var(txn.filters) -m found } !{ var(txn.decision) -m beg forward } !haptic_plain || !{ var(req.has_target) -m found } { var(txn.backend) -m found } haptic_needs_lookup
+        use_backend haptic-invalid if { var(txn.filters) -m found } !{ var(txn.decision) -m beg forward } !{{ is_plain() }} || { var(req.needs_lookup) -m found } !{ var(req.lookup) -m found } { var(txn.backend) -m found }
     routed/99-more-hops:
       template: |
-        {# Only a filter can end a response that keeps sending, and a backend that has one cannot be added at run time.
-           This comes after `99-metered`, whose frontend includes it again, and before `99-nearby`. #}
-        use_backend haptic-timed if { var(txn.timed) -m found }
+        {# A backend with a filter cannot be added at run time. This comes after `99-metered`, and before `99-nearby`. #}
+        {% from "_routing-hops" import is_timed %}
+        # A hop enforces deadlines and some retries. Another lets a request that must not run twice reuse a TLS connection.
+        use_backend haptic-timed if {{ is_timed(_is_behind_hop is true) }}
+        use_backend haptic-kept if !{ method GET HEAD OPTIONS } { var(txn.backend),map_str({{ map_file("kept-backends.map") }}) -m found }
+          {#- After 100 Continue over HTTP/2, HAProxy 3.0 loses the end of a response. A stopping worker may have no successor with this hop. #}
+          {#- #} !{ req.fhdr(expect) -m found } !{ req.fhdr(upgrade) -m found } !{ stopping } { lua.can_hop -m str yes }
     routing-backend:
       template: |
         {# Include this in the body of a backend, because a frontend cannot set the server timeout. #}
@@ -646,6 +732,10 @@ spec:
       template: |
         {# Marks a socket or listener that has wildcard host names, so that the others never call Lua for them. #}
         {{ map_entry(item[0], key=[item[1], "|/"], value="?") }}
+    units/00-address-pages:
+      template: |
+        {# Announces that the request engine reads the pages of long address lists. #}
+        {{ emit("_address-pages") }}
     units/90-routing-wildcards:
       template: |
         {{ render_each("routing-wildcards", collected_keys("routing-wildcards")) }}

@@ -5,6 +5,7 @@ metadata:
   name: service-servers
   annotations:
     haptic.rs/library-edition: v3
+    haptic.rs/engine-interface: '2'
 spec:
   revision: '1'
   requires:

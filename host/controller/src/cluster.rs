@@ -261,7 +261,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
     };
     shared.health.stop();
     // Release the Lease on every exit path, even in the middle of a hand-over.
-    reinitialization.shut_down().await;
+    Box::pin(reinitialization.shut_down()).await;
     background.cancel();
     while tasks.join_next().await.is_some() {}
     outcome

@@ -29,7 +29,7 @@ impl Reinitialization {
         let (stored, inheritance) = last_accepted(&self.shared).await;
         (self.last_good, self.losses) = (inheritance.last_good, inheritance.losses);
         let Some(stored) = stored else { return };
-        if let Err(error) = self.prepare_stored(&stored).await {
+        if let Err(error) = Box::pin(self.prepare_stored(&stored)).await {
             self.losses.push(not_loaded(ErrorChain(&error)));
             return;
         }
@@ -55,7 +55,7 @@ impl Reinitialization {
         loop {
             let mut next = self.next_iteration().await;
             next.inheritance.was_active = true;
-            match self.successor.insert(next).prepare(Attempt::LastGood(stored.clone()), None).await {
+            match Box::pin(self.successor.insert(next).prepare(Attempt::LastGood(stored.clone()), None)).await {
                 Ok(()) if self.needs_other_edition() => {}
                 Ok(()) => return Ok(()),
                 Err(StartError::NotAccepted(LoadError::Unresolved(_))) => sleep(BACKOFF.initial).await,

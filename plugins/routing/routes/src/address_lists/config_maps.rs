@@ -64,11 +64,11 @@ pub(crate) fn resolve(
             is_resolved = false;
             continue;
         }
-        let loaded = match loader {
+        let result = match loader {
             Loader::ThisUnit => load(translation, source)?,
             Loader::SharedUnit => find_shared(translation, source)?,
         };
-        match loaded {
+        match result {
             Ok(reference) => *source = reference,
             Err(Problem { reason, message, hint }) => {
                 // An error would make the webhook deny an object for the state of another one.
