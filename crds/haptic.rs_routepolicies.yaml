@@ -92,15 +92,22 @@ spec:
                 description: Rejects all other clients with 403. The entries are IP addresses or networks such as 10.0.0.0/8.
                 items:
                   maxLength: 64
+                  pattern: ^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be IP addresses or networks such as 10.0.0.0/8
-                    rule: self.matches(r'''^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$''')
-                maxItems: 4096
+                maxItems: 50000
                 minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
+              allowListConfigMap:
+                description: Rejects all clients with 403 that this ConfigMap does not list. The default key is `networks`. Beside `allowList`, a client must be in both. The value is a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`.
+                maxLength: 600
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: must be a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`
+                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252}(?::[A-Za-z0-9._-]{1,253})?)\s*$''')
               apiKeyConsumerHeader:
                 description: Sends the consumer's name in this request header. The client's own is always removed. The value is a header name, except `Host`, those of the connection and `X-Haptic-*`.
                 maxLength: 32768
@@ -512,15 +519,22 @@ spec:
                 description: Rejects these clients with 403. The entries are IP addresses or networks such as 10.0.0.0/8.
                 items:
                   maxLength: 64
+                  pattern: ^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$
                   type: string
-                  x-kubernetes-validations:
-                  - message: must be IP addresses or networks such as 10.0.0.0/8
-                    rule: self.matches(r'''^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$''')
-                maxItems: 4096
+                maxItems: 50000
                 minItems: 1
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
+              denyListConfigMap:
+                description: Rejects the clients with 403 that this ConfigMap lists. The default key is `networks`. The value is a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`.
+                maxLength: 600
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: must be a ConfigMap as NAME or NAMESPACE/NAME, with an optional `:KEY`
+                  rule: self.matches(r'''^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252}(?::[A-Za-z0-9._-]{1,253})?)\s*$''')
               errorStatuses:
                 description: Replaces backend responses that have these statuses with a page from `fallbackService`.
                 items:
@@ -609,7 +623,7 @@ spec:
                 minimum: 1
                 type: integer
               issuerCaConfigMap:
-                description: Like `issuerCaSecret`, but reads a ConfigMap. Needs the library `gateway`, which watches them. The value is a ConfigMap in the same namespace.
+                description: Like `issuerCaSecret`, but reads a ConfigMap. ConfigMaps must be watched, as the Helm chart and the library `gateway` do. The value is a ConfigMap in the same namespace.
                 maxLength: 2048
                 minLength: 1
                 nullable: true

@@ -573,7 +573,7 @@ spec:
             "request_ms": ["%TR", "number"],
             "queue_ms": [result_of(final, "queue_ms", "req.timer.queue", ",-1"), "number"],
             "connect_ms": [result_of(final, "connect_ms", "bc.timer.connect", ",-1"), "number"],
-            "response_ms": [result_of(final, "response_ms", "res.timer.hdr", ",-1"), "number"],
+            "response_ms": ["%Tr", "number"],
             "termination_state": [result_of(final, "state", "txn.sess_term_state"), "word"],
             "retries": ["%rc%{-M}[var(txn.hop_retries),regsub(^,+)]", "word"],
             "namespace": [owner.namespace, "word"],

@@ -404,8 +404,7 @@ spec:
             ["received", "var(req.received)", "set-var(txn.received,ifnotempty)"], ["id", "var(req.id)", "set-var(txn.id,ifnotempty)"]] %}
         {# The fields of the header x-haptic-hop. The access log reads `txn.hop_NAME` instead of the fetch. #}
         {% set reported = [["backend", "be_name"], ["server", "srv_name"], ["address", "bc_dst"], ["port", "bc_dst_port"],
-            ["state", "txn.sess_term_state"], ["retries", "txn.conn_retries"], ["queue_ms", "req.timer.queue"],
-            ["connect_ms", "bc.timer.connect"], ["response_ms", "res.timer.hdr"]] %}
+            ["state", "txn.sess_term_state"], ["retries", "txn.conn_retries"], ["queue_ms", "req.timer.queue"], ["connect_ms", "bc.timer.connect"]] %}
 
         {# For the backend before a hop. The rules behind it need only the filters that are numbers. #}
         {% macro enter_hop() %}
