@@ -355,11 +355,12 @@ spec:
           {%- if annotation_vocabularies is defined and not _lacks_ingresses %}
             {%- for host in ["txn.host", "txn.wildcard"] %} || { var({{ host }}),concat(,txn.path),{{ has_pattern }} -m found }{% endfor %}
             {#- #} || { var(req.of_any_host) -m found } { var(txn.path),{{ has_pattern }} -m found }
-          {%- endif %}
-          {%- if has_listeners %} || { var(txn.backend),field(2,|),field(2,/),{{ is_closed }} -m found } || { var(txn.listener) -m str ? }
-            {#- A connection must not reach another listener than that of its SNI name. #}
-            {#- #} || { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found }
           {%- endif +%}
+        {% if has_listeners %}
+        # Nor are they for a deep wildcard, or on a connection with another SNI name, which must not reach another listener.
+        http-request set-var(req.needs_lookup) int(1) if { var(txn.backend),field(2,|),field(2,/),{{ is_closed }} -m found } || { var(txn.listener) -m str ? }
+          {#- #} || { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found }
+        {% endif %}
     _route-support:
       template: |
         {# What `declare_route` may use with this library. #}

@@ -34,7 +34,7 @@ fn ingress_produces_backend_servers_and_map_entries() {
     assert_eq!(findings(&rendered), [] as [&str; 0]);
     let config = text(&rendered, "haproxy.cfg");
     let backend = config.split("backend shop_web_web_http from ").nth(1).expect("the backend is rendered");
-    let servers: Vec<_> = backend.lines().skip(1).map(str::trim).collect();
+    let servers: Vec<_> = backend.lines().skip(1).map(str::trim).take_while(|line| !line.is_empty()).collect();
     assert_eq!(
         servers,
         [

@@ -49,7 +49,8 @@ fn protected_ingress_is_closed_whichever_step_fails() {
 #[test]
 fn only_later_rules_disable_a_shortcut() {
     let allows = |snippet, template| {
-        let config = text(&Fixture::of("annotations").snippet(snippet, template).render(SHOP), "haproxy.cfg");
+        let fixture = Fixture::of("annotations").snippet("filters/50-own", "http-request deny\nhttp-response deny");
+        let config = text(&fixture.snippet(snippet, template).render(SHOP), "haproxy.cfg");
         ["request", "response"]
             .map(|kind| config.matches(&format!("http-{kind} allow unless {{ var(txn.filtered)")).count())
     };
@@ -58,6 +59,38 @@ fn only_later_rules_disable_a_shortcut() {
     assert_eq!(allows("frontend/60-own", "http-request deny\n#end-of-shortcuts"), [0, 2]);
     assert_eq!(allows("routed/70-own", "http-response deny"), [2, 0]);
     assert_eq!(allows("frontend-https/own", "http-request deny"), [1, 2]);
+}
+
+#[test]
+fn a_decision_ends_the_rules_unless_own_ones_follow() {
+    for (snippet, count) in [("filters/50-own", 2), ("filters/70-own", 0), ("routed/70-own", 0)] {
+        let rendered = Fixture::of("annotations").snippet(snippet, "http-request deny").render(SHOP);
+        let config = text(&rendered, "haproxy.cfg");
+        assert_eq!(config.matches("http-request allow if !{ var(txn.filtered)").count(), count, "{snippet}");
+    }
+}
+
+#[test]
+fn a_frontend_of_the_default_libraries_has_at_most_75_rules() {
+    let config = text(&Fixture::of("annotations").render(SHOP), "haproxy.cfg");
+    let (_, frontend) = config.split_once("\nfrontend https ").expect("the frontend is rendered");
+    let (mut count, mut is_for_older_versions) = (0, false);
+    for line in frontend.lines().map(str::trim).take_while(|line| !line.starts_with("default_backend")) {
+        is_for_older_versions = line == ".if !version_atleast(3.4)" || is_for_older_versions && line != ".endif";
+        let is_rule = ["http-", "tcp-", "acl ", "use_backend "].iter().any(|keyword| line.starts_with(keyword));
+        count += usize::from(is_rule && !is_for_older_versions);
+    }
+    assert!((50..=75).contains(&count), "{count}");
+}
+
+#[test]
+fn spare_profiles_come_last_and_name_their_purpose() {
+    let route = ingress("web", &rule("shop.localhost", "/", "Prefix"));
+    let config = text(&Fixture::of("annotations").render(&format!("{SHOP}ingresses:\n{route}")), "haproxy.cfg");
+    let (used, spare) = config.split_once("\nbackend shop_web_web_http ").expect("the backend is rendered");
+    assert_eq!(used.matches("\ndefaults profile-").count(), 1);
+    assert_eq!(spare.matches("\ndefaults profile-").count(), spare.matches("no reload is needed for a").count());
+    assert!(spare.contains("leastconn and affinity") && !spare.contains("an Ingress without options"), "{spare}");
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn a_rewrite_cannot_traverse_or_exceed_the_limit() {
     let rewriting = target(json!({}), json!({ "replace_path": [["^/files(.*)", "/public/$1"]] }));
     assert_outcomes(
         &rewriting,
-        &[("GET /files../admin", "400 page"), (&format!("GET /files{}", "a".repeat(64)), "414 ")],
+        &[("GET /files../admin", "400 page"), (&format!("GET /files{}", "a".repeat(64)), "414 URI too long")],
     );
     let prefix = target(json!({ "prefix": "/v1", "cut": 4 }), json!({}));
     assert_outcomes(

@@ -52,10 +52,12 @@ async fn second_edition_serves_with_a_corrupt_module_and_every_command_gives_the
     directory.ok(&format!("LC_ALL=C sed '{rename}' .bin/haptic >broken && chmod +x broken"))?;
     let report = directory.ok("./broken doctor")?;
     assert!(report.lines().any(|line| line.starts_with("warn request engine: ") && line.contains(REASON)), "{report}");
-    for command in ["validate --requests never", "render --out out", "explain --host shop.localhost"] {
+    for command in ["validate --requests never", "render --out out"] {
         let output = directory.run(&format!("./broken {command} {}", paths(&shop)))?;
         assert!(output.code == 0 && output.err.contains("edition v2") && output.err.contains(REASON), "{}", output.err);
     }
+    let explain = |binary: &str| directory.run(&format!("{binary} explain --line {SCRIPT} {}", paths(&shop)));
+    assert_eq!((explain("haptic")?.code, explain("./broken")?.code), (0, 1));
     assert!(!directory.read("out/haproxy.cfg").contains(SCRIPT));
     assert!(!fs::exists(directory.0.path().join("out/request-engine.so"))?);
 
