@@ -182,7 +182,7 @@ spec:
         {% endif %}
     backends/92-haptic-policies:
       template: |
-        {% from "_routing-hops" import enter_hop, socket %}
+        {% from "_routing-hops" import enter_hop, is_rpc, socket %}
         {% from "_grpc" import is_grpc, set_grpc_status %}
         backend haptic-metered from haptic
           # The hop for a request whose bytes are counted, or whose response a plugin must see.
@@ -210,6 +210,9 @@ spec:
           {# HTTP/2 cannot tell an accepted upgrade from an ordinary response. #}
           use-server upgrade if { req.fhdr(upgrade) -m found } !{ var(txn.body_limit) -m found }
           use-server internal-http1 if { req.fhdr(upgrade) -m found }
+          {# With HTTP/2, an early response resets the upload, and HAProxy then drops a response that waits for a plugin. #}
+          use-server internal if {{ is_rpc() }} !{ req.fhdr(expect) -m found }
+          use-server internal-http1 if { var(txn.response_checks) -m found } !{ method GET HEAD OPTIONS } !{ var(txn.buffered) -m found }
           {% if not haproxy.at_least(3, 2) %}
           {# After 100 Continue over HTTP/2, HAProxy 3.0 loses the end of a response that has no length. #}
           use-server internal-http1 if { req.fhdr(expect) -m found }

@@ -390,6 +390,8 @@ spec:
         http-request set-timeout server var(req.limit)
         {%- endmacro %}
 
+        {% macro is_rpc() %}{ fc_http_major ge 2 } { req.fhdr(content-type) -m reg '^application/(grpc([+;]|$)|connect[+])' }{% endmacro %}
+
         {# A deadline must not end an upgraded connection. #}
         {% macro is_timed(is_behind_hop) %}
           {%- set may_hop %}{% if is_behind_hop %}!{ var(txn.timed) -m found } {% endif %}!{ req.fhdr(upgrade) -m found } { lua.can_hop -m str yes }{% endset -%}
@@ -517,12 +519,14 @@ spec:
           http-request deny deny_status 400
     backends/90-haptic-hops:
       template: |
-        {% from "_routing-hops" import enter_hop, leave_hop, outlast_attempts, parameter, socket, wait_for_small_body %}
+        {% from "_routing-hops" import enter_hop, is_rpc, leave_hop, outlast_attempts, parameter, socket, wait_for_small_body %}
         {% set has_policies = annotation_vocabularies is defined %}
         {% set retried = "var(txn.backend),map_str(" ~ map_file("retried-backends.map") ~ ")" %}
         backend haptic-kept from haptic
           # If a reused connection fails, HAProxy closes the client's, and the client repeats the request. Behind this hop, it gets 502.
           timeout server 24d
+          {# Some proxies send `Connection: upgrade` with every request, which HAProxy 3.0 would take for one. #}
+          http-request del-header Connection
           {{ enter_hop() }}
           {# HAProxy treats no stream of HTTP/2 as the first request of its connection, for which it would reuse nothing. #}
           server internal {{ socket("kept") }} proto h2 pool-max-conn 0
@@ -555,7 +559,7 @@ spec:
           http-response set-status 503 if { status 425 }
           http-response set-status 425 if { var(txn.hop),field(-1,|) -m str 425 }
           {# Only gRPC uses HTTP/2, because HAProxy lets a response that the client does not read block the others of a connection. #}
-          use-server internal-h2 if { fc_http_major ge 2 } { req.fhdr(content-type) -m reg '^application/(grpc([+;]|$)|connect[+])' }
+          use-server internal-h2 if {{ is_rpc() }}
           server internal {{ socket("timed") }}
           server internal-h2 {{ socket("timed") }} proto h2 weight 0
 

@@ -55,7 +55,8 @@ enum Container {
 }
 
 pub(crate) fn register(env: &mut Environment<'static>) {
-    env.add_function("_assigned", assigned);
+    // A key of `extraContext` could hide a function.
+    env.add_filter("_assigned", assigned);
 }
 
 /// Wraps the values that a template assigns to attributes. The lines keep their numbers.
@@ -70,9 +71,9 @@ pub(crate) fn mark(source: &str) -> Cow<'_, str> {
         let Some(found) = ASSIGNMENT.captures(tag.content) else { continue };
         let (target, expression) = (&found[1], found.get(2).expect("the group is not optional"));
         let value = appended(target, expression.as_str()).unwrap_or(expression.as_str());
-        let namespaces: String = ATTRIBUTE.captures_iter(target).map(|it| format!(", {}", &it[1])).collect();
+        let namespaces: String = ATTRIBUTE.captures_iter(target).map(|it| format!("{},", &it[1])).collect();
         let end = tag.start + expression.end();
-        marked += &format!("{}_assigned(({value}){namespaces})", &source[copied..end - value.len()]);
+        marked += &format!("{}({value})|_assigned({namespaces})", &source[copied..end - value.len()]);
         copied = end;
     }
     if marked.is_empty() { source.into() } else { (marked + &source[copied..]).into() }
@@ -92,7 +93,7 @@ fn appended<'a>(target: &str, expression: &'a str) -> Option<&'a str> {
     (!operand.is_empty() && OPERAND.is_match(&outside_brackets)).then_some(operand)
 }
 
-/// `_assigned(value, namespace…)`: returns the value without its lazy parts, unless it exceeds a limit.
+/// `value | _assigned(namespace…)`: returns the value without its lazy parts, unless it exceeds a limit.
 fn assigned(state: &mut State, arguments: Rest<ValueOrKwargs>) -> Result<Value, Error> {
     let arguments = arguments.into_values();
     let Some((value, targets)) = arguments.split_first() else { return Ok(Value::UNDEFINED) };

@@ -63,8 +63,8 @@ fn assigned_values_keep_their_meaning() {
 
 #[test]
 fn only_the_new_part_of_an_attribute_is_traversed() {
-    assert_eq!(mark("{% set n.a = n.a + [f(']')] %}"), "{% set n.a = n.a + _assigned(([f(']')]), n) %}");
-    assert_eq!(mark("{% set n.a = n.a + b if c else d -%}"), "{% set n.a = _assigned((n.a + b if c else d), n) -%}");
+    assert_eq!(mark("{% set n.a = n.a + [f(']')] %}"), "{% set n.a = n.a + ([f(']')])|_assigned(n,) %}");
+    assert_eq!(mark("{% set n.a = n.a + b if c else d -%}"), "{% set n.a = (n.a + b if c else d)|_assigned(n,) -%}");
     for unchanged in ["{% set a = n.b %}", "{% raw %}{% set n.a = 1 %}{% endraw %}", "{% set n.a %}a = 1{% endset %}"] {
         assert_eq!(mark(unchanged), unchanged);
     }

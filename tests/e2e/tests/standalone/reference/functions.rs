@@ -59,11 +59,11 @@ fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
     // A name with a dot is a method of a variable.
     let plain = functions.iter().map(Callable::name).filter(|name| !name.contains('.'));
     let globals = names(&notes.variables).chain(names(&notes.functions)).chain(plain);
-    // The compiler inserts these calls. Templates do not use them.
-    let globals = globals.chain(["_assigned", "_called_at"]);
+    // The compiler inserts this call and the filter `_assigned`. Templates do not use them.
+    let globals = globals.chain(["_called_at"]);
     assert_listed("the globals in functions.yaml", globals, engine.globals.iter().map(String::as_str));
     let described = filters.iter().chain(plugins.values().flatten()).map(Callable::name).chain(names(&notes.filters));
-    assert_listed("the filters in functions.yaml", described, engine.filters.iter().map(String::as_str));
+    assert_listed("the filters in functions.yaml", described.chain(["_assigned"]), engine.filters.iter().map(String::as_str));
     assert_listed("the tests in functions.yaml", names(&notes.tests), engine.tests.iter().map(String::as_str));
 
     let mut page = INTRODUCTION.to_owned();

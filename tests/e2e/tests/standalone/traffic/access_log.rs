@@ -135,7 +135,7 @@ async fn own_logging(haproxy: HaproxyBuild) -> Result<()> {
     let mut line = [0; 100];
     let length = eventually("a syslog message", async || syslog.try_recv(&mut line).ok()).await;
     assert_eq!(&line[..length], b"own 200\n");
-    haptic.wait_for_message(0, &["the access log and the traffic metrics are off"]).await;
+    assert_eq!(haptic.lines_with(0, &["traffic metrics", "are off"]), [""; 0]);
     Ok(())
 }
 

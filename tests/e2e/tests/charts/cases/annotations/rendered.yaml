@@ -384,6 +384,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -400,6 +401,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -416,6 +418,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -432,6 +435,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -448,6 +452,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -464,6 +469,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller

@@ -79,6 +79,14 @@ rules:
 - apiGroups:
   - ''
   resources:
+  - configmaps
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
   - secrets
   verbs:
   - get
@@ -567,6 +575,10 @@ spec:
     - general/*.http
     plugin: error-file
   watchedResources:
+    configmaps:
+      apiVersion: v1
+      resources: configmaps
+      store: on-demand
     haptic_pods:
       apiVersion: v1
       ignoreFields:
@@ -582,6 +594,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -598,6 +611,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -614,6 +628,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -630,6 +645,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -646,6 +662,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -662,6 +679,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -678,6 +696,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -694,6 +713,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -710,6 +730,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -726,6 +747,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller

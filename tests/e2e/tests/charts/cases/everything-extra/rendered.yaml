@@ -82,6 +82,14 @@ rules:
 - apiGroups:
   - ''
   resources:
+  - configmaps
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
   - secrets
   verbs:
   - get
@@ -639,6 +647,10 @@ spec:
     - general/*.http
     plugin: error-file
   watchedResources:
+    configmaps:
+      apiVersion: v1
+      resources: configmaps
+      store: on-demand
     haptic_pods:
       apiVersion: v1
       ignoreFields:
@@ -655,6 +667,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -673,6 +686,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -691,6 +705,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -709,6 +724,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -727,6 +743,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -745,6 +762,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -763,6 +781,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -781,6 +800,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -799,6 +819,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -817,6 +838,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller

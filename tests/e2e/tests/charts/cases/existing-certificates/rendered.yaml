@@ -70,6 +70,14 @@ rules:
 - apiGroups:
   - ''
   resources:
+  - configmaps
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
   - secrets
   verbs:
   - get
@@ -463,6 +471,10 @@ spec:
     - general/*.http
     plugin: error-file
   watchedResources:
+    configmaps:
+      apiVersion: v1
+      resources: configmaps
+      store: on-demand
     haptic_pods:
       apiVersion: v1
       ignoreFields:

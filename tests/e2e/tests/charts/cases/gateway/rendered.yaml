@@ -564,6 +564,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -580,6 +581,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -596,6 +598,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller

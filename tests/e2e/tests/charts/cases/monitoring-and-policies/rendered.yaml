@@ -423,6 +423,10 @@ spec:
     - general/*.http
     plugin: error-file
   watchedResources:
+    configmaps:
+      apiVersion: v1
+      resources: configmaps
+      store: on-demand
     haptic_pods:
       apiVersion: v1
       ignoreFields:

@@ -569,6 +569,12 @@ spec:
     - general/*.http
     plugin: error-file
   watchedResources:
+    configmaps:
+      apiVersion: v1
+      namespaces:
+      - shop
+      resources: configmaps
+      store: on-demand
     endpointslices:
       apiVersion: discovery.k8s.io/v1
       indexBy:
@@ -676,6 +682,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -692,6 +699,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -708,6 +716,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -724,6 +733,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -740,6 +750,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -756,6 +767,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -772,6 +784,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -788,6 +801,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -804,6 +818,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -820,6 +835,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -1361,6 +1377,14 @@ rules:
   - networking.k8s.io
   resources:
   - ingresses
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
   verbs:
   - get
   - list

@@ -404,6 +404,10 @@ spec:
     - general/*.http
     plugin: error-file
   watchedResources:
+    configmaps:
+      apiVersion: v1
+      resources: configmaps
+      store: on-demand
     haptic_pods:
       apiVersion: v1
       ignoreFields:
@@ -516,8 +520,8 @@ spec:
     - port: 8404
       protocol: TCP
 ---
-apiVersion: monitoring.coreos.com/v1
-kind: PodMonitor
+apiVersion: policy/v1
+kind: PodDisruptionBudget
 metadata:
   name: haptic-haproxy
   namespace: edge
@@ -529,6 +533,30 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: haptic-0.4.0
 spec:
+  minAvailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: haptic
+      app.kubernetes.io/instance: haptic
+      app.kubernetes.io/component: haproxy
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: haptic-haproxy
+  namespace: monitoring
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: haproxy
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+spec:
+  namespaceSelector:
+    matchNames:
+    - edge
   selector:
     matchLabels:
       app.kubernetes.io/name: haptic
@@ -552,3 +580,207 @@ spec:
       sourceLabels:
       - __name__
     scrapeTimeout: 20s
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: haptic-haproxy
+  namespace: edge
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: haproxy
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+spec:
+  type: LoadBalancer
+  selector:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: haproxy
+  ports:
+  - name: http
+    port: 80
+    targetPort: http
+  - name: https
+    port: 443
+    targetPort: https
+    appProtocol: https
+    nodePort: 30443
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: haptic-haproxy-internal
+  namespace: edge
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: haproxy
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+  annotations:
+    example.com/internal: 'true'
+spec:
+  type: LoadBalancer
+  selector:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: haproxy
+  ports:
+  - name: https
+    port: 443
+    targetPort: https
+    appProtocol: https
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: haptic-backup
+  namespace: edge
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: haptic-haproxy
+  namespace: edge
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: haproxy
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+  annotations:
+    example.com/role: edge
+automountServiceAccountToken: false
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: haptic-edge
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.4.0
+    example.com/team: edge
+  annotations:
+    admissions.enforcer/disabled: 'true'
+    example.com/owner: edge
+webhooks:
+- name: ingresses.networking.k8s.io.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: haptic-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Fail
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+  matchConditions:
+  - name: no-deletion
+    expression: '!(request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp)))'
+  - name: ingress-class
+    expression: |-
+      [object, oldObject].exists(ingress, ingress != null &&
+        ingress.?spec.?ingressClassName
+          .or(ingress.metadata.?annotations[?"kubernetes.io/ingress.class"])
+          .orValue("") in ["haptic"])
+  rules:
+  - apiGroups:
+    - networking.k8s.io
+    apiVersions:
+    - v1
+    resources:
+    - ingresses
+    operations:
+    - CREATE
+    - UPDATE
+    scope: '*'
+- name: deletion.ingresses.networking.k8s.io.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: haptic-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+  matchConditions:
+  - name: deletion
+    expression: request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp))
+  - name: ingress-class
+    expression: |-
+      [object, oldObject].exists(ingress, ingress != null &&
+        ingress.?spec.?ingressClassName
+          .or(ingress.metadata.?annotations[?"kubernetes.io/ingress.class"])
+          .orValue("") in ["haptic"])
+  rules:
+  - apiGroups:
+    - networking.k8s.io
+    apiVersions:
+    - v1
+    resources:
+    - ingresses
+    operations:
+    - UPDATE
+    - DELETE
+    scope: '*'
+- name: routepolicies.haptic.rs.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: haptic-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+  rules:
+  - apiGroups:
+    - haptic.rs
+    apiVersions:
+    - v1alpha1
+    resources:
+    - routepolicies
+    operations:
+    - CREATE
+    - UPDATE
+    scope: '*'

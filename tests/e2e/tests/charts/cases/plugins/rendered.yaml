@@ -296,6 +296,10 @@ spec:
     plugin: maps
   - plugin: policy
   watchedResources:
+    configmaps:
+      apiVersion: v1
+      resources: configmaps
+      store: on-demand
     haptic_pods:
       apiVersion: v1
       ignoreFields:

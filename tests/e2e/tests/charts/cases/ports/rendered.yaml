@@ -263,6 +263,10 @@ spec:
     - general/*.http
     plugin: error-file
   watchedResources:
+    configmaps:
+      apiVersion: v1
+      resources: configmaps
+      store: on-demand
     haptic_pods:
       apiVersion: v1
       ignoreFields:
@@ -278,6 +282,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
+    haptic.rs/engine-interface: '2'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller

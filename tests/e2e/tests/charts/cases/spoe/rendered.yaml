@@ -136,6 +136,10 @@ spec:
     - general/spoe-*.conf
     plugin: spoe
   watchedResources:
+    configmaps:
+      apiVersion: v1
+      resources: configmaps
+      store: on-demand
     haptic_pods:
       apiVersion: v1
       ignoreFields:

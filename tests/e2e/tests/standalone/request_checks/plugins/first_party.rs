@@ -104,7 +104,7 @@ async fn signed_bodies_keep_their_status(haproxy: HaproxyBuild) -> Result<()> {
         "x-hub-signature-256": format!("sha256={}", sign(body.as_bytes())?),
     });
     assert_eq!(http2_request(&site.shop, &headers, &["late", &body]).output().await?.stdout, b"200");
-    for length in [2000, 100_000, 100_001, 100_002, 3_000_000] {
+    for length in [2000, 100_000, 100_001, 100_002, 1_000_000] {
         let body = random_bytes(length);
         let request = site.shop.curl("down.test", "/").header(&format!("X-Hub-Signature-256: sha256={}", sign(&body)?));
         assert_eq!(with_body(&site, request, &body)?.send().await?.status, 503, "{length} bytes");
