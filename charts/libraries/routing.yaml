@@ -725,9 +725,11 @@ spec:
         {% from "_routing-hops" import is_timed %}
         # A hop enforces deadlines and some retries. Another lets a request that must not run twice reuse a TLS connection.
         use_backend haptic-timed if {{ is_timed(_is_behind_hop is true) }}
+        {% if _has_later_selection is not true %}
         use_backend haptic-kept if !{ method GET HEAD OPTIONS } { var(txn.backend),map_str({{ map_file("kept-backends.map") }}) -m found }
           {#- After 100 Continue over HTTP/2, HAProxy 3.0 loses the end of a response. A stopping worker may have no successor with this hop. #}
           {#- #} !{ req.fhdr(expect) -m found } !{ req.fhdr(upgrade) -m found } !{ stopping } { lua.can_hop -m str yes }
+        {% endif %}
     routing-backend:
       template: |
         {# Include this in the body of a backend, because a frontend cannot set the server timeout. #}

@@ -63,7 +63,11 @@ fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
     let globals = globals.chain(["_called_at"]);
     assert_listed("the globals in functions.yaml", globals, engine.globals.iter().map(String::as_str));
     let described = filters.iter().chain(plugins.values().flatten()).map(Callable::name).chain(names(&notes.filters));
-    assert_listed("the filters in functions.yaml", described.chain(["_assigned"]), engine.filters.iter().map(String::as_str));
+    assert_listed(
+        "the filters in functions.yaml",
+        described.chain(["_assigned"]),
+        engine.filters.iter().map(String::as_str),
+    );
     assert_listed("the tests in functions.yaml", names(&notes.tests), engine.tests.iter().map(String::as_str));
 
     let mut page = INTRODUCTION.to_owned();
