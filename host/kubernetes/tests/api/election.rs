@@ -63,9 +63,10 @@ impl Running {
 
     async fn becomes(&self, condition: impl FnMut(&Leadership) -> bool) -> Result<Leadership> {
         let mut leadership = self.candidate.leadership();
+        // `wait_for` returns a read guard. A second borrow while it is held deadlocks with a waiting sender.
         let found = timeout(TIMEOUT, leadership.wait_for(condition)).await;
-        let now = self.candidate.leadership().borrow().clone();
-        Ok(found.with_context(|| format!("`{}` is still {now:?}", self.identity))??.clone())
+        let still = || format!("`{}` is still {:?}", self.identity, *self.candidate.leadership().borrow());
+        Ok(found.with_context(still)??.clone())
     }
 
     fn epoch(&self) -> Option<u64> {

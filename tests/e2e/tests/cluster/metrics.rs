@@ -30,7 +30,7 @@ http-request set-header X-Poison {{ ingress.metadata.nothing.at.all }}
 ";
 /// Metrics that may stay at zero, because their event must not occur, is not part of this scenario, or needs another
 /// setup.
-const MAY_BE_ZERO: [&str; 27] = [
+const MAY_BE_ZERO: [&str; 28] = [
     // These templates fetch nothing. Tested in `fetch`.
     "haptic_http_fetches_total",
     "haptic_http_urls",
@@ -52,6 +52,8 @@ const MAY_BE_ZERO: [&str; 27] = [
     // No route has a check. Tested in standalone mode.
     "haptic_request_host_up",
     "haptic_request_host_restarts_total",
+    // No client is connected during the scrape. The chart's `lost_node` tests it on a saturated pod.
+    "haptic_agent_haproxy_connections",
     "haptic_agent_log_lines_dropped_total",
     "haptic_agent_old_workers",
     "haptic_agent_old_workers_stopped_total",
