@@ -1,6 +1,7 @@
 //! Turns a template's description of a request check into the file that the request host loads.
 
 mod plugin;
+mod trial;
 
 use std::{
     borrow::Cow,
@@ -19,6 +20,7 @@ use haptic_request_checks::{Providers, jwt::Jwt, oidc::Oidc, rate_limit::RateLim
 pub(crate) use plugin::{RequestPlugin, validate_request};
 use serde::Deserialize;
 use serde_json::{Map, Value};
+pub(crate) use trial::{DataFile, Trials};
 
 const JWT_TIMEOUT_MS: u64 = 3000;
 const OIDC_TIMEOUT_MS: u64 = 5000;
