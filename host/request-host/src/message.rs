@@ -25,6 +25,10 @@ pub(crate) fn read_call(arguments: &[(&[u8], Value<'_>)], frame_bytes: usize) ->
         _ => text(bytes("client")).parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
     };
     let mut headers = spop::parse_headers(bytes("headers"))?;
+    // The response phase gets no headers of the request, and haptic's own 401 can precede the request phase.
+    if number("status") == Some(401) && number("authorizations") == Some(0) {
+        headers.push(("haptic-authorization".to_owned(), b"absent".to_vec()));
+    }
     let response = number("status").map(|status| ResponseHead {
         status: status.try_into().unwrap_or_default(),
         headers: std::mem::take(&mut headers),
