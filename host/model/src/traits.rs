@@ -26,6 +26,10 @@ pub trait RequestChecks: Send + Sync {
     /// Validates a template's description of a check. The error is a message for the author of the settings.
     fn declare(&self, description: serde_json::Value) -> Result<DeclaredCheck, String>;
 
+    /// Tests whether this version of a plugin can take over a policy, with its settings as JSON text and its Secrets.
+    /// A plugin that is absent or unavailable is no error here.
+    fn test_takeover(&self, plugin: &str, settings: &str, secrets: &BTreeMap<String, String>) -> Result<(), String>;
+
     /// Returns the Secrets that the operator grants a plugin, each as `NAME` or `NAMESPACE/NAME`.
     fn granted_secrets(&self, plugin: &str) -> Vec<String>;
 

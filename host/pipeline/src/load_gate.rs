@@ -2,9 +2,11 @@
 //!
 //! A [`ConfigValidationRequest`] goes to the Basic, Template, JSONPath and validationTests validators by scatter-gather
 //! on the event bus, so one attempt reports every error. A candidate that passes then goes through strict validation
-//! with the current objects. It is rejected if it would drop an object that the active configuration handles.
+//! with the current objects. It is rejected if it would drop an object that the active configuration handles, or
+//! replace a working request handler with one that fails.
 
 mod context;
+mod handlers;
 mod validators;
 
 use std::{
@@ -14,7 +16,10 @@ use std::{
 };
 
 pub use context::LoadContext;
-use haptic_model::{Finding, FindingCode, MinorVersion, ObjectRef, Severity, traits::Now};
+use haptic_model::{
+    Finding, FindingCode, MinorVersion, ObjectRef, Rendered, Severity,
+    traits::{Now, TemplateFilters as _},
+};
 use haptic_plugin_host::PluginSet;
 pub use haptic_render::LastGood;
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
@@ -137,6 +142,10 @@ impl ValidatedConfig {
         if !dropped_objects.is_empty() && !was_active {
             return Err(located(dropped_objects));
         }
+        let broken_handlers = broken_handlers(candidate, &self.plugins, &strict_output, active);
+        if !broken_handlers.is_empty() && !was_active {
+            return Err(broken_handlers);
+        }
         let compiled = CompiledConfig {
             name: candidate.name.clone(),
             pipeline,
@@ -187,6 +196,24 @@ fn dropped_objects(strict_output: &Output, active: Option<&ActiveState>, now: No
     dropped_objects
 }
 
+/// Returns the errors for request handlers that work in the active configuration and would fail in the candidate.
+fn broken_handlers(
+    candidate: &Candidate,
+    plugins: &PluginSet,
+    strict_output: &Output,
+    active: Option<&ActiveState>,
+) -> Vec<Finding> {
+    let has_handlers = |active: &&ActiveState| {
+        active.compiled.plugins.request_checks().is_some_and(|checks| !checks.modules().is_empty())
+    };
+    match (plugins.request_checks(), active.filter(has_handlers).and_then(ActiveState::render)) {
+        (Some(checks), Some(active)) => {
+            handlers::broken_handlers(candidate, &*checks, &strict_output.rendered.files, &active.files)
+        }
+        _ => Vec::new(),
+    }
+}
+
 struct FailedUnits {
     units: BTreeSet<Arc<str>>,
     objects: BTreeSet<Option<ObjectRef>>,
@@ -208,16 +235,21 @@ impl ActiveState {
         excluded
     }
 
-    /// Returns the units that fail under the active configuration with the current objects. Its memo makes this cheap.
-    fn failed_units(&self) -> FailedUnits {
+    /// Renders the active configuration with the current objects. Its memo makes this cheap.
+    fn render(&self) -> Option<Rendered> {
         let snapshot = self.compiled.store.lock().snapshot();
         let inputs = Inputs { snapshot, quarantined: self.quarantined.clone(), haproxy: self.haproxy };
-        match self.compiled.pipeline.renderer.render(&inputs, &mut self.compiled.memo.lock()) {
-            Ok(rendered) => FailedUnits {
+        self.compiled.pipeline.renderer.render(&inputs, &mut self.compiled.memo.lock()).ok()
+    }
+
+    /// Returns the units that fail under the active configuration.
+    fn failed_units(&self) -> FailedUnits {
+        match self.render() {
+            Some(rendered) => FailedUnits {
                 units: rendered.failed_units,
                 objects: rendered.findings.into_iter().map(|finding| finding.object).collect(),
             },
-            Err(_) => FailedUnits { units: BTreeSet::new(), objects: BTreeSet::new() },
+            None => FailedUnits { units: BTreeSet::new(), objects: BTreeSet::new() },
         }
     }
 }

@@ -28,7 +28,7 @@ use tokio::{sync::watch, time::Instant};
 use crate::{
     config::{Candidate, NamedPlugin},
     plugin_loader::module::Module,
-    request_checks::{CheckCatalog, RequestPlugin, validate_request},
+    request_checks::{CheckCatalog, DataFile, RequestPlugin, Trials, validate_request},
 };
 
 /// How long a candidate waits for its plugin modules before it is validated without the missing ones.
@@ -43,6 +43,7 @@ pub struct PluginLoader {
     /// The modules embedded in the binary.
     builtin: Arc<BTreeMap<String, Bytes>>,
     modules: Arc<Modules>,
+    trials: Arc<Trials>,
 }
 
 /// The result of loading a candidate's plugins.
@@ -57,8 +58,8 @@ pub struct LoadedPlugins {
 struct LoadedModule {
     plugin: Arc<LoadedPlugin>,
     bytes: Bytes,
-    /// The data files, in the order of `spec.request.data`.
-    data: Vec<Bytes>,
+    /// The data files by name.
+    data: BTreeMap<String, DataFile>,
 }
 
 #[derive(Debug, Error)]
@@ -80,7 +81,7 @@ pub fn create_fetcher(state_dir: &Path) -> Result<Arc<Modules>, FetcherSetupErro
 
 impl PluginLoader {
     pub fn new(host: Arc<PluginHost>, builtin: BTreeMap<String, Bytes>, modules: Arc<Modules>) -> Self {
-        Self { host, builtin: Arc::new(builtin), modules }
+        Self { host, builtin: Arc::new(builtin), modules, trials: Arc::default() }
     }
 
     pub fn modules(&self) -> &Arc<Modules> {
@@ -106,7 +107,7 @@ impl PluginLoader {
         let (mut uses, mut errors, mut checks) = (Vec::new(), Vec::new(), CheckCatalog::default());
         for named in &candidate.plugins {
             let (spec, validators) = (&named.plugin.spec, scopes(candidate, &named.raw.name));
-            let (state, module) = self.load_one(named, &candidate.attached, candidate.pure_plugins);
+            let (mut state, module) = self.load_one(named, &candidate.attached, candidate.pure_plugins);
             match (&state.progress, spec.failure_policy) {
                 (Ok(()), _) => {
                     let requests = requests_of(named, &candidate.attached);
@@ -124,7 +125,12 @@ impl PluginLoader {
             }
             if let Some(LoadedModule { plugin, bytes, data }) = module {
                 if handles_requests(&plugin) {
-                    checks.add(RequestPlugin::new(plugin.clone(), bytes, data, spec));
+                    // Each policy has its own trial, and its settings may need less than the defaults do.
+                    if let Err(fault) = self.trials.check_handler(&plugin, spec, &data) {
+                        result.warnings.push(trial_warning(named, &fault));
+                        state.progress = Err(fault);
+                    }
+                    checks.add(RequestPlugin::new(plugin.clone(), bytes, data, spec, Arc::clone(&self.trials)));
                 }
                 let is_validator =
                     |contract: &Contract| matches!(contract, Contract::AuxiliaryFile | Contract::RenderedOutput);
@@ -184,7 +190,8 @@ impl PluginLoader {
             let plugin = self.load_module(named, &bytes, pure)?;
             let open = |file: &api::PluginDataFile| {
                 let content = Module::of_data(named, file, attached).and_then(|source| self.open(source, &mut state));
-                content.map_err(|fault| PluginError {
+                let content = content.map(|content| DataFile { digest: Digest::of(&content), content });
+                content.map(|content| (file.name.clone(), content)).map_err(|fault| PluginError {
                     message: format!("the data file `{}`: {}", file.name, fault.message),
                     ..fault
                 })
@@ -313,6 +320,11 @@ fn closed_routes_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
         "plugin `{}` cannot be loaded, so the routes that select it are closed ({}): {}",
         named.raw.name, fault.reason, fault.message
     );
+    locate(named, Finding::warning(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
+}
+
+fn trial_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
+    let message = format!("plugin `{}`: {}", named.raw.name, fault.message);
     locate(named, Finding::warning(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
 }
 

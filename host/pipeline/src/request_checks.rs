@@ -72,12 +72,21 @@ enum Secrets {
 
 /// Returns the files that validator plugins get. Those of checks have Secrets, and HAProxy does not read them.
 pub(crate) fn without_checks(files: &FileSet) -> Cow<'_, FileSet> {
-    let following = files.range::<_, str>((Bound::Included(CHECKS_DIRECTORY), Bound::Unbounded));
     let mut others = Cow::Borrowed(files);
-    for (path, _) in following.take_while(|(path, _)| path.as_str().starts_with(CHECKS_DIRECTORY)) {
+    for (path, _) in check_files(files) {
         others.to_mut().remove(path);
     }
     others
+}
+
+/// Returns the checks that a render has declared.
+pub(crate) fn declared_checks(files: &FileSet) -> impl Iterator<Item = CheckSpec> {
+    check_files(files).filter_map(|(_, file)| serde_json::from_slice(&file.content).ok())
+}
+
+fn check_files(files: &FileSet) -> impl Iterator<Item = (&FilePath, &File)> {
+    let following = files.range::<_, str>((Bound::Included(CHECKS_DIRECTORY), Bound::Unbounded));
+    following.take_while(|(path, _)| path.as_str().starts_with(CHECKS_DIRECTORY))
 }
 
 // === impl CheckCatalog ===
@@ -86,7 +95,7 @@ impl CheckCatalog {
     pub(crate) fn add(&mut self, plugin: RequestPlugin) {
         let code = ModuleCode { wasm: plugin.module.clone(), compiled: Some(plugin.loaded.clone()) };
         Arc::make_mut(&mut self.modules).insert(plugin.loaded.digest(), code);
-        let data = plugin.data.iter().map(|(digest, content)| (*digest, ModuleCode::uncompiled(content.clone())));
+        let data = plugin.handler.data.values().map(|file| (file.digest, ModuleCode::uncompiled(file.content.clone())));
         Arc::make_mut(&mut self.modules).extend(data);
         self.plugins.insert(plugin.loaded.name().clone(), Ok(plugin));
     }
@@ -125,7 +134,8 @@ impl CheckCatalog {
                         "the plugin `{name}` has the grant `{grant}`, which needs the current edition of the libraries"
                     ));
                 }
-                (CheckKind::Plugin(plugin.spec.clone()), plugin.timeout_ms)
+                let timeout_ms = u64::try_from(plugin.handler.timeout.as_millis()).unwrap_or(u64::MAX);
+                (CheckKind::Plugin(plugin.handler.spec.clone()), timeout_ms)
             }
             _ => return Err("a check names a plugin exactly if its kind is `plugin`".to_owned()),
         };
@@ -169,6 +179,18 @@ impl RequestChecks for CheckCatalog {
             _ => (0, false),
         };
         Ok(DeclaredCheck { id, body_bytes, accepts_partial_body, sees_responses, file })
+    }
+
+    fn test_takeover(&self, plugin: &str, settings: &str, secrets: &BTreeMap<String, String>) -> Result<(), String> {
+        match self.plugins.get(plugin) {
+            Some(Ok(plugin)) => {
+                let mut secrets = secrets.clone();
+                secrets.retain(|key, _| plugin.is_granted(key));
+                plugin.validate(settings, &secrets).map(drop)
+            }
+            Some(Err(PluginReason::StartFailed)) => self.plugin(plugin).map(drop),
+            Some(Err(_)) | None => Ok(()),
+        }
     }
 
     fn plugin_features(&self) -> Vec<String> {

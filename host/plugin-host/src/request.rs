@@ -14,6 +14,7 @@ pub(crate) mod grants;
 mod instance;
 mod module;
 mod storage;
+mod trial;
 
 pub use haptic_model::traits::PluginFailureKind;
 
@@ -23,5 +24,6 @@ pub use self::{
     instance::{InstanceOptions, RequestInstance, StartError},
     module::{RequestEngine, RequestModule},
     storage::{DataFiles, ManualState, PolicyState},
+    trial::{TrialError, TrialLimits},
 };
 pub use crate::limits::MemoryBudget;

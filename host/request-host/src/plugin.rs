@@ -82,13 +82,10 @@ impl PluginCheck {
         let template = Template {
             module,
             options: InstanceOptions {
-                config: plugin.config.clone(),
                 settings: spec.settings.to_string(),
                 secrets: Arc::new(spec.secrets.clone()),
-                grants: plugin.grants.clone(),
-                memory_bytes: plugin.memory_bytes,
                 data,
-                ..InstanceOptions::new(format!("{}/{}", spec.tenant, plugin.name))
+                ..InstanceOptions::of_plugin(format!("{}/{}", spec.tenant, plugin.name), plugin)
             },
             services: Services { client, store, key_prefix },
             max_instances: if may_block { WAITING_INSTANCES } else { runtime.instances_per_check },

@@ -38,16 +38,14 @@ impl LoadContext {
         self.checker.engine_failure().or_else(|| self.pods_without_engine.lock().clone())
     }
 
-    /// Refreshes the states of plugins with missing modules. Returns whether any module has arrived.
+    /// Refreshes the states of plugins that await a fetch. Returns whether a module or a data file has arrived.
     pub fn refresh_plugin_states(&self) -> bool {
         let mut arrived = false;
         // A validation may store newer states at any time, so read and update them under one lock.
         self.plugins.send_if_modified(|known| {
             let mut states = (**known).clone();
             arrived = self.loader.refresh_states(&mut states);
-            let progress_of =
-                |states: &[PluginState]| -> Vec<_> { states.iter().map(|state| state.progress.clone()).collect() };
-            let changed = progress_of(known) != progress_of(&states);
+            let changed = !known.iter().map(PluginState::conditions).eq(states.iter().map(PluginState::conditions));
             if changed {
                 *known = Arc::new(states);
             }

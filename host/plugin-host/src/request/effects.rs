@@ -53,9 +53,9 @@ impl Granted {
         Ok(())
     }
 
-    fn validate_target_part(&self, text: &str) -> Result<(), String> {
+    fn validate_target_part(&mut self, text: &str) -> Result<(), String> {
         self.require_request_phase()?;
-        require(self.grants.target, "target")?;
+        self.need(self.grants.target, "target")?;
         ensure(
             text.len() <= MAX_TARGET_PART_BYTES && text.bytes().all(|it| it.is_ascii_graphic() && it != b'#'),
             || format!("a path or query must be percent-encoded, and have at most {MAX_TARGET_PART_BYTES} bytes"),
@@ -64,7 +64,7 @@ impl Granted {
 
     fn set_context(&mut self, context: Vec<u8>) -> Result<(), String> {
         self.require_request_phase()?;
-        require(self.grants.responses, "responses")?;
+        self.need(self.grants.responses, "responses")?;
         ensure(context.len() <= MAX_CONTEXT_BYTES, || format!("a context has at most {MAX_CONTEXT_BYTES} bytes"))?;
         self.effects.context = context;
         Ok(())

@@ -11,7 +11,8 @@ use wasmtime::{
 
 use crate::{
     call::Call,
-    request::{DataFiles, PolicyState, abi, decision::validate_field, effects, storage},
+    report::printable,
+    request::{DataFiles, PolicyState, abi, decision::validate_field, effects, storage, trial::Usage},
 };
 
 /// The HTTP client of one policy.
@@ -38,6 +39,7 @@ pub(crate) struct Granted {
     pub(super) phase: Phase,
     /// The effects of the current call so far.
     pub(super) effects: Effects,
+    pub(super) usage: Usage,
     /// The deadline of the current request.
     pub(super) deadline: Instant,
     /// Whether an HTTP call of the current request failed at the deadline.
@@ -53,15 +55,14 @@ pub(super) enum Phase {
 /// The client of a plugin without granted URLs.
 pub(super) struct NoHttp;
 
+/// The length of `NAMESPACE/NAME/KEY` at most.
+const MAX_SECRET_NAME_BYTES: usize = 571;
 const NO_URLS: &str = "no URL is granted; list it in `spec.request.grants.urls` of the HAProxyPlugin";
 
 /// Adds the interfaces of request handlers to the linker.
 pub(crate) fn link(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
-    let get = |store: StoreContextMut<'_, Call>, (name,): (String,)| {
-        let secrets = store.data().granted.as_ref().map(|granted| &granted.secrets);
-        // A check's file is JSON, so it has other bytes than text in Base64. No key of a Secret has a colon.
-        let binary = || STANDARD.decode(secrets?.get(&format!("{name}:base64"))?).ok();
-        Ok((secrets.and_then(|all| all.get(&name)).map(|text| text.as_bytes().to_vec()).or_else(binary),))
+    let get = |mut store: StoreContextMut<'_, Call>, (name,): (String,)| {
+        Ok((store.data_mut().granted.as_mut().and_then(|granted| granted.secret(&name)),))
     };
     let send = |mut store: StoreContextMut<'_, Call>,
                 (method, url, headers, body): (String, String, Headers, Vec<u8>)| {
@@ -98,10 +99,26 @@ pub(super) fn require(is_granted: bool, grant: &str) -> Result<(), String> {
 // === impl Granted ===
 
 impl Granted {
+    /// Like [`require`], for a grant that a plugin can hardly do without. A trial reports its absence.
+    pub(super) fn need(&mut self, is_granted: bool, grant: &str) -> Result<(), String> {
+        require(is_granted, grant).map_err(|denial| self.usage.deny(denial))
+    }
+
+    fn secret(&mut self, name: &str) -> Option<Vec<u8>> {
+        // A check's file is JSON, so it has other bytes than text in Base64. No key of a Secret has a colon.
+        let binary = || STANDARD.decode(self.secrets.get(&format!("{name}:base64"))?).ok();
+        let value = self.secrets.get(name).map(|text| text.as_bytes().to_vec()).or_else(binary);
+        if value.is_none() {
+            self.usage.missing_secret = Some(printable(name, MAX_SECRET_NAME_BYTES));
+        }
+        value
+    }
+
     fn send(&mut self, method: &str, url: &str, headers: &Headers, body: Vec<u8>) -> Result<abi::Response, String> {
         if self.grants.urls.is_empty() {
-            return Err(NO_URLS.to_owned());
+            return Err(self.usage.deny(NO_URLS.to_owned()));
         }
+        self.usage.has_sent = true;
         // With its own `host`, a plugin could reach other sites behind a granted address.
         for (name, value) in headers {
             validate_field(name, value).map_err(|error| error.to_string())?;

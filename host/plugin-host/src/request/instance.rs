@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc, time::Instant};
 
 use haptic_model::traits::PluginFailureKind;
-use haptic_request_api::{CheckRequest, Decision, Effects, Grants, ResponseHead};
+use haptic_request_api::{CheckRequest, Decision, Effects, Grants, PluginSpec, ResponseHead};
 use thiserror::Error;
 use wasmtime::Store;
 
@@ -17,6 +17,7 @@ use crate::{
         decision::validate_decision,
         grants::{Granted, HttpCaller, NoHttp, Phase},
         module::RequestModule,
+        trial::Usage,
     },
     stack::with_guest_stack,
     ticker::Ticker,
@@ -118,10 +119,19 @@ impl RequestModule {
         if handle_response.is_some() && !grants.responses {
             return Err(StartError::ResponsesNotGranted);
         }
-        // Granted only now, so that `configure` behaves as it did when the controller validated the settings.
-        let (phase, effects) = (Phase::Request, Effects::default());
-        store.data_mut().granted =
-            Some(Granted { grants, secrets, http, state, data, phase, effects, deadline, has_timed_out: false });
+        // Granted only now, because the contract promises that `configure` depends on its arguments alone.
+        store.data_mut().granted = Some(Granted {
+            grants,
+            secrets,
+            http,
+            state,
+            data,
+            phase: Phase::Request,
+            effects: Effects::default(),
+            usage: Usage::default(),
+            deadline,
+            has_timed_out: false,
+        });
         store.data_mut().end_request();
         let (ticker, client) = (self.ticker.clone(), String::new());
         Ok(RequestInstance { store, handle, handle_response, ticker, is_usable: true, client })
@@ -163,6 +173,11 @@ impl RequestInstance {
     /// Returns the effects of the last call. They count only if it has returned a decision.
     pub fn take_effects(&mut self) -> Effects {
         self.store.data_mut().granted.as_mut().map(|granted| std::mem::take(&mut granted.effects)).unwrap_or_default()
+    }
+
+    /// Returns what the plugin has used or lacked since the last call of this function.
+    pub(super) fn take_usage(&mut self) -> Usage {
+        self.store.data_mut().granted.as_mut().map(|granted| std::mem::take(&mut granted.usage)).unwrap_or_default()
     }
 
     pub fn has_response_phase(&self) -> bool {
@@ -262,6 +277,16 @@ fn call_with_response(
 // === impl InstanceOptions ===
 
 impl InstanceOptions {
+    /// Creates options with the operator's config, grants and memory limit.
+    pub fn of_plugin(name: impl Into<Arc<str>>, plugin: &PluginSpec) -> Self {
+        Self {
+            config: plugin.config.clone(),
+            grants: plugin.grants.clone(),
+            memory_bytes: plugin.memory_bytes,
+            ..Self::new(name)
+        }
+    }
+
     /// Creates options without config, settings or grants, and with the default memory limit.
     pub fn new(name: impl Into<Arc<str>>) -> Self {
         Self {

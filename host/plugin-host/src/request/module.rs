@@ -1,7 +1,5 @@
 //! Compiles and links request handlers.
 
-use std::time::Instant;
-
 use haptic_model::{Digest, traits::Contract};
 use wasmtime::component::{Component, InstancePre, Linker};
 
@@ -13,10 +11,7 @@ use crate::{
     inspect::Shape,
     load::{self, HostError, LoadErrorReason, Purity},
     plugin::LoadedPlugin,
-    request::{
-        abi::HandlerIndices,
-        instance::{InstanceOptions, StartError},
-    },
+    request::abi::HandlerIndices,
     ticker::Ticker,
     totals::AllTotals,
 };
@@ -106,25 +101,5 @@ impl LoadedPlugin {
         let indices = self.exports.request?;
         let (pre, ticker, totals) = (self.pre.clone(), self.ticker.clone(), self.all_totals.clone());
         Some(RequestModule { digest: self.digest, pre, indices, ticker, totals })
-    }
-
-    /// Configures a request handler without any grant, under the plugin's limits, and returns whether it has a response
-    /// phase. The arguments are JSON text. Blocks.
-    pub fn validate_settings(&self, config: &str, settings: &str) -> Result<bool, StartError> {
-        let Some(module) = self.request_module() else {
-            let message = "it does not export `request-handler`".to_owned();
-            return Err(StartError::Failed(super::PluginFailureKind::Contract { message }));
-        };
-        let options = InstanceOptions {
-            config: config.to_owned(),
-            settings: settings.to_owned(),
-            memory_bytes: self.limits.memory_bytes,
-            ..InstanceOptions::new(self.name.clone())
-        };
-        let now = Instant::now();
-        match module.instantiate(options, now.checked_add(self.limits.timeout).unwrap_or(now)) {
-            Err(StartError::ResponsesNotGranted) => Ok(true),
-            other => other.map(|_| false),
-        }
     }
 }

@@ -17,7 +17,7 @@ use wasmtime_wasi::HostWallClock as _;
 
 use crate::{
     call::Call,
-    request::grants::{Granted, define, require},
+    request::grants::{Granted, define},
     wasi::ManualClock,
 };
 
@@ -59,35 +59,38 @@ fn lifetime(seconds: u32) -> Result<Duration, String> {
 // === impl Granted ===
 
 impl Granted {
-    fn execute(&self, key: String, operation: StateOperation) -> Result<Option<Vec<u8>>, String> {
-        require(self.grants.state, "state")?;
+    fn execute(&mut self, key: String, operation: StateOperation) -> Result<Option<Vec<u8>>, String> {
+        self.need(self.grants.state, "state")?;
         if !(1..=MAX_KEY_BYTES).contains(&key.len()) {
             return Err(format!("a key must have 1 to {MAX_KEY_BYTES} bytes"));
         }
         self.state.execute(&key, operation, self.deadline).map_err(|error| error.to_string())
     }
 
-    fn set(&self, key: String, value: Vec<u8>, ttl: u32) -> Result<(), String> {
+    fn set(&mut self, key: String, value: Vec<u8>, ttl: u32) -> Result<(), String> {
         if value.len() > MAX_VALUE_BYTES {
             return Err(format!("a value has at most {MAX_VALUE_BYTES} bytes"));
         }
         self.execute(key, StateOperation::Set { value, ttl: lifetime(ttl)? }).map(drop)
     }
 
-    fn increment(&self, key: String, amount: i64, ttl: u32) -> Result<i64, String> {
+    fn increment(&mut self, key: String, amount: i64, ttl: u32) -> Result<i64, String> {
         let sum = self.execute(key, StateOperation::Increment { amount, ttl: lifetime(ttl)? })?;
         let number = sum.and_then(|sum| String::from_utf8(sum).ok()?.parse().ok());
         number.ok_or_else(|| "the store has returned no number".to_owned())
     }
 
-    fn file(&self, name: &str) -> Result<&Bytes, String> {
-        self.data.get(name).ok_or_else(|| {
+    fn file(&mut self, name: &str) -> Result<&Bytes, String> {
+        let Some(content) = self.data.get(name) else {
             let name = crate::report::printable(name, MAX_KEY_BYTES);
-            format!("there is no data file `{name}`; list it in `spec.request.data` of the HAProxyPlugin")
-        })
+            let denial = format!("there is no data file `{name}`; list it in `spec.request.data` of the HAProxyPlugin");
+            return Err(self.usage.deny(denial));
+        };
+        self.usage.has_read_data = true;
+        Ok(content)
     }
 
-    fn read(&self, name: &str, offset: u64, length: u32) -> Result<Vec<u8>, String> {
+    fn read(&mut self, name: &str, offset: u64, length: u32) -> Result<Vec<u8>, String> {
         if length > MAX_READ_BYTES {
             return Err(format!("a read has at most {MAX_READ_BYTES} bytes"));
         }

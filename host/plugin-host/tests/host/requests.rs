@@ -15,7 +15,7 @@ use haptic_plugin_host::{
     LoadErrorReason, PluginSettings,
     request::{
         HttpCaller, InstanceOptions, MemoryBudget, PluginFailureKind, RequestEngine, RequestInstance, RequestModule,
-        StartError,
+        StartError, TrialError, TrialLimits,
     },
 };
 use haptic_request_api::{CheckError, CheckRequest, Decision, Grants, HeaderEdit, Headers, Response};
@@ -25,6 +25,8 @@ use crate::{
     built::{self, LIMITS, SHORT_TIMEOUT, guest, shared_host, unique},
     wat,
 };
+
+const TRIAL: TrialLimits = TrialLimits { start: LIMITS.timeout, call: LIMITS.timeout, body_bytes: 0 };
 
 static ENGINE: LazyLock<RequestEngine> = LazyLock::new(|| RequestEngine::new().unwrap());
 static MODULE: LazyLock<RequestModule> = LazyLock::new(|| ENGINE.compile(&guest("request")).unwrap());
@@ -304,17 +306,12 @@ fn load_rejects_a_handler_with_the_wrong_types() {
 }
 
 #[test]
-fn loaded_plugin_has_the_contract_and_validates_settings() {
+fn loaded_plugin_has_the_contract_and_limits_its_log() {
     let bytes = guest("request");
     let plugin = shared_host().load(&unique("request"), &bytes, None, &built::settings(json!({ "a": 1 }))).unwrap();
     assert_eq!((plugin.contracts(), plugin.generation()), (vec![Contract::Request], "1.2.0"));
     let inspection = shared_host().inspect(&bytes).unwrap();
     assert_eq!((inspection.contracts, inspection.refused_imports), (vec![Contract::Request], Vec::new()));
-
-    assert_eq!(plugin.validate_settings(plugin.config(), r#"{"echo":true}"#), Ok(false));
-    assert_eq!(plugin.validate_settings(plugin.config(), r#"{"on_response":{}}"#), Ok(true));
-    assert!(matches!(plugin.validate_settings(plugin.config(), r#"{"echo":1}"#), Err(StartError::Settings(_))));
-    assert!(matches!(plugin.validate_settings("{}", r#"{"on_configure":"trap"}"#), Err(StartError::Failed(_))));
 
     // Log messages are limited for each request, and for all requests of a name together.
     let options = InstanceOptions { name: plugin.name().clone(), ..options(json!({ "log": 25 })) };
@@ -326,4 +323,45 @@ fn loaded_plugin_has_the_contract_and_validates_settings() {
     };
     assert_eq!(written_after(2, 50), 40);
     assert!(u128::from(written_after(38, 1000)) <= 101 + started.elapsed().as_millis() / 200);
+}
+
+#[test]
+fn trial_reports_errors_of_the_start_and_the_response_phase() {
+    let trial = |options| MODULE.trial(options, TRIAL);
+    assert_eq!(trial(options(json!({ "echo": true }))), Ok(false));
+    let responds = options(json!({ "on_response": {} }));
+    assert_eq!(trial(responds.clone()), Err(TrialError::Start(StartError::ResponsesNotGranted)));
+    let grants = Grants { responses: true, ..Grants::default() };
+    assert_eq!(trial(InstanceOptions { grants, ..responds }), Ok(true));
+    assert!(matches!(trial(options(json!({ "echo": 1 }))), Err(TrialError::Start(StartError::Settings(_)))));
+    let traps = options(json!({ "on_configure": "trap" }));
+    assert!(matches!(trial(traps), Err(TrialError::Start(StartError::Failed(_)))));
+}
+
+#[test]
+fn trial_passes_a_failure_that_the_request_may_have_caused() {
+    for fault in ["error", "trap"] {
+        assert_eq!(MODULE.trial(options(json!({ "fault": fault })), TRIAL), Ok(false), "{fault}");
+    }
+}
+
+#[test]
+fn trial_passes_a_handler_that_works_without_what_it_lacks() {
+    let settings = json!({ "secret": "api/token", "steps": [{ "get": "a" }, { "size": "a" }] });
+    assert_eq!(MODULE.trial(options(settings), TRIAL), Ok(false));
+}
+
+#[test]
+fn trial_names_the_missing_secret_or_grant_but_not_an_unavailable_service() {
+    let module = ENGINE.compile(&guest("fallible-request")).unwrap();
+    let trial = |secrets, urls| {
+        let grants = Grants { responses: true, urls, ..Grants::default() };
+        module.trial(InstanceOptions { secrets, grants, ..granted(json!({})) }, TRIAL)
+    };
+    let InstanceOptions { secrets, grants, .. } = granted(json!({}));
+    assert_eq!(trial(Arc::default(), Vec::new()), Err(TrialError::MissingSecret("api/token".to_owned())));
+    let error = trial(Arc::clone(&secrets), Vec::new()).unwrap_err();
+    assert!(error.to_string().contains("spec.request.grants.urls"), "{error}");
+    // The guest fails without its service, which says nothing about the handler.
+    assert_eq!(trial(secrets, grants.urls), Ok(true));
 }

@@ -18,6 +18,7 @@ fn missing(round: i64, wanted: &ModuleRequest) -> PluginState {
         verification: Verification::Pin,
         progress: Err(PluginError::fetching(wanted)),
         missing: Some(wanted.clone()),
+        data: Vec::new(),
     }
 }
 

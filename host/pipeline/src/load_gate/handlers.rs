@@ -1,0 +1,58 @@
+//! Keeps a working request handler active while its new version fails for a policy that it handles.
+
+use std::collections::BTreeMap;
+
+use haptic_model::{FileSet, Finding, FindingCode, traits::RequestChecks};
+use haptic_request_api::{CheckKind, CheckSpec};
+
+use crate::{config::Candidate, request_checks::declared_checks};
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Selection {
+    plugin: String,
+    tenant: String,
+    owner: String,
+}
+
+/// Returns an error for each plugin that cannot take over a check which `active` has and `rendered` lacks.
+pub(super) fn broken_handlers(
+    candidate: &Candidate,
+    checks: &dyn RequestChecks,
+    rendered: &FileSet,
+    active: &FileSet,
+) -> Vec<Finding> {
+    let kept = plugin_checks(rendered);
+    let mut errors = BTreeMap::new();
+    for (selection, specs) in plugin_checks(active) {
+        let is_kept = kept.get(&selection).is_some_and(|kept| kept.len() >= specs.len());
+        let Selection { plugin, tenant, owner } = selection;
+        if is_kept || errors.contains_key(&plugin) {
+            continue;
+        }
+        let test = |spec: &CheckSpec| checks.test_takeover(&plugin, &spec.settings.to_string(), &spec.secrets).err();
+        if let Some(error) = specs.iter().find_map(test) {
+            let message = format!(
+                "the new version of the plugin `{plugin}` fails for {owner} in the namespace {tenant}: {error}"
+            );
+            errors.insert(plugin, message);
+        }
+    }
+    let findings = candidate.plugins.iter().filter_map(|named| {
+        let (finding, source) =
+            (Finding::error(FindingCode::PluginFailed, errors.remove(&*named.raw.name)?), &named.raw.source);
+        let finding = finding.about(Some(named.raw.reference())).at(source.file.clone(), source.line, 0);
+        Some(finding.hint("fix the HAProxyPlugin, or change that object; the previous version stays active until then"))
+    });
+    findings.collect()
+}
+
+fn plugin_checks(files: &FileSet) -> BTreeMap<Selection, Vec<CheckSpec>> {
+    let mut checks: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for spec in declared_checks(files) {
+        let CheckKind::Plugin(plugin) = &spec.kind else { continue };
+        let selection =
+            Selection { plugin: plugin.name.clone(), tenant: spec.tenant.clone(), owner: spec.owner.clone() };
+        checks.entry(selection).or_default().push(spec);
+    }
+    checks
+}
