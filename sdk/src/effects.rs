@@ -52,6 +52,7 @@ mod fake {
     }
 
     pub(super) fn set_context(context: &[u8]) -> Result<(), String> {
+        crate::testing::handler::with_grants(|grants| grants.context = context.to_vec());
         record(format!("context: {}", String::from_utf8_lossy(context)))
     }
 

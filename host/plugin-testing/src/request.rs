@@ -1,6 +1,7 @@
 //! Requests and decisions as authors write and read them, in cases and on the command line.
 
 mod canned;
+mod contexts;
 mod decision;
 mod handler;
 
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 pub(crate) use canned::CannedCall;
+pub(crate) use contexts::Contexts;
 pub use decision::{DecisionText, EditText, EditsText, ResponseText};
 pub(crate) use handler::{Environment, Handled, Handler};
 
@@ -62,8 +64,9 @@ pub struct HeadText {
     pub status: u16,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<HeaderLine>,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub context: String,
+    /// Replaces the context that the request phase has kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub context: Option<String>,
 }
 
 /// A header field, written as `name: value`.
@@ -111,7 +114,7 @@ impl RequestText {
 impl HeadText {
     pub fn to_head(&self) -> ResponseHead {
         let headers = self.headers.iter().map(HeaderLine::to_field).collect();
-        ResponseHead { status: self.status, headers, context: self.context.clone().into() }
+        ResponseHead { status: self.status, headers, context: self.context.clone().unwrap_or_default().into() }
     }
 }
 

@@ -23,6 +23,7 @@ pub(crate) struct Grants {
     pub(crate) state: BTreeMap<String, Vec<u8>>,
     pub(crate) data: BTreeMap<String, Vec<u8>>,
     pub(crate) effects: Vec<String>,
+    pub(crate) context: Vec<u8>,
 }
 
 thread_local! {
@@ -125,13 +126,24 @@ impl<H: RequestHandler> Handler<H> {
         self.grants.borrow().effects.clone()
     }
 
+    /// Returns the bytes that the last call has kept for [`ResponseHead::context`].
+    pub fn context(&self) -> Vec<u8> {
+        self.grants.borrow().context.clone()
+    }
+
+    fn discard_effects(&self) {
+        let mut grants = self.grants.borrow_mut();
+        grants.effects.clear();
+        grants.context.clear();
+    }
+
     fn call(&mut self, call: impl FnOnce(&mut H) -> Result<Decision, PluginError>) -> Result<Decision, PluginError> {
-        self.grants.borrow_mut().effects.clear();
+        self.discard_effects();
         CURRENT.set(Rc::clone(&self.grants));
         let result = call(&mut self.plugin);
         CURRENT.take();
         if result.is_err() {
-            self.grants.borrow_mut().effects.clear();
+            self.discard_effects();
         }
         result
     }

@@ -69,8 +69,7 @@ struct HeadText {
     status: u16,
     #[serde(default)]
     headers: Vec<String>,
-    #[serde(default)]
-    context: String,
+    context: Option<String>,
 }
 
 #[derive(Debug, PartialEq, Deserialize)]
@@ -135,14 +134,22 @@ fn check_case<H: RequestHandler>(path: &Path) -> Result<(), String> {
         let content = fs::read(file.path()).map_err(|error| format!("{}: {error}", file.path().display()))?;
         handler = handler.with_data(file.file_name().to_string_lossy(), content);
     }
+    // The contexts of the requests that have had no response yet.
+    let mut contexts: BTreeMap<_, Vec<Vec<u8>>> = BTreeMap::new();
     for (text, number) in requests.iter().zip(1..) {
-        let result = match &text.response {
-            Some(HeadText { status, headers, context }) => handler.handle_response(&ResponseHead {
+        let request = text.to_request();
+        let pending = contexts.entry((request.client, request.authority.clone(), request.target.clone())).or_default();
+        let result = if let Some(HeadText { status, headers, context }) = &text.response {
+            let kept = pending.pop().unwrap_or_default();
+            handler.handle_response(&ResponseHead {
                 headers: headers.iter().map(|line| field(line)).collect(),
-                context: context.clone().into(),
-                ..response(&text.to_request(), *status)
-            }),
-            None => handler.handle(&text.to_request()),
+                context: context.clone().map_or(kept, String::into_bytes),
+                ..response(&request, *status)
+            })
+        } else {
+            let result = handler.handle(&request);
+            pending.push(handler.context());
+            result
         };
         let actual = result.map_or_else(|error| DecisionText::Failed(error.to_string()), DecisionText::from);
         if text.expect.as_ref() != Some(&actual) {

@@ -3,6 +3,7 @@
 use haptic_model::traits::{Contract, FilterCall, Now, PluginFailureKind};
 use haptic_plugin_host::{LoadErrorReason, LoadedPlugin, request::StartError};
 use haptic_protocol_v1::{Response, Subject, ValidationRequest};
+use haptic_request_api::ResponseHead;
 use serde_json::Value;
 
 use crate::{
@@ -14,7 +15,7 @@ use crate::{
     },
     probe::{self, Probe},
     report::{CaseCost, TestOutcome},
-    request::{Handled, Handler},
+    request::{Contexts, Handled, Handler},
 };
 
 /// The result of running a case.
@@ -158,13 +159,22 @@ fn requests(
     if document.expect.take().is_some() && comparison.expectations == Expectations::Compare {
         return Err("the case expects `config_refused`, but the plugin accepted its config and settings".to_owned());
     }
-    for ((text, request), number) in document.requests.iter_mut().zip(&requests).zip(1..) {
+    let mut contexts = Contexts::default();
+    for ((text, mut request), number) in document.requests.iter_mut().zip(requests).zip(1..) {
         let place = format!("request {number}: ");
         if request.response.is_some() && !handler.has_response_phase() {
             return Err(format!("{place}the plugin has no response phase; enable it, or remove `response`"));
         }
-        let Handled { result, effects, elapsed, unlisted_call } =
-            handler.handle(request, probe.project.request.timeout());
+        if let Some(head) = &text.response {
+            let kept = contexts.take(&request);
+            let context = head.context.clone().map_or(kept, String::into_bytes);
+            request.response = Some(ResponseHead { context, ..head.to_head() });
+        }
+        let Handled { result, effects, context, elapsed, unlisted_call } =
+            handler.handle(&request, probe.project.request.timeout());
+        if request.response.is_none() {
+            contexts.keep(&request, context);
+        }
         cost.add(elapsed, handler.memory_bytes(), request.body.len() as u64);
         if let Some(call) = unlisted_call {
             return Err(format!("{place}the plugin sent `{call}`; add its response to `http` in the case"));

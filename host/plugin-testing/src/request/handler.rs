@@ -13,7 +13,7 @@ use haptic_plugin_host::{
     request::{DataFiles, InstanceOptions, ManualState, RequestInstance, StartError},
     thread_cpu_time,
 };
-use haptic_request_api::{CheckRequest, Grants};
+use haptic_request_api::{CheckRequest, Effects, Grants};
 use serde_json::Value;
 
 use crate::request::{CannedCall, DecisionText, canned::CannedHttp};
@@ -47,6 +47,8 @@ pub(crate) struct Handled {
     pub(crate) result: Result<DecisionText, PluginFailureKind>,
     /// The lines of the effects, if there is a decision.
     pub(crate) effects: Vec<String>,
+    /// The bytes for the response phase.
+    pub(crate) context: Vec<u8>,
     /// Excludes the wait for a CPU.
     pub(crate) elapsed: Duration,
     /// An HTTP call that has no canned result, as `METHOD URL`.
@@ -86,14 +88,20 @@ impl Handler {
         self.times.next().inspect(|time| self.clock.set(*time));
         let ((result, wall_time), cpu_time) =
             with_cpu_time(timeout, |deadline| crate::probe::time(|| self.instance.handle(request, deadline)));
-        let effects = if result.is_ok() { self.instance.take_effects().lines() } else { Vec::new() };
+        let effects = if result.is_ok() { self.instance.take_effects() } else { Effects::default() };
         let result = match result {
             _ if cpu_time > timeout => Err(timed_out(timeout)),
             Ok(decision) => Ok(DecisionText::from(&decision)),
             Err(PluginFailureKind::Reported { message }) => Ok(DecisionText::Failed(message)),
             Err(kind) => Err(kind),
         };
-        Handled { result, effects, elapsed: wall_time.min(cpu_time), unlisted_call: self.http.unlisted.lock().take() }
+        Handled {
+            result,
+            effects: effects.lines(),
+            context: effects.context,
+            elapsed: wall_time.min(cpu_time),
+            unlisted_call: self.http.unlisted.lock().take(),
+        }
     }
 
     pub(crate) fn has_response_phase(&self) -> bool {

@@ -125,7 +125,7 @@ impl RequestOptions {
         let (mut decision, effects) = call(&request)?;
         let mut lines = [decision.lines(), effects.lines()].concat();
         if let Some(status) = self.response_status.filter(|_| matches!(decision, DecisionText::Continue(_))) {
-            let head = HeadText { status, headers: self.response_header.clone(), context: String::new() }.to_head();
+            let head = HeadText { status, headers: self.response_header.clone(), context: None }.to_head();
             let response = Some(ResponseHead { context: effects.context, ..head });
             let (second, effects) = call(&CheckRequest { response, ..request })?;
             lines.extend([vec![format!("after the response {status}:")], second.lines(), effects.lines()].concat());
