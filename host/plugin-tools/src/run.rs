@@ -30,6 +30,7 @@ use serde_json::{Map, Value, json};
 use crate::{
     login, module,
     serve::{self, ValidatorContract},
+    snippet::builtin_manifest,
     source::{Module, Origin, Verification},
 };
 
@@ -107,6 +108,7 @@ impl RunOptions {
         let Module { name, bytes, origin } = Module::open(&self.plugin, &self.verification).await?;
         let request = match &origin {
             Origin::Project(manifest) => manifest.request.clone().unwrap_or_default(),
+            Origin::BuiltIn => builtin_manifest(name.clone())?.request.unwrap_or_else(ManifestRequest::without_project),
             _ => ManifestRequest::without_project(),
         };
         let settings = self.settings(origin);

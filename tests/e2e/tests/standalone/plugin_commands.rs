@@ -143,6 +143,17 @@ fn new_pull_and_inspect_print_json() -> Result<()> {
 
 #[test]
 #[ignore = "make test-proxy"]
+fn a_builtin_handler_has_its_own_grants() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let ran = plugin(&directory, &["run", "ban", "--request", "http://a/", "--limits", "timeout=5s"])?;
+    ensure!(ran.code == 0 && ran.out.starts_with("continue"), "{ran:?}");
+    let pulled = plugin(&directory, &["pull", "ban"])?;
+    ensure!(pulled.out.contains("state: true"), "{pulled:?}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test-proxy"]
 fn bench_prints_a_table_or_json() -> Result<()> {
     let project = project()?;
     let benched = plugin(&project, &["bench"])?;
