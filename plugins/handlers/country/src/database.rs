@@ -1,26 +1,31 @@
 //! Looks up addresses in the data file.
 //!
-//! The crate `maxminddb` needs a whole database in memory, which would be one copy for each instance. Most of a database
-//! of countries is its search tree. This module therefore walks the tree in the pod's copy, and lets the crate decode the
-//! records.
+//! The crate `maxminddb` needs a whole database in memory, which would be tens of megabytes in each instance for one with
+//! cities. This module reads only the bytes of a lookup from the pod's copy. The tests compare it with that crate.
 
-use std::{collections::HashMap, net::IpAddr};
+use std::{
+    collections::{HashMap, HashSet},
+    net::IpAddr,
+};
 
 use haptic_plugin_sdk::{PluginError, data};
-use maxminddb::{LookupResult, MaxMindDbError, Metadata, PathElement::Key, Reader};
 
-pub(crate) const FILE: &str = "country.mmdb";
+use crate::{
+    code::Code,
+    value::{FILE, Section, damaged, unusable},
+};
+
 const METADATA_MARKER: &[u8] = b"\xab\xcd\xefMaxMind.com";
 /// The format's limit.
 const MAX_METADATA_BYTES: u32 = 128 << 10;
 /// The zeros between the tree and the records.
 const SEPARATOR_BYTES: u32 = 16;
 const MAX_CACHED_RECORDS: usize = 4096;
-/// The size of a tree with one node, and its metadata in the format's encoding.
-const ONE_NODE_BYTES: usize = 8;
-const ONE_NODE_METADATA: &[u8] = b"\xe9\x5bbinary_format_major_version\xa1\x02\x5bbinary_format_minor_version\xa0\
-    \x4bbuild_epoch\x00\x02\x4ddatabase_type\x40\x4bdescription\xe0\x4aip_version\xa1\x04\x49languages\x00\x04\
-    \x4anode_count\xc1\x01\x4brecord_size\xa1\x20";
+/// The nodes and leaves among which a database must have a country.
+const MAX_SEARCHED_NODES: usize = 10_000;
+/// IPinfo has one of the first two, and MaxMind and DB-IP have the others.
+const COUNTRY_FIELDS: [&[&str]; 4] =
+    [&["country_code"], &["country"], &["country", "iso_code"], &["registered_country", "iso_code"]];
 
 pub(crate) struct Database {
     tree: Tree,
@@ -28,68 +33,95 @@ pub(crate) struct Database {
     ipv4_root: u32,
     has_ipv6: bool,
     records: Section,
-    countries: HashMap<u32, Option<String>>,
+    /// The results by leaf.
+    countries: HashMap<u32, Code>,
 }
 
 struct Tree {
     node_count: u32,
-    record_bits: u16,
+    node_bytes: u32,
 }
 
-/// A section of encoded values, as a database whose only node can point to any of them.
-struct Section(Vec<u8>);
-
-fn invalid(reason: impl std::fmt::Display) -> PluginError {
-    PluginError::new(format!("the data file `{FILE}` is not a valid MaxMind DB file: {reason}"))
+/// Returns the metadata, which follows the last marker.
+fn find_metadata() -> Result<Section, PluginError> {
+    let tail_start = data::size(FILE)?.saturating_sub(MAX_METADATA_BYTES.into());
+    let tail = data::read(FILE, tail_start, MAX_METADATA_BYTES)?;
+    let marker =
+        tail.windows(METADATA_MARKER.len()).rposition(|window| window == METADATA_MARKER).ok_or_else(|| {
+            unusable("is not a MaxMind DB file; check whether it is an error page, an archive or incomplete")
+        })?;
+    Ok(Section { start: tail_start + (marker + METADATA_MARKER.len()) as u64 })
 }
 
 // === impl Database ===
 
 impl Database {
     pub(crate) fn open() -> Result<Self, PluginError> {
-        let size = u32::try_from(data::size(FILE)?).map_err(invalid)?;
-        let tail_start = size.saturating_sub(MAX_METADATA_BYTES);
-        let tail = data::read(FILE, tail_start.into(), MAX_METADATA_BYTES)?;
-        let marker = tail.windows(METADATA_MARKER.len()).rposition(|window| window == METADATA_MARKER);
-        let marker = marker.ok_or_else(|| invalid("it has no metadata; unpack it, if it is an archive"))?;
-        let metadata = Section::new(&tail[marker + METADATA_MARKER.len()..]).decode(0, |it| it.decode::<Metadata>())?;
-        let Some(Metadata { node_count, record_size: record_bits @ (24 | 28 | 32), ip_version, .. }) = metadata else {
-            return Err(invalid("its record size is unknown"));
-        };
-        let start = u64::from(node_count) * u64::from(record_bits / 4) + u64::from(SEPARATOR_BYTES);
-        let length = (u64::from(tail_start) + marker as u64).checked_sub(start).and_then(|it| u32::try_from(it).ok());
-        let records = Section::new(&data::read(FILE, start, length.ok_or_else(|| invalid("its tree is incomplete"))?)?);
-        let (tree, has_ipv6) = (Tree { node_count, record_bits }, ip_version == 6);
+        let metadata = find_metadata()?;
+        let number = |key| metadata.value(0)?.find(&[key])?.ok_or_else(damaged)?.number()?.ok_or_else(damaged);
+        let (node_count, record_bits) = (number("node_count")?, number("record_size")?);
+        let tree = Tree { node_count, node_bytes: record_bits / 4 };
+        let records = Section { start: tree.offset_of(node_count) + u64::from(SEPARATOR_BYTES) };
+        if !matches!(record_bits, 24 | 28 | 32) || records.start > metadata.start {
+            return Err(damaged());
+        }
+        let has_ipv6 = number("ip_version")? == 6;
         let ipv4_root = tree.walk(0, 0, if has_ipv6 { 96 } else { 0 })?;
-        Ok(Self { tree, ipv4_root, has_ipv6, records, countries: HashMap::new() })
+        let database = Self { tree, ipv4_root, has_ipv6, records, countries: HashMap::new() };
+        // A deny list would otherwise admit everyone.
+        if !database.has_countries()? {
+            return Err(unusable("has no countries; use a database of countries or cities"));
+        }
+        Ok(database)
     }
 
-    pub(crate) fn country_of(&mut self, address: IpAddr) -> Result<Option<String>, PluginError> {
+    pub(crate) fn country_of(&mut self, address: IpAddr) -> Result<Code, PluginError> {
         let leaf = match address {
             IpAddr::V4(address) => self.tree.walk(self.ipv4_root, address.to_bits().into(), 32)?,
             IpAddr::V6(address) if self.has_ipv6 => self.tree.walk(0, address.to_bits(), 128)?,
-            IpAddr::V6(_) => return Ok(None),
+            IpAddr::V6(_) => return Ok(Code::UNKNOWN),
         };
-        let Some(offset) = leaf.checked_sub(self.tree.node_count).and_then(|it| it.checked_sub(SEPARATOR_BYTES)) else {
-            return Ok(None);
-        };
-        if let Some(code) = self.countries.get(&offset) {
-            return Ok(code.clone());
+        if let Some(code) = self.countries.get(&leaf) {
+            return Ok(*code);
         }
-        let code: Option<String> = self.records.decode(offset, |record| {
-            // IPinfo has the first field, and MaxMind and DB-IP have the others.
-            let paths = [
-                &[Key("country_code")][..],
-                &[Key("country"), Key("iso_code")],
-                &[Key("registered_country"), Key("iso_code")],
-            ];
-            paths.into_iter().find_map(|path| record.decode_path(path).transpose()).transpose()
-        })?;
+        let code = self.country_at(leaf)?;
         if self.countries.len() >= MAX_CACHED_RECORDS {
             self.countries.clear();
         }
-        self.countries.insert(offset, code.clone());
+        self.countries.insert(leaf, code);
         Ok(code)
+    }
+
+    fn country_at(&self, leaf: u32) -> Result<Code, PluginError> {
+        let Some(offset) = leaf.checked_sub(self.tree.node_count).and_then(|it| it.checked_sub(SEPARATOR_BYTES)) else {
+            return Ok(Code::UNKNOWN);
+        };
+        let record = self.records.value(offset.into())?;
+        for keys in COUNTRY_FIELDS {
+            if let Some(value) = record.find(keys)?
+                && let Some(text) = value.text_of_length(2)?
+                && let Some(code) = Code::new(&text)
+            {
+                return Ok(code);
+            }
+        }
+        Ok(Code::UNKNOWN)
+    }
+
+    /// Searches from the lowest address on. In a usable database, one of the first records ends the search.
+    fn has_countries(&self) -> Result<bool, PluginError> {
+        let (mut pending, mut seen) = (vec![0], HashSet::new());
+        while let Some(node) = pending.pop().filter(|_| seen.len() < MAX_SEARCHED_NODES) {
+            if !seen.insert(node) {
+                continue;
+            }
+            if node < self.tree.node_count {
+                pending.extend(self.tree.children(node)?.into_iter().rev());
+            } else if self.country_at(node)? != Code::UNKNOWN {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 
@@ -98,38 +130,27 @@ impl Database {
 impl Tree {
     /// Follows the lowest `count` bits of a number, the highest of them first, until they end or reach a leaf.
     fn walk(&self, mut node: u32, bits: u128, count: u32) -> Result<u32, PluginError> {
-        let node_bytes = self.record_bits / 4;
         for position in (0..count).rev() {
             if node >= self.node_count {
                 break;
             }
-            let bytes = data::read(FILE, u64::from(node) * u64::from(node_bytes), node_bytes.into())?;
-            let [left, right] = match bytes[..] {
-                [l1, l2, l3, r1, r2, r3] => [[0, l1, l2, l3], [0, r1, r2, r3]],
-                [l1, l2, l3, shared, r1, r2, r3] => [[shared >> 4, l1, l2, l3], [shared & 0xf, r1, r2, r3]],
-                [l0, l1, l2, l3, r0, r1, r2, r3] => [[l0, l1, l2, l3], [r0, r1, r2, r3]],
-                _ => return Err(invalid("its tree is incomplete")),
-            };
-            node = u32::from_be_bytes(if bits >> position & 1 == 0 { left } else { right });
+            let [left, right] = self.children(node)?;
+            node = if bits >> position & 1 == 0 { left } else { right };
         }
         Ok(node)
     }
-}
 
-// === impl Section ===
-
-impl Section {
-    fn new(values: &[u8]) -> Self {
-        Self([&[0; ONE_NODE_BYTES + SEPARATOR_BYTES as usize], values, METADATA_MARKER, ONE_NODE_METADATA].concat())
+    fn children(&self, node: u32) -> Result<[u32; 2], PluginError> {
+        let children = match data::read(FILE, self.offset_of(node), self.node_bytes)?[..] {
+            [l1, l2, l3, r1, r2, r3] => [[0, l1, l2, l3], [0, r1, r2, r3]],
+            [l1, l2, l3, shared, r1, r2, r3] => [[shared >> 4, l1, l2, l3], [shared & 0xf, r1, r2, r3]],
+            [l0, l1, l2, l3, r0, r1, r2, r3] => [[l0, l1, l2, l3], [r0, r1, r2, r3]],
+            _ => return Err(damaged()),
+        };
+        Ok(children.map(u32::from_be_bytes))
     }
 
-    fn decode<T>(
-        &mut self,
-        offset: u32,
-        decode: impl FnOnce(LookupResult<'_, &[u8]>) -> Result<T, MaxMindDbError>,
-    ) -> Result<T, PluginError> {
-        self.0[..4].copy_from_slice(&offset.saturating_add(1 + SEPARATOR_BYTES).to_be_bytes());
-        let reader = Reader::from_source(&self.0[..]).map_err(invalid)?;
-        reader.lookup([0, 0, 0, 0].into()).and_then(decode).map_err(invalid)
+    fn offset_of(&self, node: u32) -> u64 {
+        u64::from(node) * u64::from(self.node_bytes)
     }
 }

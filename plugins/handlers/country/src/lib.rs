@@ -1,21 +1,24 @@
 //! Allows or denies clients by their country in a MaxMind DB file, and tells the backend the country.
 
+mod code;
 mod database;
 #[cfg(test)]
 mod tests;
+mod value;
 
+use exemptions::{Exemptions, is_acme_challenge};
 use haptic_plugin_sdk::{
     Decision, Edits, HeaderEdit, NoConfig, PluginError, Request, RequestHandler, Response, count, set_log_field,
 };
 use serde::Deserialize;
 
-use crate::database::Database;
-
-/// The code for an address without a country, such as a private one.
-const UNKNOWN: &str = "ZZ";
+use crate::{code::Code, database::Database};
 
 pub struct Country {
-    settings: CountrySettings,
+    allow: Option<Vec<Code>>,
+    deny: Vec<Code>,
+    header: String,
+    exempt: Exemptions,
     /// The first request opens it, because no grant works before.
     database: Option<Database>,
 }
@@ -26,43 +29,30 @@ pub struct CountrySettings {
     allow: Option<Vec<String>>,
     deny: Vec<String>,
     header: String,
+    exempt: Exemptions,
 }
 
 haptic_plugin_sdk::export! { request: Country }
 
 impl Default for CountrySettings {
     fn default() -> Self {
-        Self { allow: None, deny: Vec::new(), header: "x-country".to_owned() }
+        Self { allow: None, deny: Vec::new(), header: "x-country".to_owned(), exempt: Exemptions::default() }
     }
-}
-
-fn is_code(text: &str) -> bool {
-    text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_alphabetic())
 }
 
 impl RequestHandler for Country {
     type Config = NoConfig;
     type Settings = CountrySettings;
 
-    fn new(_: NoConfig, mut settings: CountrySettings) -> Result<Self, String> {
-        if settings.allow.is_some() && !settings.deny.is_empty() {
+    fn new(_: NoConfig, CountrySettings { allow, deny, header, exempt }: CountrySettings) -> Result<Self, String> {
+        if allow.is_some() && !deny.is_empty() {
             return Err("set either `allow` or `deny`".to_owned());
         }
-        for code in settings.allow.iter_mut().flatten().chain(&mut settings.deny) {
-            code.make_ascii_uppercase();
-            if code == "UK" {
-                return Err("the code of the United Kingdom is `GB`".to_owned());
-            }
-            if !is_code(code) {
-                return Err(format!("`{code}` is not a country code of two letters, such as `DE`"));
-            }
-        }
-        if settings.header.is_empty()
-            || !settings.header.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-        {
+        if header.is_empty() || !header.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
             return Err("`header` must be the name of a header, such as `x-country`".to_owned());
         }
-        Ok(Self { settings, database: None })
+        let parse = |codes: Vec<String>| codes.iter().map(|code| Code::parse(code)).collect::<Result<Vec<_>, _>>();
+        Ok(Self { allow: allow.map(parse).transpose()?, deny: parse(deny)?, header, exempt, database: None })
     }
 
     fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
@@ -70,14 +60,16 @@ impl RequestHandler for Country {
             Some(database) => database,
             unopened => unopened.insert(Database::open()?),
         };
-        let code =
-            database.country_of(request.client)?.filter(|code| is_code(code)).unwrap_or_else(|| UNKNOWN.to_owned());
-        let CountrySettings { allow, deny, header } = &self.settings;
-        let is_allowed = allow.as_ref().is_none_or(|allowed| allowed.contains(&code)) && !deny.contains(&code);
+        let country = database.country_of(request.client)?;
+        let is_admitted =
+            self.allow.as_ref().is_none_or(|allowed| allowed.contains(&country)) && !self.deny.contains(&country);
+        // A CA validates from several countries.
+        let is_allowed = is_admitted || self.exempt.covers(request) || is_acme_challenge(request);
+        let code = country.as_str();
         // The grants for both are optional.
-        let _ = (set_log_field("country", &code), count(if is_allowed { "allowed" } else { "denied" }, &code, 1));
+        let _ = (set_log_field("country", code), count(if is_allowed { "allowed" } else { "denied" }, code, 1));
         Ok(if is_allowed {
-            Edits { request: vec![HeaderEdit::set(header, code)], response: Vec::new() }.into()
+            Edits { request: vec![HeaderEdit::set(&self.header, code)], response: Vec::new() }.into()
         } else {
             Response::new(403).into()
         })

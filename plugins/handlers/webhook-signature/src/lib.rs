@@ -1,5 +1,9 @@
 //! Verifies the HMAC signatures of webhooks in the forms of GitHub and Stripe, and rejects replays.
 
+mod delivery;
+#[cfg(test)]
+mod tests;
+
 use std::time::{Duration, SystemTime};
 
 use haptic_plugin_sdk::{
@@ -9,13 +13,18 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde::Deserialize;
 use sha2::Sha256;
 
+use crate::delivery::{Attempt, Delivery, Receiver};
+
 /// A delivery is remembered for twice the window, and state lives for at most a day.
 const MAX_WINDOW: Duration = Duration::from_hours(6);
+/// The route of the request with which the controller tests a handler.
+const TRIAL_ROUTE: &str = "haptic:trial";
 
 pub struct WebhookSignature {
     format: Format,
     secret: String,
     window: Duration,
+    receiver: Receiver,
 }
 
 #[derive(Deserialize)]
@@ -25,6 +34,8 @@ pub struct SignatureSettings {
     /// `NAME/KEY` of a granted Secret.
     secret: String,
     window: Option<String>,
+    #[serde(default)]
+    receiver: Receiver,
 }
 
 #[derive(Clone, Copy)]
@@ -48,7 +59,8 @@ impl RequestHandler for WebhookSignature {
     type Config = NoConfig;
     type Settings = SignatureSettings;
 
-    fn new(_: NoConfig, SignatureSettings { format, secret, window }: SignatureSettings) -> Result<Self, String> {
+    fn new(_: NoConfig, settings: SignatureSettings) -> Result<Self, String> {
+        let SignatureSettings { format, secret, window, receiver } = settings;
         let format = match format.to_ascii_lowercase().as_str() {
             "github" => Format::GitHub,
             "stripe" => Format::Stripe,
@@ -59,10 +71,14 @@ impl RequestHandler for WebhookSignature {
         }
         let window = values::duration(window.as_deref().unwrap_or("5m"));
         let window = window.filter(|it| (Duration::from_secs(1)..=MAX_WINDOW).contains(it));
-        Ok(Self { format, secret, window: window.ok_or("`window` must be a duration from 1s to 6h, such as `5m`")? })
+        let window = window.ok_or("`window` must be a duration from 1s to 6h, such as `5m`")?;
+        Ok(Self { format, secret, window, receiver })
     }
 
     fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
+        if request.route == TRIAL_ROUTE {
+            self.check_grants(request)?;
+        }
         if !request.is_body_complete {
             return Ok(reject(413, "too_large", "the body is too large to verify"));
         }
@@ -83,11 +99,19 @@ impl RequestHandler for WebhookSignature {
             return Ok(reject(401, "expired", "the signature's time is outside the window"));
         }
         // The key is the computed signature, because a client could spell its own in another way.
-        let delivery = hex::encode(mac.finalize().into_bytes());
-        if state::increment(&delivery, 1, self.memory(timestamp))? > 1 {
-            return Ok(reject(409, "replayed", "this delivery has been received before"));
+        let signature = hex::encode(mac.finalize().into_bytes());
+        let receiver = match self.format {
+            Format::GitHub => self.receiver.of(request),
+            // Each endpoint has its own secret.
+            Format::Stripe => String::new(),
+        };
+        let delivery = Delivery::new(&signature, &receiver);
+        match delivery.begin(self.memory())? {
+            Attempt::Admitted => {}
+            Attempt::Replayed => return Ok(reject(409, "replayed", "this delivery has been received before")),
+            Attempt::TooMany => return Ok(reject(409, "replayed", "this delivery is still being processed")),
         }
-        set_context(delivery)?;
+        set_context(delivery.key())?;
         report("valid");
         Ok(Decision::UNCHANGED)
     }
@@ -96,19 +120,39 @@ impl RequestHandler for WebhookSignature {
         true
     }
 
-    /// Forgets a delivery that the backend has not accepted, so that its sender can repeat it.
     fn handle_response(&mut self, response: &ResponseHead) -> Result<Decision, PluginError> {
-        if !response.context.is_empty() && !(200..300).contains(&response.status) {
-            state::remove(&String::from_utf8_lossy(&response.context))?;
+        if let Some(delivery) = Delivery::from_key(&response.context) {
+            if (200..300).contains(&response.status) {
+                delivery.accept(self.memory());
+            } else {
+                delivery.cancel(self.memory());
+            }
         }
         Ok(Decision::UNCHANGED)
     }
 }
 
 impl WebhookSignature {
+    /// Uses everything that a signed delivery needs, because the trial has no signature.
+    fn check_grants(&self, trial: &Request) -> Result<(), PluginError> {
+        if !trial.is_body_complete {
+            return Err(PluginError::new(
+                "unusable: the plugin gets no body; set `spec.request.bodyBytes` of the HAProxyPlugin",
+            ));
+        }
+        self.mac()?;
+        if matches!(self.format, Format::Stripe) {
+            now()?;
+        }
+        state::get(TRIAL_ROUTE).map(drop)
+    }
+
     /// Returns how long a delivery is remembered. One from a clock that is ahead stays valid for twice the window.
-    fn memory(&self, timestamp: Option<&str>) -> Duration {
-        if timestamp.is_some() { self.window * 2 + Duration::from_secs(1) } else { self.window }
+    fn memory(&self) -> Duration {
+        match self.format {
+            Format::GitHub => self.window,
+            Format::Stripe => self.window * 2 + Duration::from_secs(1),
+        }
     }
 
     fn mac(&self) -> Result<Hmac<Sha256>, PluginError> {
@@ -116,13 +160,16 @@ impl WebhookSignature {
         let key = str::from_utf8(&content).map_or(&content[..], |text| values::file_content(text).as_bytes());
         let mac = Hmac::new_from_slice(key).ok().filter(|_| !key.is_empty());
         mac.ok_or_else(|| {
-            PluginError::new(format!("the Secret value `{}` is missing, empty or not granted", self.secret))
+            PluginError::new(format!(
+                "unusable: the Secret value `{}` is missing, empty or not granted; create it, and list the Secret in \
+                 `spec.request.grants.secrets` of the HAProxyPlugin",
+                self.secret
+            ))
         })
     }
 
     fn is_recent(&self, timestamp: &str) -> Result<bool, PluginError> {
-        let now = SystemTime::UNIX_EPOCH.elapsed().ok().filter(|now| !now.is_zero());
-        let now = now.ok_or_else(|| PluginError::new("the plugin lacks the grant `clock`"))?;
+        let now = now()?;
         Ok(timestamp.parse().is_ok_and(|time: u64| time.abs_diff(now.as_secs()) <= self.window.as_secs()))
     }
 }
@@ -144,6 +191,14 @@ impl Format {
             }
         })
     }
+}
+
+fn now() -> Result<Duration, PluginError> {
+    SystemTime::UNIX_EPOCH.elapsed().ok().filter(|now| !now.is_zero()).ok_or_else(|| {
+        PluginError::new(
+            "unusable: the plugin lacks the grant `clock`; set it in `spec.request.grants` of the HAProxyPlugin",
+        )
+    })
 }
 
 fn reject(status: u16, result: &str, reason: &str) -> Decision {

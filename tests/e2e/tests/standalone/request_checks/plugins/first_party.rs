@@ -12,6 +12,8 @@ use sha2::{Digest as _, Sha256};
 use super::{Site, both_routes, ingress_with, random_bytes, select, summary, with_body};
 use crate::request_checks::rate_limits::{PASSWORD, Store};
 
+const PASSWORD_OPTION: [(&str, &str); 1] = [("haptic.rs/basic-auth-secret", "users")];
+
 on_haproxy!(first_party_plugins_work:
     #[ignore = "make test-proxy, long"]
     first_party_plugins_work_on_3_0 = "3.0",
@@ -33,7 +35,8 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
         ingress_with("stripe", &signed("stripe"), &[]),
         both_routes("country", &select("country", &json!({ "allow": ["DE"] }))),
         both_routes("ban", &ban),
-        ingress_with("login", &ban, &[("haptic.rs/basic-auth-secret", "users")]),
+        ingress_with("git", &ban, &PASSWORD_OPTION),
+        ingress_with("login", &ban, &PASSWORD_OPTION),
     ];
     site.shop.apply("routes", &objects)?;
     let haptic = site.serve(&haproxy, Vec::new()).await?;
@@ -49,6 +52,11 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
         assert_eq!(request.send().await?.header("x-received"), Some(&*summary(&body)));
         assert_eq!(status(request).await?, 409);
     }
+    // GitHub sends one payload to all of a repository's webhooks.
+    for (path, expected) in [("/build", 200), ("/chat", 200), ("/build", 409)] {
+        let request = site.ingress("github", path).header(&format!("X-Hub-Signature-256: sha256={}", sign(b"{}")?));
+        assert_eq!(status(with_body(&site, request, b"{}")?).await?, expected, "{path}");
+    }
     let now = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
     for (time, expected) in [(now, 200), (now, 409), (now - 600, 401)] {
         let header = format!("Stripe-Signature: t={time},v1={}", sign(format!("{time}.{{}}").as_bytes())?);
@@ -60,6 +68,8 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
         assert!(seen.contains("x-country: DE") && !seen.contains("US"), "{seen}");
         assert_eq!(status(request.source("127.0.0.3")).await?, 403);
     }
+    let challenge = site.ingress("country", "/.well-known/acme-challenge/token").source("127.0.0.3");
+    assert_eq!(status(challenge).await?, 200);
     haptic.wait_for_message(0, &["country=respond", r#""plugin_country":"US""#]).await;
 
     for (request, client) in site.every_way("ban", "/").into_iter().zip(70..) {
@@ -69,6 +79,11 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
         }
         assert_eq!(status(request).await?, 200);
     }
+    // Git sends its password only after a challenge.
+    for _ in 0..4 {
+        assert_eq!(status(site.ingress("git", "/")).await?, 401);
+        assert_eq!(status(site.ingress("git", "/").arguments(&["--user", "ann:password"])).await?, 200);
+    }
     // A banned client cannot tell a right password from a wrong one.
     let login = async |password| site.ingress("login", "/").arguments(&["--user", password]).send().await;
     for (password, expected) in [("ann:password", 200), ("ann:a", 401), ("ann:b", 401)] {
@@ -76,6 +91,17 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
     }
     let (right, wrong) = (login("ann:password").await?, login("ann:c").await?);
     assert_eq!((right.status, &right.headers, &right.body), (403, &wrong.headers, &wrong.body));
+
+    let lifted = select("ban", &json!({ "failures": 2, "lift": { "0.0.0.0/0": 1 } }));
+    let objects = objects.map(|object| {
+        if object == ingress_with("login", &ban, &PASSWORD_OPTION) {
+            ingress_with("login", &lifted, &PASSWORD_OPTION)
+        } else {
+            object
+        }
+    });
+    site.shop.apply("routes", &objects)?;
+    site.ingress("login", "/").arguments(&["--user", "ann:password"]).until(200).await;
     Ok(())
 }
 
