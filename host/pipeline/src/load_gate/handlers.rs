@@ -56,3 +56,6 @@ fn plugin_checks(files: &FileSet) -> BTreeMap<Selection, Vec<CheckSpec>> {
     }
     checks
 }
+
+#[cfg(test)]
+mod tests;

@@ -2,10 +2,12 @@
 
 mod backend;
 mod bodies;
+mod data_sources;
 mod effects;
 mod first_party;
 mod isolation;
 mod responses;
+mod trials;
 
 use std::net::SocketAddr;
 
