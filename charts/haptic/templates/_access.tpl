@@ -38,6 +38,7 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- range include "haptic.plugins" . | fromYaml -}}
 {{- range prepend (dig "request" "data" list .) .module -}}
 {{- with dig "oci" "pullSecret" "" . -}}{{- $_ := set $releaseGrants (printf "|secrets|%s" .) $watch -}}{{- end -}}
+{{- with .credentialsSecret -}}{{- $_ := set $releaseGrants (printf "|secrets|%s" .) $watch -}}{{- end -}}
 {{- with dig "configMap" "name" "" . -}}{{- $_ := set $releaseGrants (printf "|configmaps|%s" .) $watch -}}{{- end -}}
 {{- end -}}
 {{- end -}}

@@ -35,7 +35,7 @@ pub use conditions::{ConfigConditionType, ConfigReason, OutputConditionType, Out
 pub use config::{
     ControllerSettings, Deployment, HAProxyTemplateConfig, HAProxyTemplateConfigSpec, HAProxyTemplateConfigStatus,
     IngressStatus, LeaderElection, LibraryEdition, LibraryRef, PluginRef, PodSelector, RawText, RenderGate, SecretRef,
-    ServiceRef, Templating, UnitFailure, Validator,
+    ServiceRef, Templating, UnitFailure, Validator, ValidatorMode, RouteListVersion,
 };
 pub use crds::{crds, manifest, manifests};
 pub use decode::{FieldError, Kind, ManifestSource, decode, nearest, validate};
@@ -43,9 +43,9 @@ pub use http_source::HttpSource;
 pub use library::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, HAProxyTemplateLibraryStatus, Requirements};
 pub use ownership::{OwnEntries, OwnedResource, OwnedScope, StatusOwnership};
 pub use plugin::{
-    BuiltinModule, ConfigMapModule, FailurePolicy, FileModule, HAProxyPlugin, HAProxyPluginSpec, HAProxyPluginStatus,
-    HttpModule, OciModule, PartialBody, PluginConditionType, PluginDataFile, PluginGrants, PluginLimits, PluginModule,
-    PluginReason, PluginRequest,
+    ArchiveFormat, BuiltinModule, ConfigMapModule, FailurePolicy, FileModule, HAProxyPlugin, HAProxyPluginSpec,
+    HAProxyPluginStatus, HttpModule, OciModule, PartialBody, PluginConditionType, PluginDataFile, PluginGrants,
+    PluginLimits, PluginModule, PluginReason, PluginRequest,
 };
 pub use pod::{HAProxyPod, PodFile};
 pub use published::{

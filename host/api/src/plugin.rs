@@ -79,14 +79,30 @@ pub struct PluginRequest {
 /// A file that a plugin can read while it handles requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = rules::schema(&[&rules::ONE_DATA_SOURCE])))]
+#[schemars(extend("x-kubernetes-validations" = rules::schema(&rules::DATA_FILE)))]
 pub struct PluginDataFile {
     /// The name under which the plugin reads the file.
     #[schemars(length(max = 63), regex(pattern = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"))]
     pub name: String,
-    /// The SHA-256 digest of the file, as 64 lower-case hex digits.
+    /// The SHA-256 digest of the file before it is unpacked, as 64 lower-case hex digits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^[0-9a-f]{64}$"))]
-    pub sha256: String,
+    pub sha256: Option<String>,
+    /// The interval at which `http` is downloaded again, at least 1s. It replaces `sha256`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refresh: Option<Duration>,
+    /// The name of a Secret in the same namespace with the credentials for `http`: `username` and `password`, or a
+    /// bearer `token`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub credentials_secret: Option<String>,
+    /// The format from which the file is unpacked, to at most 100 MiB. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unpack: Option<ArchiveFormat>,
+    /// The file in a `TarGzip` archive, by its path or the last parts of its path. Default: `name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 1024))]
+    pub entry: Option<String>,
     /// An artifact in an OCI registry, one of whose layers is the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oci: Option<OciModule>,
@@ -99,6 +115,15 @@ pub struct PluginDataFile {
     /// A file in the controller's file system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<FileModule>,
+}
+
+/// The format from which a data file is unpacked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum ArchiveFormat {
+    /// A `.gz` file.
+    Gzip,
+    /// A `.tar.gz` archive.
+    TarGzip,
 }
 
 /// How to handle a body that is longer than the plugin reads.

@@ -38,13 +38,42 @@ pub(crate) const ONE_MODULE: Rule = Rule {
     },
 };
 
-pub(crate) const ONE_DATA_SOURCE: Rule = Rule {
+const ONE_DATA_SOURCE: Rule = Rule {
     cel: "[has(self.oci), has(self.http), has(self.configMap), has(self.file)].filter(set, set).size() == 1",
     message: "exactly one of oci, http, configMap and file must be set",
     holds: |file| ["oci", "http", "configMap", "file"].into_iter().filter(|kind| has(file, kind)).count() == 1,
 };
 
-const ALL: [&Rule; 5] = [&API_VERSION, &DIGEST, &COSIGN, &ONE_MODULE, &ONE_DATA_SOURCE];
+const PINNED_OR_REFRESHED: Rule = Rule {
+    cel: "has(self.sha256) != has(self.refresh)",
+    message: "exactly one of sha256 and refresh must be set",
+    holds: |file| has(file, "sha256") != has(file, "refresh"),
+};
+
+const HTTP_OPTIONS: Rule = Rule {
+    cel: "has(self.http) || !(has(self.refresh) || has(self.credentialsSecret))",
+    message: "refresh and credentialsSecret require a source of type http",
+    holds: |file| has(file, "http") || !(has(file, "refresh") || has(file, "credentialsSecret")),
+};
+
+const ARCHIVE_ENTRY: Rule = Rule {
+    cel: "!has(self.entry) || (has(self.unpack) && self.unpack == 'TarGzip')",
+    message: "entry requires that unpack is TarGzip",
+    holds: |file| !has(file, "entry") || file["unpack"] == "TarGzip",
+};
+
+pub(crate) const DATA_FILE: [&Rule; 4] = [&ONE_DATA_SOURCE, &PINNED_OR_REFRESHED, &HTTP_OPTIONS, &ARCHIVE_ENTRY];
+
+const ALL: [&Rule; 8] = [
+    &API_VERSION,
+    &DIGEST,
+    &COSIGN,
+    &ONE_MODULE,
+    &ONE_DATA_SOURCE,
+    &PINNED_OR_REFRESHED,
+    &HTTP_OPTIONS,
+    &ARCHIVE_ENTRY,
+];
 
 /// Formats the rules as the value of `x-kubernetes-validations`.
 pub(crate) fn schema(rules: &[&Rule]) -> Value {

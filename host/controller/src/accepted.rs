@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use haptic_model::Digest;
 use haptic_pipeline::config::ConfigObjects;
-use haptic_plugin_fetch::ModuleRequest;
+use haptic_plugin_fetch::{DataSlot, ModuleRequest};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
@@ -25,6 +25,8 @@ pub(crate) struct ConfigSource {
     pub objects: ConfigObjects,
     /// The modules and data files that a new process could not read from its cache.
     pub modules: Vec<ModuleRequest>,
+    /// The data files, whose last good versions are stored too.
+    pub data: Vec<DataSlot>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -303,7 +303,11 @@ impl ConfigObjects {
             };
             match plugin.decode::<HAProxyPlugin>() {
                 Err(decode_errors) => findings.extend(decode_errors),
-                Ok(decoded) => {
+                Ok(mut decoded) => {
+                    // An audit blocks nothing, even if its module cannot be loaded.
+                    if is_only_audit(config, &reference.name) && decoded.spec.request.is_none() {
+                        decoded.spec.failure_policy = haptic_api::FailurePolicy::Ignore;
+                    }
                     let directory = plugin.source.file.rsplit_once('/').map_or(".", |(directory, _)| directory);
                     plugins.push(NamedPlugin { plugin: decoded, directory: directory.into(), raw: plugin.clone() });
                 }
@@ -311,6 +315,12 @@ impl ConfigObjects {
         }
         plugins
     }
+}
+
+/// Returns whether a plugin is a validator, and has the mode `Audit` in each of its entries.
+fn is_only_audit(config: &HAProxyTemplateConfig, plugin: &str) -> bool {
+    let mut entries = config.spec.validators.iter().filter(|validator| validator.plugin == plugin).peekable();
+    entries.peek().is_some() && entries.all(|validator| validator.mode == haptic_api::ValidatorMode::Audit)
 }
 
 /// Returns the objects that a plugin references. It reads the raw manifest, so it also works if decoding fails.
@@ -326,8 +336,13 @@ pub fn references(plugin: &RawObject) -> Vec<RawKey> {
             name: name?.as_str()?.into(),
         })
     };
-    let keys = sources
-        .flat_map(|it| [key("ConfigMap", it.pointer("/configMap/name")), key("Secret", it.pointer("/oci/pullSecret"))]);
+    let keys = sources.flat_map(|it| {
+        [
+            key("ConfigMap", it.pointer("/configMap/name")),
+            key("Secret", it.pointer("/oci/pullSecret")),
+            key("Secret", it.get("credentialsSecret")),
+        ]
+    });
     keys.flatten().collect()
 }
 

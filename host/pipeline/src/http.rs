@@ -10,7 +10,6 @@
 mod body;
 mod client;
 mod first_fetch;
-mod gzip;
 mod retry_after;
 mod review;
 mod sources;

@@ -19,6 +19,7 @@ pub mod declared;
 pub mod deferral;
 pub mod execute;
 pub mod explain;
+mod gzip;
 pub mod http;
 #[cfg(test)]
 mod library_tests;
@@ -27,6 +28,7 @@ pub mod plugin_loader;
 pub mod quarantine;
 pub mod redact;
 mod request_checks;
+pub mod routes;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod validation_tests;

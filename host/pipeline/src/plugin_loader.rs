@@ -2,20 +2,23 @@
 //! uses the modules that are available, and reports the missing ones. It blocks, but never on the network.
 
 mod builtin;
+mod data;
 mod module;
 mod state;
+mod unpack;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 pub use builtin::{BuiltinError, BuiltinPlugin};
 use bytes::Bytes;
+pub use data::DataState;
 use haptic_api as api;
 use haptic_model::{
     Digest, Finding, FindingCode,
     traits::{Contract, FailurePolicy},
 };
 use haptic_plugin_fetch::{
-    Cache, CacheError, FetchBackoff, Fetcher, ModuleRequest, ModuleState, Modules, Transport, TransportError,
+    Cache, CacheError, DataSlot, FetchBackoff, Fetcher, ModuleRequest, ModuleState, Modules, Transport, TransportError,
 };
 use haptic_plugin_host::{
     InvalidPluginSet, Limits, LoadedPlugin, PluginHost, PluginSet, PluginSettings, PluginUse, Purity, ValidatorScope,
@@ -27,8 +30,8 @@ use tokio::{sync::watch, time::Instant};
 
 use crate::{
     config::{Candidate, NamedPlugin},
-    plugin_loader::module::Module,
-    request_checks::{CheckCatalog, DataFile, RequestPlugin, Trials, validate_request},
+    plugin_loader::{data::DataFiles, module::Module},
+    request_checks::{CheckCatalog, RequestPlugin, Trials, validate_request},
 };
 
 /// How long a candidate waits for its plugin modules before it is validated without the missing ones.
@@ -58,8 +61,7 @@ pub struct LoadedPlugins {
 struct LoadedModule {
     plugin: Arc<LoadedPlugin>,
     bytes: Bytes,
-    /// The data files by name.
-    data: BTreeMap<String, DataFile>,
+    data: DataFiles,
 }
 
 #[derive(Debug, Error)]
@@ -89,11 +91,19 @@ impl PluginLoader {
     }
 
     /// Replaces the set of modules to fetch with those of `candidate`. Waits until each has been attempted once, or
-    /// until `deadline`.
+    /// until `deadline`. It does not wait for a refreshed data file that has a last good version.
     pub async fn request_modules(&self, candidate: &Candidate, deadline: Instant) {
-        let wanted = Self::wanted(candidate);
-        self.modules.want(wanted.iter().cloned());
-        self.modules.settled(&wanted, deadline).await;
+        self.modules.want(Self::wanted(candidate));
+        let mut awaited = Vec::new();
+        for named in &candidate.plugins {
+            let is_stored = |file: &api::PluginDataFile| {
+                self.modules.cache().is_some_and(|cache| cache.has_last_good(&data::slot(named, file)))
+            };
+            let can_start = data::files(named).filter(|file| file.refresh.is_some()).all(is_stored);
+            let requests = requests_of(named, &candidate.attached).into_iter();
+            awaited.extend(requests.filter(|request| request.refresh().is_none() || !can_start));
+        }
+        self.modules.settled(&awaited, deadline).await;
     }
 
     /// Fetches the modules of a candidate without retries, for one-shot commands.
@@ -113,6 +123,8 @@ impl PluginLoader {
                     let requests = requests_of(named, &candidate.attached);
                     let faults = requests.iter().filter_map(|request| self.modules.local_file_error(request));
                     result.warnings.extend(faults.map(|fault| stored_copy_warning(named, &fault.into())));
+                    let rejections = state.data.iter().filter_map(|file| file.rejection.as_ref());
+                    result.warnings.extend(rejections.map(|fault| stored_copy_warning(named, fault)));
                 }
                 (Err(fault), _) if validators.is_empty() && only_closes_routes(spec, &state) => {
                     result.warnings.push(closed_routes_warning(named, fault));
@@ -159,10 +171,16 @@ impl PluginLoader {
         result
     }
 
-    /// Refreshes the states of plugins with missing modules. Returns whether any module has arrived.
+    /// Refreshes the states of plugins that await a fetch. Returns whether a module or a data file has arrived.
     pub fn refresh_states(&self, states: &mut [PluginState]) -> bool {
         let mut arrived = false;
         for state in states {
+            for file in &mut state.data {
+                arrived |= file.refresh(&self.modules);
+            }
+            if let Some(outage) = state.data.iter().find_map(DataState::outage_without_version) {
+                state.progress = Err(outage);
+            }
             let Some(wanted) = &state.missing else { continue };
             match self.modules.state(wanted) {
                 ModuleState::Ready => arrived = true,
@@ -178,6 +196,11 @@ impl PluginLoader {
         candidate.plugins.iter().flat_map(|named| requests_of(named, &candidate.attached)).collect()
     }
 
+    /// Returns where the last good version of each data file of a candidate is stored.
+    pub fn data_slots(candidate: &Candidate) -> Vec<DataSlot> {
+        candidate.plugins.iter().flat_map(|named| data::files(named).map(move |file| data::slot(named, file))).collect()
+    }
+
     fn load_one(
         &self,
         named: &NamedPlugin,
@@ -188,15 +211,13 @@ impl PluginLoader {
         let mut load = || {
             let bytes = self.open(Module::resolve(named, attached, &self.builtin)?, &mut state)?;
             let plugin = self.load_module(named, &bytes, pure)?;
-            let open = |file: &api::PluginDataFile| {
-                let content = Module::of_data(named, file, attached).and_then(|source| self.open(source, &mut state));
-                let content = content.map(|content| DataFile { digest: Digest::of(&content), content });
-                content.map(|content| (file.name.clone(), content)).map_err(|fault| PluginError {
-                    message: format!("the data file `{}`: {}", file.name, fault.message),
-                    ..fault
-                })
-            };
-            Ok(LoadedModule { plugin, bytes, data: data_files(named).map(open).collect::<Result<_, PluginError>>()? })
+            if !handles_requests(&plugin) || data::files(named).next().is_none() {
+                return Ok(LoadedModule { plugin, bytes, data: DataFiles::new() });
+            }
+            let check = |files: &DataFiles| self.trials.check_handler(&plugin, &named.plugin.spec, files);
+            let (files, states) = data::load(&self.modules, named, attached, check);
+            state.data = states;
+            Ok(LoadedModule { plugin, bytes, data: files? })
         };
         let loaded: Result<_, PluginError> = load();
         match loaded {
@@ -282,7 +303,7 @@ impl LoadedPlugins {
 fn requests_of(named: &NamedPlugin, attached: &[Arc<RawObject>]) -> Vec<ModuleRequest> {
     let mut requests = Vec::new();
     requests.extend(Module::remote(named, attached).ok().flatten());
-    for file in data_files(named) {
+    for file in data::files(named) {
         if let Ok(Module::Remote(request)) = Module::of_data(named, file, attached) {
             requests.push(request);
         }
@@ -308,7 +329,7 @@ fn skip_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
     locate(named, Finding::warning(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
 }
 
-/// A failed fetch follows `failurePolicy`, so that an outage of a registry does not close routes that work.
+/// A failed fetch of the module follows `failurePolicy`, so that an outage of a registry does not close routes that work.
 fn only_closes_routes(spec: &api::HAProxyPluginSpec, state: &PluginState) -> bool {
     let is_fetch_error = |fault: &PluginError| fault.condition() == api::PluginConditionType::Fetched;
     let awaits_module = state.missing.is_some() && state.progress.as_ref().is_err_and(is_fetch_error);
@@ -334,10 +355,6 @@ fn unused_warning(named: &NamedPlugin) -> Finding {
     let hint =
         format!("add `{{plugin: {name}}}` to spec.validators of the configuration, with `files` if it checks files");
     locate(named, Finding::warning(FindingCode::ConfigInvalid, message)).hint(hint)
-}
-
-fn data_files(named: &NamedPlugin) -> impl Iterator<Item = &api::PluginDataFile> {
-    named.plugin.spec.request.iter().flat_map(|request| &request.data)
 }
 
 fn handles_requests(plugin: &LoadedPlugin) -> bool {

@@ -1,7 +1,7 @@
 //! An on-disk module cache, keyed by digest.
 //!
 //! The digest is verified on every read, so a modified file counts as a miss. Signatures are stored next to the module,
-//! and the caller must verify them again.
+//! and the caller must verify them again. A [`DataSlot`] is a small file with the digest of a data file.
 
 use std::{
     fs::{self, Permissions},
@@ -12,7 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use haptic_model::{Digest, File, FileKind, FilePath};
+use haptic_model::{Digest, File, FileKind, FilePath, Framer};
 use haptic_util::AtomicFile;
 use thiserror::Error;
 
@@ -23,6 +23,15 @@ const MAX_UNUSED_BYTES: u64 = 512 << 20;
 
 /// Maximum size of a signatures file.
 const MAX_SIGNATURES_BYTES: u64 = 64 << 20;
+
+const SLOT_EXTENSION: &str = "last-good";
+
+/// A data file of a plugin, whatever its source and version. The cache records its last good version.
+#[derive(Clone, Debug)]
+pub struct DataSlot {
+    pub plugin: String,
+    id: Digest,
+}
 
 /// A directory of cached modules. All methods block.
 #[derive(Clone, Debug)]
@@ -37,6 +46,20 @@ pub struct CacheError {
     path: PathBuf,
     #[source]
     source: io::Error,
+}
+
+// === impl DataSlot ===
+
+impl DataSlot {
+    pub fn new(namespace: &str, plugin: &str, file: &str) -> Self {
+        let mut framer = Framer::default();
+        framer.field(namespace).field(plugin).field(file);
+        Self { plugin: plugin.to_owned(), id: framer.finish() }
+    }
+
+    fn file_name(&self) -> String {
+        format!("{}.{SLOT_EXTENSION}", self.id)
+    }
 }
 
 // === impl Cache ===
@@ -64,6 +87,51 @@ impl Cache {
 
     pub fn store_module(&self, bytes: &[u8]) -> Result<(), CacheError> {
         replace(&self.module_path(Digest::of(bytes)), bytes)
+    }
+
+    /// Returns the last good version of a data file, and its digest.
+    pub fn last_good(&self, slot: &DataSlot) -> Option<(Digest, Bytes)> {
+        let digest = read_slot(&self.dir.join(slot.file_name()))?;
+        Some((digest, self.module(digest)?))
+    }
+
+    pub fn has_last_good(&self, slot: &DataSlot) -> bool {
+        self.dir.join(slot.file_name()).exists()
+    }
+
+    /// Stores `content`, which has `digest`, as the last good version. Returns the digest of the one that it replaces.
+    pub fn set_last_good(&self, slot: &DataSlot, digest: Digest, content: &[u8]) -> Result<Option<Digest>, CacheError> {
+        if !self.module_path(digest).exists() {
+            replace(&self.module_path(digest), content)?;
+        }
+        let path = self.dir.join(slot.file_name());
+        let previous = read_slot(&path);
+        if previous == Some(digest) {
+            return Ok(None);
+        }
+        replace(&path, digest.to_string().as_bytes())?;
+        Ok(previous)
+    }
+
+    /// Removes a version of a data file, unless it is the last good one of any slot.
+    pub fn discard(&self, digest: Digest) {
+        let Ok(entries) = fs::read_dir(&self.dir) else { return };
+        let paths = entries.flatten().map(|entry| entry.path());
+        let mut slots = paths.filter(|path| path.extension().is_some_and(|extension| extension == SLOT_EXTENSION));
+        if !slots.any(|path| read_slot(&path) == Some(digest)) {
+            // Pruning removes a file that stays.
+            let _ = fs::remove_file(self.module_path(digest));
+        }
+    }
+
+    /// Returns the files that another cache needs for a last good version, if it gets the digests `exported` anyway.
+    pub fn export_last_good(&self, slot: &DataSlot, exported: &[Digest]) -> Vec<File> {
+        let (Some((digest, content)), Ok(path)) = (self.last_good(slot), FilePath::new(&slot.file_name())) else {
+            return Vec::new();
+        };
+        let mut files = if exported.contains(&digest) { Vec::new() } else { self.export(digest, content, None) };
+        files.push(File::new(path, FileKind::General, Bytes::from(digest.to_string())));
+        files
     }
 
     /// Reads the stored signatures without verifying them.
@@ -133,6 +201,10 @@ impl Cache {
     }
 }
 
+fn read_slot(path: &Path) -> Option<Digest> {
+    String::from_utf8(read_at_most(path, 64).ok()?).ok()?.parse().ok()
+}
+
 fn replace(path: &Path, bytes: &[u8]) -> Result<(), CacheError> {
     let written = AtomicFile::new(path).owner_only().write(bytes);
     written.map_err(|source| CacheError { action: "writing the cache file", path: path.to_owned(), source })
@@ -157,6 +229,23 @@ mod tests {
         fs::write(&path, b"mOdule").unwrap();
         assert_eq!(cache.module(digest), None);
         assert!(!path.exists(), "the modified file is removed");
+    }
+
+    #[test]
+    fn a_replaced_version_is_discarded_only_if_no_slot_has_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let cache = Cache::open(dir.path()).unwrap();
+        let slots = ["a", "b"].map(|plugin| DataSlot::new("haptic", plugin, "list"));
+        let (old, new) = (Digest::of(b"old"), Digest::of(b"new"));
+        for slot in &slots {
+            assert_eq!(cache.set_last_good(slot, old, b"old").unwrap(), None);
+        }
+        for (slot, is_kept) in slots.iter().zip([true, false]) {
+            assert_eq!(cache.set_last_good(slot, new, b"new").unwrap(), Some(old));
+            cache.discard(old);
+            assert_eq!(cache.module(old).is_some(), is_kept);
+            assert_eq!(cache.last_good(slot).unwrap().0, new);
+        }
     }
 
     #[test]

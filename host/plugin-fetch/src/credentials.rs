@@ -17,6 +17,10 @@ pub struct Credentials {
     secret: String,
 }
 
+/// The `Authorization` header for an HTTP server. Redacted in `Debug` output.
+#[derive(Clone, Debug)]
+pub struct Authorization(pub(crate) HeaderValue);
+
 /// The content of a pull secret.
 #[derive(Clone, Debug)]
 pub struct DockerConfig {
@@ -80,6 +84,20 @@ impl Credentials {
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Credentials(…)")
+    }
+}
+
+// === impl Authorization ===
+
+impl Authorization {
+    /// Returns `None` if the user name has a colon, which the server would take for its end.
+    pub fn basic(username: &str, password: &str) -> Option<Self> {
+        Credentials::new(username, password).basic().filter(|_| !username.contains(':')).map(Self)
+    }
+
+    /// Returns `None` if the token is empty or has control characters.
+    pub fn bearer(token: &str) -> Option<Self> {
+        sensitive(&format!("Bearer {token}")).filter(|_| !token.is_empty()).map(Self)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use bytes::Bytes;
 use haptic_model::{Digest, Framer};
@@ -9,7 +10,8 @@ use percent_encoding::percent_decode_str;
 use reqwest::Url;
 
 use crate::{
-    Cache, CacheError, Credentials, DockerConfig, FetchError, ImageReference, MAX_DATA_BYTES, PublicKey, Reason,
+    Authorization, Cache, CacheError, Credentials, DockerConfig, FetchError, ImageReference, MAX_DATA_BYTES, PublicKey,
+    Reason,
     cosign::{Base64, SignedManifest, digest_mismatch, gather},
     file::{ReadError, read_at_most},
     registry::{Access, Manifest, Repository, success},
@@ -25,6 +27,8 @@ pub enum Source {
     },
     Http {
         url: String,
+        /// Sent only to the origin of `url`.
+        authorization: Option<Authorization>,
     },
     /// A local file.
     File {
@@ -38,7 +42,7 @@ pub struct ModuleRequest {
     /// The plugin name, for logging.
     pub name: String,
     pub source: Source,
-    /// The expected digest. Without it, nothing is fetched.
+    /// The expected digest. Without it, only [`ContentKind::RefreshedData`] is fetched.
     pub pin: Option<Digest>,
     /// A PEM public key. Only OCI images have signatures.
     pub cosign_key: Option<String>,
@@ -50,6 +54,8 @@ pub enum ContentKind {
     Module,
     /// A plugin's data file. It may be larger than a module, and can be any layer of an image.
     Data,
+    /// A data file on an HTTP server that has no pin, and is downloaded again at this interval.
+    RefreshedData(Duration),
 }
 
 /// The result of [`Fetcher::pull_image`].
@@ -79,7 +85,7 @@ impl Source {
                 Ok(image) => image.to_string(),
                 Err(_) => "an image".to_owned(),
             },
-            Self::Http { url } => url.parse().map_or_else(|_| "a URL".to_owned(), |url: Url| redact(&url)),
+            Self::Http { url, .. } => url.parse().map_or_else(|_| "a URL".to_owned(), |url: Url| redact(&url)),
             Self::File { path } => path.display().to_string(),
         }
     }
@@ -110,8 +116,11 @@ impl ModuleRequest {
                     framer.field(&field);
                 }
             }
-            Source::Http { url } => {
+            Source::Http { url, authorization } => {
                 framer.field(b"http").field(url.as_bytes());
+                if let Some(Authorization(header)) = authorization {
+                    framer.field(header.as_bytes());
+                }
             }
             Source::File { path } => {
                 framer.field(b"file").field(path.as_os_str().as_encoded_bytes());
@@ -119,7 +128,18 @@ impl ModuleRequest {
         }
         let pin = self.pin.map_or_else(String::new, |pin| pin.to_string());
         framer.field(pin.as_bytes()).field(self.cosign_key.as_deref().unwrap_or_default().as_bytes());
+        if let Some(interval) = self.refresh() {
+            framer.field(interval.as_millis().to_le_bytes());
+        }
         framer.finish()
+    }
+
+    /// Returns the interval between the downloads of a refreshed data file.
+    pub fn refresh(&self) -> Option<Duration> {
+        match self.kind {
+            ContentKind::RefreshedData(interval) => Some(interval),
+            ContentKind::Module | ContentKind::Data => None,
+        }
     }
 
     fn pin(&self) -> Result<Digest, FetchError> {
@@ -152,21 +172,24 @@ impl Fetcher {
 
     fn for_kind(&self, kind: ContentKind) -> Self {
         let mut fetcher = Self { kind, ..self.clone() };
-        if kind == ContentKind::Data {
+        if kind != ContentKind::Module {
             fetcher.transport.limits.module_bytes = MAX_DATA_BYTES;
         }
         fetcher
     }
 
-    /// Fetches and verifies a module, and stores it in the cache if there is one.
+    /// Fetches and verifies a module, and stores it in the cache if there is one. A refreshed data file is only
+    /// downloaded.
     pub async fn fetch(&self, wanted: &ModuleRequest) -> Result<Bytes, FetchError> {
+        let (own, redacted) = (self.for_kind(wanted.kind), wanted.source.redacted());
+        if let (Some(_), Source::Http { url, authorization }) = (wanted.refresh(), &wanted.source) {
+            return own.transport.with_timeout(&redacted, own.fetch_http(url, authorization.as_ref())).await;
+        }
         let pin = wanted.pin()?;
         let key = wanted.public_key()?;
         if let Some(cached) = self.cached(wanted).await {
             return Ok(cached);
         }
-        let redacted = wanted.source.redacted();
-        let own = self.for_kind(wanted.kind);
         let fetched = own.transport.with_timeout(&redacted, own.get(&wanted.source, pin, key.as_ref())).await?;
         let Some(cache) = self.cache_of(&wanted.source).cloned() else { return Ok(fetched.module) };
         let (fetcher, request, module) = (self.clone(), wanted.clone(), fetched.module.clone());
@@ -251,7 +274,9 @@ impl Fetcher {
                 let message = format!("cosignKey is set, but {} cannot have a signature", source.redacted());
                 Err(FetchError::new(Reason::SignatureMissing, message, "use a module of type oci, or remove cosignKey"))
             }
-            Source::Http { url } => Fetched::plain(self.fetch_http(url).await?, &source.redacted(), pin),
+            Source::Http { url, authorization } => {
+                Fetched::plain(self.fetch_http(url, authorization.as_ref()).await?, &source.redacted(), pin)
+            }
             Source::File { path } => {
                 let (path, limit) = (path.clone(), self.transport.limits.module_bytes);
                 let bytes = blocking(move || from_file(&path, limit)).await??;
@@ -344,17 +369,31 @@ impl Fetcher {
         Ok((Fetched { module, signed, annotations: manifest.annotations }, image.at(raw.digest)))
     }
 
-    async fn fetch_http(&self, url: &str) -> Result<Bytes, FetchError> {
+    async fn fetch_http(&self, url: &str, authorization: Option<&Authorization>) -> Result<Bytes, FetchError> {
+        let (field, if_unauthorized) = match self.kind {
+            ContentKind::Module => (
+                "module.http.url",
+                "correct the credentials in module.http.url, or serve the module without authentication",
+            ),
+            ContentKind::Data | ContentKind::RefreshedData(_) => {
+                ("http.url", "set credentialsSecret, or correct the credentials in that Secret")
+            }
+        };
         let invalid = || {
-            let message = "module.http.url is not an http:// or https:// URL";
-            FetchError::new(Reason::InvalidSource, message, "correct module.http.url")
+            let message = format!("{field} is not an http:// or https:// URL");
+            FetchError::new(Reason::InvalidSource, message, format!("correct {field}"))
         };
         let mut url: Url = url.parse().map_err(|_| invalid())?;
         if !matches!(url.scheme(), "http" | "https") || url.host_str().is_none() {
             return Err(invalid());
         }
         let mut request = FetchRequest::get(url.clone());
+        request.authorization = authorization.map(|it| it.0.clone());
         if !url.username().is_empty() {
+            if authorization.is_some() {
+                let message = format!("both {field} and credentialsSecret have credentials");
+                return Err(FetchError::new(Reason::InvalidSource, message, "remove those in the URL"));
+            }
             let decode = |text: &str| percent_decode_str(text).decode_utf8().map(String::from).map_err(|_| invalid());
             let credentials = Credentials::new(decode(url.username())?, decode(url.password().unwrap_or_default())?);
             request.authorization = credentials.basic();
@@ -367,10 +406,7 @@ impl Fetcher {
         let response = self.transport.send(request).await?;
         success(response)
             .map_err(|error| match error.reason {
-                Reason::Unauthorized => {
-                    let next = "correct the credentials in module.http.url, or serve the module without authentication";
-                    FetchError { next_step: next.into(), ..error }
-                }
+                Reason::Unauthorized => FetchError { next_step: if_unauthorized.into(), ..error },
                 _ => error,
             })?
             .read(self.transport.limits.module_bytes)
@@ -439,7 +475,7 @@ fn cache_failed(error: &CacheError) -> FetchError {
     )
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, FetchError> {
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, FetchError> {
     tokio::task::spawn_blocking(work).await.map_err(|_| {
         FetchError::new(
             Reason::CacheFailed,

@@ -1,5 +1,5 @@
 //! Fetches plugin modules from an OCI registry, an HTTP server or a file. Every module is pinned by SHA-256 and can
-//! also require a cosign signature.
+//! also require a cosign signature. A data file is pinned too, or downloaded again at an interval.
 //!
 //! [`Fetcher`] makes a single attempt. [`Modules`] tracks a set of requested modules, retries with backoff, and stores
 //! the results in a [`Cache`] that is verified on every read. [`push`] uploads an image in the CNCF Wasm layout.
@@ -28,18 +28,18 @@ mod reference;
 mod registry;
 mod transport;
 
-pub use cache::{Cache, CacheError};
+pub use cache::{Cache, CacheError, DataSlot};
 pub use cosign::{InvalidKey, PublicKey};
-pub use credentials::{Credentials, DockerConfig, InvalidDockerConfig};
+pub use credentials::{Authorization, Credentials, DockerConfig, InvalidDockerConfig};
 pub use error::{FetchError, Reason, Stage};
 pub use fetch::{ContentKind, Fetcher, ModuleRequest, Pulled, Source};
 pub use modules::{FetchBackoff, ModuleState, Modules};
 pub use reference::{ImageReference, InvalidReference};
-pub use registry::push::{ComponentNames, Pushed, push};
+pub use registry::push::{ComponentNames, Pushed, push, push_data};
 pub use transport::{Limits, Transport, TransportError};
 
 /// Maximum module size, equal to the plugin host's limit.
 pub const MAX_MODULE_BYTES: u64 = 64 << 20;
 
 /// The size limit of a plugin's data file.
-const MAX_DATA_BYTES: u64 = 100 << 20;
+pub const MAX_DATA_BYTES: u64 = 100 << 20;

@@ -1,4 +1,5 @@
-//! The set of requested modules. Each has its own task, which retries until the module is available.
+//! The set of requested modules. Each has its own task, which retries until the module is available. The task
+//! of a refreshed data file then continues at its interval.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -21,7 +22,7 @@ use tokio::{
     time::Instant,
 };
 
-use crate::{CacheError, FetchError, Fetcher, ModuleRequest, Reason, Source};
+use crate::{Cache, CacheError, FetchError, Fetcher, ModuleRequest, Reason, Source, fetch::blocking};
 
 /// Exponential backoff between fetch attempts.
 #[derive(Clone, Copy, Debug)]
@@ -47,12 +48,17 @@ pub struct Modules {
     fetcher: Fetcher,
     backoff: FetchBackoff,
     states: Mutex<BTreeMap<Digest, ModuleState>>,
-    /// Requested modules that have no disk cache.
-    in_memory: Mutex<HashMap<Digest, Bytes>>,
+    /// Requested modules that have no disk cache, and the newest download of each refreshed data file.
+    in_memory: Mutex<HashMap<Digest, Download>>,
     wanted: watch::Sender<BTreeMap<Digest, RequestEntry>>,
     /// The source of generation numbers.
     requested: AtomicU64,
     changed: watch::Sender<u64>,
+}
+
+struct Download {
+    digest: Digest,
+    content: Bytes,
 }
 
 #[derive(Clone)]
@@ -136,12 +142,24 @@ impl Modules {
         self.states.lock().get(&wanted.key()).cloned().unwrap_or(ModuleState::Pending)
     }
 
+    /// Returns the digest of what [`Self::open`] would return. A failed refresh leaves the previous download available.
+    pub fn available(&self, wanted: &ModuleRequest) -> Option<Digest> {
+        match wanted.pin {
+            Some(pin) => (self.state(wanted) == ModuleState::Ready).then_some(pin),
+            None => self.in_memory.lock().get(&wanted.key()).map(|download| download.digest),
+        }
+    }
+
+    pub fn cache(&self) -> Option<&Cache> {
+        self.fetcher.cache.as_ref()
+    }
+
     /// Returns the module after verifying it again. If it is missing or corrupted, returns `None` and schedules another
     /// fetch. Blocks.
     pub fn open(&self, wanted: &ModuleRequest) -> Option<Bytes> {
         let key = wanted.key();
         if let Some(in_memory) = self.in_memory.lock().get(&key) {
-            return Some(in_memory.clone());
+            return Some(in_memory.content.clone());
         }
         if let Some(module) = self.fetcher.open(wanted) {
             return Some(module);
@@ -240,7 +258,12 @@ impl Modules {
         loop {
             let fetched = self.fetch(&wanted).await;
             let before = self.states.lock().get(&key).cloned();
-            let Some(error) = self.record(key, &wanted, fetched) else { return };
+            let Some(error) = self.record(key, &wanted, fetched) else {
+                let Some(interval) = wanted.refresh() else { return };
+                failures = 0;
+                tokio::time::sleep(interval).await;
+                continue;
+            };
             failures += 1;
             let already_logged = matches!(&before, Some(ModuleState::Failed(states)) if states.reason == error.reason);
             if !already_logged {
@@ -249,21 +272,38 @@ impl Modules {
                     "failed to fetch plugin module: {error}; retrying"
                 );
             }
-            tokio::time::sleep(self.backoff.delay(failures, &error)).await;
+            let delay = self.backoff.delay(failures, &error);
+            tokio::time::sleep(delay.min(wanted.refresh().unwrap_or(delay))).await;
         }
     }
 
     /// Makes one attempt. A panic becomes an ordinary failure, so that backoff applies.
-    async fn fetch(&self, wanted: &ModuleRequest) -> Result<Bytes, FetchError> {
-        AssertUnwindSafe(self.fetcher.fetch(wanted)).catch_unwind().await.unwrap_or_else(|_| {
+    async fn fetch(&self, wanted: &ModuleRequest) -> Result<Download, FetchError> {
+        let content = AssertUnwindSafe(self.fetcher.fetch(wanted)).catch_unwind().await.unwrap_or_else(|_| {
             let message = format!("fetching {} panicked", wanted.source.redacted());
             Err(FetchError::new(Reason::ServerError, message, "report this as a bug and include the log"))
-        })
+        })?;
+        match wanted.pin {
+            Some(digest) => Ok(Download { digest, content }),
+            None => blocking(move || Download { digest: Digest::of(&content), content }).await,
+        }
     }
 
     /// Records the result of an attempt and returns its error, if any.
-    fn record(&self, key: Digest, wanted: &ModuleRequest, fetched: Result<Bytes, FetchError>) -> Option<FetchError> {
+    fn record(&self, key: Digest, wanted: &ModuleRequest, fetched: Result<Download, FetchError>) -> Option<FetchError> {
         match fetched {
+            Ok(download) if wanted.refresh().is_some() => {
+                let digest = download.digest;
+                let is_new = self.available(wanted) != Some(digest);
+                if is_new {
+                    self.in_memory.lock().insert(key, download);
+                    let source = wanted.source.redacted();
+                    tracing::info!(plugin = %wanted.name, %source, sha256 = %digest, "downloaded a data file");
+                    self.changed.send_modify(|count| *count += 1);
+                }
+                self.set_state(key, ModuleState::Ready);
+                None
+            }
             Ok(module) => {
                 if !self.fetcher.is_persistent(&wanted.source) {
                     self.in_memory.lock().insert(key, module);
@@ -306,7 +346,8 @@ impl Attempts {
             is_current && !attempt.task.is_finished()
         });
         for (key, RequestEntry { wanted, generation }) in now {
-            if self.running.contains_key(&key) || modules.states.lock().get(&key) == Some(&ModuleState::Ready) {
+            let is_ready = modules.states.lock().get(&key) == Some(&ModuleState::Ready);
+            if self.running.contains_key(&key) || (is_ready && wanted.refresh().is_none()) {
                 continue;
             }
             let task = self.tasks.spawn(Arc::clone(modules).fetch_with_retries(key, wanted));

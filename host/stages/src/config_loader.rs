@@ -14,7 +14,7 @@ use haptic_pipeline::{
     config::{Candidate, ConfigObjects},
     config_check::Cancellation,
     load_gate::{AcceptedConfig, ActiveState, ConfigValidationRequest, LoadContext, ValidatedConfig},
-    plugin_loader::LoadedPlugins,
+    plugin_loader::{LoadedPlugins, PluginState},
 };
 use haptic_store::Store;
 use tokio::{
@@ -31,7 +31,7 @@ pub struct LoadedConfig {
     pub candidate: Candidate,
     pub validated: ValidatedConfig,
     pub warnings: Vec<Finding>,
-    /// It was validated without a plugin module that may still arrive.
+    /// It was validated without a plugin module that may still arrive, or with a data file that may change.
     pub awaits_modules: bool,
 }
 
@@ -76,7 +76,7 @@ pub async fn validate(
     let loader = gate.loader.clone();
     let (LoadedPlugins { set, warnings, states }, candidate) =
         spawn_blocking(move || (loader.load(&candidate), candidate)).await?;
-    let awaits_modules = states.iter().any(|state| state.missing.is_some());
+    let awaits_modules = states.iter().any(PluginState::awaits_fetch);
     gate.plugins.send_replace(Arc::new(states));
 
     let result = match set {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::load_gate::LastGood;
-use haptic_plugin_fetch::{ModuleRequest, Modules};
+use haptic_plugin_fetch::Modules;
 use tokio::{task::spawn_blocking, time::Instant};
 
 use super::{ConfigSource, Index, Section, Storage, objects, restore::read};
@@ -89,8 +89,7 @@ impl Keeper {
 
     async fn write_config<S: Storage>(&mut self, storage: &mut S, config: &Arc<ConfigSource>) -> Result<(), S::Error> {
         let (source, modules) = (config.clone(), self.modules.clone());
-        let encode =
-            move || (archive::parts(&[&objects::to_file(&source.objects)]), encode_modules(&modules, &source.modules));
+        let encode = move || (archive::parts(&[&objects::to_file(&source.objects)]), encode_modules(&modules, &source));
         // The task is lost only when the runtime shuts down.
         let Ok((objects, (plugins, omitted))) = spawn_blocking(encode).await else { return Ok(()) };
         let objects = self.within_limit(Section::Config, objects, "the objects of the accepted configuration");
@@ -140,9 +139,15 @@ impl Keeper {
 }
 
 /// Encodes as many modules as fit, the smallest first. Also returns the plugins of the others.
-fn encode_modules(modules: &Modules, requests: &[ModuleRequest]) -> (Vec<Part>, Vec<String>) {
+fn encode_modules(modules: &Modules, source: &ConfigSource) -> (Vec<Part>, Vec<String>) {
     let compress = |request| archive::compress(&Vec::from_iter(&modules.export(request)));
-    let mut frames: Vec<_> = requests.iter().map(|request| (compress(request), &request.name)).collect();
+    let mut frames: Vec<_> = source.modules.iter().map(|request| (compress(request), &request.name)).collect();
+    if let Some(cache) = modules.cache() {
+        let pins: Vec<_> = source.modules.iter().filter_map(|request| request.pin).collect();
+        for slot in &source.data {
+            frames.push((archive::compress(&Vec::from_iter(&cache.export_last_good(slot, &pins))), &slot.plugin));
+        }
+    }
     frames.sort_by_key(|(frame, _)| frame.len());
     let limit = Section::Plugins.part_names().len() * PART_BYTES;
     let (mut archive, mut omitted) = (Vec::new(), Vec::new());

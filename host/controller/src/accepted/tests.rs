@@ -4,7 +4,7 @@ use std::{cell::RefCell, sync::Arc};
 
 use haptic_model::{File, FileKind, FilePath};
 use haptic_pipeline::{load_gate::LastGood, plugin_loader::create_fetcher, testing::raw};
-use haptic_plugin_fetch::{ContentKind, Modules, Source};
+use haptic_plugin_fetch::{ContentKind, DataSlot, Modules, Source};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -56,7 +56,7 @@ fn config(text: &str) -> Arc<ConfigSource> {
         object("haptic.rs/v1alpha1", "HAProxyPlugin", "spec", json!({ "module": { "oci": { "pullSecret": "a" } } })),
         object("v1", "Secret", "data", json!({ ".dockerconfigjson": "password" })),
     ]);
-    Arc::new(ConfigSource { objects, modules: Vec::new() })
+    Arc::new(ConfigSource { objects, modules: Vec::new(), data: Vec::new() })
 }
 
 fn certificates(contents: &[(&str, &str)]) -> LastGood {
@@ -123,7 +123,8 @@ async fn a_module_that_does_not_fit_is_reported_and_the_others_are_kept() {
         let (source, pin) = (Source::File { path }, Some(Digest::of(&content)));
         ModuleRequest { name: name.to_owned(), source, pin, cosign_key: None, kind: ContentKind::Data }
     });
-    let config = Arc::new(ConfigSource { objects: ConfigObjects::default(), modules: requests.to_vec() });
+    let config =
+        Arc::new(ConfigSource { objects: ConfigObjects::default(), modules: requests.to_vec(), data: Vec::new() });
     let (mut storage, mut keeper) = (Memory::default(), Keeper::new(first));
     keeper.sync(&mut storage, &config, None).await.unwrap();
     assert!(keeper.warnings()[0].message.contains("plugins `large`, because at most 32 MB"));
@@ -132,6 +133,20 @@ async fn a_module_that_does_not_fit_is_reported_and_the_others_are_kept() {
     let (second, _cache) = modules();
     restore(&storage, ConfigObjects::default(), second.clone()).await.unwrap();
     assert_eq!(requests.map(|request| second.open(&request).is_some()), [false, true]);
+}
+
+#[tokio::test]
+async fn the_last_good_version_of_a_data_file_survives_a_restart() {
+    let ((first, _directory), slot) = (modules(), DataSlot::new("haptic", "country", "country.mmdb"));
+    let digest = Digest::of(b"database");
+    first.cache().unwrap().set_last_good(&slot, digest, b"database").unwrap();
+    let config = ConfigSource { objects: ConfigObjects::default(), modules: Vec::new(), data: vec![slot.clone()] };
+    let mut storage = Memory::default();
+    Keeper::new(first).sync(&mut storage, &Arc::new(config), None).await.unwrap();
+
+    let (second, _cache) = modules();
+    restore(&storage, ConfigObjects::default(), second.clone()).await.unwrap();
+    assert_eq!(second.cache().unwrap().last_good(&slot).unwrap().0, digest);
 }
 
 #[tokio::test]

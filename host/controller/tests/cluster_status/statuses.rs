@@ -222,6 +222,7 @@ async fn plugin_status_reports_progress_and_the_next_step() -> Result<()> {
         verification: Verification::Pin,
         progress,
         missing: None,
+        data: Vec::new(),
     };
     let plugins = watch::Sender::new(Arc::new(vec![state(1, Err(fault))]));
     let reporter = tokio::spawn(report_config_state(

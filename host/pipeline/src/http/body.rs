@@ -7,7 +7,7 @@ use std::sync::{
 
 use reqwest::header;
 
-use crate::http::{client::transport_error, gzip};
+use crate::{gzip, http::client::transport_error};
 
 /// A limit on the bytes of all responses that are being read or validated. Clones share it.
 #[derive(Clone, Debug)]

@@ -1,8 +1,8 @@
 //! Calls the filters of a built-in plugin outside of a render.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock};
 
-use haptic_model::traits::{FilterCall, TemplateFilters as _};
+use haptic_model::traits::{FilterCall, TemplateFilters};
 use haptic_plugin_host::{PluginSet, PluginUse};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -13,10 +13,11 @@ use crate::config::builtin_plugin;
 
 /// A built-in plugin that is compiled on its first call.
 pub struct BuiltinPlugin {
-    loader: PluginLoader,
     name: &'static str,
-    set: OnceLock<Result<Arc<PluginSet>, String>>,
+    filters: LazyLock<LoadResult, Box<dyn FnOnce() -> LoadResult + Send>>,
 }
+
+type LoadResult = Result<Arc<dyn TemplateFilters>, String>;
 
 #[derive(Debug, Error)]
 #[error("the built-in plugin `{plugin}` failed: {message}")]
@@ -27,12 +28,17 @@ pub struct BuiltinError {
 
 impl BuiltinPlugin {
     pub fn new(loader: &PluginLoader, name: &'static str) -> Self {
-        Self { loader: loader.clone(), name, set: OnceLock::new() }
+        let loader = loader.clone();
+        Self { name, filters: LazyLock::new(Box::new(move || loader.load_filters(name))) }
+    }
+
+    pub(crate) fn loaded(name: &'static str, filters: Arc<dyn TemplateFilters>) -> Self {
+        Self { name, filters: LazyLock::new(Box::new(move || Ok(filters))) }
     }
 
     /// Calls a filter. This blocks.
     pub fn call<T: DeserializeOwned>(&self, filter: &str, value: &Value) -> Result<T, BuiltinError> {
-        let set = self.set.get_or_init(|| self.load()).as_ref().map_err(|message| self.error(message))?;
+        let set = self.filters.as_ref().map_err(|message| self.error(message))?;
         let call = FilterCall { filter, value: &value.to_string(), positional: &[], named: &[] };
         let result = set.session().call(call).map_err(|error| self.error(&error))?;
         serde_json::from_str(&result).map_err(|error| self.error(&error))
@@ -41,11 +47,14 @@ impl BuiltinPlugin {
     pub fn error(&self, message: &impl ToString) -> BuiltinError {
         BuiltinError { plugin: self.name, message: message.to_string() }
     }
+}
 
-    fn load(&self) -> Result<Arc<PluginSet>, String> {
-        let (state, module) = self.loader.load_one(&builtin_plugin(self.name, None), &[], false);
+impl PluginLoader {
+    /// Loads the filters of a built-in plugin.
+    pub(super) fn load_filters(&self, name: &str) -> LoadResult {
+        let (state, module) = self.load_one(&builtin_plugin(name, None), &[], false);
         state.progress.map_err(|error| error.message)?;
         let uses = module.map(|module| PluginUse { plugin: module.plugin, validators: Vec::new() });
-        PluginSet::new(uses.into_iter().collect()).map(Arc::new).map_err(|error| error.to_string())
+        Ok(Arc::new(PluginSet::new(uses.into_iter().collect()).map_err(|error| error.to_string())?))
     }
 }

@@ -1,12 +1,12 @@
 //! Resolves the source of a plugin's module or data file: a ConfigMap, the binary, or a location to fetch from.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use haptic_api::{ConfigMapModule, OciModule, PluginDataFile, PluginReason};
 use haptic_model::Digest;
-use haptic_plugin_fetch::{ContentKind, DockerConfig, ModuleRequest, Source};
+use haptic_plugin_fetch::{Authorization, ContentKind, DockerConfig, ModuleRequest, Source};
 use haptic_store::RawObject;
 use serde_json::Value;
 
@@ -14,6 +14,7 @@ use crate::{config::NamedPlugin, plugin_loader::PluginError};
 
 const PULL_SECRET_TYPE: &str = "kubernetes.io/dockerconfigjson";
 const PULL_SECRET_KEY: &str = ".dockerconfigjson";
+const MIN_REFRESH: Duration = Duration::from_secs(1);
 
 pub(super) enum Module {
     Local(Bytes),
@@ -71,7 +72,7 @@ impl Module {
             (Some(oci), ..) => {
                 Source::Oci { image: oci.image.clone(), pull_secret: pull_secret(oci, find(named, attached))? }
             }
-            (_, Some(http), ..) => Source::Http { url: http.url.clone() },
+            (_, Some(http), ..) => Source::Http { url: http.url.clone(), authorization: None },
             (_, _, None, Some(file)) => Source::File { path: Path::new(named.directory.as_ref()).join(&file.path) },
             _ => return Ok(None),
         };
@@ -85,24 +86,37 @@ impl Module {
         file: &PluginDataFile,
         attached: &[Arc<RawObject>],
     ) -> Result<Self, PluginError> {
+        let kind = match file.refresh.map(haptic_api::Duration::get) {
+            Some(interval) if interval < MIN_REFRESH => {
+                let message = "refresh is less than 1s".to_owned();
+                return Err(PluginError::new(PluginReason::InvalidSource, message, "set a longer interval"));
+            }
+            Some(interval) => ContentKind::RefreshedData(interval),
+            None => ContentKind::Data,
+        };
+        let pin = file.sha256.as_deref().unwrap_or_default();
         let source = match (&file.oci, &file.http, &file.file, &file.config_map) {
             (Some(oci), ..) => {
                 Source::Oci { image: oci.image.clone(), pull_secret: pull_secret(oci, find(named, attached))? }
             }
-            (_, Some(http), ..) => Source::Http { url: http.url.clone() },
+            (_, Some(http), ..) => {
+                let authorization =
+                    file.credentials_secret.as_deref().map(|name| credentials(name, find(named, attached)));
+                Source::Http { url: http.url.clone(), authorization: authorization.transpose()? }
+            }
             (_, _, Some(local), _) => Source::File { path: Path::new(named.directory.as_ref()).join(&local.path) },
             (.., config_map) => {
                 let content = data_of_config_map(&config_map.clone().unwrap_or_default(), find(named, attached))?;
                 let digest = Digest::of(&content).to_string();
-                if digest != file.sha256 {
-                    let message = format!("its digest is {digest}, not {}", file.sha256);
+                if digest != pin {
+                    let message = format!("its digest is {digest}, not {pin}");
                     return Err(PluginError::new(PluginReason::DigestMismatch, message, "correct its sha256"));
                 }
                 return Ok(Self::Local(content));
             }
         };
-        let (name, pin) = (named.raw.name.to_string(), file.sha256.parse().ok());
-        Ok(Self::Remote(ModuleRequest { name, source, pin, cosign_key: None, kind: ContentKind::Data }))
+        let (name, pin) = (named.raw.name.to_string(), pin.parse().ok());
+        Ok(Self::Remote(ModuleRequest { name, source, pin, cosign_key: None, kind }))
     }
 }
 
@@ -150,6 +164,32 @@ fn from_config_map<'a>(
         let message = format!("`{key}` in the ConfigMap `{name}` is not valid base64");
         PluginError::new(PluginReason::InvalidSource, message, "create it with `kubectl create configmap --from-file`")
     })
+}
+
+fn credentials<'a>(
+    name: &str,
+    find: impl Fn(&str, &str) -> Option<&'a Arc<RawObject>>,
+) -> Result<Authorization, PluginError> {
+    let invalid = |problem: &str| {
+        let next_step = "give it `username` and `password`, or `token`, in the plugin's namespace; in a cluster, also \
+                         grant the permissions that `haptic rbac` prints";
+        PluginError::new(PluginReason::InvalidPullSecret, format!("the Secret `{name}` {problem}"), next_step)
+    };
+    let secret = find("Secret", name).ok_or_else(|| invalid("is missing or not readable"))?.value();
+    let text = |key: &str| {
+        let packed: String = secret["data"][key].as_str()?.split_ascii_whitespace().collect();
+        let text = String::from_utf8(BASE64_STANDARD.decode(packed).ok()?).ok()?;
+        // A value from a file usually ends with a line break.
+        Some(text.trim_end_matches(['\r', '\n']).to_owned())
+    };
+    match (text("username"), text("password"), text("token")) {
+        (Some(username), Some(password), None) => {
+            Authorization::basic(&username, &password).ok_or_else(|| invalid("has a `username` with a colon"))
+        }
+        (None, None, Some(token)) => Authorization::bearer(&token)
+            .ok_or_else(|| invalid("has a `token` that is empty or has control characters")),
+        _ => Err(invalid("must have either `username` and `password`, or `token`")),
+    }
 }
 
 fn pull_secret<'a>(

@@ -8,7 +8,7 @@ use haptic_plugin_fetch::{FetchError, ModuleRequest, Reason};
 use haptic_plugin_host::{InvalidPluginSet, LoadErrorReason};
 use serde_json::Value;
 
-use crate::config::NamedPlugin;
+use crate::{config::NamedPlugin, plugin_loader::DataState};
 
 /// The state of one plugin of the newest configuration.
 #[derive(Clone, Debug)]
@@ -23,6 +23,8 @@ pub struct PluginState {
     pub progress: Result<(), PluginError>,
     /// The module, if it has not been fetched yet.
     pub missing: Option<ModuleRequest>,
+    /// The data files, once the module has loaded.
+    pub data: Vec<DataState>,
 }
 
 /// The method by which a module's integrity is verified.
@@ -68,7 +70,13 @@ impl PluginState {
             verification,
             progress: Ok(()),
             missing: None,
+            data: Vec::new(),
         }
+    }
+
+    /// Returns whether a fetch may still change the result of the load.
+    pub fn awaits_fetch(&self) -> bool {
+        self.missing.is_some() || self.data.iter().any(DataState::may_change)
     }
 
     /// Returns one condition of each type, in order.
@@ -79,7 +87,16 @@ impl PluginState {
     fn condition(&self, kind: PluginConditionType) -> PluginCondition {
         let of = |status, reason, message: String| PluginCondition { kind, status, reason, message };
         let satisfied = || of(ConditionStatus::True, self.success(kind), self.success_message(kind).to_owned());
-        let Err(error) = &self.progress else { return satisfied() };
+        let Err(error) = &self.progress else {
+            // The plugin is ready with the last good version of such a file.
+            return match self.data.iter().find_map(DataState::error).filter(|_| kind == PluginConditionType::Fetched) {
+                Some(PluginError { reason, message, next_step }) => {
+                    let message = format!("{message}; the last good version stays in use; next step: {next_step}");
+                    of(ConditionStatus::False, reason, message)
+                }
+                None => satisfied(),
+            };
+        };
         let failed_kind = error.condition();
         let message = format!("{}; next step: {}", error.message, error.next_step);
         let fetching = error.reason == PluginReason::Fetching;

@@ -45,7 +45,8 @@ async fn restarts_task_that_exits_without_the_module() {
 fn reports_panic_and_keeps_retrying() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
-        let wanted = wanted(Source::Http { url: "http://127.0.0.1:1/m.wasm?token=hunter2".to_owned() });
+        let wanted =
+            wanted(Source::Http { url: "http://127.0.0.1:1/m.wasm?token=hunter2".to_owned(), authorization: None });
         let modules = modules();
         modules.want([wanted.clone()]);
         let mut attempts = Attempts::default();

@@ -70,7 +70,7 @@ impl Manifest {
             FetchError::new(
                 Reason::DigestMismatch,
                 message,
-                "push the file as an uncompressed layer, or correct sha256",
+                "push the file with `haptic plugin push --data`, or correct sha256",
             )
         })?;
         Ok(WasmLayer { digest, size: layer.size })

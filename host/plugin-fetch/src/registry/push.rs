@@ -1,4 +1,4 @@
-//! Pushes a module as an image in the CNCF Wasm OCI artifact layout.
+//! Pushes a module in the CNCF Wasm OCI artifact layout, or a data file as an artifact with one layer.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use reqwest::Url;
 use serde_json::json;
 
 use crate::{
-    Credentials, FetchError, ImageReference, MAX_MODULE_BYTES, Reason,
+    Credentials, FetchError, ImageReference, MAX_DATA_BYTES, MAX_MODULE_BYTES, Reason,
     registry::{
         Access, Repository,
         manifest::{Descriptor, MANIFEST_TYPE, Manifest, WASM_CONFIG_TYPE, WASM_LAYER_TYPE},
@@ -17,6 +17,10 @@ use crate::{
     },
     transport::{FetchRequest, HttpResponse, Transport},
 };
+
+const DATA_ARTIFACT_TYPE: &str = "application/vnd.haptic.plugin.data.v1";
+const EMPTY_CONFIG_TYPE: &str = "application/vnd.oci.empty.v1+json";
+const TITLE_ANNOTATION: &str = "org.opencontainers.image.title";
 
 /// What the image records about a component.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +38,7 @@ pub struct Pushed {
     pub image: ImageReference,
     /// The manifest digest.
     pub manifest: Digest,
-    /// The module digest, to be pinned as `sha256`.
+    /// The digest of the module or data file, to be pinned as `sha256`.
     pub module: Digest,
 }
 
@@ -50,26 +54,10 @@ pub async fn push(
     names: &ComponentNames,
     credentials: Option<&Credentials>,
 ) -> Result<Pushed, FetchError> {
-    if image.digest().is_some() {
-        let message = format!("cannot push to {image}, because it contains a digest");
-        return Err(FetchError::new(Reason::InvalidSource, message, "push to a tag"));
-    }
     if module.len() as u64 > MAX_MODULE_BYTES {
         let message = format!("the module is {} bytes, which exceeds the limit of {MAX_MODULE_BYTES}", module.len());
         return Err(FetchError::new(Reason::TooLarge, message, "optimize the plugin for size"));
     }
-    let description = image.to_string();
-    transport.with_timeout(&description, push_all(transport, image, module, names, credentials)).await
-}
-
-async fn push_all(
-    transport: &Transport,
-    image: &ImageReference,
-    module: Bytes,
-    names: &ComponentNames,
-    credentials: Option<&Credentials>,
-) -> Result<Pushed, FetchError> {
-    let repository = Repository::new(transport, image, credentials, Access::PullAndPush);
     let layer = Descriptor::of(WASM_LAYER_TYPE, &module);
     let config = json!({
         "architecture": "wasm",
@@ -86,10 +74,62 @@ async fn push_all(
         layers: vec![layer],
         annotations: names.annotations.clone(),
     };
-    let manifest = Bytes::from(serde_json::to_vec(&manifest).expect("a manifest serializes to JSON"));
-    let pushed = Digest::of(&module);
-    repository.put_blob(module).await?;
-    repository.put_blob(config).await?;
+    let upload = upload(transport, image, Artifact { manifest, config, layer: module }, credentials);
+    transport.with_timeout(&image.to_string(), upload).await
+}
+
+/// Pushes a data file, which `oras pull` writes to `name`.
+///
+/// # Errors
+///
+/// Fails if `image` contains a digest, the file is too large, or the registry rejects the upload.
+pub async fn push_data(
+    transport: &Transport,
+    image: &ImageReference,
+    name: &str,
+    content: Bytes,
+    credentials: Option<&Credentials>,
+) -> Result<Pushed, FetchError> {
+    if content.len() as u64 > MAX_DATA_BYTES {
+        let message = format!("the file is {} bytes, which exceeds the limit of {MAX_DATA_BYTES}", content.len());
+        return Err(FetchError::new(Reason::TooLarge, message, "use a smaller data file"));
+    }
+    let config = Bytes::from_static(b"{}");
+    let annotations = BTreeMap::from([(TITLE_ANNOTATION.to_owned(), name.to_owned())]);
+    let manifest = Manifest {
+        schema_version: 2,
+        media_type: Some(MANIFEST_TYPE.to_owned()),
+        artifact_type: Some(DATA_ARTIFACT_TYPE.to_owned()),
+        config: Descriptor::of(EMPTY_CONFIG_TYPE, &config),
+        layers: vec![Descriptor { annotations, ..Descriptor::of("application/octet-stream", &content) }],
+        annotations: BTreeMap::new(),
+    };
+    let upload = upload(transport, image, Artifact { manifest, config, layer: content }, credentials);
+    transport.with_timeout(&image.to_string(), upload).await
+}
+
+/// A manifest and the blobs that it describes.
+struct Artifact {
+    manifest: Manifest,
+    config: Bytes,
+    layer: Bytes,
+}
+
+async fn upload(
+    transport: &Transport,
+    image: &ImageReference,
+    artifact: Artifact,
+    credentials: Option<&Credentials>,
+) -> Result<Pushed, FetchError> {
+    if image.digest().is_some() {
+        let message = format!("cannot push to {image}, because it contains a digest");
+        return Err(FetchError::new(Reason::InvalidSource, message, "push to a tag"));
+    }
+    let repository = Repository::new(transport, image, credentials, Access::PullAndPush);
+    let manifest = Bytes::from(serde_json::to_vec(&artifact.manifest).expect("a manifest serializes to JSON"));
+    let pushed = Digest::of(&artifact.layer);
+    repository.put_blob(artifact.layer).await?;
+    repository.put_blob(artifact.config).await?;
     let digest = Digest::of(&manifest);
     let mut request = FetchRequest::new(Method::PUT, repository.url(&format!("manifests/{}", image.tag()))?)
         .header(header::CONTENT_TYPE, MANIFEST_TYPE);

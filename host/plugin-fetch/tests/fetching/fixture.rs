@@ -104,7 +104,7 @@ pub(crate) fn oci(image: &str) -> ModuleRequest {
 }
 
 pub(crate) fn http(url: &str) -> ModuleRequest {
-    wanted(Source::Http { url: url.to_owned() })
+    wanted(Source::Http { url: url.to_owned(), authorization: None })
 }
 
 pub(crate) fn wanted(source: Source) -> ModuleRequest {

@@ -4,6 +4,7 @@
 
 mod cloud;
 mod fixture;
+mod refresh;
 mod registry;
 mod retry;
 mod signatures;

@@ -24,7 +24,7 @@ pub(crate) struct ConfigChangeHandler {
     pub config_updates: ConfigUpdates,
     /// The configuration that the iteration runs.
     pub active: Arc<ObservedConfig>,
-    /// Whether the iteration started without plugin modules that may still arrive.
+    /// Whether the iteration started without plugin modules that may still arrive, or with data files that may change.
     pub active_awaits_dependencies: bool,
     pub loader: ConfigLoader,
     /// Changes whenever the API server may serve a different set of resources.
@@ -139,7 +139,8 @@ impl ConfigChangeHandler {
         if observed.credentials_key() == self.active.credentials_key() {
             self.authority.credentials_restored();
         }
-        if observed.is_equivalent(&self.active) {
+        // A validation replaces the set of files to fetch, so an active configuration that awaits some needs another.
+        if observed.is_equivalent(&self.active) && !self.active_awaits_dependencies {
             // The change was reverted to the active configuration.
             cancel(task.take());
             self.set_rejection(None);

@@ -251,7 +251,11 @@ impl Iteration {
             tracing::warn!(target: "haptic::config", "{warning}");
             accepted.warnings.sort_by_key(|it| *it != warning);
         }
-        let source = ConfigSource { objects: observed.objects.clone(), modules: PluginLoader::wanted(&candidate) };
+        let source = ConfigSource {
+            objects: observed.objects.clone(),
+            modules: PluginLoader::wanted(&candidate),
+            data: PluginLoader::data_slots(&candidate),
+        };
         self.prepared = Some(Prepared {
             served: ActiveGeneration {
                 generation: observed.generation,

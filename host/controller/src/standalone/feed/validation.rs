@@ -9,7 +9,7 @@ use haptic_pipeline::{
     load_gate::{AcceptedConfig, ActiveState, Inheritance, LoadContext, ValidatedConfig},
     plugin_loader::PluginLoader,
 };
-use haptic_plugin_fetch::Source;
+use haptic_plugin_fetch::{ContentKind, Source};
 use haptic_stages::{
     bus::EventBus,
     config_loader::{GateError, Rejection, check_against_objects, decode, validate},
@@ -103,8 +103,9 @@ impl ConfigLoader {
         let load = async {
             let candidate = decode(&self.gate, self.objects.clone()).await?;
             let mut modules = PluginLoader::wanted(&candidate);
-            // All others stay in the module cache of the state directory.
-            modules.retain(|module| matches!(module.source, Source::File { .. }));
+            // Other modules stay in the module cache of the state directory. A data file's URL may not serve it again.
+            modules.retain(|module| module.kind == ContentKind::Data || matches!(module.source, Source::File { .. }));
+            let data = PluginLoader::data_slots(&candidate);
             let mut config = validate(&self.bus, &self.gate, candidate, &module_wait, cancelled.clone()).await?;
             config.validated.inheritance = self.inheritance;
             let awaits_modules = config.awaits_modules;
@@ -114,7 +115,7 @@ impl ConfigLoader {
                 store
             };
             let accepted = check_against_objects(&self.gate, config, build_store, self.active, cancelled).await?;
-            Ok(((accepted, ConfigSource { objects: self.objects, modules }), awaits_modules))
+            Ok(((accepted, ConfigSource { objects: self.objects, modules, data }), awaits_modules))
         };
         match load.await {
             Ok((accepted, awaits_modules)) => Ok(LoadResult { name, outcome: Ok(accepted), awaits_modules }),

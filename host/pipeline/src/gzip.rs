@@ -13,7 +13,7 @@ const CHUNK_BYTES: usize = 32 << 10;
 const INVALID: &str = "the response is not valid gzip data";
 
 /// Passes the content of all members to `write` in chunks. An error of `write` stops the decoding.
-pub(super) fn decode(mut input: &[u8], mut write: impl FnMut(&[u8]) -> Result<(), String>) -> Result<(), String> {
+pub(crate) fn decode(mut input: &[u8], mut write: impl FnMut(&[u8]) -> Result<(), String>) -> Result<(), String> {
     let mut chunk = vec![0; CHUNK_BYTES];
     loop {
         input = skip_header(input).ok_or(INVALID)?;
