@@ -34,7 +34,7 @@ pub enum PluginCommand {
     Test(test::TestOptions),
     /// Measure a plugin's compile time, call latency and memory use
     Bench(bench::BenchOptions),
-    /// Push a component to an OCI registry and print its HAProxyPlugin manifest
+    /// Push a component or a data file to an OCI registry and print its manifest
     Push(push::PushOptions),
     /// Fetch and verify a published module, and print its HAProxyPlugin manifest
     Pull(pull::PullOptions),

@@ -1,6 +1,6 @@
 //! `haptic plugin pull`, which fetches and verifies a published module.
 
-use std::{collections::BTreeMap, path::PathBuf, process::ExitCode};
+use std::{path::PathBuf, process::ExitCode};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
@@ -15,7 +15,7 @@ use serde_json::json;
 
 use crate::{
     login, module,
-    snippet::{Snippet, manifest_of},
+    snippet::{Snippet, builtin_manifest, manifest_of},
     source::{Module, Origin, Verification},
 };
 
@@ -43,12 +43,12 @@ impl PullOptions {
         let (module, cosign_key, annotations) = match origin {
             Origin::Image { image, cosign_key, annotations } => {
                 let oci = OciModule { image: image.to_string(), pull_secret: None };
-                (PluginModule { oci: Some(oci), ..PluginModule::default() }, cosign_key, annotations)
+                (PluginModule { oci: Some(oci), ..PluginModule::default() }, cosign_key, Some(annotations))
             }
             Origin::BuiltIn => {
                 let absolute = std::path::absolute(&path).with_context(|| format!("resolving {}", path.display()))?;
                 let file = FileModule { path: absolute.display().to_string() };
-                (PluginModule { file: Some(file), ..PluginModule::default() }, None, BTreeMap::new())
+                (PluginModule { file: Some(file), ..PluginModule::default() }, None, None)
             }
             Origin::Project(_) | Origin::File => {
                 bail!("{plugin} is already on this machine; specify an OCI reference or a built-in plugin")
@@ -64,7 +64,11 @@ impl PullOptions {
         output::print_error(&format!("wrote {}\n  digest     {digest}\n  signature  {signature}", path.display()));
         // A repository name may contain `.` and `_`, which a plugin name may not.
         let name = Some(name.replace(['.', '_'], "-")).filter(|name| check_name(name).is_ok());
-        let manifest = manifest_of(name.unwrap_or_else(|| "plugin".to_owned()), &annotations)?;
+        let name = name.unwrap_or_else(|| "plugin".to_owned());
+        let manifest = match annotations {
+            Some(annotations) => manifest_of(name, &annotations)?,
+            None => builtin_manifest(name)?,
+        };
         let heading = manifest
             .request
             .as_ref()

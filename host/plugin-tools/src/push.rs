@@ -1,20 +1,22 @@
-//! `haptic plugin push`, which uploads a component to an OCI registry.
+//! `haptic plugin push`, which uploads a component or a data file to an OCI registry.
 
 use std::{
-    env,
+    env, fs,
     io::{self, Read as _},
     path::{Path, PathBuf},
     process::ExitCode,
 };
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use haptic_api::{OciModule, PluginModule};
 use haptic_command::{
     failure::NegativeResult,
     output::{self, OutputOption},
 };
-use haptic_plugin_fetch::{ComponentNames, Credentials, FetchError, ImageReference, Limits, Transport, push};
+use haptic_plugin_fetch::{
+    ComponentNames, Credentials, FetchError, ImageReference, Limits, Transport, push, push_data,
+};
 use haptic_plugin_testing::manifest::{MANIFEST, Manifest, check_name};
 use serde_json::json;
 
@@ -35,6 +37,9 @@ pub struct PushOptions {
     plugin: PathBuf,
     /// Registry, repository and tag, e.g. ghcr.io/acme/my-check:1.0.0
     image: ImageReference,
+    /// Push FILE as a data file, and print its entry for `spec.request.data`
+    #[arg(long)]
+    data: bool,
     /// Registry user, instead of the saved credentials; the password is read from HAPTIC_REGISTRY_PASSWORD or with --password-stdin
     #[arg(long, value_name = "NAME")]
     username: Option<String>,
@@ -49,9 +54,15 @@ pub struct PushOptions {
 
 impl PushOptions {
     pub(crate) async fn run(self) -> anyhow::Result<ExitCode> {
+        if self.data {
+            return self.push_data_file().await;
+        }
         let (path, manifest) = component(&self.plugin)?;
         let bytes = module::read(&path)?;
         let path = path.display().to_string();
+        if !bytes.starts_with(b"\0asm") {
+            bail!(NegativeResult::new(format!("{path} is not a plugin; to push it as a data file, add --data")));
+        }
         let inspection = module::inspect(&path, &bytes)?;
         if inspection.contracts.is_empty() || !inspection.refused_imports.is_empty() {
             bail!(NegativeResult::new(format!(
@@ -75,6 +86,35 @@ impl PushOptions {
         let module = PluginModule { oci: Some(oci), ..PluginModule::default() };
         let snippet = Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None };
         snippet.print(self.output, &heading, json!({ "image": image }))?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    async fn push_data_file(&self) -> anyhow::Result<ExitCode> {
+        let path = self.plugin.display();
+        ensure!(!self.plugin.is_dir(), "{path} is a directory; specify a file with --data");
+        let content = fs::read(&self.plugin).with_context(|| format!("reading {path}"))?;
+        let name = self.plugin.file_name().unwrap_or_default().to_string_lossy();
+        let (credentials, transport) = (self.credentials().await?, Transport::new(Limits::default())?);
+        output::print_error(&format!("pushing {path} ({} bytes) to {}", content.len(), self.image));
+        let pushed = match push_data(&transport, &self.image, &name, content.into(), credentials.as_ref()).await {
+            Ok(pushed) => pushed,
+            Err(FetchError { message, next_step, .. }) => bail!("pushing to {}: {message}; {next_step}", self.image),
+        };
+        let oci = json!({ "image": self.image.to_string() });
+        let mut entry = json!({ "name": name, "oci": oci, "sha256": pushed.module.to_string() });
+        let formats = [(".tar.gz", "TarGzip"), (".tgz", "TarGzip"), (".gz", "Gzip")];
+        let packed = formats.into_iter().find_map(|(suffix, format)| Some((name.strip_suffix(suffix)?, format)));
+        if let Some((unpacked, format)) = packed {
+            entry["name"] = json!(unpacked);
+            entry["unpack"] = json!(format);
+        }
+        if self.output.is_json() {
+            output::print_json(&json!({ "image": pushed.image.to_string(), "data": entry }))?;
+        } else {
+            let entry = haptic_api::yaml::write(&json!([entry])).context("writing the entry")?;
+            let heading = "# In spec.request.data of the HAProxyPlugin, with the name that the plugin reads:";
+            output::print(&format!("# pushed {}\n{heading}\n{}\n", pushed.image, entry.trim_end()));
+        }
         Ok(ExitCode::SUCCESS)
     }
 
@@ -106,7 +146,7 @@ fn component(plugin: &Path) -> anyhow::Result<(PathBuf, Manifest)> {
     check_name(&name).with_context(|| {
         format!(
             "the file name `{name}` is not a valid plugin name; push the project directory with its {MANIFEST} \
-             instead"
+             instead, or add --data if it is a data file"
         )
     })?;
     Ok((plugin.to_owned(), default_manifest(name)))

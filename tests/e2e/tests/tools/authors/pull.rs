@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::PermissionsExt as _};
 
 use anyhow::{Context, Result, ensure};
-use haptic_e2e::{Cosign, Network, PASSWORD, RegistryAccess, RegistryStorage, SignatureFormat, USER};
+use haptic_e2e::{Cosign, Curl, Network, PASSWORD, RegistryAccess, RegistryStorage, SignatureFormat, USER};
 
 use super::{Author, PORT, sha256};
 
@@ -45,6 +45,27 @@ async fn pull_writes_only_a_verified_module() -> Result<()> {
     fs::write(author.at("503.http"), "HTTP/1.1 503 Busy\r\nContent-Length: 9\r\n\r\nno")?;
     let ran = author.run(&["run", &image, "503.http", "--cosign-key", "cosign.pub", "--limits", "timeout=30s"])?;
     ensure!(ran.code == 1 && ran.err.contains("503.http:2:"), "{}", ran.err);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-tools"]
+async fn a_pushed_data_file_is_the_layer_of_its_image() -> Result<()> {
+    let network = Network::claim()?;
+    let address = std::net::SocketAddr::from((network.address(1), PORT));
+    let storage = RegistryStorage::new(address, RegistryAccess::Open)?;
+    let _registry = storage.start().await?;
+    let (author, image) = (Author::new()?, storage.image("acme/list:1"));
+    fs::write(author.at("list.txt"), "a list")?;
+    let rejected = author.run(&["push", "list.txt", &image])?;
+    ensure!(rejected.code == 1 && rejected.err.contains("--data"), "{}", rejected.err);
+    let digest = sha256(&author.at("list.txt"))?;
+    let pushed = author.run_ok(&["push", "--data", "list.txt", &image])?;
+    ensure!(pushed.out.contains("name: list.txt") && pushed.out.contains(&digest), "{}", pushed.out);
+    let manifest = Curl::new(address, &format!("http://{address}/v2/acme/list/manifests/1"))
+        .header("Accept: application/vnd.oci.image.manifest.v1+json");
+    let manifest: serde_json::Value = serde_json::from_str(&manifest.send().await?.body)?;
+    ensure!(manifest["layers"][0]["digest"] == format!("sha256:{digest}"), "{manifest}");
     Ok(())
 }
 
