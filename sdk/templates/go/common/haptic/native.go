@@ -50,6 +50,9 @@ func CheckCases(t *testing.T, directory string) {
 	}
 	for _, path := range paths {
 		t.Run(filepath.Base(filepath.Dir(path)), func(t *testing.T) {
+			if _, err := os.Stat(filepath.Join(filepath.Dir(path), "manifests")); err == nil {
+				t.Skip("only `haptic plugin test` renders manifests")
+			}
 			test := testCase{Config: json.RawMessage("{}")}
 			text, err := os.ReadFile(path)
 			if err == nil {

@@ -1,12 +1,12 @@
 // Tests the plugin locally against the cases in cases/. Add your own tests here.
 
 import assert from 'node:assert/strict';
-import { readFileSync, readdirSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
-import { ConfigError, Failed, File, Refused, lines } from '../src/haptic-plugin.js';
+import { ConfigError, Failed, File, PluginError, Refused, lines } from '../src/haptic-plugin.js';
 import * as plugin from '../src/plugin.js';
 
 const CASES = fileURLToPath(new URL('../cases', import.meta.url));
@@ -54,15 +54,15 @@ function report(document, directory) {
   files.delete(subject);
   const others = [...files].sort(([a], [b]) => (a < b ? -1 : 1)).map(([path, content]) => file(path, content));
   const [one, rest] = document.file === undefined ? ['config', 'files'] : ['file', 'dataFiles'];
-  let validator;
   try {
-    validator = new plugin.Validator(document.config ?? {});
+    const validator = new plugin.Validator(document.config ?? {});
+    const { verdict, warnings, errors } = validator.validate({ [one]: checked, [rest]: others, now: document.now ?? 0 });
+    return { result: verdict, warnings, errors };
   } catch (error) {
     if (error instanceof ConfigError) return { config_refused: error.message };
+    if (error instanceof PluginError) return { failed: error.message };
     throw error;
   }
-  const { verdict, warnings, errors } = validator.validate({ [one]: checked, [rest]: others, now: document.now ?? 0 });
-  return { result: verdict, warnings, errors };
 }
 
 /** Calls a filter and returns its result. */
@@ -78,7 +78,8 @@ function answer(config, { filter, value, positional = [], named = {} }) {
 
 for (const name of readdirSync(CASES)) {
   const document = JSON.parse(readFileSync(join(CASES, name, 'case.json'), 'utf8'));
-  test(`${name}: ${document.description}`, () => {
+  const skip = existsSync(join(CASES, name, 'manifests')) && 'only `haptic plugin test` renders manifests';
+  test(`${name}: ${document.description}`, { skip }, () => {
     if (document.calls === undefined) {
       assert.deepEqual(report(document, join(CASES, name)), document.expect);
     }

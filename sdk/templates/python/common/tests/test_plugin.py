@@ -48,7 +48,10 @@ def report(case: dict, directory: Path) -> dict:
         validator = plugin.Validator(case.get("config", {}))
     except haptic_plugin.ConfigError as error:
         return {"config_refused": str(error)}
-    answer = validator.validate(request(checked, others, case.get("now", 0)))
+    try:
+        answer = validator.validate(request(checked, others, case.get("now", 0)))
+    except haptic_plugin.PluginError as error:
+        return {"failed": str(error)}
 
     def plain(findings: list[haptic_plugin.Finding]) -> list[dict]:
         return [vars(finding.position) | {"message": finding.message} for finding in findings]
@@ -76,6 +79,8 @@ class Cases(unittest.TestCase):
         for path in paths:
             case = json.loads(path.read_text())
             with self.subTest(case["description"]):
+                if (path.parent / "manifests").is_dir():
+                    self.skipTest("only `haptic plugin test` renders manifests")
                 if "calls" not in case:
                     self.assertEqual(report(case, path.parent), case["expect"])
                 for call in case.get("calls", []):

@@ -1,0 +1,179 @@
+package haptic
+
+// This file reads the route list. `haptic docs route-list` describes its fields. One that the list omits has its zero
+// value. The list may gain fields, which are ignored, and values.
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// RoutesPath is the path of the route list among a request's files.
+const RoutesPath = "routes.v1.jsonl"
+
+// maxNameCharacters limits a route's name, so that tenants' long paths do not exhaust the plugin's output limit.
+const maxNameCharacters = 120
+
+// Route is one host and one match, with its effective policy.
+type Route struct {
+	// Owner is the object that declares the route. A route of the configuration itself has none.
+	Owner *RouteOwner
+	// Listener is nil on the ports of the Ingresses.
+	Listener *RouteListener
+	// Host is a name or a wildcard. It is empty for any host.
+	Host string
+	// Protocol is http, grpc, tls or tcp.
+	Protocol string
+	Match    RouteMatch
+	// Action is forward, redirect, respond, closed or error.
+	Action   string
+	Backends []RouteBackend
+	TLS      RouteTLS
+	Access   RouteAccess
+	Limits   RouteLimits
+	line     int
+}
+
+// RouteOwner is the object that declares a route.
+type RouteOwner struct {
+	Kind, Namespace, Name string
+	Labels                map[string]string
+}
+
+// RouteListener is the listener that a route is attached to.
+type RouteListener struct {
+	Name string
+	// Gateway is NAMESPACE/NAME, for a listener of a Gateway.
+	Gateway string
+	// Port is a number as text, or http or https for a shared port.
+	Port string
+}
+
+// RouteMatch describes the requests that a route takes.
+type RouteMatch struct {
+	// Type is exact, prefix, begin, regex or any.
+	Type       string
+	Path       string
+	IgnoreCase bool
+	// Conditions are further tests, such as "method POST".
+	Conditions []string
+}
+
+// RouteBackend is a backend of a route. Only those of the bundled libraries name a Service.
+type RouteBackend struct {
+	Name                     string
+	Weight                   uint64
+	Namespace, Service, Port string
+}
+
+// RouteTLS describes the encryption of a route's connections.
+type RouteTLS struct {
+	// Certificate is own or default. It is empty without TLS.
+	Certificate           string
+	Required, Passthrough bool
+}
+
+// RouteAccess is the access control of a route. Only Login and Networks are guarantees.
+type RouteAccess struct {
+	// Login means that every request needs credentials to reach a backend.
+	Login bool
+	// Networks are the only ones that reach a backend without credentials. Empty with Login, and if any client can.
+	Networks []string
+	// Methods are of password, apiKey, jwt, oidc, external and clientCertificate.
+	Methods            []string
+	Plugins, Firewalls []string
+}
+
+// RouteLimits are the limits of a route.
+type RouteLimits struct {
+	Rates                                  []RouteRate
+	SharedRate                             bool
+	Connections, BodyBytes, BytesPerSecond uint64
+}
+
+// RouteRate is a rate limit of one client in one pod.
+type RouteRate struct {
+	PerSecond float64
+	Burst     uint64
+}
+
+// Routes yields the routes one by one. It stops with an error if the operator has not enabled the list, or at a line
+// that is not a route.
+func (r RenderedOutput) Routes() iter.Seq2[Route, error] {
+	return func(yield func(Route, error) bool) {
+		index := slices.IndexFunc(r.Files, func(file File) bool { return file.Path == RoutesPath })
+		if index < 0 {
+			yield(Route{}, errors.New("the request has no route list; set `routes: v1` on this plugin's entry in `validators`"))
+			return
+		}
+		for line := range r.Files[index].Lines() {
+			route, err := parseRoute(line)
+			if !yield(route, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+func parseRoute(line Line) (Route, error) {
+	route := Route{line: line.Number}
+	if json.Unmarshal(line.Text, &route) != nil || route.Action == "" {
+		const format = "line %d of %s is not a route; `haptic render --routes` prints a valid list"
+		return Route{}, fmt.Errorf(format, line.Number, RoutesPath)
+	}
+	return route, nil
+}
+
+// IsPublic returns whether any client can reach a backend without credentials.
+func (r Route) IsPublic() bool {
+	return r.Action == "forward" && !r.Access.Login && len(r.Access.Networks) == 0
+}
+
+// IsUnder returns whether the route takes only paths below directory, which must end with a slash. A regular
+// expression never counts, because it can take any path, however it starts.
+func (r Route) IsUnder(directory string) bool {
+	switch r.Match.Type {
+	case "exact", "begin":
+		return strings.HasPrefix(r.Match.Path, directory)
+	case "prefix":
+		return strings.HasPrefix(r.Match.Path+"/", directory)
+	}
+	return false
+}
+
+// HasLabel returns whether the owner has this label with this value.
+func (r Route) HasLabel(name, value string) bool {
+	if r.Owner == nil {
+		return false
+	}
+	actual, found := r.Owner.Labels[name]
+	return found && actual == value
+}
+
+// Position returns the position for [Report.Errorf] and [Report.Warnf] that puts a finding on the route's owner.
+func (r Route) Position() Position {
+	return Position{RoutesPath, r.line, 1}
+}
+
+// String returns the host and the path, shortened and without control characters, which suits a message.
+func (r Route) String() string {
+	host := r.Host
+	if host == "" {
+		host = "*"
+	}
+	name := []rune(host + r.Match.Path)
+	if len(name) > maxNameCharacters {
+		name = append(name[:maxNameCharacters], '…')
+	}
+	for index, character := range name {
+		if unicode.IsControl(character) {
+			name[index] = unicode.ReplacementChar
+		}
+	}
+	return string(name)
+}

@@ -1,0 +1,1 @@
+../../rendered-output/src/component.js
