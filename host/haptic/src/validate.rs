@@ -1,6 +1,5 @@
 //! `haptic validate`, which runs the controller's validation offline.
 
-mod ignored;
 mod profile;
 mod report;
 mod routes;
@@ -10,7 +9,7 @@ use std::process::ExitCode;
 use clap::{Args, ValueEnum};
 use haptic_command::{
     failure, ignored_class,
-    offline::{self, HaproxyChoice, Loaded, Manifests},
+    offline::{self, HaproxyChoice, Loaded, Manifests, ignored},
     output,
 };
 use haptic_model::{Finding, FindingCode, Severity};

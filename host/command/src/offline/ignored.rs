@@ -3,19 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use haptic_command::{
-    foreign_policies::{ForeignPolicy, Targets},
-    gateway_api::{self, GROUP, finding_about},
-    offline::{Objects, route_policies::is_misplaced},
-};
 use haptic_model::{Finding, FindingCode, ObjectRef, Rendered, Severity};
 use haptic_store::RawObject;
 use serde_json::Value;
 
+use super::{Objects, route_policies::is_misplaced};
+use crate::{
+    foreign_policies::{ForeignPolicy, Targets},
+    gateway_api::{self, GROUP, finding_about},
+};
+
 const NAME_A_GATEWAY: &str = "name a Gateway in spec.parentRefs";
 
 /// Reports the policies of other implementations whose targets are in the render. `settings` is the `extraContext`.
-pub(super) fn foreign_policies(objects: &Objects<'_>, rendered: &Rendered, settings: &Value) -> Vec<Finding> {
+pub fn foreign_policies(objects: &Objects<'_>, rendered: &Rendered, settings: &Value) -> Vec<Finding> {
     let served = served(rendered);
     let is_served = |object: &&RawObject| served.contains(&object.reference()) && objects.is_watched(object);
     let targets = Targets::new(objects.all().filter(is_served), objects.all());
@@ -33,7 +34,7 @@ pub(super) fn foreign_policies(objects: &Objects<'_>, rendered: &Rendered, setti
 }
 
 /// Reports the routes and ListenerSets that no controller would serve.
-pub(super) fn orphans(objects: &Objects<'_>, rendered: &Rendered) -> Vec<Finding> {
+pub fn orphans(objects: &Objects<'_>, rendered: &Rendered) -> Vec<Finding> {
     let is_parent = |object: &&RawObject| object.group() == GROUP && matches!(&*object.kind, "Gateway" | "ListenerSet");
     let existing: BTreeMap<_, _> = objects.all().filter(is_parent).map(|it| (it.reference(), it.value())).collect();
     let served = served(rendered);
@@ -68,7 +69,7 @@ pub(super) fn orphans(objects: &Objects<'_>, rendered: &Rendered) -> Vec<Finding
 }
 
 /// Reports the Gateways and routes if no library reads them, unless the manifests show that they are another controller's.
-pub(super) fn without_library(objects: &Objects<'_>) -> Vec<Finding> {
+pub fn without_library(objects: &Objects<'_>) -> Vec<Finding> {
     let of_gateway_api = || objects.all().filter(|object| object.group() == GROUP);
     let classes: Vec<_> = of_gateway_api().filter(|it| &*it.kind == "GatewayClass").map(RawObject::value).collect();
     let is_own = |class: &Value| class["spec"]["controllerName"].as_str().is_some_and(|name| name.contains("haptic"));
