@@ -32,3 +32,4 @@ pub mod routes;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod validation_tests;
+pub mod validator_input;

@@ -1,0 +1,106 @@
+//! Renders the manifests on which an author tries a validator. They need no configuration, Services or HAProxy.
+
+mod services;
+
+use std::{path::PathBuf, sync::Arc};
+
+use haptic_api::{FailurePolicy, RouteListVersion};
+use haptic_haproxy::version::DYNAMIC_BACKENDS;
+use haptic_model::{Finding, SourceLocation};
+pub use haptic_pipeline::validator_input::ValidatorInput;
+use haptic_pipeline::{
+    config::{self, Candidate, ConfigObjects},
+    routes::RouteLister,
+};
+use haptic_store::{RawChange, RawObject, Store};
+use serde_json::Value;
+
+use super::{Loaded, ignored, merged, plugin_loader};
+use crate::{failure::has_errors, ignored_class, input};
+
+/// The objects that manifests without an HAProxyTemplateConfig get.
+const DEFAULTS: &str = include_str!("example/defaults.yaml");
+
+/// The render of an author's manifests.
+pub struct Example {
+    pub input: ValidatorInput,
+    /// The findings of the render. They explain why an object has no route.
+    pub warnings: Vec<Finding>,
+    /// Locates an object in its manifest.
+    pub store: Store,
+}
+
+// === impl Example ===
+
+impl Example {
+    /// Renders the manifests without their own validators. Returns all findings if any is an error. This blocks.
+    pub fn render(paths: &[PathBuf], routes: Option<RouteListVersion>) -> anyhow::Result<Result<Self, Vec<Finding>>> {
+        let scan = input::scan(paths)?;
+        let findings = merged(scan.findings, config::decode_errors(scan.objects.values()));
+        if has_errors(&findings) {
+            return Ok(Err(findings));
+        }
+        let mut objects: Vec<_> = scan.objects.values().cloned().collect();
+        let services = services::missing(&objects);
+        let added: Vec<_> = services.iter().chain(&defaults(&objects)).filter_map(added_object).collect();
+        objects.extend(added.iter().cloned());
+        let candidate = match ConfigObjects::select(objects.iter().cloned()).candidate() {
+            Ok(candidate) => without_validators(candidate),
+            Err(errors) => return Ok(Err(merged(findings, errors))),
+        };
+        let loaded = Loaded { objects: objects.into_iter().map(RawChange::Upsert).collect(), candidate, findings };
+        let (rendered, prepared) = match loaded.render(DYNAMIC_BACKENDS)? {
+            Ok(render) => render,
+            Err(errors) => return Ok(Err(errors)),
+        };
+
+        let (snapshot, watched) = (prepared.store.snapshot(), loaded.objects_for(&prepared));
+        let mut unserved = ignored_class::findings(&prepared.renderer, &snapshot, &rendered);
+        unserved.extend(ignored::orphans(&watched, &rendered));
+        let mut findings = merged(rendered.findings.clone(), prepared.store.locate(unserved));
+        findings.extend(ignored::without_library(&watched));
+        if has_errors(&findings) {
+            return Ok(Err(findings));
+        }
+        // The author cannot correct these.
+        findings.retain(|finding| added.iter().all(|object| finding.object != Some(object.reference())));
+
+        let routes = match routes {
+            Some(RouteListVersion::V1) => {
+                Some(RouteLister::new(&plugin_loader()?).list(&rendered, &snapshot, &prepared.renderer)?)
+            }
+            None => None,
+        };
+        let input = ValidatorInput { rendered, renderer: prepared.renderer, routes };
+        Ok(Ok(Self { input, warnings: findings, store: prepared.store }))
+    }
+}
+
+/// Returns the default objects that the manifests lack, or none if they have their own configuration.
+fn defaults(objects: &[Arc<RawObject>]) -> Vec<Value> {
+    if objects.iter().any(|object| &*object.kind == "HAProxyTemplateConfig") {
+        return Vec::new();
+    }
+    let is_missing = |default: &Value| {
+        !objects.iter().any(|object| default["kind"] == *object.kind && default["metadata"]["name"] == *object.name)
+    };
+    let documents = haptic_api::yaml::read(DEFAULTS).expect("the defaults are YAML");
+    documents.into_iter().map(haptic_api::yaml::Document::into_value).filter(is_missing).collect()
+}
+
+fn added_object(value: &Value) -> Option<Arc<RawObject>> {
+    let namespace = value["metadata"]["namespace"].as_str().unwrap_or_default();
+    RawObject::new(value, namespace, SourceLocation { file: "<default>".into(), line: 0, column: 0 }).map(Arc::new)
+}
+
+/// Removes the validators, which may include the tried one and would exclude what it is to report. Their plugins stay
+/// optional, because they may also have filters.
+fn without_validators(mut candidate: Candidate) -> Candidate {
+    let validators = std::mem::take(&mut candidate.validators);
+    for named in &mut candidate.plugins {
+        if validators.iter().any(|validator| *validator.plugin == *named.raw.name) {
+            named.plugin.spec.failure_policy = FailurePolicy::Ignore;
+        }
+    }
+    candidate
+}
