@@ -22,7 +22,7 @@ use crate::{
     probe::{self, Base, Probe},
     report::micros,
     request::Handler,
-    sample::{self, FilterSample, RequestSample, Sample},
+    sample::{self, FilterSample, RequestSample, Sample, VariedFile},
 };
 
 /// Sizes of the inputs generated from the cases.
@@ -131,16 +131,18 @@ pub fn bench(project: &Project, options: &BenchOptions) -> Result<Costs, BenchEr
         return Err(BenchError::NoValidator);
     }
     for sample in sample::largest_of_each(&samples) {
-        let name = match sample.contract() {
-            Contract::RenderedOutput => "check haproxy.cfg",
+        let name = match (sample.varied, sample.contract()) {
+            (VariedFile::RouteList, _) => "check the route list",
+            // The input of such a project is a route list.
+            (_, Contract::RenderedOutput) if input.is_some() && project.routes.is_some() => continue,
+            (_, Contract::RenderedOutput) => "check haproxy.cfg",
             _ => "check a file",
         };
         match &input {
             Some(content) => rows.push(call(&format!("{name}, {} B", content.len()), sample, content.clone())),
-            None => rows.extend(SIZES.iter().map(|(size, length)| {
-                let content = crate::conformance::filled(sample.subject.content(), *length);
-                call(&format!("{name}, {size}"), sample, content)
-            })),
+            None => rows.extend(
+                SIZES.iter().map(|(size, length)| call(&format!("{name}, {size}"), sample, scaled(sample, *length))),
+            ),
         }
     }
     for sample in &sample::filter_samples(&probe, &base) {
@@ -213,8 +215,17 @@ fn load(probe: &Probe<'_>, base: &Base<'_>, options: &BenchOptions) -> Result<Co
     Ok(Cost::of("load from the cache", times))
 }
 
+/// Repeats the varied file to `length` bytes. A route list is rounded up to whole copies, because a cut one is invalid.
+fn scaled(sample: &Sample, length: usize) -> Vec<u8> {
+    let content = sample.content();
+    match sample.varied {
+        VariedFile::Validated => crate::conformance::filled(content, length),
+        VariedFile::RouteList => content.repeat(length.div_ceil(content.len().max(1))),
+    }
+}
+
 fn call(description: &str, sample: &Sample, content: Vec<u8>) -> Cost {
-    let subject = sample.subject.with_content(content);
+    let subject = sample.with_content(content);
     let limits = Limits { timeout: BENCH_TIMEOUT, ..sample.plugin.limits() };
     let mut last = None;
     let mut memory = 0;

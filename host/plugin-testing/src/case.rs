@@ -1,32 +1,34 @@
 //! Test cases written by the plugin author, in the format that the SDK's unit tests also use.
 //!
-//! Each directory under `cases/` holds a `case.json` (with its rendered files under `files/`), a protocol v1
+//! Each directory under `cases/` holds a `case.json` (with `files/` or `manifests/`), a protocol v1
 //! `transcript.json`, or both. Defaults match the unit tests: the config is `{}` and `now` is 0.
 
 mod expected;
+mod files;
 mod requests;
 mod run;
 mod transcript;
 
 use std::{
-    collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
 };
 
 use bytes::Bytes;
 use haptic_model::{
-    CONFIG_PATH, File, FileKind, FilePath, FileSet, InvalidFilePath,
+    CONFIG_PATH, File, FileKind, FilePath, InvalidFilePath, ROUTES_PATH,
     traits::{Contract, Now},
 };
 use haptic_protocol_v1::Subject;
-use haptic_util::ErrorChain;
+use haptic_util::{ErrorChain, join};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use thiserror::Error;
 
 use crate::case::expected::Expected;
 
+pub(crate) use files::CaseFiles;
+pub use files::{FindOwner, RenderedManifests};
 pub(crate) use requests::RequestDocument;
 pub(crate) use run::{Expectations, JsonCall};
 pub(crate) use transcript::Transcript;
@@ -51,7 +53,7 @@ pub struct UnreadableCase {
 
 #[derive(Clone, Debug)]
 pub(crate) enum CaseKind {
-    Document { document: Box<Document>, files: BTreeMap<FilePath, Bytes> },
+    Document { document: Box<Document>, files: CaseFiles },
     Transcript(Transcript),
     Requests(Box<RequestDocument>),
 }
@@ -134,7 +136,7 @@ fn read(name: &str, path: PathBuf) -> Result<Vec<Case>, CaseError> {
         let kind = if RequestDocument::is_format_of(&text) {
             CaseKind::Requests(Box::new(parse_requests(&document, &text)?))
         } else {
-            CaseKind::Document { document: Box::new(parse_document(&document, &text)?), files: read_files(&path)? }
+            CaseKind::Document { document: Box::new(parse_document(&document, &text)?), files: CaseFiles::read(&path)? }
         };
         cases.push(Case { name: name.to_owned(), path: document, kind });
     }
@@ -163,13 +165,26 @@ impl Case {
         &self.kind
     }
 
+    pub(crate) fn render_manifests(
+        &mut self,
+        render: impl Fn(&Path) -> Result<RenderedManifests, String>,
+    ) -> Result<(), String> {
+        if let CaseKind::Document { files, .. } = &mut self.kind
+            && let CaseFiles::Manifests(directory) = &*files
+        {
+            let rendered = render(directory)?;
+            *files = CaseFiles::Rendered(rendered);
+        }
+        Ok(())
+    }
+
     /// Selects the exported contract that the case tests.
     pub(crate) fn contract(&self, exported: &[Contract]) -> Result<Contract, String> {
         let wanted = match &self.kind {
             CaseKind::Document { document, .. } if !document.calls.is_empty() => Contract::TemplateFilter,
             CaseKind::Document { document, files } => match &document.file {
                 Some(file) if file == CONFIG_PATH => Contract::RenderedOutput,
-                None if files.contains_key(CONFIG_PATH) => Contract::RenderedOutput,
+                None if files.get().is_none_or(|files| files.contains_key(CONFIG_PATH)) => Contract::RenderedOutput,
                 _ => Contract::AuxiliaryFile,
             },
             CaseKind::Transcript(transcript) if transcript.has_config() => Contract::RenderedOutput,
@@ -194,28 +209,32 @@ impl Case {
 
 impl Document {
     /// Builds the validator's input from the files of the case.
-    pub(crate) fn subject(&self, files: &BTreeMap<FilePath, Bytes>, contract: Contract) -> Result<Subject, String> {
+    pub(crate) fn subject(&self, source: &CaseFiles, contract: Contract) -> Result<Subject, String> {
+        let files = source.get().ok_or("the manifests are not rendered; run the case with `haptic plugin test`")?;
         let path = match (&self.file, contract) {
             (Some(file), _) => file.as_str(),
             (None, Contract::RenderedOutput) => CONFIG_PATH,
+            (None, _) if source.rendered().is_some() => {
+                return Err("`file` must name the rendered file to validate".to_owned());
+            }
             (None, _) => return Err("`file` must name the file in `files/` to validate".to_owned()),
         };
-        if !files.contains_key(path) {
-            return Err(format!("`{path}` is not in `files/`; add it, or set `file` to another file"));
-        }
+        let Some(file) = files.get(path) else {
+            return Err(match source.rendered() {
+                Some(_) => format!("`{path}` is not rendered; set `file` to one of {}", join(files.keys(), ", ")),
+                None => format!("`{path}` is not in `files/`; add it, or set `file` to another file"),
+            });
+        };
         if contract == Contract::RenderedOutput {
             if path != CONFIG_PATH {
                 return Err(format!(
                     "a rendered-output validator checks `{CONFIG_PATH}`, not `{path}`; correct `file`"
                 ));
             }
-            let files = files.iter().map(|(path, content)| (path.clone(), file(path, content))).collect::<FileSet>();
-            return Ok(Subject::RenderedOutput { files });
+            return Ok(Subject::RenderedOutput { files: files.clone() });
         }
-        let (checked, data): (Vec<File>, Vec<File>) =
-            files.iter().map(|(path, content)| file(path, content)).partition(|file| file.path.as_str() == path);
-        let file = checked.into_iter().next().expect("the file's presence was checked above");
-        Ok(Subject::AuxiliaryFile { file, data_files: data })
+        let data_files = files.values().filter(|other| ![path, ROUTES_PATH].contains(&other.path.as_str()));
+        Ok(Subject::AuxiliaryFile { file: file.clone(), data_files: data_files.cloned().collect() })
     }
 
     pub(crate) fn clock(&self) -> Now {
@@ -253,29 +272,6 @@ fn parse_document(path: &Path, text: &str) -> Result<Document, CaseError> {
         }
     }
     Ok(document)
-}
-
-fn read_files(case: &Path) -> Result<BTreeMap<FilePath, Bytes>, CaseError> {
-    let root = case.join("files");
-    let mut files = BTreeMap::new();
-    let mut dirs = vec![root.clone()];
-    while let Some(dir) = dirs.pop() {
-        if !dir.is_dir() {
-            continue;
-        }
-        for path in list(&dir)? {
-            if path.is_dir() {
-                dirs.push(path);
-                continue;
-            }
-            let relative =
-                path.strip_prefix(&root).expect("the path was listed under the root").to_string_lossy().into_owned();
-            let name = FilePath::new(&relative).map_err(|source| CaseError::FilePath { path: path.clone(), source })?;
-            let content = fs::read(&path).map_err(|source| CaseError::Read { path, source })?;
-            files.insert(name, content.into());
-        }
-    }
-    Ok(files)
 }
 
 fn read_text(path: &Path) -> Result<String, CaseError> {

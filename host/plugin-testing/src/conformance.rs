@@ -363,8 +363,8 @@ impl Ready {
         let mutations = samples
             .iter()
             .flat_map(|sample| {
-                mutate::small_mutations(sample.subject.content()).into_iter().map(|(description, content)| {
-                    let subject = sample.subject.with_content(content);
+                mutate::small_mutations(sample.content()).into_iter().map(|(description, content)| {
+                    let subject = sample.with_content(content);
                     let result = probe::validate(&sample.plugin, &subject.validator_request(sample.now));
                     (format!("case `{}` {description}", sample.name), subject, result)
                 })

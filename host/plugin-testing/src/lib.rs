@@ -26,7 +26,7 @@ mod run;
 mod sample;
 
 pub use bench::{BenchError, BenchOptions, Cost, Costs, bench};
-pub use case::{Case, CaseError, UnreadableCase};
+pub use case::{Case, CaseError, FindOwner, RenderedManifests, UnreadableCase};
 pub use conformance::{CONFORMANCE_CHECKS, ConformanceCheck};
 pub use output::{OutputError, junit, text};
 pub use project::{Project, ProjectError};

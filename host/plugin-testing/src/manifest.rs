@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use haptic_api::{PartialBody, PluginGrants, PluginLimits, PluginRequest};
+use haptic_api::{PartialBody, PluginGrants, PluginLimits, PluginRequest, RouteListVersion};
 use haptic_plugin_host::{Limits, Purity, request::DataFiles};
 use haptic_request_api::Grants;
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,9 @@ pub struct Manifest {
     /// Restricts the component's imports to haptic's own interfaces. Defaults to false.
     #[serde(default)]
     pub pure: bool,
+    /// The version of the route list that the rendered-output validator reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub routes: Option<RouteListVersion>,
     /// The limits and grants of a request handler.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<ManifestRequest>,

@@ -2,12 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use haptic_api::RouteListVersion;
 use haptic_plugin_host::{Limits, Purity};
 use serde_json::Value;
 use thiserror::Error;
 
 use crate::{
-    case::{self, Case, CaseError, UnreadableCase},
+    case::{self, Case, CaseError, RenderedManifests, UnreadableCase},
     manifest::{Language, MANIFEST, Manifest, ManifestError, ManifestLimits, ManifestRequest},
 };
 
@@ -23,6 +24,8 @@ pub struct Project {
     pub config: Value,
     pub limits: Limits,
     pub purity: Purity,
+    /// The version of the route list that the rendered-output validator reads.
+    pub routes: Option<RouteListVersion>,
     pub request: ManifestRequest,
     /// Sorted by name.
     pub cases: Vec<Case>,
@@ -69,10 +72,22 @@ impl Project {
             config: Value::Null,
             limits: ManifestLimits::default().limits(),
             purity: Purity::Wasi,
+            routes: None,
             request: ManifestRequest::without_project(),
             cases: Vec::new(),
             unreadable_cases: Vec::new(),
         }
+    }
+
+    /// Renders the directory `manifests` of each case that has one. A case becomes unreadable if `render` fails.
+    pub fn render_manifests(&mut self, render: impl Fn(&Path) -> Result<RenderedManifests, String>) {
+        for mut case in std::mem::take(&mut self.cases) {
+            match case.render_manifests(&render) {
+                Ok(()) => self.cases.push(case),
+                Err(error) => self.unreadable_cases.push(UnreadableCase { name: case.name, error }),
+            }
+        }
+        self.unreadable_cases.sort_by(|a, b| a.name.cmp(&b.name));
     }
 
     fn read(dir: &Path, module: Option<&Path>) -> Result<Self, ProjectError> {
@@ -84,6 +99,7 @@ impl Project {
                 module: module.map_or_else(|| dir.join(manifest.module()), Path::to_owned),
                 limits: manifest.limits.limits(),
                 purity: manifest.purity(),
+                routes: manifest.routes,
                 name: manifest.name,
                 request: manifest.request.unwrap_or_default(),
                 language: Some(manifest.language),

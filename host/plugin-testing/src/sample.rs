@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use haptic_api::RouteListVersion;
 use haptic_model::{
-    CONFIG_PATH, FilePath, FileSet,
+    CONFIG_PATH, File, FilePath, FileSet, ROUTES_PATH,
     traits::{Contract, Now},
 };
 use haptic_plugin_host::{LoadedPlugin, ValidatorRequest, request::StartError};
@@ -17,7 +18,15 @@ use crate::{
     request::{Environment, Handler, RequestText},
 };
 
+/// The route list of a generic request.
+const PLAIN_ROUTES: &str = concat!(
+    r#"{"owner":{"kind":"Ingress","namespace":"shop","name":"web"},"host":"shop.example","protocol":"http","#,
+    r#""match":{"type":"prefix","path":"/"},"action":"forward","backends":[{"name":"shop_web_web_80"}]}"#,
+    "\n",
+);
+
 /// A validator request, and the plugin loaded with the matching config.
+#[derive(Clone)]
 pub(crate) struct Sample {
     /// The name of the case.
     pub(crate) name: String,
@@ -25,6 +34,14 @@ pub(crate) struct Sample {
     pub(crate) plugin: Arc<LoadedPlugin>,
     pub(crate) subject: Subject,
     pub(crate) now: Now,
+    pub(crate) varied: VariedFile,
+}
+
+/// The file of a sample that the checks and the benchmarks replace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum VariedFile {
+    Validated,
+    RouteList,
 }
 
 /// A filter call, and the plugin loaded with the matching config.
@@ -54,7 +71,8 @@ pub(crate) fn samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<Sample> {
         }
         let mut add = |config: &Value, now, subject| {
             if let Ok(plugin) = probe.load(config) {
-                samples.push(Sample { name: case.name.clone(), config: config.clone(), plugin, subject, now });
+                let (name, config) = (case.name.clone(), config.clone());
+                samples.push(Sample { name, config, plugin, subject, now, varied: VariedFile::Validated });
             }
         };
         match case.kind() {
@@ -77,11 +95,19 @@ pub(crate) fn samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<Sample> {
         }
     }
     for contract in exported.into_iter().filter(|contract| contract.is_validator()) {
-        if !samples.iter().any(|sample| sample.contract() == contract) {
-            samples.push(plain(base, contract));
+        let has_routes = contract == Contract::RenderedOutput && probe.project.routes.is_some();
+        let is_complete = |sample: &Sample| !has_routes || sample.subject.file(ROUTES_PATH).is_some();
+        if !samples.iter().any(|sample| sample.contract() == contract && is_complete(sample)) {
+            samples.push(plain(base, contract, probe.project.routes));
         }
     }
-    samples
+    if probe.project.routes.is_none() {
+        return samples;
+    }
+    // The lists come first, because some checks take only the first samples.
+    let mut lists: Vec<Sample> = samples.iter().filter_map(Sample::of_route_list).collect();
+    lists.extend(samples);
+    lists
 }
 
 /// Collects the filter calls of all cases whose config the plugin accepts.
@@ -139,12 +165,12 @@ pub(crate) fn request_samples(probe: &Probe<'_>, base: &Base<'_>) -> Result<Vec<
     Ok(samples)
 }
 
-/// Selects the largest sample of each contract, because an empty one cannot be scaled up.
+/// Selects the largest sample of each contract and varied file, because an empty one cannot be scaled up.
 pub(crate) fn largest_of_each(samples: &[Sample]) -> Vec<&Sample> {
     let mut chosen: Vec<&Sample> = Vec::new();
     for sample in samples {
-        match chosen.iter_mut().find(|other| other.contract() == sample.contract()) {
-            Some(other) if other.subject.content().len() < sample.subject.content().len() => *other = sample,
+        match chosen.iter_mut().find(|other| other.contract() == sample.contract() && other.varied == sample.varied) {
+            Some(other) if other.content().len() < sample.content().len() => *other = sample,
             Some(_) => {}
             None => chosen.push(sample),
         }
@@ -153,17 +179,24 @@ pub(crate) fn largest_of_each(samples: &[Sample]) -> Vec<&Sample> {
 }
 
 /// Builds a generic request that suits any validator.
-fn plain(base: &Base<'_>, contract: Contract) -> Sample {
+fn plain(base: &Base<'_>, contract: Contract, routes: Option<RouteListVersion>) -> Sample {
     let text = "# a plain file\nglobal\n  maxconn 100\n\ndefaults\n  mode http\n";
     let path = if contract == Contract::RenderedOutput { CONFIG_PATH } else { "general/plain.txt" };
     let path = FilePath::new(path).expect("the path is valid");
     let checked = file(&path, &Bytes::from_static(text.as_bytes()));
     let subject = match contract {
-        Contract::RenderedOutput => Subject::RenderedOutput { files: FileSet::unit(path, checked) },
+        Contract::RenderedOutput => {
+            let mut files = FileSet::unit(path, checked);
+            if routes.is_some() {
+                let path = FilePath::new(ROUTES_PATH).expect("the path is valid");
+                files.insert(path.clone(), file(&path, &Bytes::from_static(PLAIN_ROUTES.as_bytes())));
+            }
+            Subject::RenderedOutput { files }
+        }
         _ => Subject::AuxiliaryFile { file: checked, data_files: Vec::new() },
     };
     let (config, plugin) = (base.config.clone(), Arc::clone(&base.plugin));
-    Sample { name: "a generic file".to_owned(), config, plugin, subject, now: Now(0) }
+    Sample { name: "a generic file".to_owned(), config, plugin, subject, now: Now(0), varied: VariedFile::Validated }
 }
 
 // === impl Sample ===
@@ -175,5 +208,31 @@ impl Sample {
 
     pub(crate) fn contract(&self) -> Contract {
         self.validator_request().contract()
+    }
+
+    /// Returns the content of the varied file.
+    pub(crate) fn content(&self) -> &Bytes {
+        match (self.varied, self.subject.file(ROUTES_PATH)) {
+            (VariedFile::RouteList, Some(list)) => list.content.bytes(),
+            _ => self.subject.content(),
+        }
+    }
+
+    /// Returns the subject with other content in the varied file.
+    pub(crate) fn with_content(&self, content: impl Into<Bytes>) -> Subject {
+        let content = content.into();
+        let replace = |other: &File| {
+            Some(if other.path.as_str() == ROUTES_PATH { file(&other.path, &content) } else { other.clone() })
+        };
+        match self.varied {
+            VariedFile::Validated => self.subject.with_content(content.clone()),
+            VariedFile::RouteList => self.subject.with_data(replace),
+        }
+    }
+
+    /// Returns the same request as a sample of its route list, if it has one.
+    fn of_route_list(&self) -> Option<Self> {
+        let name = format!("{} (route list)", self.name);
+        self.subject.file(ROUTES_PATH).map(|_| Self { name, varied: VariedFile::RouteList, ..self.clone() })
     }
 }

@@ -16,7 +16,7 @@ use crate::{module, test::Target};
 pub struct BenchOptions {
     #[command(flatten)]
     target: Target,
-    /// Measure validation of this file instead of inputs of several sizes generated from the cases
+    /// Measure validation of this file or route list instead of inputs of several sizes generated from the cases
     #[arg(long, value_name = "FILE")]
     input: Option<PathBuf>,
     #[command(flatten)]

@@ -1,12 +1,15 @@
-//! `haptic plugin run`, which tries a plugin on files, on one request or on one filter call.
+//! `haptic plugin run`, which tries a plugin on files, on manifests, on one request or on one filter call.
 
+mod files;
 mod filter;
+mod manifests;
 mod request;
 mod validator;
 
 use std::{path::PathBuf, process::ExitCode};
 
 use clap::Args;
+use haptic_api::RouteListVersion;
 use haptic_command::{
     exit,
     failure::NegativeResult,
@@ -40,6 +43,7 @@ const LOG_FILTER: &str = "warn,haptic_plugin_host::call=debug,haptic_plugin_host
 const EXAMPLES: &str = "Examples:
   haptic plugin run error-file general/503.http
   haptic plugin run . haproxy.cfg --data maps/host.map
+  haptic plugin run . --manifests ingress.yaml
   haptic plugin run dist/my-filters.wasm --filter shorten --value 'Some text' --arg 4
   haptic plugin run . --request https://shop.example/cart --header 'x-client-version: 3'";
 
@@ -48,15 +52,22 @@ const EXAMPLES: &str = "Examples:
 pub struct RunOptions {
     /// Project directory, component file (.wasm), name of a built-in plugin, or OCI reference
     plugin: String,
-    /// Files to validate, each in its own call; `-` reads standard input
-    #[arg(value_name = "FILE", required_unless_present_any = ["filter", "request"], conflicts_with = "filter")]
+    /// Files to validate, each in its own call, or the directory of `haptic render --out`; `-` reads standard input
+    #[arg(value_name = "FILE", required_unless_present_any = ["filter", "request", "manifests"], conflicts_with = "filter")]
     files: Vec<PathBuf>,
-    /// Another rendered file that the validator may read; can be repeated
+    /// Render this file or directory of manifests, and validate the output or the rendered FILE; can be repeated
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["data", "base", "filter", "request"])]
+    manifests: Vec<PathBuf>,
+    /// Pass the route list to the validator, like `routes: v1` in plugin.yaml
+    #[arg(long, conflicts_with_all = ["filter", "request"])]
+    routes: bool,
+    /// Another rendered file or directory that the validator may read; can be repeated
     #[arg(long, value_name = "FILE", conflicts_with = "filter")]
     data: Vec<PathBuf>,
     /// Directory that the paths passed to the validator are relative to; a file outside it is passed by its name
-    #[arg(long, value_name = "DIR", default_value = ".", conflicts_with = "filter")]
-    base: PathBuf,
+    /// [default: that of the file's haproxy.cfg, or else the current one]
+    #[arg(long, value_name = "DIR", conflicts_with = "filter")]
+    base: Option<PathBuf>,
     /// Contract to call if the plugin exports both validators [default: rendered-output for haproxy.cfg, otherwise
     /// auxiliary-file]
     #[arg(long, value_enum, conflicts_with = "filter")]
@@ -111,6 +122,11 @@ impl RunOptions {
             Origin::BuiltIn => builtin_manifest(name.clone())?.request.unwrap_or_else(ManifestRequest::without_project),
             _ => ManifestRequest::without_project(),
         };
+        let routes = match &origin {
+            _ if self.routes => Some(RouteListVersion::V1),
+            Origin::Project(manifest) => manifest.routes,
+            _ => None,
+        };
         let settings = self.settings(origin);
         let host = plugin_host::create()?;
         module::announce_compilation(&host, &bytes);
@@ -123,8 +139,14 @@ impl RunOptions {
             // The handler's HTTP calls block on this runtime.
             tokio::task::block_in_place(|| self.http.run(&plugin, url, &ManifestRequest { timeout, ..request }))?
         } else {
-            let inputs = validator::Inputs { files: &self.files, data: &self.data, base: &self.base };
-            inputs.validate(&plugin, self.contract, self.now.map_or_else(offline::now, Now))?
+            let now = self.now.map_or_else(offline::now, Now);
+            let validator = validator::Validator { plugin: &plugin, requested: self.contract, routes, now };
+            if self.manifests.is_empty() {
+                files::Inputs { files: &self.files, data: &self.data, base: self.base.as_deref() }
+                    .validate(&validator)?
+            } else {
+                tokio::task::block_in_place(|| manifests::validate(&validator, &self.manifests, &self.files))?
+            }
         };
         let passed = skipped.is_empty() && findings.iter().all(|finding| finding.severity != Severity::Error);
         for file in &skipped {

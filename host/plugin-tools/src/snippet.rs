@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write as _};
 
 use anyhow::Context as _;
-use haptic_api::{HAProxyPlugin, HAProxyPluginSpec, PluginLimits, PluginModule};
+use haptic_api::{HAProxyPlugin, HAProxyPluginSpec, PluginLimits, PluginModule, RouteListVersion};
 use haptic_command::output::{self, OutputOption};
 use haptic_model::traits::Contract;
 use haptic_plugin_host::Inspection;
@@ -18,13 +18,20 @@ pub(crate) struct Snippet<'a> {
     pub(crate) cosign_key: Option<String>,
 }
 
-/// The annotation of an image with the parts of `plugin.yaml` that a request handler needs.
+/// The annotation of an image with the parts of `plugin.yaml` that a request handler or a validator of routes needs.
 const NEEDS: &str = "rs.haptic.plugin.needs";
 
 /// Returns the annotations for the image of a project.
 pub(crate) fn annotations_of(manifest: &Manifest) -> BTreeMap<String, String> {
-    let needs = |request| (NEEDS.to_owned(), json!({ "request": request, "limits": manifest.limits }).to_string());
-    manifest.request.iter().map(needs).collect()
+    let Manifest { request, limits, routes, .. } = manifest;
+    if request.is_none() && routes.is_none() {
+        return BTreeMap::new();
+    }
+    let mut needs = json!({ "request": request, "limits": limits });
+    if routes.is_some() {
+        needs["routes"] = json!(routes);
+    }
+    BTreeMap::from([(NEEDS.to_owned(), needs.to_string())])
 }
 
 /// Returns the manifest for a pulled image.
@@ -34,7 +41,8 @@ pub(crate) fn manifest_of(name: String, annotations: &BTreeMap<String, String>) 
         let mut needs: serde_json::Map<String, Value> = serde_json::from_str(text)?;
         let mut take = |name| needs.remove(name).unwrap_or_default();
         let (request, limits) = (serde_json::from_value(take("request"))?, serde_json::from_value(take("limits"))?);
-        serde_json::Result::Ok(Manifest { limits, request, ..default_manifest(name) })
+        let routes = serde_json::from_value(take("routes"))?;
+        serde_json::Result::Ok(Manifest { limits, routes, request, ..default_manifest(name) })
     };
     read().with_context(|| format!("reading the image's annotation {NEEDS}, which a newer haptic may have written"))
 }
@@ -59,6 +67,7 @@ pub(crate) fn default_manifest(name: String) -> Manifest {
         config: serde_json::Map::new(),
         limits: ManifestLimits::default(),
         pure: false,
+        routes: None,
         request: None,
     }
 }
@@ -93,12 +102,18 @@ impl Snippet<'_> {
             inspection.size,
             inspection.sha256
         );
+        let routes = manifest.routes.map_or("", |RouteListVersion::V1| ", routes: v1");
+        if manifest.routes.is_some() && !inspection.contracts.contains(&Contract::RenderedOutput) {
+            output::print_error(
+                "warning: `routes` in plugin.yaml is ignored, because it is for a rendered-output validator",
+            );
+        }
         for contract in &inspection.contracts {
             let _ = match contract {
                 Contract::AuxiliaryFile => {
                     writeln!(text, "#   validators: [{{plugin: {quoted}, files: [\"general/*\"]}}]")
                 }
-                Contract::RenderedOutput => writeln!(text, "#   validators: [{{plugin: {quoted}}}]"),
+                Contract::RenderedOutput => writeln!(text, "#   validators: [{{plugin: {quoted}{routes}}}]"),
                 Contract::TemplateFilter => writeln!(text, "#   and in a template: {{{{ value | filter_name }}}}"),
                 Contract::Request => writeln!(text, "#   and in a RoutePolicy: plugins: [{{name: {quoted}}}]"),
             };
@@ -141,6 +156,13 @@ mod tests {
             let request = |manifest: &Manifest| manifest.request.as_ref().map(ManifestRequest::to_spec);
             assert_eq!(request(&builtin_manifest(project.name.clone())?), request(&project), "{}", project.name);
         }
+        Ok(())
+    }
+
+    #[test]
+    fn an_image_keeps_the_route_list_of_its_project() -> anyhow::Result<()> {
+        let project: Manifest = serde_json::from_value(json!({ "name": "p", "language": "rust", "routes": "v1" }))?;
+        assert_eq!(manifest_of("p".to_owned(), &annotations_of(&project))?, project);
         Ok(())
     }
 

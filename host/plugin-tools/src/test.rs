@@ -1,11 +1,18 @@
 //! `haptic plugin test`, which runs the conformance harness on a project.
 
-use std::{fs, path::PathBuf, process::ExitCode};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    sync::Arc,
+};
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
-use haptic_command::{exit, output, plugin_host};
-use haptic_plugin_testing::{Options, Project, Report, Thoroughness, junit, run, text};
+use haptic_api::RouteListVersion;
+use haptic_command::{exit, offline::example::Example, output, plugin_host};
+use haptic_model::traits::Diagnostic;
+use haptic_plugin_testing::{Options, Project, RenderedManifests, Report, Thoroughness, junit, run, text};
 
 use crate::module;
 
@@ -93,9 +100,9 @@ impl TestOutput {
 // === impl Target ===
 
 impl Target {
-    /// Opens the project, and returns it with the directory of the compilation cache.
+    /// Opens the project and renders its manifests. Returns it with the directory of the compilation cache.
     pub(crate) fn open(&self) -> anyhow::Result<(Project, Option<PathBuf>)> {
-        let project = match &self.module {
+        let mut project = match &self.module {
             module if self.plugin.is_file() => {
                 if module.is_some() {
                     output::print_error("warning: --module is ignored, because it applies only to a directory");
@@ -108,6 +115,17 @@ impl Target {
         let bytes = module::read_without_warning(&project.module)?;
         let (host, cache_dir) = plugin_host::create_with_user_cache()?;
         module::announce_compilation(&host, &bytes);
+        let routes = project.routes;
+        project.render_manifests(|directory| render(directory, routes));
         Ok((project, cache_dir))
     }
+}
+
+fn render(directory: &Path, routes: Option<RouteListVersion>) -> Result<RenderedManifests, String> {
+    let failed = |cause: String| format!("rendering {} failed:\n{cause}", directory.display());
+    let Example { input, warnings, .. } = Example::render(&[directory.to_owned()], routes)
+        .map_err(|error| failed(format!("{error:#}")))?
+        .map_err(|findings| failed(haptic_util::join(&findings, "\n")))?;
+    let files = input.files();
+    Ok(RenderedManifests { files, warnings, owner: Arc::new(move |diagnostic: &Diagnostic| input.owner(diagnostic)) })
 }

@@ -1,6 +1,6 @@
 //! The expected result of a case, and its diff against the actual result.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, fmt};
 
 use haptic_model::traits::{Diagnostic, FilterError, PluginFailureKind};
 use haptic_plugin_host::RawReport;
@@ -8,7 +8,10 @@ use haptic_protocol_v1::{Response, ResponseVerdict};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-use crate::{case::requests::Rejection, request::DecisionText};
+use crate::{
+    case::{RenderedManifests, requests::Rejection},
+    request::DecisionText,
+};
 
 /// A result that a case can expect.
 pub(super) trait Expectation: PartialEq {
@@ -36,9 +39,9 @@ pub(super) struct Expected {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     result: Option<ResponseVerdict>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    warnings: Option<Vec<Diagnostic>>,
+    warnings: Option<Vec<ExpectedFinding>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    errors: Option<Vec<Diagnostic>>,
+    errors: Option<Vec<ExpectedFinding>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     config_refused: Option<String>,
     /// A filter may return `null`, which is distinct from an absent field.
@@ -48,6 +51,21 @@ pub(super) struct Expected {
     refused: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     failed: Option<String>,
+}
+
+/// A finding with its position. In a case with manifests, it has its object instead, or else only its path, because
+/// the lines of a render differ between releases.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct ExpectedFinding {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    object: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    path: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    line: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    column: Option<u32>,
+    message: String,
 }
 
 /// The level of `case.json` at which an `expect` is set.
@@ -60,19 +78,21 @@ pub(super) enum Place {
 // === impl Expected ===
 
 impl Expected {
-    pub(super) fn report(report: &RawReport) -> Self {
+    pub(super) fn report(report: &RawReport, rendered: Option<&RenderedManifests>) -> Self {
         let result = match report.verdict {
             haptic_plugin_host::ProbeVerdict::Valid => ResponseVerdict::Valid,
             haptic_plugin_host::ProbeVerdict::Warning => ResponseVerdict::Warning,
             haptic_plugin_host::ProbeVerdict::Error => ResponseVerdict::Error,
         };
-        let (warnings, errors) = (Some(report.warnings.clone()), Some(report.errors.clone()));
+        let [warnings, errors] =
+            [&report.warnings, &report.errors].map(|found| Some(ExpectedFinding::list(found, rendered)));
         Self { result: Some(result), warnings, errors, ..Self::default() }
     }
 
     pub(super) fn response(response: Response) -> Self {
         let Response { result, warnings, errors, .. } = response;
-        Self { result: Some(result), warnings: Some(warnings), errors: Some(errors), ..Self::default() }
+        let [warnings, errors] = [warnings, errors].map(|found| Some(ExpectedFinding::list(&found, None)));
+        Self { result: Some(result), warnings, errors, ..Self::default() }
     }
 
     pub(super) fn config_refused(message: String) -> Self {
@@ -105,6 +125,12 @@ impl Expected {
         if report.contains(&true) && report.contains(&false) {
             return Err("`expect` needs `result`, `warnings` and `errors` to describe a report".to_owned());
         }
+        if !self.warnings.iter().chain(&self.errors).flatten().all(ExpectedFinding::has_one_place) {
+            return Err(
+                "a finding needs `path`, `line` and `column`, or in a case with manifests only `object` or `path`"
+                    .to_owned(),
+            );
+        }
         let present_fields = [
             (report[0], Place::Case),
             (self.config_refused.is_some(), Place::Case),
@@ -133,15 +159,47 @@ impl Expectation for Expected {
             lines.push(format!("result {}", text(&result)));
         }
         for (kind, findings) in [("warning", &self.warnings), ("error", &self.errors)] {
-            for Diagnostic { path, line, column, message } in findings.iter().flatten() {
-                lines.push(format!("{kind} {path}:{line}:{column}: {message}"));
-            }
+            lines.extend(findings.iter().flatten().map(|finding| format!("{kind} {finding}")));
         }
         lines.extend(self.config_refused.iter().map(|message| format!("config rejected: {message}")));
         lines.extend(self.answer.iter().map(|response| format!("answer {response}")));
         lines.extend(self.refused.iter().map(|message| format!("refused: {message}")));
         lines.extend(self.failed.iter().map(|message| format!("failed: {message}")));
         lines
+    }
+}
+
+// === impl ExpectedFinding ===
+
+impl ExpectedFinding {
+    fn list(diagnostics: &[Diagnostic], rendered: Option<&RenderedManifests>) -> Vec<Self> {
+        let finding = |diagnostic: &Diagnostic| {
+            let Diagnostic { path, line, column, message } = diagnostic.clone();
+            match rendered.map(|rendered| (rendered.owner)(diagnostic)) {
+                Some(Some(object)) => Self { object: Some(object.to_string()), message, ..Self::default() },
+                Some(None) => Self { path: Some(path), message, ..Self::default() },
+                None => Self { object: None, path: Some(path), line: Some(line), column: Some(column), message },
+            }
+        };
+        diagnostics.iter().map(finding).collect()
+    }
+
+    fn has_one_place(&self) -> bool {
+        match (&self.object, &self.path) {
+            (Some(_), None) => self.line.is_none() && self.column.is_none(),
+            (None, Some(_)) => self.line.is_some() == self.column.is_some(),
+            _ => false,
+        }
+    }
+}
+
+impl fmt::Display for ExpectedFinding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.object.as_deref().or(self.path.as_deref()).unwrap_or_default())?;
+        if let (Some(line), Some(column)) = (self.line, self.column) {
+            write!(f, ":{line}:{column}")?;
+        }
+        write!(f, ": {}", self.message)
     }
 }
 
@@ -197,6 +255,8 @@ mod tests {
         assert_eq!(expected(r#"{"failed":"x"}"#).check(Place::Case), Ok(()));
         for (json, place) in [
             (r#"{"result":"valid"}"#, Place::Case),
+            (r#"{"result":"error","warnings":[],"errors":[{"message":"m"}]}"#, Place::Case),
+            (r#"{"result":"error","warnings":[],"errors":[{"object":"a","line":1,"message":"m"}]}"#, Place::Case),
             (r#"{"answer":1}"#, Place::Case),
             (r#"{"config_refused":"x","failed":"y"}"#, Place::Case),
             (r#"{"answer":1,"refused":"y"}"#, Place::Call),

@@ -1,20 +1,23 @@
 //! Runs a case in the Wasm host.
 
-use haptic_model::traits::{Contract, FilterCall, Now, PluginFailureKind};
+use haptic_model::{
+    Finding,
+    traits::{Contract, FilterCall, Now, PluginFailureKind},
+};
 use haptic_plugin_host::{LoadErrorReason, LoadedPlugin, request::StartError};
-use haptic_protocol_v1::{Response, Subject, ValidationRequest};
+use haptic_protocol_v1::{Response, ValidationRequest};
 use haptic_request_api::ResponseHead;
 use serde_json::Value;
 
 use crate::{
     case::{
-        Call, Case, CaseError, CaseKind, Document, RequestDocument, Transcript,
+        Call, Case, CaseError, CaseFiles, CaseKind, Document, RequestDocument, Transcript,
         expected::{EffectLines, Expectation, Expected},
         requests::Rejection,
         write_text,
     },
     probe::{self, Probe},
-    report::{CaseCost, TestOutcome},
+    report::{CaseCost, Status, TestOutcome},
     request::{Contexts, Handled, Handler},
 };
 
@@ -53,9 +56,7 @@ impl Case {
                 if contract == Contract::TemplateFilter {
                     calls(probe, &mut document, &mut comparison, &mut cost);
                 } else {
-                    let outcome = document
-                        .subject(files, contract)
-                        .and_then(|subject| validate(probe, &document.config, &subject, document.clock(), &mut cost));
+                    let outcome = validate(probe, &document, files, contract, &mut cost);
                     comparison.record(String::new(), &mut document.expect, outcome);
                 }
                 serde_json::to_string_pretty(&document).expect("a parsed case serializes to JSON") + "\n"
@@ -76,7 +77,22 @@ impl Case {
         if expectations == Expectations::Write && comparison.mismatches.is_empty() {
             write_text(&self.path, &blessed)?;
         }
-        Ok(CaseRun { outcome: comparison.outcome(), cost: cost.cost })
+        let mut outcome = comparison.outcome();
+        // The render may have skipped or closed the route that the case is about.
+        for warning in self.render_warnings() {
+            outcome.says.push_str(&format!("\nthe render warns: {warning}"));
+            if outcome.status == Status::Passed {
+                outcome.status = Status::Warned;
+            }
+        }
+        Ok(CaseRun { outcome, cost: cost.cost })
+    }
+
+    fn render_warnings(&self) -> &[Finding] {
+        match &self.kind {
+            CaseKind::Document { files: CaseFiles::Rendered(rendered), .. } => &rendered.warnings,
+            _ => &[],
+        }
     }
 }
 
@@ -93,8 +109,15 @@ struct Cost<'a> {
     cost: Option<CaseCost>,
 }
 
-fn validate(probe: &Probe<'_>, config: &Value, subject: &Subject, now: Now, cost: &mut Cost<'_>) -> RequestOutcome {
-    let plugin = match probe.load(config) {
+fn validate(
+    probe: &Probe<'_>,
+    document: &Document,
+    files: &CaseFiles,
+    contract: Contract,
+    cost: &mut Cost<'_>,
+) -> RequestOutcome {
+    let subject = document.subject(files, contract)?;
+    let plugin = match probe.load(&document.config) {
         Ok(plugin) => plugin,
         Err(error) => {
             return match &error.reason {
@@ -103,10 +126,10 @@ fn validate(probe: &Probe<'_>, config: &Value, subject: &Subject, now: Now, cost
             };
         }
     };
-    let result = probe::measure(&plugin, &subject.validator_request(now));
+    let result = probe::measure(&plugin, &subject.validator_request(document.clock()));
     cost.add(result.report.elapsed, result.memory_bytes, result.input_bytes);
     match (result.report.failure.map(|failure| failure.kind), result.raw) {
-        (None, Some(raw)) => Ok(Expected::report(&raw)),
+        (None, Some(raw)) => Ok(Expected::report(&raw, files.rendered())),
         (Some(PluginFailureKind::Reported { message }), _) => Ok(Expected::failed(message)),
         (Some(kind), _) => Err(format!("the plugin {kind}")),
         (None, None) => unreachable!("a call without a failure has a report"),

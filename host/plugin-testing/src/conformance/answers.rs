@@ -87,7 +87,7 @@ pub(super) fn order(ctx: &Context<'_>) -> TestOutcome {
     let mut problems = Vec::new();
     for (sample, response) in ready.samples.iter().zip(&ready.answers).rev() {
         // Interleave unrelated requests: an empty file, then the same module with another config.
-        let nothing = sample.subject.with_content(Vec::new());
+        let nothing = sample.with_content(Vec::new());
         probe::validate(&sample.plugin, &nothing.validator_request(sample.now));
         if let Some(other) = ready.samples.iter().find(|other| other.config != sample.config) {
             probe::validate(&other.plugin, &other.validator_request());

@@ -22,7 +22,7 @@ pub(super) fn empty(ctx: &Context<'_>) -> TestOutcome {
     run_variants(ctx, |sample, _| {
         let nothing = |other: &File| Some(file(&other.path, &bytes::Bytes::new()));
         vec![
-            ("with an empty file".to_owned(), sample.subject.with_content(Vec::new())),
+            ("with an empty file".to_owned(), sample.with_content(Vec::new())),
             ("with all files empty".to_owned(), sample.subject.with_content(Vec::new()).with_data(nothing)),
         ]
     })
@@ -33,7 +33,7 @@ pub(super) fn one_byte(ctx: &Context<'_>) -> TestOutcome {
     run_variants(ctx, |sample, quota| {
         let bytes = bytes_of(quota, step);
         bytes
-            .map(|byte| (format!("replaced by the single byte 0x{byte:02x}"), sample.subject.with_content(vec![byte])))
+            .map(|byte| (format!("replaced by the single byte 0x{byte:02x}"), sample.with_content(vec![byte])))
             .collect()
     })
 }
@@ -46,32 +46,32 @@ fn bytes_of(quota: SampleQuota, step: usize) -> impl Iterator<Item = u8> {
 }
 
 pub(super) fn not_utf8(ctx: &Context<'_>) -> TestOutcome {
-    run_variants(ctx, |sample, _| changed(sample, mutate::not_utf8(sample.subject.content())))
+    run_variants(ctx, |sample, _| changed(sample, mutate::not_utf8(sample.content())))
 }
 
 pub(super) fn control_characters(ctx: &Context<'_>) -> TestOutcome {
-    run_variants(ctx, |sample, _| changed(sample, mutate::control_characters(sample.subject.content())))
+    run_variants(ctx, |sample, _| changed(sample, mutate::control_characters(sample.content())))
 }
 
 pub(super) fn long_line(ctx: &Context<'_>) -> TestOutcome {
     let samples = ctx.pick(4, 1);
-    run_variants_limited(ctx, samples, |sample, _| changed(sample, mutate::long_lines(sample.subject.content())))
+    run_variants_limited(ctx, samples, |sample, _| changed(sample, mutate::long_lines(sample.content())))
 }
 
 pub(super) fn truncated(ctx: &Context<'_>) -> TestOutcome {
-    run_variants(ctx, |sample, quota| changed(sample, mutate::truncated(sample.subject.content(), quota.share)))
+    run_variants(ctx, |sample, quota| changed(sample, mutate::truncated(sample.content(), quota.share)))
 }
 
 pub(super) fn bit_flips(ctx: &Context<'_>) -> TestOutcome {
-    run_variants(ctx, |sample, quota| changed(sample, mutate::bit_flips(sample.subject.content(), quota.share)))
+    run_variants(ctx, |sample, quota| changed(sample, mutate::bit_flips(sample.content(), quota.share)))
 }
 
 pub(super) fn line_ends(ctx: &Context<'_>) -> TestOutcome {
-    run_variants(ctx, |sample, _| changed(sample, mutate::line_ends(sample.subject.content())))
+    run_variants(ctx, |sample, _| changed(sample, mutate::line_ends(sample.content())))
 }
 
 pub(super) fn duplicated(ctx: &Context<'_>) -> TestOutcome {
-    run_variants(ctx, |sample, _| changed(sample, mutate::duplicated(sample.subject.content())))
+    run_variants(ctx, |sample, _| changed(sample, mutate::duplicated(sample.content())))
 }
 
 pub(super) fn data_files_absent(ctx: &Context<'_>) -> TestOutcome {
@@ -93,7 +93,7 @@ pub(super) fn data_files_absent(ctx: &Context<'_>) -> TestOutcome {
 }
 
 fn changed(sample: &Sample, variants: Vec<mutate::Variant>) -> Vec<(String, Subject)> {
-    variants.into_iter().map(|(description, content)| (description, sample.subject.with_content(content))).collect()
+    variants.into_iter().map(|(description, content)| (description, sample.with_content(content))).collect()
 }
 
 /// One sample's portion of the variants of a check.
@@ -147,7 +147,7 @@ fn share(max_variants: usize, samples: usize) -> usize {
 /// Removes samples with the same config and content, so that no input is mutated twice.
 fn distinct(samples: &[Sample]) -> Vec<&Sample> {
     let mut seen = BTreeSet::new();
-    samples.iter().filter(|sample| seen.insert((sample.config.to_string(), sample.subject.content().clone()))).collect()
+    samples.iter().filter(|sample| seen.insert((sample.config.to_string(), sample.content().clone()))).collect()
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ pub(super) fn huge_input(ctx: &Context<'_>) -> TestOutcome {
     let mut summary = Vec::new();
     for sample in largest_of_each(&ctx.ready().samples) {
         let length = max_content_len(sample, ctx.probe.limits().input_bytes);
-        let subject = sample.subject.with_content(mutate::filled(sample.subject.content(), length));
+        let subject = sample.with_content(mutate::filled(sample.content(), length));
         let result = sample.plugin.probe(&subject.validator_request(sample.now), ctx.probe.limits());
         match named_limit(&result) {
             Ok(None) => summary.push(format!("{} MiB in {} ms", length >> 20, result.report.elapsed.as_millis())),
@@ -53,7 +53,7 @@ pub(super) fn over_input_limit(ctx: &Context<'_>) -> TestOutcome {
     let mut summary = Vec::new();
     for sample in largest_of_each(&ctx.ready().samples) {
         let length = usize::try_from(limit).unwrap_or(usize::MAX).saturating_add(1);
-        let subject = sample.subject.with_content(mutate::filled(sample.subject.content(), length));
+        let subject = sample.with_content(mutate::filled(sample.content(), length));
         let result = sample.plugin.probe(&subject.validator_request(sample.now), ctx.probe.limits());
         let description = match named_limit(&result) {
             Err(problem) => Err(format!("the plugin {problem}")),
@@ -79,7 +79,7 @@ pub(super) fn cancellation(ctx: &Context<'_>) -> TestOutcome {
     let mut problems = Vec::new();
     let (mut stopped, mut in_time) = (0, 0);
     for (sample, response) in ready.samples.iter().zip(&ready.answers).take(ctx.pick(4, 1)) {
-        let subject = sample.subject.with_content(mutate::filled(sample.subject.content(), CANCELLATION_INPUT_BYTES));
+        let subject = sample.with_content(mutate::filled(sample.content(), CANCELLATION_INPUT_BYTES));
         let baseline = probe::validate(&sample.plugin, &subject.validator_request(sample.now));
         // A zero timeout expires before the plugin's code runs. The others expire during the call.
         for part in [0, 1, 2, 4, 6] {
@@ -194,10 +194,11 @@ fn named_limit(result: &ProbeResult) -> Result<Option<&PluginFailureKind>, Strin
     }
 }
 
-/// Returns the largest size of the validated file at which reading every file once stays within `limit`.
+/// Returns the largest size of the varied file at which reading every file once stays within `limit`.
 fn max_content_len(sample: &Sample, limit: u64) -> usize {
     let data: usize = sample.subject.data().iter().map(|file| file.content.len()).sum();
-    usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(data)
+    let others = sample.subject.content().len() + data - sample.content().len();
+    usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(others)
 }
 
 fn nanos(duration: Duration) -> u64 {

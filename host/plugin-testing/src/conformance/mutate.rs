@@ -70,11 +70,13 @@ pub(super) fn duplicated(content: &[u8]) -> Vec<Variant> {
     let lines: Vec<&[u8]> = content.split_inclusive(|byte| *byte == b'\n').collect();
     let each_twice = lines.iter().flat_map(|line| [*line, *line]).collect::<Vec<_>>().concat();
     let reversed = lines.iter().rev().copied().collect::<Vec<_>>().concat();
+    // A rendered haproxy.cfg has 100 KiB, and a valid plugin may exceed its timeout on 10 MiB.
+    let times = ((1_usize << 20) / content.len().max(1)).clamp(3, 100);
     let mut variants = vec![
         ("repeated twice".to_owned(), content.repeat(2)),
         ("with every line duplicated".to_owned(), each_twice),
         ("with its lines reversed".to_owned(), reversed),
-        ("repeated 100 times".to_owned(), content.repeat(100)),
+        (format!("repeated {times} times"), content.repeat(times)),
     ];
     if let [first, .., last] = lines.as_slice() {
         variants.push(("with its first line appended".to_owned(), [content, first].concat()));

@@ -1,6 +1,7 @@
 //! Tests `haptic plugin test`, `bench` and `run` as a plugin author runs them.
 
 mod batches;
+mod manifests;
 mod run;
 mod staleness;
 

@@ -3,9 +3,10 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
+use haptic_test_support::repository_path;
 use serde_json::{Value, json};
 
-use super::{module, plugin, project};
+use super::{copy, module, plugin, project};
 
 const VALID: &str = "HTTP/1.1 503 Busy\r\nContent-Length: 2\r\n\r\nno";
 const WRONG_LENGTH: &str = "HTTP/1.1 503 Busy\r\nContent-Length: 9\r\n\r\nno";
@@ -39,6 +40,24 @@ fn passes_any_file_as_the_configuration_and_reports_it_by_its_own_name() -> Resu
     let report: Value = serde_json::from_str(&ran.out)?;
     ensure!(ran.code == 1 && report["passed"] == false, "{report}");
     ensure!(report["findings"][0]["location"] == json!({ "file": "mine.cfg", "line": 2, "column": 3 }), "{report}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test-proxy"]
+fn passes_the_files_of_a_rendered_directory_under_their_rendered_paths() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let files = repository_path("plugins/validators/policy/cases/old-tls-in-a-certificate-list/files");
+    copy(&files, &directory.path().join("out"))?;
+    let run = ["run", "policy", "--config", r#"{"minTlsVersion": "TLSv1.2"}"#, "--limits", "timeout=30s"];
+    let inputs: [&[&str]; 3] =
+        [&["out"], &["out/haproxy.cfg", "--data", "out"], &["out/haproxy.cfg", "--data", "out/ssl/list.txt"]];
+    for input in inputs {
+        let ran = plugin(&directory, &[&run[..], input].concat())?;
+        ensure!(ran.code == 1 && ran.err.contains("out/ssl/list.txt:2:"), "{input:?}: {ran:?}");
+    }
+    let alone = plugin(&directory, &[&run[..], &["out/haproxy.cfg"]].concat())?;
+    ensure!(alone.err.contains("pass the directory out"), "{alone:?}");
     Ok(())
 }
 
