@@ -53,6 +53,8 @@
 //! Build the crate as a `cdylib` with `cargo build --release --target wasm32-wasip2`. The resulting `.wasm` file is the
 //! plugin. No unsafe code is needed, so a plugin can use `#![forbid(unsafe_code)]`.
 //!
+//! A [`RenderedOutputValidator`] can also read the [`routes`] of a render, each with its owner and effective policy.
+//!
 //! # Execution environment
 //!
 //! - Every call has time, memory, input and output limits. Reading files is the main cost: see [`File`].
@@ -78,6 +80,7 @@ mod log;
 mod panic;
 mod report;
 mod request;
+pub mod routes;
 pub mod state;
 pub mod testing;
 
@@ -97,3 +100,4 @@ pub use grants::{HttpRequest, secret};
 pub use log::{Level, log};
 pub use report::{Finding, Position, Report, Verdict};
 pub use request::{Headers, Request, RequestHandler, ResponseHead};
+pub use routes::{Route, Routes};

@@ -35,6 +35,8 @@
 //! "…" }`, with a `haproxy.cfg` next to `case.json`. That field is for tools that run HAProxy; this module preserves it
 //! but does not check it.
 //!
+//! A case with `manifests/` is skipped, because only `haptic plugin test` can render it.
+//!
 //! A `transcript.json`, with or without a `case.json`, contains one recorded protocol v1 exchange or a list of them:
 //!
 //! ```json
@@ -54,6 +56,7 @@ mod transcript;
 
 use std::{
     fmt, fs,
+    io::{self, Write as _},
     path::{Path, PathBuf},
 };
 
@@ -142,6 +145,11 @@ pub fn auxiliary_file(file: File) -> AuxiliaryFile {
 /// Creates a request to check a render that consists only of this `haproxy.cfg`, with `now` set to 0.
 pub fn rendered_output(config: impl Into<Vec<u8>>) -> RenderedOutput {
     RenderedOutput { config: file("haproxy.cfg", config), files: Vec::new(), now: 0 }
+}
+
+/// Creates a request with this [route list](crate::routes) and an empty `haproxy.cfg`, with `now` set to 0.
+pub fn routes(list: impl Into<Vec<u8>>) -> RenderedOutput {
+    RenderedOutput { files: vec![file(crate::routes::PATH, list)], ..rendered_output("") }
 }
 
 /// Creates the validator from `config`, runs it, and checks the report against the contract.
@@ -276,6 +284,11 @@ fn check_cases(cases: &Path, run: impl Fn(&Case, Vec<File>) -> Outcome) {
 
 /// Runs the case and the transcript in a directory. Returns a description of any failures.
 fn check_directory(directory: &Path, bless: bool, run: &impl Fn(&Case, Vec<File>) -> Outcome) -> Option<String> {
+    if directory.join("manifests").is_dir() {
+        // The test harness would hide the output of `eprintln!`.
+        let _ = writeln!(io::stderr(), "skipped {}: only `haptic plugin test` renders manifests", directory.display());
+        return None;
+    }
     let transcript = directory.join("transcript.json");
     if !transcript.is_file() {
         return check_case(directory, bless, run);

@@ -1,0 +1,16 @@
+# Project settings for `haptic plugin build`, `test`, `bench` and `push`.
+name: example-plugin
+language: rust
+# The component that `build` writes.
+module: dist/example-plugin.wasm
+# The plugin's config for cases that do not set their own.
+config: {}
+# The version of the route list that the plugin reads. The operator sets the same on its entry in `validators`.
+routes: v1
+# Limits per call, as in an HAProxyPlugin. The output has room for a finding on each of 20,000 routes.
+limits:
+  timeout: 1s
+  memory: 64Mi
+  outputBytes: 8Mi
+# Build for wasm32-unknown-unknown, so that the component imports only haptic's own interfaces.
+pure: true

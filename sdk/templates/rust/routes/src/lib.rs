@@ -1,0 +1,28 @@
+//! Requires a login on every public route.
+
+use haptic_plugin_sdk::{NoConfig, PluginError, RenderedOutput, RenderedOutputValidator, Report, Routes};
+
+/// The validator.
+pub struct Validator;
+
+impl RenderedOutputValidator for Validator {
+    type Config = NoConfig;
+
+    fn new(_: NoConfig) -> Result<Self, String> {
+        Ok(Self)
+    }
+
+    fn validate(&self, request: &RenderedOutput) -> Result<Report, PluginError> {
+        let mut report = Report::default();
+        let mut routes = Routes::of(request)?;
+        while let Some(route) = routes.next_route()? {
+            let is_challenge = route.is_under("/.well-known/acme-challenge/");
+            if route.is_public() && !is_challenge && !route.has_label("example.com/public", "true")? {
+                report.error(route.position(), format!("{route} needs a login, or the label example.com/public=true"));
+            }
+        }
+        Ok(report)
+    }
+}
+
+haptic_plugin_sdk::export! { rendered_output: Validator }
