@@ -48,6 +48,8 @@ pub(crate) enum NewContract {
     AuxiliaryFile,
     /// Validate haproxy.cfg together with all rendered files
     RenderedOutput,
+    /// Validate each route with its owner and its effective policy
+    Routes,
     /// Provide template filters
     Filters,
     /// Decide on the HTTP requests of the routes that select the plugin

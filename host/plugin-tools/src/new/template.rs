@@ -26,6 +26,10 @@ pub(crate) struct ProjectFile {
 const SDK_IN_REPOSITORY: &str = r#"path = "../../..""#;
 const SDK_IN_PROJECT: &str = r#"path = "vendor/haptic-plugin-sdk""#;
 const OUR_LICENCE: &str = "license = \"Apache-2.0\"\n";
+/// The name under which the tests of the Rust template for routes import it.
+const ROUTES_CRATE: &str = "example_routes";
+const OPTIMIZE_FOR_SIZE: &str = r#"opt-level = "s""#;
+const OPTIMIZE_FOR_SPEED: &str = "opt-level = 3";
 
 // === impl Template ===
 
@@ -86,10 +90,15 @@ impl Template<'_> {
         let Ok(text) = str::from_utf8(content) else { return content.to_owned() };
         let mut text = text.replace(&format!("example-{}", self.contract.dir()), self.name);
         text = text.replace("example-plugin", self.name);
+        text = text.replace(ROUTES_CRATE, &self.name.replace('-', "_"));
         if path == "Cargo.toml" {
             // The author chooses the license.
             text = text.replace(SDK_IN_REPOSITORY, SDK_IN_PROJECT).replace(OUR_LICENCE, "");
             text.push_str(embedded("sdk/templates/rust/standalone.toml"));
+            if self.contract == NewContract::Routes {
+                // Every change waits until this validator has parsed all routes.
+                text = text.replace(OPTIMIZE_FOR_SIZE, OPTIMIZE_FOR_SPEED);
+            }
         }
         text.into_bytes()
     }
@@ -130,6 +139,7 @@ impl NewContract {
         match self {
             Self::AuxiliaryFile => "auxiliary-file",
             Self::RenderedOutput => "rendered-output",
+            Self::Routes => "routes",
             Self::Filters => "filters",
             Self::Request => "request",
         }
@@ -142,13 +152,18 @@ mod tests {
 
     use std::path::{Component, Path};
 
+    use clap::ValueEnum as _;
+
     use super::*;
 
     fn every() -> impl Iterator<Item = Template<'static>> {
         [NewLanguage::Rust, NewLanguage::Python, NewLanguage::JavaScript, NewLanguage::Go].into_iter().flat_map(
             |language| {
-                [NewContract::AuxiliaryFile, NewContract::RenderedOutput, NewContract::Filters, NewContract::Request]
-                    .map(|contract| Template { name: "my-check", language, contract })
+                NewContract::value_variants().iter().map(move |&contract| Template {
+                    name: "my-check",
+                    language,
+                    contract,
+                })
             },
         )
     }
@@ -173,6 +188,23 @@ mod tests {
                 );
                 assert!(!text.contains("../../.."), "{path} refers to the repository");
                 assert!(path.starts_with("vendor/") || !text.contains("Apache-2.0"), "{path} sets a license");
+            }
+        }
+    }
+
+    #[test]
+    fn routes_example_has_at_most_30_lines_and_reads_the_route_list() {
+        for template in every().filter(|template| template.contract == NewContract::Routes) {
+            let parts = template.parts();
+            let text = |paths: &[&str]| {
+                str::from_utf8(&parts.iter().find(|part| paths.contains(&part.path.as_str())).unwrap().content).unwrap()
+            };
+            let code = text(&["src/lib.rs", "src/plugin.py", "src/plugin.js", "plugin.go"]);
+            assert!(code.lines().count() <= 30, "{template:?}");
+            assert!(text(&["plugin.yaml"]).contains("\nroutes: v1\n"), "{template:?}");
+            if template.language == NewLanguage::Rust {
+                assert!(text(&["Cargo.toml"]).contains(OPTIMIZE_FOR_SPEED));
+                assert!(text(&["tests/plugin.rs"]).contains("use my_check::Validator;"));
             }
         }
     }

@@ -136,7 +136,11 @@ async fn javascript_guide_works() -> Result<()> {
 /// Builds the templates of the contracts that the guides do not cover, and tests them with `--quick`. The guides create
 /// auxiliary-file validators.
 fn other_contracts(language: &str, native_test: &[&str]) -> Result<()> {
-    for (contract, expected) in [("rendered-output", "rendered-output validator"), ("filters", "template filter")] {
+    for (contract, expected) in [
+        ("rendered-output", "rendered-output validator"),
+        ("routes", "rendered-output validator"),
+        ("filters", "template filter"),
+    ] {
         let author = Author::new()?;
         author.run_ok(&["new", "my-check", "--language", language, "--contract", contract, "."])?;
         if let [program, arguments @ ..] = native_test {
