@@ -123,7 +123,7 @@ fn follows_pointers_of_each_size() {
         (0x102, b"\x21\x02"),
         (0x1_0203 + 2048, b"\x29\x02\x03"),
         (0x100_0304 + 526_336, b"\x31\x00\x03\x04"),
-        (0x1_0203, b"\x3f\x00\x01\x02\x03"),
+        (0x1_0203, b"\x38\x00\x01\x02\x03"),
     ];
     let template = with_record(json!("placeholder"));
     let start = template.windows(12).position(|bytes| bytes == b"\x4bplaceholder").unwrap();
@@ -145,8 +145,8 @@ fn rejects_a_file_that_is_no_database_of_countries() {
     for content in [
         Vec::new(),
         b"Invalid license key\n".to_vec(),
-        valid[..valid.len() / 2].to_vec(),
-        valid[..valid.len() - 100].to_vec(),
+        valid[..30].to_vec(),
+        valid[30..].to_vec(),
         with_record(json!({ "autonomous_system_number": 64_496 })),
         with_record(json!({ "country": "Germany" })),
     ] {
