@@ -1,7 +1,5 @@
 //! Country codes.
 
-use serde::Deserialize;
-
 /// ISO 3166-1, with the databases' `XK` for Kosovo, and `ZZ`.
 const CODES: &str = "\
     AD AE AF AG AI AL AM AO AQ AR AS AT AU AW AX AZ BA BB BD BE BF BG BH BI BJ BL BM BN BO BQ BR BS BT BV BW BY \
