@@ -25,6 +25,11 @@ pub(crate) fn last_address(header: &[u8]) -> Option<IpAddr> {
     Some(IpAddr::to_canonical(&address))
 }
 
+/// Parses a network or a single address.
+pub(crate) fn parse_network(text: &str) -> Option<IpNet> {
+    text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from)).ok()
+}
+
 impl Engine {
     /// Returns whether a list of networks, or `all`, includes the client.
     pub(crate) fn includes(&self, list: &str, client: Option<IpAddr>) -> Result<bool, EngineError> {
@@ -69,8 +74,7 @@ impl Engine {
 
 impl Networks {
     fn parse(list: &str) -> Option<Self> {
-        let network = |text: &str| text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from)).ok();
-        Some(Self(IpNet::aggregate(&list.split(',').map(network).collect::<Option<_>>()?)))
+        Some(Self(IpNet::aggregate(&list.split(',').map(parse_network).collect::<Option<_>>()?)))
     }
 
     fn contains(&self, address: IpAddr) -> bool {

@@ -15,6 +15,7 @@ pub mod passwords;
 mod paths;
 mod pattern;
 mod policy;
+mod protection;
 pub mod rates;
 mod request;
 mod response;
@@ -38,6 +39,7 @@ pub use crate::{
     },
     headers::{Field, HeaderEdits, Headers},
     pattern::{GroupRanges, Search},
+    protection::{FragmentReader, Protection},
     request::{BodyState, Forwarding, Listener, Request, RouteQuery},
     response::ResponsePlan,
     routing::{CLOSED_PATH_BACKEND, FoundRoute, host_names, tenant_of},

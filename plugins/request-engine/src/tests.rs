@@ -2,6 +2,7 @@
 
 mod address_lists;
 mod policies;
+mod protection;
 mod routes;
 mod texts;
 
@@ -25,6 +26,8 @@ struct World {
     subrequests: Vec<Subrequest>,
     connections: Vec<String>,
     draw: u64,
+    /// The default is 10.0.0.1.
+    client: Option<std::net::IpAddr>,
 }
 
 fn engine() -> Engine {
@@ -71,7 +74,7 @@ impl World {
             .max_by_key(|it| it.1.len())
     }
 
-    /// Decides on `METHOD TARGET` followed by header lines, from 10.0.0.1.
+    /// Decides on `METHOD TARGET` followed by header lines.
     fn decide(&mut self, target: &Target, text: &str) -> Result<Decision, Pending> {
         let (line, headers) = text.split_once('\n').unwrap_or((text, ""));
         let ((method, path), headers) = (line.split_once(' ').unwrap(), format!("host: shop.test\n{headers}"));
@@ -81,7 +84,7 @@ impl World {
             parameters: encoded.splitn(3, '|').nth(2).unwrap_or_default(),
             backend: &target.backend,
             listener: None,
-            client: "10.0.0.1".parse().ok(),
+            client: self.client.or("10.0.0.1".parse().ok()),
             is_https: false,
             method: method.as_bytes(),
             target: path.as_bytes(),

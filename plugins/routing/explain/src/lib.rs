@@ -9,6 +9,7 @@ mod ignored;
 mod list;
 mod render;
 mod request;
+mod route_list;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,8 @@ impl TemplateFilters for Explain {
         "haptic_explain_ignored" => direct(ignored::reason): "Returns why an object has no effect.",
         "haptic_explain_sources" => translating(list::sources): "Names the maps that have routes.",
         "haptic_explain_routes" => translating(list::routes): "Lists the routes in entries of those maps.",
+        "haptic_explain_list_sources" => translating(route_list::sources): "Names the inputs of the route list.",
+        "haptic_explain_list" => translating(route_list::routes): "Writes the lines of the route list.",
         "haptic_explain_skipped" => translating(list::skipped::rows): "Lists the hosts that objects name.",
     };
 

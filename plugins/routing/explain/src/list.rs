@@ -2,11 +2,11 @@
 //!
 //! The host passes the entries of one object together, so that those which one route has in several maps become one row.
 
-mod entries;
+pub(crate) mod entries;
 mod labels;
-mod listeners;
+pub(crate) mod listeners;
 pub(crate) mod skipped;
-mod targets;
+pub(crate) mod targets;
 
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use translation::Translation;
@@ -15,19 +15,21 @@ use crate::render::Render;
 
 pub(crate) const PATH_MAPS: [&str; 4] =
     ["maps/path-exact.map", "maps/path-prefix-exact.map", "maps/path-prefix.map", "maps/host-default.map"];
-const CLOSED_PATHS: &str = "maps/closed-paths.map";
+pub(crate) const CLOSED_PATHS: &str = "maps/closed-paths.map";
 const PATTERNS: &str = "maps/path-regex-targets.map";
-const ROUTES: &str = "maps/routes.map";
+pub(crate) const ROUTES: &str = "maps/routes.map";
 const TLS_HOSTS: &str = "maps/tls-hosts.map";
+pub(crate) const ROUTE_MAPS: [&str; 8] =
+    [PATH_MAPS[0], PATH_MAPS[1], PATH_MAPS[2], PATH_MAPS[3], PATTERNS, ROUTES, TLS_HOSTS, CLOSED_PATHS];
 
 /// An entry of a map, or one part of a joined entry.
 #[derive(Deserialize)]
 pub(crate) struct Entry {
     /// The host's number for the object that has declared it.
-    owner: usize,
-    map: String,
-    key: String,
-    value: String,
+    pub(crate) owner: usize,
+    pub(crate) map: String,
+    pub(crate) key: String,
+    pub(crate) value: String,
     /// The host's number for the entry, and that of the part within it.
     position: (usize, usize),
 }
@@ -44,26 +46,26 @@ pub(crate) struct Sources {
 pub(crate) struct Row {
     owner: Option<usize>,
     /// Empty for any host.
-    host: String,
-    path: String,
+    pub(crate) host: String,
+    pub(crate) path: String,
     /// How the path or the connection is matched, in words.
     #[serde(rename = "match")]
-    matching: &'static str,
+    pub(crate) matching: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     listener: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    conditions: Vec<String>,
+    pub(crate) conditions: Vec<String>,
     state: State,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     policies: Vec<String>,
     targets: Vec<targets::Target>,
     /// The crt-lists and the default certificate of its bind, in the order in which HAProxy tries them.
-    certificates: Vec<String>,
+    pub(crate) certificates: Vec<String>,
     position: (usize, usize),
     /// Whether it has no tests, so that the later parts of its entry get no requests.
     is_final: bool,
     #[serde(skip)]
-    is_grpc: bool,
+    pub(crate) is_grpc: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Serialize)]
@@ -89,7 +91,7 @@ pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translati
         })
     };
     Ok(Sources {
-        maps: PATH_MAPS.into_iter().chain([PATTERNS, ROUTES, TLS_HOSTS, CLOSED_PATHS]).collect(),
+        maps: ROUTE_MAPS.into(),
         routes: Render(translation).binds("tcp:").into_iter().filter_map(service).collect(),
     })
 }

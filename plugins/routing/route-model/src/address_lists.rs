@@ -156,6 +156,14 @@ impl AddressPage {
         Some(Self(PageEntries::Index(entries)))
     }
 
+    /// Returns the networks of the page, or `None` if it lists further pages.
+    pub fn networks(&self) -> Option<Vec<String>> {
+        match &self.0 {
+            PageEntries::Networks(networks) => Some(networks.iter().map(Network::to_string).collect()),
+            PageEntries::Index(_) => None,
+        }
+    }
+
     pub fn find(&self, address: IpAddr) -> PageResult<'_> {
         match &self.0 {
             PageEntries::Networks(networks) => {

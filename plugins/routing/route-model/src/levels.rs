@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{AccessControl, Check, Filters, Header, Policy, Target, checks, policy::is_default};
 
 /// What the policy of one object around a route does to a request.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct OuterPolicy {
     pub access: AccessControl,
     pub checks: Vec<Check>,

@@ -13,14 +13,16 @@ const PREFIX: &str = PATH_MAPS[2];
 const HOST_DEFAULT: &str = PATH_MAPS[3];
 
 /// The value of a row's entry, and what the frontend looks up in `closed-paths.map` for its requests.
-pub(super) struct RouteValue<'a> {
-    pub(super) text: &'a str,
+pub(crate) struct RouteValue<'a> {
+    pub(crate) text: &'a str,
     pub(super) literal_path: String,
-    pub(super) listener: Option<&'a str>,
+    pub(crate) listener: Option<&'a str>,
+    /// The position of its entry.
+    pub(crate) position: (usize, usize),
 }
 
 /// Returns one row for each route in the entries of one object. The rows have no targets yet.
-pub(super) fn rows<'a>(entries: &'a [Entry], listeners: &BTreeMap<&str, Listener>) -> Vec<(Row, RouteValue<'a>)> {
+pub(crate) fn rows<'a>(entries: &'a [Entry], listeners: &BTreeMap<&str, Listener>) -> Vec<(Row, RouteValue<'a>)> {
     let implied: BTreeSet<_> = entries.iter().flat_map(implied_entries).collect();
     let is_implied = |entry: &Entry| implied.contains(&(entry.map.clone(), entry.key.clone(), entry.value.clone()));
     let mut rows = Vec::new();
@@ -75,7 +77,8 @@ fn pattern(key: &str) -> Option<(&str, Match)> {
 fn of_default_ports<'a>(entry: &'a Entry, listeners: &BTreeMap<&str, Listener>) -> Option<(Row, RouteValue<'a>)> {
     let split = |key: &'a str| key.split_at(key.find('/').unwrap_or(key.len()));
     let (host, path) = split(&entry.key);
-    let mut value = RouteValue { text: &entry.value, literal_path: path.to_owned(), listener: None };
+    let mut value =
+        RouteValue { text: &entry.value, literal_path: path.to_owned(), listener: None, position: entry.position };
     let row = |host: &str, path: &str, matching| Row {
         owner: Some(entry.owner),
         host: host.to_owned(),
@@ -147,7 +150,8 @@ fn of_listener<'a>(
         is_grpc: route.starts_with("GRPCRoute/"),
         ..Row::default()
     };
-    let value = RouteValue { text: candidate, literal_path: path.to_owned(), listener: Some(name) };
+    let value =
+        RouteValue { text: candidate, literal_path: path.to_owned(), listener: Some(name), position: entry.position };
     Some((listeners.get(name)?.place(row), value))
 }
 

@@ -6,7 +6,9 @@ use super::{CLOSED_PATHS, Entry, ROUTES, Row};
 use crate::render::Render;
 
 #[derive(Default)]
-pub(super) struct Listener {
+pub(crate) struct Listener {
+    /// `NAMESPACE/NAME:PORT`, if the listener belongs to a Gateway.
+    pub(crate) socket: Option<String>,
     description: String,
     host: String,
     certificates: Vec<String>,
@@ -14,7 +16,7 @@ pub(super) struct Listener {
 }
 
 /// Returns the listeners that the entries name.
-pub(super) fn find<'a>(render: &mut Render<'_>, entries: &'a [Entry]) -> BTreeMap<&'a str, Listener> {
+pub(crate) fn find<'a>(render: &mut Render<'_>, entries: &'a [Entry]) -> BTreeMap<&'a str, Listener> {
     let name = |entry: &'a Entry| match entry.map.as_str() {
         ROUTES => Some(entry.key.split_once('|')?.0),
         CLOSED_PATHS => entry.key.split_once('|')?.1.strip_suffix('|'),
@@ -65,6 +67,7 @@ impl Listener {
             // A port without TLS has no such files.
             _ => lists("https"),
         };
+        listener.socket = Some(format!("{gateway}:{port}"));
         listener.is_passthrough = hop == "sni";
         listener.description = format!("listener {name}, port {port}");
         listener

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::{CLOSED_PATHS, Row, State, entries::RouteValue, labels};
 use crate::{
     render::Render,
-    tables::{decode, expand},
+    tables::{self, expand},
 };
 
 const NEARBY: &str = "maps/nearby.map";
@@ -38,26 +38,14 @@ pub(super) struct SideMaps {
 
 /// Adds what the value has to the row. Returns `None` if the value is no route of its own.
 pub(super) fn complete(render: &mut Render<'_>, maps: SideMaps, mut row: Row, value: RouteValue<'_>) -> Option<Row> {
-    let weighted = if value.text.starts_with('?') {
-        let (tests, targets) = value.text.split_once('>')?;
-        for test in tests.split('&').skip(1) {
-            add_test(&mut row, &expand(render, test));
-        }
-        let list = if targets.starts_with('@') { expand(render, targets.split('|').next()?) } else { targets.into() };
-        let target = |text: &str| text.split_once('*').map(|(weight, it)| (weight.parse().ok(), expand(render, it)));
-        // A pointer to a pattern has no targets.
-        translation::non_empty(list.split('!').filter_map(target).collect())?
-    } else {
-        vec![(None, expand(render, value.text))]
-    };
+    let weighted = read(render, &mut row, value.text)?;
     let is_split = weighted.len() > 1;
     for (weight, text) in weighted {
-        let (target, route) = route_model::Target::decode(&text).unwrap_or_else(|| {
+        let (target, route) = decode(&text).unwrap_or_else(|target| {
             row.policies.push("unknown settings".to_owned());
-            (route_model::Target::new(text.split('|').next().unwrap_or_default()), String::new())
+            (*target, String::new())
         });
-        // This only keeps the host's other paths from a wildcard.
-        if target.backend == NO_ROUTE && row.path.is_empty() && !labels::responds(&target) {
+        if only_claims_host(&row, &target) {
             return None;
         }
         row.policies.extend(labels::of(&target));
@@ -76,12 +64,42 @@ pub(super) fn complete(render: &mut Render<'_>, maps: SideMaps, mut row: Row, va
     Some(row)
 }
 
+/// Adds the tests of a value to the row, and returns the weights and the texts of its targets. Returns `None` for a
+/// pointer to a pattern.
+pub(crate) fn read(render: &mut Render<'_>, row: &mut Row, value: &str) -> Option<Vec<(Option<u64>, String)>> {
+    if !value.starts_with('?') {
+        return Some(vec![(None, expand(render, value))]);
+    }
+    let (tests, targets) = value.split_once('>')?;
+    for test in tests.split('&').skip(1) {
+        add_test(row, &expand(render, test));
+    }
+    let list = if targets.starts_with('@') { expand(render, targets.split('|').next()?) } else { targets.into() };
+    let target = |text: &str| text.split_once('*').map(|(weight, it)| (weight.parse().ok(), expand(render, it)));
+    translation::non_empty(list.split('!').filter_map(target).collect())
+}
+
+/// Returns a target and the name of its route. If its settings are unknown, the error is a target without any.
+pub(crate) fn decode(text: &str) -> Result<(route_model::Target, String), Box<route_model::Target>> {
+    let bare = || Box::new(route_model::Target::new(text.split('|').next().unwrap_or_default()));
+    route_model::Target::decode(text).ok_or_else(bare)
+}
+
+/// Returns whether the target only keeps the host's other paths from a wildcard.
+pub(crate) fn only_claims_host(row: &Row, target: &route_model::Target) -> bool {
+    target.backend == NO_ROUTE && row.path.is_empty() && !labels::responds(target)
+}
+
 /// Describes a test. The values of headers and query parameters are omitted, because they may be credentials.
 fn add_test(row: &mut Row, test: &str) {
     match test.split(':').collect::<Vec<_>>()[..] {
-        ["path", _, "matches", pattern, ..] if row.path == "/" => (row.path, row.matching) = (decode(pattern), "regex"),
-        [subject @ ("path" | "method"), _, _, value, ..] => row.conditions.push(format!("{subject} {}", decode(value))),
-        [subject, name, ..] => row.conditions.push(format!("{subject} {}", decode(name))),
+        ["path", _, "matches", pattern, ..] if row.path == "/" => {
+            (row.path, row.matching) = (tables::decode(pattern), "regex")
+        }
+        [subject @ ("path" | "method"), _, _, value, ..] => {
+            row.conditions.push(format!("{subject} {}", tables::decode(value)))
+        }
+        [subject, name, ..] => row.conditions.push(format!("{subject} {}", tables::decode(name))),
         _ => {}
     }
 }
