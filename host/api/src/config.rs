@@ -174,6 +174,38 @@ pub struct Validator {
     /// Glob patterns for additional files that the plugin may read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data_files: Vec<String>,
+    /// Pass this version of the route list to a rendered-output validator, as the file `routes.v1.jsonl`. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub routes: Option<RouteListVersion>,
+    /// What the plugin's errors and failures do. `Enforce` blocks the output, and `Audit` reports them as warnings.
+    /// Default: Enforce.
+    #[serde(default, skip_serializing_if = "ValidatorMode::is_default")]
+    pub mode: ValidatorMode,
+}
+
+/// A version of the route list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum RouteListVersion {
+    /// One JSON object for each host and match.
+    V1,
+}
+
+/// What the errors and failures of a validator do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum ValidatorMode {
+    /// Block the output.
+    #[default]
+    Enforce,
+    /// Report them as warnings, and block nothing.
+    Audit,
+}
+
+impl ValidatorMode {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// Timing and concurrency of deployments to the HAProxy pods.

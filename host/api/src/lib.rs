@@ -34,8 +34,8 @@ mod validation_test;
 pub use conditions::{ConfigConditionType, ConfigReason, OutputConditionType, OutputReason};
 pub use config::{
     ControllerSettings, Deployment, HAProxyTemplateConfig, HAProxyTemplateConfigSpec, HAProxyTemplateConfigStatus,
-    IngressStatus, LeaderElection, LibraryEdition, LibraryRef, PluginRef, PodSelector, RawText, RenderGate, SecretRef,
-    ServiceRef, Templating, UnitFailure, Validator, ValidatorMode, RouteListVersion,
+    IngressStatus, LeaderElection, LibraryEdition, LibraryRef, PluginRef, PodSelector, RawText, RenderGate,
+    RouteListVersion, SecretRef, ServiceRef, Templating, UnitFailure, Validator, ValidatorMode,
 };
 pub use crds::{crds, manifest, manifests};
 pub use decode::{FieldError, Kind, ManifestSource, decode, nearest, validate};

@@ -1,5 +1,7 @@
 //! Offline loading and rendering of manifest directories, shared by `validate`, `render`, `diff` and `explain`.
 
+pub mod example;
+pub mod ignored;
 pub mod route_policies;
 
 use std::{
@@ -121,7 +123,7 @@ impl Manifests {
         haproxy: MinorVersion,
         engine_failure: EngineProbe<'_>,
     ) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
-        self.render_with(haproxy, engine_failure, |_| {})
+        Ok(self.render_with(haproxy, engine_failure, |_| {})?.map(|(rendered, _)| rendered))
     }
 
     /// Renders like [`Self::render`], after `adjust` has changed the configuration.
@@ -130,20 +132,24 @@ impl Manifests {
         haproxy: MinorVersion,
         engine_failure: EngineProbe<'_>,
         adjust: impl FnOnce(&mut Candidate),
-    ) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
+    ) -> anyhow::Result<Result<(Rendered, Prepared), Vec<Finding>>> {
         let rendered = match self.load_for(engine_failure)? {
             Ok(mut loaded) => {
                 adjust(&mut loaded.candidate);
                 loaded.render(haproxy)?.map(|(rendered, prepared)| {
                     let ignored = ignored_class::findings(&prepared.renderer, &prepared.store.snapshot(), &rendered);
                     let ignored = prepared.store.locate(ignored);
-                    Rendered { findings: merged(rendered.findings, ignored), ..rendered }
+                    (Rendered { findings: merged(rendered.findings, ignored), ..rendered }, prepared)
                 })
             }
             Err(findings) => Err(findings),
         };
-        Ok(rendered.and_then(|rendered| {
-            if rendered.findings.iter().any(is_invalid_manifest) { Err(rendered.findings) } else { Ok(rendered) }
+        Ok(rendered.and_then(|(rendered, prepared)| {
+            if rendered.findings.iter().any(is_invalid_manifest) {
+                Err(rendered.findings)
+            } else {
+                Ok((rendered, prepared))
+            }
         }))
     }
 }
@@ -223,11 +229,7 @@ impl<'a> Objects<'a> {
 
 impl Prepared {
     pub fn pipeline(&self) -> Pipeline {
-        Pipeline {
-            renderer: Arc::clone(&self.renderer),
-            validators: self.plugins.clone(),
-            check_budget: self.check_budget,
-        }
+        Pipeline::new(Arc::clone(&self.renderer), self.plugins.clone(), self.check_budget)
     }
 
     /// Fetches and validates the URLs that the templates read. Returns the memo for the render that follows.

@@ -14,7 +14,7 @@ use clap::Args;
 use haptic_command::{
     builtin,
     failure::NegativeResult,
-    offline::{self, HaproxyChoice, Manifests},
+    offline::{self, HaproxyChoice, Manifests, Prepared},
     output::OutputOption,
 };
 use haptic_haproxy::engine;
@@ -23,10 +23,12 @@ use haptic_pipeline::{
     config::Candidate,
     declared::{deployed_statuses, printable_objects},
     redact::{redacted, without_hashes},
+    routes::RouteLister,
 };
 use serde_json::{Value, json};
 
 #[derive(Args, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "command-line flags")]
 pub(crate) struct RenderOptions {
     #[command(flatten)]
     manifests: Manifests,
@@ -44,6 +46,9 @@ pub(crate) struct RenderOptions {
     /// Print the Kubernetes objects that the templates own, instead of haproxy.cfg
     #[arg(long, conflicts_with_all = ["out", "file", "statuses"])]
     resources: bool,
+    /// Print the route list that validators can read, with one JSON object for each route, instead of haproxy.cfg
+    #[arg(long, conflicts_with_all = ["out", "file", "statuses", "resources"])]
+    routes: bool,
     /// Render as a controller in a cluster does: `installation.standalone` is false
     #[arg(long)]
     cluster: bool,
@@ -59,12 +64,12 @@ impl RenderOptions {
         let minor = binary.minor;
         let adjust =
             |candidate: &mut Candidate| candidate.templates.write_access.installation.standalone = !self.cluster;
-        let rendered = self
+        let (rendered, prepared) = self
             .manifests
             .render_with(minor, &|| self.haproxy.engine_failure(), adjust)?
             .map_err(NegativeResult::from)?;
         let code = offline::report(&rendered.findings);
-        let (mut result, text) = self.select(&rendered)?;
+        let (mut result, text) = if self.routes { route_list(&rendered, &prepared)? } else { self.select(&rendered)? };
         result["findings"] = json!(rendered.findings);
         self.output.print(&result, || text)?;
         Ok(code)
@@ -87,6 +92,15 @@ impl RenderOptions {
         let text = printable_file(rendered, wanted)?;
         Ok((json!({ "path": wanted, "content": text }), text))
     }
+}
+
+/// Returns the route list, as JSON and as text.
+fn route_list(rendered: &Rendered, prepared: &Prepared) -> anyhow::Result<(Value, String)> {
+    let lister = RouteLister::new(&offline::plugin_loader()?);
+    let list = lister.list(rendered, &prepared.store.snapshot(), &prepared.renderer)?;
+    let text = String::from_utf8_lossy(&list.file().content).into_owned();
+    let routes = text.lines().map(serde_json::from_str).collect::<Result<Vec<Value>, _>>()?;
+    Ok((json!({ "routes": routes }), text))
 }
 
 /// Writes every file, and the request engine if they need it. Returns the paths.

@@ -37,7 +37,8 @@ pub use object::ObjectRef;
 pub use op::{Mode, Op, Reason, ReasonCode, ServerState, Verdict};
 pub use plan::{
     BackendNames, BackendRecord, BindRecord, CONFIG_PATH, CrtListEntry, Entries, FileRecord, Keyword, MapEntry,
-    PLAN_SCHEMA_VERSION, Plan, ProfileRecord, ProxyMode, SectionKind, SectionRecord, ServerAddress, ServerRecord,
+    PLAN_SCHEMA_VERSION, Plan, ProfileRecord, ProxyMode, ROUTES_PATH, SectionKind, SectionRecord, ServerAddress,
+    ServerRecord,
 };
 pub use rendered::{
     CompiledModule, DeclaredPart, EntryPart, ModuleCode, Origin, OutputOwners, Rendered, RequestModules, ServerLines,

@@ -94,6 +94,11 @@ pub trait OutputValidators: Send + Sync {
 
     /// Validates the rendered output. Returns one report per plugin that checks it.
     fn validate_output(&self, files: &FileSet, now: Now) -> Vec<PluginReport>;
+
+    /// Returns the filters that list the routes of a render, if a validator reads that list.
+    fn route_filters(&self) -> Option<Arc<dyn TemplateFilters>> {
+        None
+    }
 }
 
 /// The current time in seconds since the Unix epoch, passed to a validator as an explicit argument.

@@ -15,6 +15,7 @@
 //! ```
 
 mod compare;
+mod issues;
 pub mod scope;
 mod state;
 mod verdict;

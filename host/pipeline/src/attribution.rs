@@ -6,13 +6,11 @@ mod lint;
 mod sandbox;
 pub(crate) mod traps;
 pub(crate) mod units;
+pub(crate) mod validators;
 
 use std::{borrow::Cow, sync::Arc};
 
-use haptic_model::{
-    File, Finding, FindingCode, Origin, Rendered, Severity,
-    traits::{Diagnostic, FailurePolicy, PluginReport},
-};
+use haptic_model::{File, Finding, FindingCode, Origin, Rendered, Severity};
 use haptic_render::Renderer;
 use haptic_util::truncate;
 
@@ -22,7 +20,7 @@ use crate::{
     bundled::BundledLibrary,
     config_check::ConfigCheckMessage,
     quarantine::RejectedUnit,
-    redact::{display_line, is_displayable, redacted, withheld},
+    redact::{display_line, is_displayable, redacted},
 };
 
 /// Maximum length of a line that a finding quotes.
@@ -36,19 +34,6 @@ pub struct HAProxyRejection {
     pub findings: Vec<Finding>,
     /// The units that wrote rejected lines or files, once per unit and file.
     pub units: Vec<RejectedUnit>,
-}
-
-/// Returns the warnings in `reports` if the output may be published.
-///
-/// # Errors
-/// Returns all findings if any report blocks publication.
-pub fn validator_findings(
-    reports: &[PluginReport],
-    rendered: &Rendered,
-    renderer: &Renderer,
-) -> Result<Vec<Finding>, Vec<Finding>> {
-    let findings: Vec<_> = reports.iter().flat_map(|report| from_report(report, rendered, renderer)).collect();
-    if reports.iter().any(PluginReport::is_blocking) { Err(findings) } else { Ok(findings) }
 }
 
 pub fn rejection(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer: &Renderer) -> HAProxyRejection {
@@ -119,45 +104,6 @@ pub fn without_line_numbers(message: &str) -> String {
 /// Strips the location in the rendered text, which shifts with every change while the template line does not.
 pub fn without_rendered_location(message: &str) -> &str {
     message.rsplit_once(RENDERED_AS).map_or(message, |(text, _)| text)
-}
-
-/// Converts a validator's report into findings: errors first, then warnings, then the plugin failure.
-pub(crate) fn from_report(report: &PluginReport, rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for (diagnostics, severity) in [(&report.errors, Severity::Error), (&report.warnings, Severity::Warning)] {
-        findings.extend(
-            diagnostics.iter().map(|diagnostic| diagnostic_finding(report, diagnostic, severity, rendered, renderer)),
-        );
-    }
-    if let Some(failure) = &report.failure {
-        let message = format!("{failure} while checking {}", report.path);
-        let finding = match report.failure_policy {
-            FailurePolicy::Fail => Finding::error(FindingCode::PluginFailed, message).hint(format!(
-                "fix the plugin `{}`, raise its limits, or set its failurePolicy to Ignore",
-                report.plugin
-            )),
-            FailurePolicy::Ignore => Finding::warning(FindingCode::PluginFailed, message)
-                .hint(format!("fix the plugin `{}`: its check was skipped", report.plugin)),
-        };
-        findings.push(finding);
-    }
-    findings
-}
-
-fn diagnostic_finding(
-    report: &PluginReport,
-    diagnostic: &Diagnostic,
-    severity: Severity,
-    rendered: &Rendered,
-    renderer: &Renderer,
-) -> Finding {
-    let path = if diagnostic.path.is_empty() { report.path.as_str() } else { diagnostic.path.as_str() };
-    let replacement = withheld(&format!("{path} {} {}", report.path, diagnostic.message), &rendered.files);
-    let text = replacement.map_or_else(|| redacted(&diagnostic.message), Cow::Owned);
-    let message = format!("plugin `{}`: {text}", report.plugin);
-    let source = LineSource::of(path, diagnostic.line, rendered, renderer);
-    let finding = Finding { severity, ..Finding::error(FindingCode::RefusedByValidator, message) };
-    source.annotate(finding, diagnostic.column)
 }
 
 fn message_finding<'a>(

@@ -21,12 +21,11 @@ use crate::{
     attribution::{
         HAProxyRejection, from_haproxy, lint, rejection,
         traps::{Suspects, causes_of_failure},
-        units::rejected_by_validators,
-        validator_findings,
+        validators::ValidatedOutput,
     },
     config_check::{Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult},
     quarantine::{Exclusions, RejectedUnit},
-    request_checks::without_checks,
+    routes::{RouteFile, RouteLister},
 };
 
 /// The output of the pipeline.
@@ -100,11 +99,22 @@ pub struct Pipeline {
     pub validators: Arc<dyn OutputValidators>,
     /// The resource limits for checking its output.
     pub check_budget: ConfigCheckBudget,
+    /// Set if a validator reads the route list.
+    pub routes: Option<Arc<RouteLister>>,
 }
 
 // === impl Pipeline ===
 
 impl Pipeline {
+    pub fn new(
+        renderer: Arc<Renderer>,
+        validators: Arc<dyn OutputValidators>,
+        check_budget: ConfigCheckBudget,
+    ) -> Self {
+        let routes = RouteLister::for_validators(&*validators).map(Arc::new);
+        Self { renderer, validators, check_budget, routes }
+    }
+
     pub fn execute(
         &self,
         snapshot: &Arc<Snapshot>,
@@ -163,14 +173,17 @@ impl Pipeline {
         let mut suspects = Suspects::new(memo.suspects.clone());
         loop {
             let rendered = self.render(snapshot, haproxy, exclusions.quarantined.clone(), memo, &mut timing)?;
+            let started = Instant::now();
+            let routes = self.route_list(&rendered, snapshot)?;
+            timing.external += started.elapsed();
             let mut validate = || -> Result<_, Rejection> {
-                let files = without_checks(&rendered.files);
-                let mut run_validators = |phase, elapsed: &mut Duration| {
-                    self.validate(phase, &files, &rendered, now, &mut suspects, elapsed)
+                let mut run_validators = |phase, routes: Option<&RouteFile>, elapsed: &mut Duration| {
+                    let output = ValidatedOutput { rendered: &rendered, renderer: &self.renderer, routes };
+                    self.validate(phase, output, now, &mut suspects, elapsed)
                 };
-                let mut warnings = run_validators(Phase::Auxiliary, &mut timing.auxiliary)?;
+                let mut warnings = run_validators(Phase::Auxiliary, None, &mut timing.auxiliary)?;
                 warnings.extend(semantic(&rendered)?);
-                warnings.extend(run_validators(Phase::External, &mut timing.external)?);
+                warnings.extend(run_validators(Phase::External, routes.as_deref(), &mut timing.external)?);
                 Ok(warnings)
             };
             match validate() {
@@ -194,6 +207,22 @@ impl Pipeline {
                 }
             }
         }
+    }
+
+    /// Returns the route list of a render, if a validator reads it.
+    pub(crate) fn route_list(
+        &self,
+        rendered: &Rendered,
+        snapshot: &Arc<Snapshot>,
+    ) -> Result<Option<Arc<RouteFile>>, PipelineError> {
+        let list = self.routes.as_ref().map(|lister| lister.list(rendered, snapshot, &self.renderer));
+        list.transpose().map_err(|error| {
+            let finding = Finding::error(FindingCode::PluginFailed, error.to_string());
+            PipelineError {
+                phase: Phase::External,
+                findings: vec![finding.hint("fix that, or remove `routes` from `validators`")],
+            }
+        })
     }
 
     fn semantic(&self, result: ConfigCheckResult, rendered: &Rendered) -> Result<Vec<Finding>, Rejection> {
@@ -242,8 +271,7 @@ impl Pipeline {
     fn validate(
         &self,
         phase: Phase,
-        files: &FileSet,
-        rendered: &Rendered,
+        output: ValidatedOutput<'_>,
         now: Now,
         suspects: &mut Suspects,
         elapsed: &mut Duration,
@@ -253,11 +281,12 @@ impl Pipeline {
             _ => self.validators.validate_output(files, now),
         };
         let started = Instant::now();
-        let reports = call(files);
-        let verdict = validator_findings(&reports, rendered, &self.renderer).map_err(|findings| {
-            let mut units = rejected_by_validators(&reports, rendered, &self.renderer);
+        let files = output.files();
+        let reports = call(&files);
+        let verdict = output.verdict(&reports).map_err(|findings| {
+            let mut units = output.rejected(&reports);
             if units.is_empty() {
-                units = causes_of_failure(&reports, files, rendered, &self.renderer, suspects, &call);
+                units = causes_of_failure(&reports, &files, output, suspects, &call);
             }
             Rejection { error: PipelineError { phase, findings }, units }
         });

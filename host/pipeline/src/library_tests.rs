@@ -4,6 +4,7 @@
 mod ingress;
 mod overrides;
 mod own_sections;
+mod routes;
 
 use std::{
     collections::BTreeMap,

@@ -115,7 +115,7 @@ impl ValidatedConfig {
         let candidate = &request.candidate;
         let located = |findings| candidate.sources.all_in_manifests(findings);
         let check_budget = candidate.settings.check_budget;
-        let pipeline = Pipeline { renderer: self.renderer, validators: self.plugins.clone(), check_budget };
+        let pipeline = Pipeline::new(self.renderer, self.plugins.clone(), check_budget);
         // Keep the memo of this render, so that the first render after activation is warm.
         let Inheritance { last_good, was_active, losses } = self.inheritance;
         let (fetched, mut memo) = match active {

@@ -167,7 +167,8 @@ impl PluginLoader {
                 (_, module) => uses.extend(module.map(|it| PluginUse { plugin: it.plugin, validators: Vec::new() })),
             }
         }
-        result.set = if errors.is_empty() { result.build_set(candidate, uses, checks) } else { Err(errors) };
+        let set = if errors.is_empty() { result.build_set(candidate, uses, checks) } else { Err(errors) };
+        result.set = set.and_then(|set| self.with_route_filters(set)).map(Arc::new);
         result
     }
 
@@ -282,11 +283,12 @@ impl LoadedPlugins {
         candidate: &Candidate,
         uses: Vec<PluginUse>,
         checks: CheckCatalog,
-    ) -> Result<Arc<PluginSet>, Vec<Finding>> {
-        PluginSet::new(uses).map(|set| Arc::new(set.with_request_checks(Arc::new(checks)))).map_err(|error| {
+    ) -> Result<PluginSet, Vec<Finding>> {
+        PluginSet::new(uses).map(|set| set.with_request_checks(Arc::new(checks))).map_err(|error| {
             let culprit = match &error {
                 InvalidPluginSet::Glob { plugin, .. }
                 | InvalidPluginSet::DuplicatePlugin { plugin }
+                | InvalidPluginSet::NoRouteReader { plugin }
                 | InvalidPluginSet::NoValidator { plugin } => plugin,
                 InvalidPluginSet::DuplicateFilter { second, .. } => second,
             };
@@ -369,7 +371,12 @@ fn locate(named: &NamedPlugin, finding: Finding) -> Finding {
 fn scopes(candidate: &Candidate, plugin: &str) -> Vec<ValidatorScope> {
     let named = candidate.validators.iter().filter(|validator| validator.plugin == plugin);
     named
-        .map(|validator| ValidatorScope { files: validator.files.clone(), data_files: validator.data_files.clone() })
+        .map(|validator| ValidatorScope {
+            files: validator.files.clone(),
+            data_files: validator.data_files.clone(),
+            reads_routes: validator.routes.is_some(),
+            is_audit: validator.mode == haptic_api::ValidatorMode::Audit,
+        })
         .collect()
 }
 

@@ -40,11 +40,7 @@ pub fn compile_candidate(candidate: &Candidate) -> CompiledConfig {
     let renderer = Renderer::compile(candidate.templates.clone(), plugins.clone()).unwrap();
     CompiledConfig {
         name: candidate.name.clone(),
-        pipeline: Pipeline {
-            renderer: Arc::new(renderer),
-            validators: plugins.clone(),
-            check_budget: candidate.settings.check_budget,
-        },
+        pipeline: Pipeline::new(Arc::new(renderer), plugins.clone(), candidate.settings.check_budget),
         plugins,
         memo: Mutex::new(Memo::default()),
         store: Mutex::new(Store::new(candidate.resources().unwrap())),

@@ -9,10 +9,10 @@ use std::{
 };
 
 use haptic_model::{
-    CONFIG_PATH, FileSet,
+    CONFIG_PATH, FileSet, ROUTES_PATH,
     traits::{
-        FilterDeclaration, FilterSession, Now, OutputValidators, PluginCounters, PluginReport, RequestChecks,
-        TemplateFilters,
+        FailurePolicy, FilterDeclaration, FilterSession, Now, OutputValidators, PluginCounters, PluginReport,
+        RequestChecks, TemplateFilters,
     },
 };
 use thiserror::Error;
@@ -45,6 +45,10 @@ pub struct ValidatorScope {
     pub files: Vec<String>,
     /// The data files sent with each request. A file that matches both lists is data, as in protocol v1.
     pub data_files: Vec<String>,
+    /// Whether a rendered-output validator also receives the route list.
+    pub reads_routes: bool,
+    /// Whether errors and failures are only warnings.
+    pub is_audit: bool,
 }
 
 /// The immutable plugins of one accepted configuration. Changing a plugin or its config creates a new set.
@@ -52,6 +56,7 @@ pub struct PluginSet {
     plugins: Vec<Scoped>,
     filters: Arc<FilterIndex>,
     request_checks: Option<Arc<dyn RequestChecks>>,
+    route_filters: Option<Arc<dyn TemplateFilters>>,
 }
 
 #[derive(Debug, Error)]
@@ -64,11 +69,26 @@ pub enum InvalidPluginSet {
     DuplicatePlugin { plugin: Arc<str> },
     #[error("plugin `{plugin}` is named in `validators` but exports no validator")]
     NoValidator { plugin: Arc<str> },
+    #[error("plugin `{plugin}` has `routes` in `validators`, but exports no rendered-output validator")]
+    NoRouteReader { plugin: Arc<str> },
 }
 
 struct Scoped {
     plugin: Arc<LoadedPlugin>,
-    scopes: Vec<(Globs, Globs)>,
+    scopes: Vec<CompiledScope>,
+}
+
+struct CompiledScope {
+    checked: Globs,
+    data: Globs,
+    reads_routes: bool,
+    is_audit: bool,
+}
+
+struct ValidatorCall<'a> {
+    plugin: &'a LoadedPlugin,
+    request: ValidatorRequest<'a>,
+    is_audit: bool,
 }
 
 // === impl PluginSet ===
@@ -87,6 +107,9 @@ impl PluginSet {
             if !validators.is_empty() && exports.auxiliary_file.is_none() && exports.rendered_output.is_none() {
                 return Err(InvalidPluginSet::NoValidator { plugin: Arc::clone(name) });
             }
+            if validators.iter().any(|scope| scope.reads_routes) && exports.rendered_output.is_none() {
+                return Err(InvalidPluginSet::NoRouteReader { plugin: Arc::clone(name) });
+            }
             for declared in plugin.filters() {
                 let number = u32::try_from(filters.len()).expect("the number of filters is limited");
                 let entry = FilterEntry { plugin: Arc::clone(&plugin), slot: plugins.len(), number };
@@ -95,19 +118,27 @@ impl PluginSet {
                     return Err(InvalidPluginSet::DuplicateFilter { filter: declared.name.clone(), first, second });
                 }
             }
-            let scopes = validators
-                .iter()
-                .map(|scope| Ok((Globs::new(name, &scope.files)?, Globs::new(name, &scope.data_files)?)))
-                .collect::<Result<_, _>>()?;
+            let scopes = validators.iter().map(|scope| CompiledScope::new(name, scope)).collect::<Result<_, _>>()?;
             plugins.push(Scoped { plugin, scopes });
         }
-        Ok(Self { plugins, filters: Arc::new(filters), request_checks: None })
+        Ok(Self { plugins, filters: Arc::new(filters), request_checks: None, route_filters: None })
     }
 
     /// Lets templates declare request checks.
     #[must_use]
     pub fn with_request_checks(self, checks: Arc<dyn RequestChecks>) -> Self {
         Self { request_checks: Some(checks), ..self }
+    }
+
+    /// Returns whether a validator receives the route list.
+    pub fn reads_routes(&self) -> bool {
+        self.plugins.iter().any(Scoped::reads_routes)
+    }
+
+    /// Sets the filters with which the pipeline builds that list.
+    #[must_use]
+    pub fn with_route_filters(self, filters: Arc<dyn TemplateFilters>) -> Self {
+        Self { route_filters: Some(filters), ..self }
     }
 
     /// Returns the plugins in their original order.
@@ -142,12 +173,12 @@ impl OutputValidators for PluginSet {
             if scoped.plugin.exports.auxiliary_file.is_none() {
                 continue;
             }
-            for (checked, data) in &scoped.scopes {
+            for CompiledScope { checked, data, is_audit, .. } in &scoped.scopes {
                 let data_files = data.select(files);
                 let selected = checked.select(files).into_iter();
                 for file in selected.filter(|file| file.path.as_str() != CONFIG_PATH && !data.matches(file)) {
                     let request = ValidatorRequest::AuxiliaryFile { file, data_files: data_files.clone(), now };
-                    calls.push((&*scoped.plugin, request));
+                    calls.push(ValidatorCall { plugin: &scoped.plugin, request, is_audit: *is_audit });
                 }
             }
         }
@@ -159,25 +190,68 @@ impl OutputValidators for PluginSet {
             .plugins
             .iter()
             .filter(|scoped| scoped.plugin.exports.rendered_output.is_some() && !scoped.scopes.is_empty());
-        let calls: Vec<_> =
-            selected.map(|scoped| (&*scoped.plugin, ValidatorRequest::RenderedOutput { files, now })).collect();
+        let without_routes = files.contains_key(ROUTES_PATH).then(|| files.without(ROUTES_PATH));
+        let mut calls = Vec::new();
+        for scoped in selected {
+            let files = without_routes.as_ref().filter(|_| !scoped.reads_routes()).unwrap_or(files);
+            let is_audit = scoped.scopes.iter().all(|scope| scope.is_audit);
+            calls.push(ValidatorCall {
+                plugin: &scoped.plugin,
+                request: ValidatorRequest::RenderedOutput { files, now },
+                is_audit,
+            });
+        }
         validate_all(&calls)
+    }
+
+    fn route_filters(&self) -> Option<Arc<dyn TemplateFilters>> {
+        self.route_filters.clone()
+    }
+}
+
+// === impl Scoped ===
+
+impl Scoped {
+    fn reads_routes(&self) -> bool {
+        self.scopes.iter().any(|scope| scope.reads_routes)
+    }
+}
+
+// === impl CompiledScope ===
+
+impl CompiledScope {
+    fn new(plugin: &Arc<str>, scope: &ValidatorScope) -> Result<Self, InvalidPluginSet> {
+        let (checked, data) = (Globs::new(plugin, &scope.files)?, Globs::new(plugin, &scope.data_files)?);
+        Ok(Self { checked, data, reads_routes: scope.reads_routes, is_audit: scope.is_audit })
+    }
+}
+
+// === impl ValidatorCall ===
+
+impl ValidatorCall<'_> {
+    fn run(&self) -> PluginReport {
+        let mut report = run_validator(self.plugin, &self.request);
+        if self.is_audit {
+            report.warnings.splice(..0, std::mem::take(&mut report.errors));
+            report.failure_policy = FailurePolicy::Ignore;
+        }
+        report
     }
 }
 
 /// Runs the calls in parallel and returns their reports in the original order.
-fn validate_all(calls: &[(&LoadedPlugin, ValidatorRequest<'_>)]) -> Vec<PluginReport> {
+fn validate_all(calls: &[ValidatorCall<'_>]) -> Vec<PluginReport> {
     let workers = calls.len().min(haptic_util::cgroup::threads()).min(MAX_PARALLEL_CALLS);
     if workers <= 1 {
-        return calls.iter().map(|(plugin, request)| run_validator(plugin, request)).collect();
+        return calls.iter().map(ValidatorCall::run).collect();
     }
     let next = AtomicUsize::new(0);
     let reports: Vec<OnceLock<PluginReport>> = calls.iter().map(|_| OnceLock::new()).collect();
     let work = || {
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);
-            let (Some((plugin, request)), Some(report)) = (calls.get(index), reports.get(index)) else { return };
-            report.get_or_init(|| run_validator(plugin, request));
+            let (Some(call), Some(report)) = (calls.get(index), reports.get(index)) else { return };
+            report.get_or_init(|| call.run());
         }
     };
     thread::scope(|scope| {

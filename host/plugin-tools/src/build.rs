@@ -5,6 +5,7 @@ mod javascript;
 mod python;
 mod rust;
 mod tool;
+mod world;
 
 use std::{
     fs,

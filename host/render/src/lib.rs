@@ -66,7 +66,7 @@ pub use compile::is_newer_builtin;
 pub use last_good::{LastGood, LastGoodChanges};
 pub use memo::Memo;
 pub use meter::UnitMeter;
-pub use quarantine::{Quarantined, content_at};
+pub use quarantine::{Quarantined, content_at, entry_content};
 pub use trace::{Span, Tracer};
 pub use write_access::{Installation, OwnedKind, SharedList, StatusKind, WriteAccess};
 

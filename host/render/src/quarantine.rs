@@ -37,6 +37,11 @@ pub fn content_at(rendered: &Rendered, path: &str, line: u32) -> Option<(FilePat
     Some((path.clone(), digest))
 }
 
+/// Identifies a map entry, or one part of a joined entry, as [`content_at`] does.
+pub fn entry_content(map: &FilePath, key: &str, value: &str) -> (FilePath, Digest) {
+    (map.clone(), entry_digest(key, value))
+}
+
 fn entry_digest(key: &str, value: &str) -> Digest {
     Digest::of(format!("{key} {value}").as_bytes())
 }

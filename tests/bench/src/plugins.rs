@@ -62,7 +62,7 @@ fn name(module: &std::path::Path) -> String {
 /// Returns a file set with one file, and a plugin set that validates it.
 fn validation_inputs(plugin: &Arc<LoadedPlugin>, path: &str, content: &str) -> Result<(PluginSet, FileSet)> {
     let file = File::new(FilePath::new(path)?, FileKind::General, content.to_owned());
-    let scope = ValidatorScope { files: vec![path.to_owned()], data_files: Vec::new() };
+    let scope = ValidatorScope { files: vec![path.to_owned()], ..ValidatorScope::default() };
     let set = PluginSet::new(vec![PluginUse { plugin: Arc::clone(plugin), validators: vec![scope] }])?;
     Ok((set, FileSet::from_iter([(file.path.clone(), file)])))
 }

@@ -398,11 +398,7 @@ pub(crate) fn compiled(object: &Value) -> Result<CompiledConfig> {
     let resources = candidate.resources().map_err(|findings| anyhow::anyhow!("{findings:?}"))?;
     Ok(CompiledConfig {
         name: candidate.name.clone(),
-        pipeline: Pipeline {
-            renderer: Arc::new(renderer),
-            validators: plugins.clone(),
-            check_budget: candidate.settings.check_budget,
-        },
+        pipeline: Pipeline::new(Arc::new(renderer), plugins.clone(), candidate.settings.check_budget),
         plugins,
         memo: Memo::default().into(),
         store: Store::new(resources).into(),

@@ -3,44 +3,29 @@
 use std::{cell::RefCell, sync::Arc};
 
 use haptic_agent_api::limits::{self, LimitError};
-use haptic_model::{
-    CONFIG_PATH, Digest, FileSet, Finding, FindingCode, Framer, PlanId, Rendered, Severity, traits::PluginReport,
-};
-use haptic_render::{Quarantined, Renderer};
-use haptic_store::RawChange;
+use haptic_model::{FileSet, Finding, FindingCode, PlanId, Rendered, Severity};
+use haptic_render::Quarantined;
+use haptic_store::{RawChange, Snapshot};
 
 use crate::{
     admission::{
         Admission, Proposal,
+        issues::{Issue, haproxy_issue, new_issues, validator_issues},
         scope::{self, Scope},
         state::{ReviewInputs, States},
         verdict::ReviewOutcome,
     },
-    attribution::{self, from_haproxy, from_report, rejection, relevant_messages, without_line_numbers},
+    attribution::{from_haproxy, rejection, relevant_messages, validators::ValidatedOutput},
     compiled::CompiledConfig,
     config_check::{Cancellation, ConfigCheckMessage, ConfigCheckRequest, ConfigCheckResult},
     quarantine::RejectedUnit,
-    request_checks::without_checks,
+    routes::RouteFile,
 };
 
 /// Maximum number of rounds that exclude the units HAProxy rejects in both states and render again.
 const MAX_ROUNDS: usize = 8;
 /// Maximum number of rounds that fetch missing objects from the API server. A fetched object may reference another one.
 const MAX_FETCH_ROUNDS: usize = 3;
-
-/// The identity of an error or warning. It omits line numbers, so it matches across renders.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Issue {
-    reporter: Arc<str>,
-    severity: Severity,
-    file: String,
-    message: String,
-    /// The text of the reported line, or `None` if no line was reported.
-    line: Option<String>,
-    /// Digest of everything the line's unit wrote, or of the whole file if there is no line. Different content makes it
-    /// a different issue.
-    content_digest: Option<Digest>,
-}
 
 /// The outcome of a comparison that stopped early.
 struct EarlyExit(Box<ReviewOutcome>);
@@ -96,11 +81,11 @@ impl Admission {
             };
             let before = states.before.as_ref().ok();
             check_limits(before, &after)?;
-            self.run_validators(ValidatorPhase::Auxiliary, &review, before, &after, &mut warnings)?;
+            self.run_validators(ValidatorPhase::Auxiliary, &review, &states, &after, &mut warnings)?;
             check_cancelled(context.cancelled)?;
             match self.check(&review, before, &after, context)? {
                 ConfigCheckOutcome::Passed(notices) => {
-                    self.run_validators(ValidatorPhase::Output, &review, before, &after, &mut warnings)?;
+                    self.run_validators(ValidatorPhase::Output, &review, &states, &after, &mut warnings)?;
                     check_cancelled(context.cancelled)?;
                     warnings.extend(notices);
                     warnings.sort();
@@ -108,7 +93,7 @@ impl Admission {
                     return Ok(warnings);
                 }
                 ConfigCheckOutcome::AlreadyRejected(units) if units.is_empty() || round == MAX_ROUNDS => {
-                    self.run_validators(ValidatorPhase::Output, &review, before, &after, &mut warnings)?;
+                    self.run_validators(ValidatorPhase::Output, &review, &states, &after, &mut warnings)?;
                     break;
                 }
                 ConfigCheckOutcome::AlreadyRejected(units) => {
@@ -165,6 +150,15 @@ impl Admission {
         };
         // If the output is identical, the proposals cannot have caused any error in it.
         let same = states.before.as_ref().is_ok_and(|before| before.plan.id == after.plan.id);
+        // The route list also has labels.
+        let [earlier, proposed] = &states.snapshots;
+        let list = |rendered: &Rendered, snapshot| {
+            review.route_list(rendered, snapshot).map(|list| list.map(|routes| routes.file().digest))
+        };
+        let same = match states.before.as_ref().ok().filter(|_| same) {
+            Some(before) => list(before, earlier)? == list(&after, proposed)?,
+            None => false,
+        };
         Ok((!same).then_some((states, after)))
     }
 
@@ -173,21 +167,30 @@ impl Admission {
         &self,
         phase: ValidatorPhase,
         review: &ReviewInputs<'_>,
-        before: Option<&Rendered>,
+        states: &States,
         after: &Rendered,
         warnings: &mut Vec<Finding>,
     ) -> Result<(), EarlyExit> {
         let (renderer, now) = (&review.compiled.pipeline.renderer, self.clock.now());
         let validators = &review.compiled.pipeline.validators;
-        let reports = |rendered: &Rendered| match phase {
-            ValidatorPhase::Auxiliary => validators.validate_auxiliary(&without_checks(&rendered.files), now),
-            ValidatorPhase::Output => validators.validate_output(&without_checks(&rendered.files), now),
+        let validate = |rendered: &Rendered, snapshot| -> Result<_, EarlyExit> {
+            let routes = match phase {
+                ValidatorPhase::Auxiliary => None,
+                ValidatorPhase::Output => review.route_list(rendered, snapshot)?,
+            };
+            let output = ValidatedOutput { rendered, renderer, routes: routes.as_deref() };
+            let reports = match phase {
+                ValidatorPhase::Auxiliary => validators.validate_auxiliary(&output.files(), now),
+                ValidatorPhase::Output => validators.validate_output(&output.files(), now),
+            };
+            Ok(validator_issues(&reports, output, review.proposals))
         };
-        let issues = validator_issues(&reports(after), after, renderer);
+        let [earlier, proposed] = &states.snapshots;
+        let issues = validate(after, proposed)?;
         if issues.is_empty() {
             return Ok(());
         }
-        let known = before.map(|before| validator_issues(&reports(before), before, renderer)).unwrap_or_default();
+        let known = states.before.as_ref().map_or(Ok(Vec::new()), |before| validate(before, earlier))?;
         let is_failure =
             |finding: &&Finding| (finding.code, finding.severity) == (FindingCode::PluginFailed, Severity::Error);
         let failure = issues.iter().map(|(_, finding)| finding).find(is_failure).cloned();
@@ -372,6 +375,11 @@ impl EarlyExit {
 // === impl ReviewInputs ===
 
 impl ReviewInputs<'_> {
+    fn route_list(&self, rendered: &Rendered, snapshot: &Arc<Snapshot>) -> Result<Option<Arc<RouteFile>>, EarlyExit> {
+        let list = self.compiled.pipeline.route_list(rendered, snapshot);
+        list.map_err(|mut error| EarlyExit::undetermined(error.findings.swap_remove(0)))
+    }
+
     /// Returns the outcome of a passed check, with HAProxy's warnings about the proposed objects.
     fn passed(&self, warnings: &[ConfigCheckMessage], after: &Rendered) -> ConfigCheckOutcome {
         let notices = from_haproxy(warnings, after, &self.compiled.pipeline.renderer).into_iter();
@@ -391,87 +399,6 @@ impl ReviewInputs<'_> {
         };
         self.known.extend(found.into_iter().filter(|(_, change)| !proposed(change)).collect::<Vec<_>>());
     }
-}
-
-/// Returns the issues that are not in `known`, counting duplicates.
-fn new_issues<T>(issues: Vec<(Issue, T)>, mut known: Vec<Issue>) -> Vec<T> {
-    let mut new = Vec::new();
-    for (issue, notices) in issues {
-        match known.iter().position(|known| *known == issue) {
-            Some(index) => drop(known.swap_remove(index)),
-            None => new.push(notices),
-        }
-    }
-    new
-}
-
-fn validator_issues(reports: &[PluginReport], rendered: &Rendered, renderer: &Renderer) -> Vec<(Issue, Finding)> {
-    let mut issues = Vec::new();
-    for report in reports {
-        let diagnostic = report.errors.iter().chain(&report.warnings);
-        let mut locations: Vec<(String, u32, String)> = diagnostic
-            .map(|diagnostic| {
-                let path = if diagnostic.path.is_empty() { &report.path } else { &diagnostic.path };
-                (path.clone(), diagnostic.line, diagnostic.message.clone())
-            })
-            .collect();
-        locations.extend(report.failure.as_ref().map(|failure| (report.path.clone(), 0, failure.to_string())));
-        // A plugin failure does not depend on the content of the file.
-        let failure_index = locations.len() - usize::from(report.failure.is_some());
-        for (index, ((file, line, message), finding)) in
-            locations.into_iter().zip(from_report(report, rendered, renderer)).enumerate()
-        {
-            let mut issue = Issue::new(report.plugin.clone(), finding.severity, &file, line, &message, rendered);
-            if index >= failure_index {
-                issue.content_digest = None;
-            }
-            issues.push((issue, finding));
-        }
-    }
-    issues
-}
-
-fn haproxy_issue(message: &ConfigCheckMessage, rendered: &Rendered) -> Issue {
-    Issue::new("haproxy".into(), Severity::Error, &message.file, message.line, &message.text, rendered)
-}
-
-// === impl Issue ===
-
-impl Issue {
-    fn new(reporter: Arc<str>, severity: Severity, file: &str, line: u32, message: &str, rendered: &Rendered) -> Self {
-        let content_digest = if line > 0 {
-            unit_digest(file, line, rendered)
-        } else if file == CONFIG_PATH {
-            // The main configuration file changes with every object, so its digest identifies nothing.
-            None
-        } else {
-            rendered.files.get(file).map(|file| file.digest)
-        };
-        let text = (line > 0).then(|| attribution::line_of(file, line, rendered)).flatten();
-        Self {
-            reporter,
-            severity,
-            file: file.to_owned(),
-            message: without_line_numbers(message),
-            line: text,
-            content_digest,
-        }
-    }
-}
-
-/// Hashes everything that the unit behind `line` wrote to `file`.
-fn unit_digest(file: &str, line: u32, rendered: &Rendered) -> Option<Digest> {
-    let unit = rendered.sources.origin(file, line)?.unit.as_ref()?;
-    let content = &rendered.files.get(file)?.content;
-    let mut text = Framer::default();
-    for (number, line) in (1_u32..).zip(content.split(|byte| *byte == b'\n')) {
-        let origin = rendered.sources.origin(file, number);
-        // Blank lines at the boundary between two units may be attributed to either one.
-        if !line.trim_ascii().is_empty() && origin.is_some_and(|origin| origin.unit.as_ref() == Some(unit)) {
-            text.field(line);
-        }
-    }
-    Some(text.finish())
 }
 
 fn partial_validation_warning(cause: &str) -> Finding {

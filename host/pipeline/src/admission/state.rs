@@ -15,6 +15,8 @@ use crate::{
 pub(super) struct States {
     pub(super) before: Result<Rendered, RenderError>,
     pub(super) after: Result<Rendered, RenderError>,
+    /// The objects of the current and of the proposed state.
+    pub(super) snapshots: [Arc<Snapshot>; 2],
     /// Findings for proposed objects that templates would not see.
     skipped: Vec<Finding>,
     /// Lookups that found nothing, made by the units of the objects that have new findings.
@@ -52,11 +54,12 @@ impl Admission {
             let inputs = Inputs { snapshot, quarantined: quarantined.clone(), haproxy: review.haproxy };
             renderer.render(&inputs, memo)
         };
+        let snapshots = [Arc::clone(&before), Arc::clone(&after)];
         let before = render(before);
         let after = render(after);
         // A review never fetches, because the write may be denied or be a dry run.
         drop(memo.take_missing_http());
-        let mut states = States { before, after, skipped, missing: Vec::new() };
+        let mut states = States { before, after, snapshots, skipped, missing: Vec::new() };
         let reference_findings = states.reference_findings();
         let objects: BTreeSet<_> = reference_findings.iter().filter_map(|finding| finding.object.as_ref()).collect();
         states.missing = objects.into_iter().flat_map(|object| memo.missed_lookups(object)).collect();

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use haptic_model::{CONFIG_PATH, traits::Contract};
+use haptic_model::{
+    CONFIG_PATH,
+    traits::{Contract, Diagnostic, FailurePolicy, PluginReport},
+};
 
 use super::*;
 use crate::testing::{compile, rendered, rendered_with_note};
@@ -57,7 +60,9 @@ fn does_not_quote_lines_of_general_files() {
         failure_policy: FailurePolicy::Fail,
         elapsed: Duration::ZERO,
     };
-    let findings = from_report(&report, &render, &compiled.pipeline.renderer);
+    let findings =
+        validators::ValidatedOutput { rendered: &render, renderer: &compiled.pipeline.renderer, routes: None }
+            .findings(&report);
     let reported = findings[0].to_string();
     assert!(reported.contains("general/note") && !reported.contains("hunter2"), "{reported}");
 }

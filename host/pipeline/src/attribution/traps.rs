@@ -9,12 +9,11 @@ use std::{
 };
 
 use haptic_model::{
-    CONFIG_PATH, Digest, Entries, File, FilePath, FileSet, Framer, Rendered,
+    CONFIG_PATH, Digest, Entries, File, FilePath, FileSet, Framer, ROUTES_PATH,
     traits::{Diagnostic, PluginFailureKind, PluginReport},
 };
-use haptic_render::Renderer;
 
-use super::units::rejected_by_validators;
+use super::validators::ValidatedOutput;
 use crate::quarantine::RejectedUnit;
 
 /// The longest time that a search spends in calls that time out. A plugin that needs more counts as broken.
@@ -29,7 +28,7 @@ pub(crate) struct Suspects {
 
 type OutputsByUnit = BTreeMap<Arc<str>, BTreeSet<Digest>>;
 
-/// A line of `haproxy.cfg`, an entry of a map or crt-list, or a whole other file.
+/// A line of `haproxy.cfg` or of the route list, an entry of a map or crt-list, or a whole other file.
 #[derive(Clone)]
 struct Piece<'a> {
     file: &'a File,
@@ -57,13 +56,12 @@ struct Search<'a> {
 pub(crate) fn causes_of_failure(
     reports: &[PluginReport],
     files: &FileSet,
-    rendered: &Rendered,
-    renderer: &Renderer,
+    output: ValidatedOutput<'_>,
     suspects: &mut Suspects,
     validate: &dyn Fn(&FileSet) -> Vec<PluginReport>,
 ) -> Vec<RejectedUnit> {
     let Some(report) = reports.iter().find(|report| may_fail_on_content(report)) else { return Vec::new() };
-    let (common, units) = split(files, rendered);
+    let (common, units) = split(files, output);
     let search = Search { common, units, plugin: &report.plugin, validate, timed_out: Cell::default() };
     let message = format!("the output of this object cannot be checked: {}", haptic_util::join(&report.failure, ""));
     let mut errors = Vec::new();
@@ -77,7 +75,7 @@ pub(crate) fn causes_of_failure(
     if search.is_over_budget() {
         return Vec::new();
     }
-    rejected_by_validators(&[PluginReport { errors, failure: None, ..report.clone() }], rendered, renderer)
+    output.rejected(&[PluginReport { errors, failure: None, ..report.clone() }])
 }
 
 fn may_fail_on_content(report: &PluginReport) -> bool {
@@ -91,10 +89,11 @@ fn may_fail_on_content(report: &PluginReport) -> bool {
 }
 
 /// Returns the pieces outside of units, and those of each unit.
-fn split<'a>(files: &'a FileSet, rendered: &Rendered) -> (Vec<Piece<'a>>, Vec<UnitPieces<'a>>) {
+fn split<'a>(files: &'a FileSet, output: ValidatedOutput<'_>) -> (Vec<Piece<'a>>, Vec<UnitPieces<'a>>) {
+    let rendered = output.rendered;
     let (mut common, mut units) = (Vec::new(), BTreeMap::<&Arc<str>, Vec<Piece>>::new());
     for (path, file) in files {
-        let has_lines = path.as_str() == CONFIG_PATH
+        let has_lines = [CONFIG_PATH, ROUTES_PATH].contains(&path.as_str())
             || rendered.plan.files.get(path).is_some_and(|record| !matches!(record.entries, Entries::Opaque));
         // The file exists even if none of its lines is selected.
         if has_lines || file.content.is_empty() {
@@ -104,7 +103,8 @@ fn split<'a>(files: &'a FileSet, rendered: &Rendered) -> (Vec<Piece<'a>>, Vec<Un
         for (line, text) in (1..).zip(file.content.split_inclusive(|byte| has_lines && *byte == b'\n')) {
             let piece = Piece { file, line, bytes: start..start + text.len() };
             start += text.len();
-            match rendered.sources.origin(path.as_str(), line).and_then(|origin| origin.unit.as_ref()) {
+            let of_route = output.route_at(path.as_str(), line).and_then(|route| route.unit());
+            match of_route.or_else(|| rendered.sources.origin(path.as_str(), line)?.unit.as_ref()) {
                 Some(unit) => units.entry(unit).or_default().push(piece),
                 None => common.push(piece),
             }

@@ -1,15 +1,9 @@
 //! Attributes an error in a rendered file to the smallest piece that a render can do without.
 
-use haptic_model::{
-    CONFIG_PATH, Finding, Rendered, ServerLines,
-    traits::{PluginFailureKind, PluginReport},
-};
-use haptic_render::{Renderer, content_at};
+use haptic_model::{CONFIG_PATH, Finding, Rendered, ServerLines};
+use haptic_render::content_at;
 
-use crate::{
-    attribution::{from_report, line_of},
-    quarantine::RejectedUnit,
-};
+use crate::{attribution::line_of, quarantine::RejectedUnit};
 
 /// Returns the content to exclude for an error at `line` of `file`, where line 0 is the whole file. Returns `None` if
 /// the error is in the configuration itself.
@@ -30,29 +24,4 @@ pub(crate) fn attribute(rendered: &Rendered, file: &str, line: u32, finding: &Fi
         None => (owners?.is_optional(file).then(|| file.into())?, None),
     };
     Some(RejectedUnit { unit, object, finding, file: Some(content), output: None })
-}
-
-/// Returns the content to exclude for the errors of validators.
-///
-/// A plugin that traps or times out may be broken for every input, so only an input over its size limit counts as an error
-/// of the file.
-pub(crate) fn rejected_by_validators(
-    reports: &[PluginReport],
-    rendered: &Rendered,
-    renderer: &Renderer,
-) -> Vec<RejectedUnit> {
-    let mut rejected = Vec::new();
-    for report in reports.iter().filter(|report| report.is_blocking()) {
-        let findings = from_report(report, rendered, renderer);
-        for (error, finding) in report.errors.iter().zip(&findings) {
-            let path = if error.path.is_empty() { &report.path } else { &error.path };
-            rejected.extend(attribute(rendered, path, error.line, finding));
-        }
-        let too_large =
-            report.failure.iter().any(|failure| matches!(failure.kind, PluginFailureKind::InputLimit { .. }));
-        if let Some(finding) = findings.last().filter(|_| too_large) {
-            rejected.extend(attribute(rendered, &report.path, 0, finding));
-        }
-    }
-    rejected
 }

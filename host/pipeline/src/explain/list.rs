@@ -1,6 +1,6 @@
 //! The searchable list of a render's routes. The plugin `explain` reads them from the maps.
 
-mod certificates;
+pub(crate) mod certificates;
 mod inputs;
 mod read;
 

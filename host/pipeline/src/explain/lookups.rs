@@ -19,7 +19,7 @@ const MAX_SERVERS: usize = 50;
 const MAX_CALLS: usize = 64;
 
 /// The plugin, and the render that it reads.
-pub(super) struct Lookups<'a> {
+pub(crate) struct Lookups<'a> {
     plugin: &'a BuiltinPlugin,
     rendered: &'a Rendered,
     /// The source of the settings. Without it, each is null.
@@ -30,8 +30,8 @@ pub(super) struct Lookups<'a> {
 
 /// The entries of a map that may be displayed.
 #[derive(Clone, Copy)]
-pub(super) struct Map<'a> {
-    pub(super) entries: &'a SharedList<MapEntry>,
+pub(crate) struct Map<'a> {
+    pub(crate) entries: &'a SharedList<MapEntry>,
     is_sorted: bool,
 }
 
@@ -48,16 +48,16 @@ struct Response<T> {
 // === impl Lookups ===
 
 impl<'a> Lookups<'a> {
-    pub(super) fn new(plugin: &'a BuiltinPlugin, rendered: &'a Rendered) -> Self {
+    pub(crate) fn new(plugin: &'a BuiltinPlugin, rendered: &'a Rendered) -> Self {
         Self { plugin, rendered, renderer: None, by_value: HashMap::new() }
     }
 
-    pub(super) fn with_settings(self, renderer: &'a Renderer) -> Self {
+    pub(crate) fn with_settings(self, renderer: &'a Renderer) -> Self {
         Self { renderer: Some(renderer), ..self }
     }
 
     /// Calls a filter until it has the results of all its lookups.
-    pub(super) fn call<T: DeserializeOwned>(&mut self, filter: &str, input: Value) -> Result<T, BuiltinError> {
+    pub(crate) fn call<T: DeserializeOwned>(&mut self, filter: &str, input: Value) -> Result<T, BuiltinError> {
         self.call_with(filter, input, &mut Vec::new())
     }
 
@@ -134,7 +134,7 @@ impl<'a> Lookups<'a> {
 
 impl<'a> Map<'a> {
     /// Returns `None` if the map does not exist or is sensitive.
-    pub(super) fn of(rendered: &'a Rendered, path: &str) -> Option<Self> {
+    pub(crate) fn of(rendered: &'a Rendered, path: &str) -> Option<Self> {
         match &rendered.plan.files.get(path).filter(|file| !file.sensitive)?.entries {
             Entries::Map { entries, ordered } => Some(Self { entries, is_sorted: !ordered }),
             _ => None,

@@ -62,7 +62,7 @@ impl Explainer<'_> {
     }
 }
 
-pub(super) fn field(object: &std::sync::Arc<Object>, path: &[&str]) -> Value {
+pub(crate) fn field(object: &std::sync::Arc<Object>, path: &[&str]) -> Value {
     let value = path.iter().try_fold(object.as_value(), |value, name| value.get_attr(name).ok());
     serde_json::to_value(value).unwrap_or_default()
 }

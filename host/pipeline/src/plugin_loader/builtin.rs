@@ -2,14 +2,17 @@
 
 use std::sync::{Arc, LazyLock};
 
-use haptic_model::traits::{FilterCall, TemplateFilters};
+use haptic_model::{
+    Finding, FindingCode,
+    traits::{FilterCall, TemplateFilters},
+};
 use haptic_plugin_host::{PluginSet, PluginUse};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use thiserror::Error;
 
 use super::PluginLoader;
-use crate::config::builtin_plugin;
+use crate::{config::builtin_plugin, routes};
 
 /// A built-in plugin that is compiled on its first call.
 pub struct BuiltinPlugin {
@@ -50,8 +53,23 @@ impl BuiltinPlugin {
 }
 
 impl PluginLoader {
+    /// Adds the filters that build the route list, if a validator of the set reads it.
+    pub(super) fn with_route_filters(&self, set: PluginSet) -> Result<PluginSet, Vec<Finding>> {
+        if !set.reads_routes() {
+            return Ok(set);
+        }
+        match self.load_filters(routes::PLUGIN) {
+            Ok(filters) => Ok(set.with_route_filters(filters)),
+            Err(message) => {
+                let error = BuiltinError { plugin: routes::PLUGIN, message };
+                let finding = Finding::error(FindingCode::PluginFailed, error.to_string());
+                Err(vec![finding.hint("check the controller's log, or remove `routes` from `validators`")])
+            }
+        }
+    }
+
     /// Loads the filters of a built-in plugin.
-    pub(super) fn load_filters(&self, name: &str) -> LoadResult {
+    pub(crate) fn load_filters(&self, name: &str) -> LoadResult {
         let (state, module) = self.load_one(&builtin_plugin(name, None), &[], false);
         state.progress.map_err(|error| error.message)?;
         let uses = module.map(|module| PluginUse { plugin: module.plugin, validators: Vec::new() });

@@ -192,7 +192,7 @@ impl<'a> Subject<'a> {
     fn haproxy_valid(&self) -> Result<(), String> {
         let run = self.run;
         let check_budget = run.candidate.settings.check_budget;
-        let pipeline = Pipeline { renderer: self.renderer.clone(), validators: run.plugins.clone(), check_budget };
+        let pipeline = Pipeline::new(self.renderer.clone(), run.plugins.clone(), check_budget);
         let output = pipeline
             .execute_strict(&self.snapshot, run.haproxy, run.checker, run.now, &mut Memo::default(), run.cancelled)
             .map_err(|error| error.to_string())?;

@@ -75,7 +75,7 @@ pub(crate) fn settings(config: Value) -> PluginSettings {
 
 /// Builds a set in which each plugin validates every file.
 pub(crate) fn set_of(plugins: impl IntoIterator<Item = Arc<LoadedPlugin>>) -> PluginSet {
-    let everything = || ValidatorScope { files: vec!["**".to_owned()], data_files: Vec::new() };
+    let everything = || ValidatorScope { files: vec!["**".to_owned()], ..ValidatorScope::default() };
     let uses = plugins.into_iter().map(|plugin| PluginUse { plugin, validators: vec![everything()] });
     PluginSet::new(uses.collect()).unwrap()
 }

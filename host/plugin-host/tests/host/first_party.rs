@@ -232,7 +232,11 @@ fn case(plugin: &str, name: &str, file: &str) -> String {
 /// Builds a validator for the files matching `glob`, with `haproxy.cfg` as a data file.
 fn with_configuration(name: &str, glob: &str) -> PluginSet {
     let plugin = host().load(name, &plugin(name), None, &settings(json!({}))).unwrap();
-    let scope = ValidatorScope { files: vec![glob.to_owned()], data_files: vec!["haproxy.cfg".to_owned()] };
+    let scope = ValidatorScope {
+        files: vec![glob.to_owned()],
+        data_files: vec!["haproxy.cfg".to_owned()],
+        ..ValidatorScope::default()
+    };
     PluginSet::new(vec![PluginUse { plugin, validators: vec![scope] }]).unwrap()
 }
 

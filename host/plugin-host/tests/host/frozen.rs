@@ -59,6 +59,7 @@ fn set() -> PluginSet {
     let scope = |files: &[&str], data: &[&str]| ValidatorScope {
         files: files.iter().map(|&glob| glob.to_owned()).collect(),
         data_files: data.iter().map(|&glob| glob.to_owned()).collect(),
+        ..ValidatorScope::default()
     };
     let validators = vec![scope(&["general/*"], &[]), scope(&["general/*"], &["maps/*"])];
     PluginSet::new(vec![PluginUse { plugin, validators }]).unwrap()

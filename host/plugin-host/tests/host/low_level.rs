@@ -224,6 +224,7 @@ fn input_files_do_not_count_against_the_handle_limit() {
     let scope = haptic_plugin_host::ValidatorScope {
         files: vec!["general/0".to_owned()],
         data_files: vec!["general/?*[1-9]".to_owned(), "general/?*0".to_owned()],
+        ..Default::default()
     };
     let used = haptic_plugin_host::PluginUse { plugin, validators: vec![scope] };
     let set = haptic_plugin_host::PluginSet::new(vec![used]).unwrap();

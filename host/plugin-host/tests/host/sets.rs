@@ -14,7 +14,7 @@ fn named(name: &str, config: serde_json::Value) -> Arc<LoadedPlugin> {
 
 fn scope(files: &[&str], data_files: &[&str]) -> ValidatorScope {
     let owned = |globs: &[&str]| globs.iter().map(|glob| (*glob).to_owned()).collect();
-    ValidatorScope { files: owned(files), data_files: owned(data_files) }
+    ValidatorScope { files: owned(files), data_files: owned(data_files), ..ValidatorScope::default() }
 }
 
 fn validated_files(set: &PluginSet) -> Vec<(String, String)> {
@@ -67,6 +67,35 @@ fn plugin_without_a_scope_provides_only_filters() {
     assert_eq!(validated_files(&set), []);
     assert!(set.validate_output(&files([("haproxy.cfg", "")]), NOW).is_empty());
     assert_eq!(set.declared()[0].name, "echo");
+}
+
+#[test]
+fn an_audit_blocks_nothing() {
+    for fault in [
+        json!({ "on_call": "answer", "answer": { "verdict": "error", "errors": [[1, 1]] } }),
+        json!({ "on_call": "panic" }),
+    ] {
+        for is_audit in [false, true] {
+            let validators = vec![ValidatorScope { is_audit, ..scope(&["general/*"], &[]) }];
+            let set = PluginSet::new(vec![PluginUse { plugin: named("a", fault.clone()), validators }]).unwrap();
+            let files = files([("haproxy.cfg", "global\n"), ("general/a", "one\n")]);
+            for report in [set.validate_auxiliary(&files, NOW).remove(0), set.validate_output(&files, NOW).remove(0)] {
+                assert_eq!(report.is_blocking(), !is_audit, "{report:?}");
+                assert!(!is_audit || report.failure.is_some() || !report.warnings.is_empty(), "{report:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn only_a_validator_that_reads_routes_gets_their_list() {
+    let plugin = shared_host().load("login", &guest("require-login"), None, &settings(json!({}))).unwrap();
+    for reads_routes in [false, true] {
+        let validators = vec![ValidatorScope { reads_routes, ..ValidatorScope::default() }];
+        let set = PluginSet::new(vec![PluginUse { plugin: Arc::clone(&plugin), validators }]).unwrap();
+        let report = set.validate_output(&files([("haproxy.cfg", ""), (haptic_model::ROUTES_PATH, "")]), NOW).remove(0);
+        assert_eq!((set.reads_routes(), report.failure.is_none()), (reads_routes, reads_routes), "{report:?}");
+    }
 }
 
 #[test]

@@ -10,11 +10,13 @@ use wit_parser::Resolve;
 use crate::build::{
     BuildOutcome,
     tool::{self, ToolError},
+    world::World,
 };
 
 /// Implements WASI preview 1 inside the component. The standard adapter cannot be used, because Go's runtime does not
 /// start if the monotonic clock is zero, as it is in the sandbox.
 const WASI_STUB: &str = include_str!("go/wasi.wat");
+const OUTPUT: &str = include_str!("go/output.wat");
 const FIXED_SOURCES: &str = include_str!("go/fixed.wat");
 const GRANTED_SOURCES: &str = include_str!("go/granted.wat");
 const GRANTED_IMPORTS: &str = include_str!("go/granted.wit");
@@ -51,7 +53,7 @@ pub(super) fn build(project: &Path) -> anyhow::Result<BuildOutcome> {
         return Ok(BuildOutcome::CompileFailed);
     }
     let module = fs::read(module).context("reading the output of go build")?;
-    encode(module, &project.join("wit")).map(BuildOutcome::Built)
+    encode(module, &World::read(project)?).map(BuildOutcome::Built)
 }
 
 /// Returns a command with the settings that select the entries in Go's build cache.
@@ -63,17 +65,10 @@ fn go(subcommand: &str, project: &Path) -> Command {
     go
 }
 
-fn encode(mut module: Vec<u8>, wit: &Path) -> anyhow::Result<Vec<u8>> {
-    let mut resolve = Resolve::default();
-    let (package, _) = resolve.push_dir(wit).with_context(|| format!("reading {}", wit.display()))?;
-    let world = resolve.select_world(&[package], Some("component")).context("reading wit/world.wit")?;
-    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).context("embedding the world")?;
-    let mut exports = resolve.worlds[world].exports.keys().map(|key| resolve.name_world_key(key));
-    let stub = if exports.any(|name| name.starts_with("haptic:plugin/request-handler@")) {
-        stub_with_grants()
-    } else {
-        wasi_stub(FIXED_SOURCES)
-    };
+fn encode(mut module: Vec<u8>, world: &World) -> anyhow::Result<Vec<u8>> {
+    embed_component_metadata(&mut module, &world.resolve, world.id, StringEncoding::UTF8)
+        .context("embedding the world")?;
+    let stub = wasi_stub(world)?;
     let encoder = ComponentEncoder::default().validate(true).module(&module);
     let encoder = encoder.and_then(|encoder| encoder.adapter("wasi_snapshot_preview1", &stub));
     encoder.and_then(|mut encoder| encoder.encode()).map_err(|error| {
@@ -83,17 +78,28 @@ fn encode(mut module: Vec<u8>, wit: &Path) -> anyhow::Result<Vec<u8>> {
     })
 }
 
-fn wasi_stub(sources: &str) -> Vec<u8> {
-    wat::parse_str(format!("(module (import \"env\" \"memory\" (memory 0))\n{sources}{WASI_STUB})"))
-        .expect("the WASI stub is well-formed")
+fn wasi_stub(world: &World) -> anyhow::Result<Vec<u8>> {
+    let logging = world
+        .logging_import()
+        .context("wit/world.wit does not import haptic:plugin/logging; include one of haptic's worlds")?;
+    let sources = if world.is_request_handler() { GRANTED_SOURCES } else { FIXED_SOURCES };
+    let imports =
+        format!(r#"(import "env" "memory" (memory 0)) (import "{logging}" "log" (func $log (param i32 i32 i32)))"#);
+    let mut stub = wat::parse_str(format!("(module {imports}\n{sources}{OUTPUT}{WASI_STUB})"))
+        .expect("the WASI stub is well-formed");
+    let output_imports = format!("package haptic:go-output; world output {{ import {logging}; }}");
+    declare_imports(&mut stub, world.resolve.clone(), &output_imports)?;
+    if world.is_request_handler() {
+        declare_imports(&mut stub, Resolve::default(), GRANTED_IMPORTS)?;
+    }
+    Ok(stub)
 }
 
-fn stub_with_grants() -> Vec<u8> {
-    let (mut stub, mut resolve) = (wasi_stub(GRANTED_SOURCES), Resolve::default());
+/// Adds the only world of `wit` to the stub's metadata. `resolve` has the packages that it depends on.
+fn declare_imports(stub: &mut Vec<u8>, mut resolve: Resolve, wit: &str) -> anyhow::Result<()> {
     resolve
-        .push_str("granted.wit", GRANTED_IMPORTS)
+        .push_str("stub.wit", wit)
         .and_then(|package| resolve.select_world(&[package], None))
-        .and_then(|world| embed_component_metadata(&mut stub, &resolve, world, StringEncoding::UTF8))
-        .expect("the WASI stub's world is well-formed");
-    stub
+        .and_then(|world| embed_component_metadata(stub, &resolve, world, StringEncoding::UTF8))
+        .context("declaring the imports of the WASI stub")
 }

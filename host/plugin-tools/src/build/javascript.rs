@@ -13,12 +13,14 @@ use haptic_plugin_testing::manifest::ManifestGrants;
 use crate::build::{
     BuildOutcome,
     tool::{self, ToolError},
+    world::World,
 };
 
-const FILES: [(&str, &str); 3] = [
+const FILES: [(&str, &str); 4] = [
     ("package.json", include_str!("javascript/package.json")),
     ("package-lock.json", include_str!("javascript/package-lock.json")),
     ("componentize.js", include_str!("javascript/componentize.js")),
+    ("runtime.js", include_str!("javascript/runtime.js")),
 ];
 const VERSION: &str = "0.23.0";
 /// Minimum Node.js version, required by componentize-js's oxc-parser dependency.
@@ -29,7 +31,7 @@ const NO_NPM: &str = "install npm, which comes with Node.js, and try again";
 const NO_PACKAGE: &str = "see the npm output above, check access to the package registry, and try again";
 const BROKEN: &str = "see the node output above and try again, with another Node.js version if it keeps failing";
 
-/// Builds `src/component.js` and its imports for the world in the project's `wit/`.
+/// Builds `src/component.js` and its imports, including npm packages, for the world in the project's `wit/`.
 pub(super) fn build(project: &Path, tools: &Path, grants: &ManifestGrants) -> anyhow::Result<BuildOutcome> {
     for part in ["src/component.js", "wit/world.wit"] {
         if !project.join(part).is_file() {
@@ -43,8 +45,8 @@ pub(super) fn build(project: &Path, tools: &Path, grants: &ManifestGrants) -> an
     output::print_error(&format!("building with componentize-js {VERSION}; this takes a few seconds"));
     let module = scratch.path().join("built.wasm");
     let mut node = Command::new("node");
-    node.arg(installed.join("componentize.js")).arg(scratch.path().join("src/component.js"));
-    node.arg(scratch.path().join("wit")).arg(&module).current_dir(scratch.path());
+    node.arg(installed.join("componentize.js")).arg(project).arg(&module);
+    node.arg(World::read(project)?.logging_import().unwrap_or_default()).current_dir(scratch.path());
     node.args(grants.clock.then_some("clocks")).args(grants.random.then_some("random"));
     // componentize-js also writes diagnostics to stdout, so print them on failure.
     let built = tool::run(&mut node, NO_NODE)?;

@@ -16,6 +16,16 @@ use crate::build::{
 
 /// Includes the wheel hash for every platform.
 const REQUIREMENTS: &str = include_str!("python/requirements.txt");
+/// The package that replaces Python's system calls, which would trap.
+const RUNTIME: [(&str, &str); 7] = [
+    ("__init__.py", include_str!("python/haptic_runtime/__init__.py")),
+    ("entry.py", include_str!("python/haptic_runtime/entry.py")),
+    ("files.py", include_str!("python/haptic_runtime/files.py")),
+    ("output.py", include_str!("python/haptic_runtime/output.py")),
+    ("phase.py", include_str!("python/haptic_runtime/phase.py")),
+    ("sources.py", include_str!("python/haptic_runtime/sources.py")),
+    ("unavailable.py", include_str!("python/haptic_runtime/unavailable.py")),
+];
 const VERSION: &str = "0.25.1";
 /// Minimum Python version that supports both the wheels and the syntax of the templates.
 const MIN_VERSION: (u32, u32) = (3, 10);
@@ -37,9 +47,11 @@ pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<BuildOutcome
     let scratch = tempfile::tempdir().context("creating a build directory")?;
     tool::copy(&project.join("src"), &scratch.path().join("src"), &["__pycache__"])?;
     tool::copy(&project.join("wit"), &scratch.path().join("wit"), &[])?;
+    write_runtime(&scratch.path().join("src/haptic_runtime"))?;
     output::print_error(&format!("building with componentize-py {VERSION}; this takes a few seconds"));
     let mut command = Command::new(environment.join("bin/componentize-py"));
-    command.args(["-d", "wit", "-w", "component", "componentize", "component", "-p", "src", "-s", "-o", "built.wasm"]);
+    command.args(["-d", "wit", "-w", "component", "componentize", "haptic_runtime.entry"]);
+    command.args(["-p", "src", "--stub-wasi", "-o", "built.wasm"]);
     command.current_dir(scratch.path()).env("VIRTUAL_ENV", &environment).env_remove("PYTHONPATH");
     let built = tool::run(&mut command, "remove its installation directory and try again")?;
     if !built.status.success() {
@@ -47,6 +59,15 @@ pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<BuildOutcome
     }
     let module = scratch.path().join("built.wasm");
     fs::read(module).map(BuildOutcome::Built).context("reading the output of componentize-py")
+}
+
+fn write_runtime(dir: &Path) -> anyhow::Result<()> {
+    fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
+    for (name, content) in RUNTIME {
+        let path = dir.join(name);
+        fs::write(&path, content).with_context(|| format!("writing {}", path.display()))?;
+    }
+    Ok(())
 }
 
 /// Creates the virtual environment if necessary and returns its directory.

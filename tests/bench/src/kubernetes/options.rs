@@ -19,7 +19,9 @@ scenarios:
   traefik            the same with Traefik; TRAEFIK must name its binary
   httproute          changes among HTTPRoutes on one Gateway
   plain              changes among Ingresses without TLS
+  validator          the same with a validator that reads the route list
   large              the same among many
+  large-validator    the same with that validator
   large-baseline     the same with the previous release
   targets            all except traefik and httproute; the default
 
@@ -53,6 +55,8 @@ pub(super) struct Scenario {
     pub(super) task: Task,
     pub(super) product: Product,
     pub(super) webhook: bool,
+    /// Whether the example validator of the SDK reads the route list.
+    pub(super) validator: bool,
     pub(super) form: RouteForm,
     pub(super) routes: usize,
     /// The number of changes of each kind.
@@ -84,9 +88,9 @@ pub(super) enum RouteForm {
     HttpRoute,
 }
 
-fn scenarios(routes: usize, large_routes: usize, changes: usize) -> [Scenario; 9] {
+fn scenarios(routes: usize, large_routes: usize, changes: usize) -> [Scenario; 11] {
     let (task, product, form) = (Task::Changes, Product::Haptic, RouteForm::PlainIngress);
-    let plain = Scenario { name: "plain", task, product, webhook: true, form, routes, changes };
+    let plain = Scenario { name: "plain", task, product, webhook: true, validator: false, form, routes, changes };
     let large = Scenario { name: "large", routes: large_routes, ..plain };
     let tls = Scenario { name: "tls", task: Task::ChangesAndCpu, form: RouteForm::TlsIngress, ..plain };
     let create = Scenario { name: "create", task: Task::Creation, changes: 0, ..tls };
@@ -99,7 +103,9 @@ fn scenarios(routes: usize, large_routes: usize, changes: usize) -> [Scenario; 9
         Scenario { name: "traefik", task, product: Product::Traefik, webhook: false, changes: few, ..tls },
         Scenario { name: "httproute", form: RouteForm::HttpRoute, ..plain },
         plain,
+        Scenario { name: "validator", validator: true, ..plain },
         large,
+        Scenario { name: "large-validator", validator: true, ..large },
         Scenario { name: "large-baseline", product: Product::Baseline, ..large },
     ]
 }
@@ -142,6 +148,7 @@ impl Scenario {
             RouteForm::HttpRoute => "HTTPRoutes",
         };
         let variant = match self.product {
+            Product::Haptic if self.validator => ", with a route validator",
             Product::Haptic if self.webhook => "",
             Product::Haptic => ", without the webhook",
             Product::Baseline => ", in the previous release",

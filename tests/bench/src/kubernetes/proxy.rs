@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
+use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_e2e::{
     cluster::{
         Kind, POD, PodState, TestEnv,
@@ -13,6 +14,8 @@ use haptic_e2e::{
     },
     helm::chart,
 };
+use haptic_model::Digest;
+use haptic_test_support::modules;
 use serde_json::{Value, json};
 use tokio::{task::block_in_place, time::sleep};
 
@@ -25,6 +28,7 @@ use super::{
 pub(super) const BASELINE_REGISTRY: &str = "baseline";
 const CONTROLLERS: &str = "app.kubernetes.io/component=controller";
 const HAPROXIES: &str = "app.kubernetes.io/component=haproxy";
+const VALIDATOR: &str = "require-login";
 const TRAEFIK: &str = "app=traefik";
 /// The chart's memory limits are too low for more routes than this.
 const DEFAULT_LIMITS_ROUTES: usize = 5_000;
@@ -49,7 +53,8 @@ pub(super) async fn install(testbed: &Testbed, scenario: &Scenario, options: &Op
         env.apply(&traefik(env)).await?;
         ((TRAEFIK, "traefik"), (TRAEFIK, "traefik"))
     } else {
-        block_in_place(|| install_chart(testbed, scenario, options))?;
+        let plugins = if scenario.validator { upload_validator(env).await? } else { json!({}) };
+        block_in_place(|| install_chart(testbed, scenario, options, &plugins))?;
         assign_address(env, scenario).await?;
         ((CONTROLLERS, "haptic"), (HAPROXIES, "haproxy"))
     };
@@ -72,13 +77,28 @@ pub(super) async fn uninstall(testbed: &Testbed, scenario: &Scenario) -> Result<
     env.objects.until_all((POD, env.system(), ""), "the pods to be deleted", is_empty).await
 }
 
-fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options) -> Result<()> {
+/// Stores the example validator in a ConfigMap, and returns the chart's value `plugins`.
+async fn upload_validator(env: &TestEnv) -> Result<Value> {
+    let module = fs::read(modules::guest(VALIDATOR)).context("reading the validator")?;
+    let config_map = json!({
+        "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": VALIDATOR, "namespace": env.system() },
+        "binaryData": { "module": BASE64_STANDARD.encode(&module) },
+    });
+    env.objects.apply(&config_map).await?;
+    Ok(json!({ VALIDATOR: {
+        "enabled": true, "module": { "configMap": { "name": VALIDATOR, "key": "module" } },
+        "sha256": Digest::of(&module).to_string(), "limits": { "timeout": "2s" }, "validators": [{ "routes": "v1" }],
+    } }))
+}
+
+fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options, plugins: &Value) -> Result<()> {
     let env = &testbed.env;
     let mut values = json!({
         "controller": { "replicas": 1 },
         "haproxy": { "replicas": 1, "image": { "tag": "3.4" }, "drainSeconds": 10 },
         "ingressClass": { "name": env.ingress_class() },
         "webhook": { "enabled": scenario.webhook },
+        "plugins": plugins,
     });
     if scenario.form == RouteForm::HttpRoute {
         // Without a Service, the listener binds its own port.

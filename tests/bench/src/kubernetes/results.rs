@@ -89,6 +89,12 @@ impl Results {
             let value = ratio(latency("tls", kind), latency("plain", kind));
             print_ratio(&format!("{}: tls against plain", kind.label()), value, Target::AtMost(limit));
         }
+        for (with, without, target) in
+            [("validator", "plain", Target::AtMost(2.0)), ("large-validator", "large", Target::None)]
+        {
+            let value = ratio(latency(with, ChangeKind::NewRoute), latency(without, ChangeKind::NewRoute));
+            print_ratio(&format!("{}: {with} against {without}", ChangeKind::NewRoute.label()), value, target);
+        }
         let cpu = |name| find(&self.changes, name)?.cpu;
         let value = ratio(cpu("tls"), cpu("tls-baseline"));
         print_ratio("controller CPU per change: tls against tls-baseline", value, Target::AtMost(1.0));

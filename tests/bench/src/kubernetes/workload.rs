@@ -123,6 +123,8 @@ impl Workload {
     pub(super) fn new_route(&self, env: &TestEnv, number: usize) -> Change {
         let (name, host) = (name(number), host(number));
         let [.., mut object] = template(env, number);
+        // The route validator admits a route without a login only with this label.
+        object["metadata"]["labels"] = json!({ "example.com/public": "true" });
         let is_tls = self.form == RouteForm::TlsIngress;
         if is_tls {
             object["spec"]["tls"] = json!([{ "hosts": [host], "secretName": name }]);

@@ -19,29 +19,38 @@ pub struct RouteCertificate {
 }
 
 /// The certificates of a render. Each file is parsed at most once.
-pub(super) struct Certificates<'a> {
+pub(crate) struct Certificates<'a> {
     rendered: &'a Rendered,
     /// The entries of each crt-list by server name.
     lists: HashMap<&'a FilePath, HashMap<String, Vec<&'a CrtListEntry>>>,
     expiries: HashMap<&'a FilePath, Option<Timestamp>>,
 }
 
+/// The certificates for one host, which differ in their key types.
+pub(crate) struct Selection<'a> {
+    files: Vec<&'a FilePath>,
+    pub(crate) is_default: bool,
+}
+
 impl<'a> Certificates<'a> {
-    pub(super) fn new(rendered: &'a Rendered) -> Self {
+    pub(crate) fn new(rendered: &'a Rendered) -> Self {
         Self { rendered, lists: HashMap::new(), expiries: HashMap::new() }
     }
 
     /// Searches the crt-lists and certificate files of a bind. Of several key types, the one that expires first counts.
     pub(super) fn find(&mut self, files: &[String], host: &str) -> Option<RouteCertificate> {
+        let Selection { files, is_default } = self.select(files, host)?;
+        let (expires, file) = files.into_iter().map(|file| (self.expiry(file), file)).min()?;
+        Some(RouteCertificate { file: file.clone(), expires, is_default })
+    }
+
+    /// Searches like [`Self::find`], without parsing what it finds.
+    pub(crate) fn select(&mut self, files: &[String], host: &str) -> Option<Selection<'a>> {
         let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}"));
-        for name in [host].into_iter().chain(wildcard.as_deref()).chain(["*"]) {
-            let found: Vec<_> = files.iter().flat_map(|file| self.serving(file, name, host)).collect();
-            let found = found.into_iter().map(|file| (self.expiry(file), file));
-            if let Some((expires, file)) = found.min() {
-                return Some(RouteCertificate { file: file.clone(), expires, is_default: name == "*" });
-            }
-        }
-        None
+        [host].into_iter().chain(wildcard.as_deref()).chain(["*"]).find_map(|name| {
+            let files: Vec<_> = files.iter().flat_map(|file| self.serving(file, name, host)).collect();
+            (!files.is_empty()).then_some(Selection { files, is_default: name == "*" })
+        })
     }
 
     /// Returns the certificates that a file has under `name`, unless their entry excludes `host`.

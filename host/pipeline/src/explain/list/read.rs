@@ -13,14 +13,11 @@ use serde_json::{Value, json};
 
 use crate::explain::{
     ListedRoute, RouteState, RouteTracer,
+    batches::{BatchItem, call_in_batches},
     lookups::{Lookups, Map},
     notes::field,
 };
 
-/// The size of one call's input, which keeps it far below the plugin's limits of time and memory.
-const BATCH_BYTES: usize = 512 << 10;
-/// The size of an item without its texts.
-const ITEM_BYTES: usize = 100;
 /// Maximum length of a host, a path or a condition.
 const MAX_TEXT_BYTES: usize = 600;
 
@@ -37,13 +34,6 @@ pub(super) struct Reader<'a> {
 struct Sources {
     maps: Vec<String>,
     routes: Vec<ListedRoute>,
-}
-
-/// An element of a filter's input.
-trait Item {
-    fn owner(&self) -> usize;
-    fn bytes(&self) -> usize;
-    fn to_json(&self) -> Value;
 }
 
 struct Entry<'a> {
@@ -157,28 +147,14 @@ impl<'a> Reader<'a> {
         rows
     }
 
-    /// Calls a filter for all items. It halves a batch that is too large or fails, so that an item costs only itself.
-    fn call(&mut self, filter: &str, items: &[impl Item]) -> Vec<ListedRoute> {
-        let Some(first) = items.first() else { return Vec::new() };
-        if items.len() == 1 || items.iter().map(|item| ITEM_BYTES + item.bytes()).sum::<usize>() <= BATCH_BYTES {
-            match self.lookups.call(filter, items.iter().map(Item::to_json).collect()) {
-                Ok(routes) => return routes,
-                Err(error) if items.len() == 1 => {
-                    let object = self.owners[first.owner()].as_ref();
-                    let object = object.map_or_else(|| "the configuration".to_owned(), ToString::to_string);
-                    self.error.get_or_insert(format!("cannot read a route of {object}: {error}"));
-                    return Vec::new();
-                }
-                Err(_) => {}
-            }
-        }
-        // The items of one object stay together if possible.
-        let middle = items.len() / 2;
-        let boundaries = (1..items.len()).filter(|index| items[index - 1].owner() != items[*index].owner());
-        let (start, end) = items.split_at(boundaries.min_by_key(|index| index.abs_diff(middle)).unwrap_or(middle));
-        let mut routes = self.call(filter, start);
-        routes.extend(self.call(filter, end));
-        routes
+    fn call<I: BatchItem>(&mut self, filter: &str, items: &[I]) -> Vec<ListedRoute> {
+        let mut record = |item: &I, error| {
+            let object = self.owners[item.owner()].as_ref();
+            let object = object.map_or_else(|| "the configuration".to_owned(), ToString::to_string);
+            self.error.get_or_insert(format!("cannot read a route of {object}: {error}"));
+            Vec::new()
+        };
+        call_in_batches(items, &mut |batch| self.lookups.call(filter, batch), &mut record)
     }
 
     fn number(&mut self, object: Option<ObjectRef>) -> usize {
@@ -200,9 +176,9 @@ fn mark_shadowed(routes: &mut [ListedRoute]) {
     }
 }
 
-// === impl Item ===
+// === impl BatchItem ===
 
-impl Item for Entry<'_> {
+impl BatchItem for Entry<'_> {
     fn owner(&self) -> usize {
         self.owner
     }
@@ -216,7 +192,7 @@ impl Item for Entry<'_> {
     }
 }
 
-impl Item for FaultyObject {
+impl BatchItem for FaultyObject {
     fn owner(&self) -> usize {
         self.owner
     }

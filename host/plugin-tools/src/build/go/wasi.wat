@@ -1,5 +1,5 @@
 ;; WASI preview 1 for Go's runtime, without files, arguments or environment. The clocks and random bytes are in fixed.wat
-;; or granted.wat, which define `$now`.
+;; or granted.wat, which define `$now`. The output is in output.wat.
 
 ;; Go's first subscription is its timeout. It expires at once, and the clock advances by its duration.
 (func (export "poll_oneoff") (param $in i32) (param $out i32) (param i32) (param $count i32) (result i32)
@@ -9,18 +9,12 @@
   (i32.store (local.get $count) (i32.const 1))
   (i32.const 0))
 
-;; Discards the output. Go writes one buffer at a time.
-(func (export "fd_write") (param i32) (param $buffers i32) (param i32) (param $written i32) (result i32)
-  (i32.store (local.get $written) (i32.load offset=4 (local.get $buffers)))
-  (i32.const 0))
-
 (func (export "args_sizes_get") (export "environ_sizes_get") (param $count i32) (param $bytes i32) (result i32)
   (i32.store (local.get $count) (i32.const 0))
   (i32.store (local.get $bytes) (i32.const 0))
   (i32.const 0))
 (func (export "args_get") (export "environ_get") (param i32 i32) (result i32) (i32.const 0))
 (func (export "sched_yield") (result i32) (i32.const 0))
-(func (export "proc_exit") (param i32) (unreachable))
 
 ;; There are no file descriptors, so these return EBADF.
 (func (export "fd_advise") (param i32 i64 i64 i32) (result i32) (i32.const 8))

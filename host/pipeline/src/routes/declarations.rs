@@ -1,0 +1,116 @@
+//! Finds the map entries that differ between two renders, with the units that have declared them.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    ops::Range,
+    sync::Arc,
+};
+
+use haptic_model::{FilePath, MapEntry, ObjectRef, Origin, Rendered, SharedList};
+
+use crate::explain::lookups::Map;
+
+/// A unit and its object. The configuration itself has neither.
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Owner {
+    pub(super) object: Option<ObjectRef>,
+    pub(super) unit: Option<Arc<str>>,
+}
+
+/// An entry of a map, or one owner's part of a joined entry.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Declaration {
+    pub(super) key: Arc<str>,
+    pub(super) map: FilePath,
+    pub(super) value: Arc<str>,
+}
+
+pub(super) type Declarations = BTreeSet<(Arc<Owner>, Arc<Declaration>)>;
+
+/// One map of a render.
+#[derive(Clone, Copy)]
+struct RenderedMap<'a> {
+    path: &'a FilePath,
+    rendered: &'a Rendered,
+    entries: &'a SharedList<MapEntry>,
+}
+
+/// An entry with the origin of its line.
+type Line<'a> = (&'a MapEntry, Option<&'a Arc<Origin>>);
+
+/// Returns the declarations in the lines that only `earlier` has, and those in the lines that only `rendered` has.
+pub(super) fn of_changed_entries(
+    path: &FilePath,
+    earlier: Option<&Rendered>,
+    rendered: &Rendered,
+) -> (Declarations, Declarations) {
+    let all = |map: Option<RenderedMap<'_>>| map.map(|map| map.declarations(map.lines(0..map.entries.len())));
+    let (before, after) = match (earlier.and_then(|it| RenderedMap::of(it, path)), RenderedMap::of(rendered, path)) {
+        (Some(before), Some(after)) => (before, after),
+        (before, after) => return (all(before).unwrap_or_default(), all(after).unwrap_or_default()),
+    };
+    let (start, end) = before.common_ends(after);
+    let mut removed: HashMap<&str, Line<'_>> =
+        before.lines(start..before.entries.len() - end).map(|line| (&*line.0.key, line)).collect();
+    let mut added = Vec::new();
+    for line in after.lines(start..after.entries.len() - end) {
+        if removed.get(&*line.0.key) == Some(&line) {
+            removed.remove(&*line.0.key);
+        } else {
+            added.push(line);
+        }
+    }
+    (before.declarations(removed.into_values()), after.declarations(added))
+}
+
+impl<'a> RenderedMap<'a> {
+    fn of(rendered: &'a Rendered, path: &'a FilePath) -> Option<Self> {
+        Some(Self { path, rendered, entries: Map::of(rendered, path.as_str())?.entries })
+    }
+
+    /// Returns the numbers of the first and of the last lines that have the same entries and origins in both maps.
+    fn common_ends(self, other: Self) -> (usize, usize) {
+        let (Some(own_origins), Some(other_origins)) = (self.origins(), other.origins()) else { return (0, 0) };
+        let (of_entries, of_origins) =
+            (self.entries.common_ends(other.entries), own_origins.common_ends(other_origins));
+        let start = of_entries.0.min(of_origins.0);
+        // A common end is counted only after the common start, so a list that is equal has none.
+        let end = |(own_start, end): (usize, usize)| {
+            let is_equal = own_start == self.entries.len() && own_start == other.entries.len();
+            if is_equal { own_start - start } else { end }
+        };
+        (start, end(of_entries).min(end(of_origins)))
+    }
+
+    /// Returns the origins of the lines, if each has its own span.
+    fn origins(self) -> Option<&'a SharedList<Arc<Origin>>> {
+        let origins = &self.rendered.sources.files.get(self.path)?.origins;
+        (origins.len() == self.entries.len()).then_some(origins)
+    }
+
+    fn lines(self, range: Range<usize>) -> impl Iterator<Item = Line<'a>> {
+        let origin =
+            move |index: usize| self.rendered.sources.origin(self.path.as_str(), u32::try_from(index + 1).ok()?);
+        self.entries.range(range.clone()).zip(range.map(origin))
+    }
+
+    fn declarations(self, lines: impl IntoIterator<Item = Line<'a>>) -> Declarations {
+        let mut declarations = Declarations::new();
+        for (entry, origin) in lines.into_iter().filter(|(entry, _)| !MapEntry::is_fragment(&entry.key)) {
+            let mut add = |origin: Option<&Arc<Origin>>, value: &Arc<str>| {
+                let owner = origin.map(|it| Owner { object: it.object.clone(), unit: it.unit.clone() });
+                let (key, map, value) = (Arc::clone(&entry.key), self.path.clone(), Arc::clone(value));
+                declarations.insert((Arc::new(owner.unwrap_or_default()), Arc::new(Declaration { key, map, value })));
+            };
+            let owners = self.rendered.owners.as_ref();
+            let parts = owners.map(|owners| owners.entry_parts(self.path.as_str(), &entry.key)).unwrap_or_default();
+            if parts.is_empty() {
+                add(origin, &entry.value);
+            }
+            for part in &parts {
+                add(Some(&part.origin), &part.value);
+            }
+        }
+        declarations
+    }
+}

@@ -1,0 +1,51 @@
+// Adapts the JavaScript engine to the plugin sandbox. `haptic plugin build` runs this before the plugin's modules.
+
+// The host truncates a message to fewer bytes, and would count the rest against the plugin's output limit.
+const MAX_CHARACTERS = 2048;
+
+const LEVELS = { debug: 'debug', trace: 'debug', log: 'info', info: 'info', dir: 'info', table: 'info', warn: 'warn', error: 'error' };
+
+// The host's log function. The build evaluates the modules, and cannot call it.
+let log;
+
+/** Sends the console's output to the plugin's log from now on. */
+export function connect(hostLog) {
+  log = hostLog;
+}
+
+for (const [method, level] of Object.entries(LEVELS)) {
+  const original = console[method];
+  console[method] = (...values) => {
+    if (log) log(level, format(values).slice(0, MAX_CHARACTERS).toWellFormed());
+    else original?.apply(console, values);
+  };
+}
+
+function format([first, ...rest]) {
+  const substitute = (placeholder) => {
+    if (placeholder === '%%') return '%';
+    return rest.length > 0 ? describe(rest.shift()) : placeholder;
+  };
+  const start = typeof first === 'string' && rest.length > 0 ? first.replace(/%[%sdifjoO]/g, substitute) : describe(first);
+  return [start, ...rest.map(describe)].join(' ');
+}
+
+function describe(value) {
+  if (typeof value !== 'object' || value === null || value instanceof Error || value instanceof RegExp) return String(value);
+  try {
+    return JSON.stringify(value, (_, part) => {
+      if (part instanceof Map || part instanceof Set) return [...part];
+      return typeof part === 'bigint' ? String(part) : part;
+    });
+  } catch {
+    // The object has a cycle.
+    return Object.prototype.toString.call(value);
+  }
+}
+
+// These would trap without a message.
+for (const name of ['fetch', 'setTimeout', 'setInterval']) {
+  globalThis[name] = () => {
+    throw new Error(`\`${name}\` is not available in a plugin`);
+  };
+}

@@ -1,0 +1,82 @@
+//! Runs the example validator of `haptic plugin new --contract routes` on the shop.
+
+use std::{fs, process::Command};
+
+use anyhow::Result;
+use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, Shop, binary, ingress, modules, on_haproxy};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+const PASSWORD_FILE: &str = "ann:{SHA}GpHWL3ymc5liWkNopqtdSjuqYHM=";
+
+fn set_validator(shop: &Shop, mode: &str) -> Result<()> {
+    let mut config: Value = serde_norway::from_str(&shop.read(CONFIG)?)?;
+    config["spec"]["validators"] = json!([{ "plugin": "require-login", "routes": "v1", "mode": mode }]);
+    shop.write(CONFIG, &serde_norway::to_string(&config)?)
+}
+
+/// Adds the plugin, and a protected and an open path of one host.
+fn add_plugin_and_routes(shop: &Shop) -> Result<()> {
+    let path = modules::guest("require-login");
+    let digest = hex::encode(Sha256::digest(fs::read(&path)?));
+    let spec = json!({ "module": { "file": { "path": path } }, "sha256": digest, "limits": { "timeout": "5s" } });
+    shop.add_plugin_with("require-login", &spec)?;
+    shop.add_libraries(&["annotations"])?;
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "users", "namespace": "shop" },
+        "stringData": { "auth": PASSWORD_FILE },
+    });
+    let protected = ingress("protected", "a.test", "/admin", &[("haptic.rs/basic-auth-secret", "users")], "web");
+    shop.apply("routes", &[secret.to_string(), protected, ingress("open", "a.test", "/open", &[], "web")])
+}
+
+/// Returns the output of `haptic render --routes`.
+fn render(shop: &Shop, haproxy: &HaproxyBuild) -> Result<Value> {
+    let mut command = Command::new(binary());
+    command.args(["render", "--routes", "--output", "json", "--haproxy"]).arg(&haproxy.path).arg(shop.manifests());
+    Ok(serde_json::from_slice(&command.output()?.stdout)?)
+}
+
+fn severities_of<'a>(output: &'a Value, object: &str) -> Vec<&'a Value> {
+    let findings = output["findings"].as_array().into_iter().flatten();
+    let of_validator = findings.filter(|finding| finding["code"] == "RefusedByValidator");
+    of_validator.filter(|finding| finding["object"]["name"] == object).map(|finding| &finding["severity"]).collect()
+}
+
+async fn audit_reports_and_enforcement_skips(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    add_plugin_and_routes(&shop)?;
+    set_validator(&shop, "Audit")?;
+    let output = render(&shop, &haproxy)?;
+    assert_eq!(severities_of(&output, "open"), ["warning"], "{output}");
+    assert!(severities_of(&output, "protected").is_empty(), "{output}");
+    let is_protected = |route: &Value| route["owner"]["name"] == "protected" && route["access"]["login"] == true;
+    assert!(output["routes"].as_array().is_some_and(|routes| routes.iter().any(is_protected)), "{output}");
+
+    let mut haptic = Haptic::serve(&shop, &haproxy).await?;
+    shop.curl("a.test", "/open").until(200).await;
+    assert!(haptic.file_set()?.keys().all(|path| !path.ends_with("routes.v1.jsonl")));
+    haptic.stop().await;
+
+    // A running haptic rejects a configuration that would lose an active object.
+    fs::remove_dir_all(shop.state())?;
+    set_validator(&shop, "Enforce")?;
+    assert_eq!(severities_of(&render(&shop, &haproxy)?, "open"), ["error"]);
+    let _haptic = Haptic::start(&shop, &haproxy, haptic_e2e::RunOptions::default())?;
+    shop.curl("a.test", "/admin").until(401).await;
+    shop.curl("a.test", "/open").until(404).await;
+
+    let mut exempt: Value = serde_json::from_str(&ingress("exempt", "a.test", "/exempt", &[], "web"))?;
+    exempt["metadata"]["labels"] = json!({ "example.com/public": "true" });
+    shop.apply("exempt", &[&exempt])?;
+    shop.curl("a.test", "/exempt").until(200).await;
+    exempt["metadata"]["labels"] = json!({});
+    shop.apply("exempt", &[&exempt])?;
+    shop.curl("a.test", "/exempt").until(404).await;
+    Ok(())
+}
+
+on_haproxy!(audit_reports_and_enforcement_skips:
+    #[ignore = "make test"]
+    an_audit_reports_an_open_route_and_enforcement_skips_it = "3.4",
+);
