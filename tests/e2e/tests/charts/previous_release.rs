@@ -39,6 +39,14 @@ enum Workload {
     Agents,
 }
 
+/// What the condition `Accepted` reports.
+#[derive(Clone, Copy, Debug)]
+enum Verdict {
+    CurrentRules,
+    RulesForInterface1,
+    PreviousStaysActive,
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-upgrade"]
 async fn helm_3_upgrades_and_rolls_back_with_the_controllers_first() -> Result<()> {
@@ -82,14 +90,14 @@ async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) ->
         }
         first.wait_for(&release, version).await?;
         check_changes_are_applied(&release, &format!("during-{name}")).await?;
-        wait_for_acceptance(&release, "the current edition", |summary| !summary.contains("edition")).await?;
+        wait_for_verdict(&release, Verdict::while_mixed(first, version)).await?;
         load.wait_for_requests(300).await;
         second.wait_for(&release, replaced).await?;
 
         second.set_paused(&release, false).await?;
         second.wait_for(&release, version).await?;
+        wait_for_verdict(&release, Verdict::CurrentRules).await?;
         if version == Version::Current {
-            wait_for_acceptance(&release, "the current edition", |summary| !summary.contains("edition")).await?;
             let config = (TEMPLATE_CONFIG, release.env.system(), "haptic");
             let has_new_ciphers =
                 |config: &Value| (config["spec"]["extraContext"]["legacy_tls_ciphers"] != true).then_some(());
@@ -159,13 +167,10 @@ async fn check_protection(release: &Release, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the condition `Accepted` is true, with a matching summary.
-async fn wait_for_acceptance(release: &Release, description: &str, matches: impl Fn(&str) -> bool) -> Result<()> {
-    let is_accepted = |config: &Value| {
-        let summary = condition_summary(config, "Accepted");
-        (summary.starts_with("True ") && matches(&summary)).then_some(())
-    };
-    release.env.objects.until((TEMPLATE_CONFIG, release.env.system(), "haptic"), description, is_accepted).await
+async fn wait_for_verdict(release: &Release, verdict: Verdict) -> Result<()> {
+    let is_reported = |config: &Value| verdict.matches(&condition_summary(config, "Accepted")).then_some(());
+    let config = (TEMPLATE_CONFIG, release.env.system(), "haptic");
+    release.env.objects.until(config, &format!("{verdict:?}"), is_reported).await
 }
 
 /// Waits until the newest configuration is accepted and runs in every pod.
@@ -177,6 +182,30 @@ async fn wait_until_deployed(release: &Release) -> Result<()> {
     };
     let config = (TEMPLATE_CONFIG, release.env.system(), "haptic");
     release.env.objects.until(config, "the configuration to be accepted and deployed", deployed).await
+}
+
+// === impl Verdict ===
+
+impl Verdict {
+    /// Returns the verdict while only the libraries and the workload `first` have `version`.
+    fn while_mixed(first: Workload, version: Version) -> Self {
+        match (first, version) {
+            (Workload::Controllers, Version::Current) | (Workload::Agents, Version::Previous) => {
+                Self::RulesForInterface1
+            }
+            // The previous controllers cannot select the rules that suit the agents, so they must not use the libraries.
+            (Workload::Agents, Version::Current) => Self::PreviousStaysActive,
+            (Workload::Controllers, Version::Previous) => Self::CurrentRules,
+        }
+    }
+
+    fn matches(self, summary: &str) -> bool {
+        match self {
+            Self::CurrentRules => summary.starts_with("True ") && !summary.contains("edition"),
+            Self::RulesForInterface1 => summary.starts_with("True ") && summary.contains("rules for interface 1"),
+            Self::PreviousStaysActive => summary.starts_with("False ") && summary.contains("stays active"),
+        }
+    }
 }
 
 // === impl Workload ===
