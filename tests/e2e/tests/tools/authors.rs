@@ -3,6 +3,7 @@
 
 mod go;
 mod grants;
+mod ordinary;
 mod panics;
 mod pull;
 

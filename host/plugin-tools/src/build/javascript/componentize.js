@@ -5,11 +5,13 @@ import { copyFile, writeFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 
 import { componentize } from '@bytecodealliance/componentize-js';
+import { parse } from 'acorn';
 import { build } from 'esbuild';
+import rewritePattern from 'regexpu-core';
 
 const [project, output, loggingImport, ...features] = process.argv.slice(2);
 
-/** Returns the plugin's main module. Only a plugin with packages is bundled, which changes the lines in stack traces. */
+/** Returns the plugin's main module. It is bundled only if necessary, because that changes the lines in stack traces. */
 async function mainModule() {
   const { metafile, outputFiles } = await build({
     absWorkingDir: project,
@@ -24,9 +26,24 @@ async function mainModule() {
     logLevel: 'silent',
   });
   const isLocal = (path) => path.startsWith('src/') && !path.includes('node_modules/') && /\.m?js$/.test(path);
-  if (Object.keys(metafile.inputs).every(isLocal)) return './component.js';
-  await writeFile('src/haptic-bundle.js', outputFiles[0].contents);
+  const bundle = withoutPropertyEscapes(outputFiles[0].text);
+  if (Object.keys(metafile.inputs).every(isLocal) && bundle === outputFiles[0].text) return './component.js';
+  await writeFile('src/haptic-bundle.js', bundle);
   return './haptic-bundle.js';
+}
+
+/** Expands `\p{…}` in regular expression literals, because the engine has no Unicode tables. */
+function withoutPropertyEscapes(code) {
+  const hasEscape = (text) => /\\p\{/i.test(text);
+  if (!hasEscape(code)) return code;
+  const tokens = [];
+  parse(code, { ecmaVersion: 'latest', sourceType: 'module', onToken: tokens });
+  for (const { type, value, start, end } of tokens.reverse()) {
+    if (type.label !== 'regexp' || !hasEscape(value.pattern)) continue;
+    const pattern = rewritePattern(value.pattern, value.flags, { unicodePropertyEscapes: 'transform' });
+    code = `${code.slice(0, start)}/${pattern}/${value.flags}${code.slice(end)}`;
+  }
+  return code;
 }
 
 async function writeEntry() {

@@ -212,6 +212,9 @@ def place(error: Exception) -> str:
     """Formats an unexpected exception with the file and line where it was raised."""
     trace = error.__traceback__
     while trace is not None and trace.tb_next is not None:
+        # The caller of an unavailable function is more useful than its replacement.
+        if "/haptic_runtime/" in trace.tb_next.tb_frame.f_code.co_filename:
+            break
         trace = trace.tb_next
     where = f"{trace.tb_frame.f_code.co_filename.rsplit('/', 1)[-1]}:{trace.tb_lineno}" if trace else "an unknown location"
     return f"{where}: {type(error).__name__}: {error}"

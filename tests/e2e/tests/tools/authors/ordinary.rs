@@ -18,6 +18,7 @@ fn ordinary_python_code_runs() -> Result<()> {
         ("INFO", "printed ä 1"),
         ("WARN", "shop says warned 2"),
         ("DEBUG", "root says detail"),
+        ("ERROR", "SyntaxError"),
         ("INFO", "unfinished"),
     ])?;
     plugin.libraries_return(&json!([
@@ -77,6 +78,11 @@ impl Plugin {
         let installed = CommandOutput::of(author.configure(Command::new("sh").args(["-ec", setup])))?;
         ensure!(installed.code == 0, "{installed:?}");
         author.run_ok(&["build", "--pure"])?;
+        // This fills the compilation cache. `run` compiles under a CPU limit, which a debug binary can exceed.
+        fs::remove_dir_all(author.at("cases"))?;
+        fs::create_dir_all(author.at("cases/sources"))?;
+        fs::write(author.at("cases/sources/case.json"), include_str!("ordinary/case.json"))?;
+        author.run_ok(&["test", "--bless"])?;
         Ok(Self(author))
     }
 

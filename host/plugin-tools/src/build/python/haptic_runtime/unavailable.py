@@ -8,6 +8,7 @@ import os
 import posix
 import select
 import sys
+import threading
 import time
 import types
 
@@ -34,6 +35,14 @@ def install():
     _socket.socket = _class("socket.socket", _socket.socket)
     io.FileIO = _io.FileIO = _class("io.FileIO", _io.FileIO)
     sys.stdin = sys.__stdin__ = io.TextIOWrapper(io.BytesIO(), "utf-8")
+    threading.Condition.wait = _function("threading.Condition.wait")
+    sys.addaudithook(_deny_native_open)
+
+
+def _deny_native_open(event, arguments):
+    """Stops C code from opening a file. The parser tries that for each `SyntaxError`, also to format a traceback."""
+    if event == "open":
+        raise error(f"the file {arguments[0]!r}")
 
 
 def _replace(prefix, name, *modules):

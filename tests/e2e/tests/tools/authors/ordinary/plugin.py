@@ -26,6 +26,10 @@ class Filters:
         print("printed", "ä", 1)
         logging.getLogger("shop").warning("warned %d", 2)
         logging.debug("detail")
+        try:
+            compile("(", "<text>", "exec")
+        except SyntaxError:
+            logging.exception("caught")
         print("x" * (1 << 20))
         print("unfinished", end="")
 
