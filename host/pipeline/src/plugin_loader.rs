@@ -288,6 +288,7 @@ impl LoadedPlugins {
             let culprit = match &error {
                 InvalidPluginSet::Glob { plugin, .. }
                 | InvalidPluginSet::DuplicatePlugin { plugin }
+                | InvalidPluginSet::MixedModes { plugin }
                 | InvalidPluginSet::NoRouteReader { plugin }
                 | InvalidPluginSet::NoValidator { plugin } => plugin,
                 InvalidPluginSet::DuplicateFilter { second, .. } => second,

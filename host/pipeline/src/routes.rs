@@ -301,6 +301,10 @@ impl RouteFile {
         self.line(line)?.object()
     }
 
+    pub(crate) fn has_route_of(&self, object: &ObjectRef) -> bool {
+        self.lines.iter().any(|line| line.object() == Some(object))
+    }
+
     pub(crate) fn line(&self, line: u32) -> Option<&RouteLine> {
         self.lines.get(usize::try_from(line).ok()?.checked_sub(1)?).map(AsRef::as_ref)
     }

@@ -71,6 +71,10 @@ pub enum InvalidPluginSet {
     NoValidator { plugin: Arc<str> },
     #[error("plugin `{plugin}` has `routes` in `validators`, but exports no rendered-output validator")]
     NoRouteReader { plugin: Arc<str> },
+    #[error(
+        "plugin `{plugin}` validates the whole output in one call, so its entries in `validators` need the same mode"
+    )]
+    MixedModes { plugin: Arc<str> },
 }
 
 struct Scoped {
@@ -109,6 +113,11 @@ impl PluginSet {
             }
             if validators.iter().any(|scope| scope.reads_routes) && exports.rendered_output.is_none() {
                 return Err(InvalidPluginSet::NoRouteReader { plugin: Arc::clone(name) });
+            }
+            if exports.rendered_output.is_some()
+                && validators.windows(2).any(|pair| pair[0].is_audit != pair[1].is_audit)
+            {
+                return Err(InvalidPluginSet::MixedModes { plugin: Arc::clone(name) });
             }
             for declared in plugin.filters() {
                 let number = u32::try_from(filters.len()).expect("the number of filters is limited");

@@ -36,8 +36,8 @@ struct Clients {
 // === impl Protection ===
 
 impl Protection {
-    /// Analyses the parameters of a target, in which fragments are expanded.
-    pub fn of(parameters: &str, fragment: FragmentReader<'_>) -> Self {
+    /// Analyses the parameters of a target, in which fragments are expanded. Each path of its route starts with `path`.
+    pub fn of(parameters: &str, path: &str, fragment: FragmentReader<'_>) -> Self {
         let Some(target) = ParsedTarget::parse(parameters) else { return Self::None };
         let has_snippet_lists =
             target.levels.iter().flat_map(|level| level.server.iter().chain(&level.location)).any(has_address_list);
@@ -47,8 +47,9 @@ impl Protection {
         for level in &target.levels {
             let policy = &level.policy;
             // With `satisfy_any`, an address list of a snippet is enough.
-            let can_be_skipped = policy.satisfy_any && (has_snippet_lists || policy.auth.iter().any(can_be_skipped));
-            let has_login = !can_be_skipped && has_alternative_login(policy);
+            let has_service = policy.auth.as_ref().is_some_and(|auth| !can_be_skipped(auth, path));
+            let can_be_skipped = policy.satisfy_any && (has_snippet_lists || policy.auth.is_some() && !has_service);
+            let has_login = !can_be_skipped && (policy.basic.is_some() || policy.api_key.is_some() || has_service);
             let can_list_admit = policy.satisfy_any && policy.addresses.iter().any(|(it, _)| *it == Access::Allow);
             if has_required_login(level) || has_login && !can_list_admit {
                 return Self::Login;
@@ -76,13 +77,10 @@ fn has_required_login(level: &Level) -> bool {
     logins.any(|check| !check.is_optional) || level.policy.certificate.as_ref().is_some_and(|it| it.required)
 }
 
-fn has_alternative_login(policy: &Policy) -> bool {
-    policy.basic.is_some() || policy.api_key.is_some() || policy.auth.as_ref().is_some_and(|it| !can_be_skipped(it))
-}
-
 /// Returns whether a request can pass without the service, by its path or by the `return` of a snippet.
-fn can_be_skipped(auth: &ExternalAuth) -> bool {
-    auth.exempt.is_some() || auth.block.iter().any(|block| any_block(block, &admits))
+fn can_be_skipped(auth: &ExternalAuth, path: &str) -> bool {
+    auth.exempt.iter().any(|exempt| exempt.starts_with(path) || path.starts_with(exempt))
+        || auth.block.iter().any(|block| any_block(block, &admits))
 }
 
 fn admits(block: &Block) -> bool {

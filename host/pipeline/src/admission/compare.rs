@@ -183,14 +183,22 @@ impl Admission {
                 ValidatorPhase::Auxiliary => validators.validate_auxiliary(&output.files(), now),
                 ValidatorPhase::Output => validators.validate_output(&output.files(), now),
             };
-            Ok(validator_issues(&reports, output, review.proposals))
+            Ok((validator_issues(&reports, output, review.proposals), routes))
         };
         let [earlier, proposed] = &states.snapshots;
-        let issues = validate(after, proposed)?;
+        let (mut issues, _) = validate(after, proposed)?;
         if issues.is_empty() {
             return Ok(());
         }
-        let known = states.before.as_ref().map_or(Ok(Vec::new()), |before| validate(before, earlier))?;
+        let (known, routes) =
+            states.before.as_ref().map_or(Ok((Vec::new(), None)), |before| validate(before, earlier))?;
+        // Deleting a route can uncover a neighbour's with the same match. That one is then skipped, and must not deny it.
+        let has_routes = |proposal: &&Proposal| routes.as_ref().is_some_and(|list| list.has_route_of(&proposal.object));
+        if review.only_deletes() && review.proposals.iter().all(has_routes) {
+            for (_, finding) in issues.iter_mut().filter(|(issue, _)| issue.is_about_route()) {
+                finding.severity = Severity::Warning;
+            }
+        }
         let is_failure =
             |finding: &&Finding| (finding.code, finding.severity) == (FindingCode::PluginFailed, Severity::Error);
         let failure = issues.iter().map(|(_, finding)| finding).find(is_failure).cloned();

@@ -86,6 +86,10 @@ impl Issue {
     fn new(reporter: Arc<str>, severity: Severity, file: &str, message: &str, subject: Subject) -> Self {
         Self { reporter, severity, file: file.to_owned(), message: without_line_numbers(message), subject }
     }
+
+    pub(super) fn is_about_route(&self) -> bool {
+        matches!(self.subject, Subject::Route { .. })
+    }
 }
 
 // === impl Subject ===

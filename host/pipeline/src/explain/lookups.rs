@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use haptic_model::{BackendRecord, CONFIG_PATH, Entries, MapEntry, Rendered, SharedList};
+use haptic_model::{BackendRecord, CONFIG_PATH, Content, Entries, MapEntry, Rendered, SharedList};
 use haptic_render::Renderer;
 use pcre2::bytes::RegexBuilder;
 use serde::{
@@ -95,6 +95,9 @@ impl<'a> Lookups<'a> {
                 let config = self.rendered.files.get(CONFIG_PATH);
                 config.is_some_and(|file| String::from_utf8_lossy(&file.content).contains(name)).into()
             }
+            "config-after" => {
+                self.rendered.files.get(CONFIG_PATH).map(|file| rest_of_lines(&file.content, name)).into()
+            }
             "backend" => plan.backends.get(name.as_str()).map(|record| backend(record)).into(),
             "binds" => {
                 let binds = plan.binds.iter().filter(|bind| bind.frontend.starts_with(name.as_str()));
@@ -174,6 +177,18 @@ fn find_groups(pattern: &str, subject: &str) -> Value {
         Ok(None) => Value::Null,
         Err(_) => "limit".into(),
     }
+}
+
+/// Returns the rest of each line that has the text.
+fn rest_of_lines(content: &Content, text: &str) -> Vec<String> {
+    let (finder, mut found) = (memchr::memmem::Finder::new(text), Vec::new());
+    for chunk in content.chunks() {
+        for start in finder.find_iter(chunk) {
+            let rest = chunk[start + text.len()..].split(|byte| *byte == b'\n').next().unwrap_or_default();
+            found.push(String::from_utf8_lossy(rest).trim().to_owned());
+        }
+    }
+    found
 }
 
 fn backend(record: &BackendRecord) -> Value {

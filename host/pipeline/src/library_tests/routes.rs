@@ -142,15 +142,15 @@ impl Installation {
 
     /// Returns the objects of the errors that deny a write.
     fn review(&self, resource: &str, object: &Value) -> Vec<String> {
+        self.review_change(resource, object, RawChange::Upsert(raw(object)))
+    }
+
+    fn review_change(&self, resource: &str, object: &Value, change: RawChange) -> Vec<String> {
         let (active, checker) = (ActiveConfig::new(self.0.clone()), ScriptedChecker::new([passed()]));
         let admission =
             Admission::new(active, Arc::default(), checker, WallClock::fixed(0), || HAPROXY, Arc::new(NoObjects));
-        let object = raw(object);
-        let proposal = Proposal {
-            object: object.reference(),
-            changes: vec![(resource.into(), RawChange::Upsert(object))],
-            lenient: None,
-        };
+        let proposal =
+            Proposal { object: raw(object).reference(), changes: vec![(resource.into(), change)], lenient: None };
         match admission.review(&[proposal], &Cancellation::new()).remove(0) {
             AdmissionDecision::Allowed { .. } => Vec::new(),
             AdmissionDecision::Denied { causes } => objects_with_errors(&causes),
@@ -250,6 +250,11 @@ fn every_kind_of_route_has_its_effective_policy() {
         ingress("regex", "/items/(a|b)", &[("nginx.ingress.kubernetes.io/use-regex", "true")]),
         ingress("office", "/office", &[("nginx.ingress.kubernetes.io/whitelist-source-range", "10.0.0.0/8")]),
         ingress("moved", "/old", &[("haptic.rs/redirect", "https://new.test")]),
+        ingress(
+            "snippet",
+            "/gone",
+            &[("nginx.ingress.kubernetes.io/configuration-snippet", "return 301 https://new.test;")],
+        ),
         ingress("broken", "/broken", &[("haptic.rs/basic-auth-secret", "missing")]),
         gateway(8000),
         gateway_policy(json!({ "basicAuthSecret": "users" })),
@@ -259,6 +264,7 @@ fn every_kind_of_route_has_its_effective_policy() {
         ("regex", "/match", json!({ "type": "regex", "path": "/items/(a|b)", "ignoreCase": true })),
         ("office", "/access", json!({ "networks": ["10.0.0.0/8"] })),
         ("moved", "/action", json!("redirect")),
+        ("snippet", "/action", json!("redirect")),
         ("broken", "/action", json!("closed")),
         ("inner", "/access/login", json!(true)),
         ("inner", "/listener", json!({ "name": "shop/edge/http", "gateway": "shop/edge", "port": "8000" })),
@@ -369,4 +375,45 @@ fn the_webhook_denies_only_the_write_that_causes_a_violation() {
     // These writes change the lines of the existing violations.
     assert_eq!(installation.review("ingresses", &with_tls(ingress("new", "/new", &[PASSWORD]))), [""; 0]);
     assert_eq!(installation.review("routepolicies", &gateway_policy(json!({ "maxBodySize": "1k" }))), [""; 0]);
+}
+
+#[test]
+fn an_uncovered_route_does_not_deny_a_deletion() {
+    let (installation, holder) = (Installation::new(Rule::LOGIN), ingress("a", "/shared", &[PASSWORD]));
+    installation.apply([holder.clone(), ingress("b", "/shared", &[])]);
+    let deletion = RawChange::Delete(raw(&holder).key());
+    assert_eq!(installation.review_change("ingresses", &holder, deletion.clone()), [""; 0]);
+    installation.change(&[deletion]);
+    assert_eq!(objects_with_errors(&installation.execute().findings), ["Ingress shop/b"]);
+}
+
+#[test]
+fn a_mirror_is_a_backend_even_if_the_routes_own_is_missing() {
+    let (installation, mut route) = (Installation::new(Rule::LOGIN), http_route("mirrored", "GET", None));
+    let rule = &mut route["spec"]["rules"][0];
+    rule["filters"] =
+        json!([{ "type": "RequestMirror", "requestMirror": { "backendRef": { "name": "web", "port": 80 } } }]);
+    rule["backendRefs"][0]["name"] = "missing".into();
+    installation.apply([gateway(8000), route]);
+    let route = installation.routes_of("mirrored").remove(0);
+    assert_eq!((&route["action"], &route["backends"][1]["weight"]), (&json!("forward"), &json!(0)), "{route}");
+}
+
+#[test]
+fn a_listeners_required_client_certificate_is_a_login() {
+    let (installation, lister) = (Installation::new(Rule::LOGIN), RouteLister::new(&LOADER));
+    let ca = rcgen::generate_simple_self_signed(["ca.test".to_owned()]).unwrap().cert.pem();
+    let ca = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "ca", "namespace": "shop" }, "data": { "ca.crt": ca } });
+    installation.apply([ca, tls_secret(), http_route("inner", "GET", None)]);
+    for (mode, has_login) in [("AllowValidOnly", true), ("AllowInsecureFallback", false)] {
+        let mut gateway = gateway(8443);
+        let validation =
+            json!({ "mode": mode, "caCertificateRefs": [{ "group": "", "kind": "ConfigMap", "name": "ca" }] });
+        gateway["spec"]["tls"] = json!({ "frontend": { "default": { "validation": validation } } });
+        gateway["spec"]["listeners"][0]["protocol"] = "HTTPS".into();
+        gateway["spec"]["listeners"][0]["tls"] = json!({ "certificateRefs": [{ "name": "tls" }] });
+        installation.apply([gateway]);
+        let route: Value = serde_json::from_str(&installation.list_with(&lister)).unwrap();
+        assert_eq!((route["access"]["login"] == true, &route["tls"]["required"]), (has_login, &json!(true)), "{route}");
+    }
 }

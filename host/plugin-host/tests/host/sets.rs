@@ -111,6 +111,8 @@ fn rejects_invalid_sets() {
         set_error(vec![use_of(&fault, &[]), use_of(&fault, &[])]),
         InvalidPluginSet::DuplicatePlugin { .. }
     ));
+    let modes = [false, true].map(|is_audit| ValidatorScope { is_audit, ..ValidatorScope::default() });
+    assert!(matches!(set_error(vec![use_of(&fault, &modes)]), InvalidPluginSet::MixedModes { .. }));
     let other = named("b", json!({}));
     assert!(matches!(
         set_error(vec![use_of(&fault, &[]), use_of(&other, &[])]),

@@ -22,7 +22,7 @@ const REQUESTS: [&str; 5] = [
 fn protection(target: &Target, fragments: &BTreeMap<String, String>) -> Protection {
     let encoded = target.encode("shop/web");
     let parameters = encoded.splitn(3, '|').nth(2).unwrap_or_default();
-    Protection::of(parameters, &mut |digest| fragments.get(&format!("@{digest}")).cloned())
+    Protection::of(parameters, "/", &mut |digest| fragments.get(&format!("@{digest}")).cloned())
 }
 
 fn target_of(policy: Value) -> Target {
@@ -172,6 +172,13 @@ fn ordinary_policies_have_their_protection() {
         let is_open = REQUESTS.iter().any(|request| is_forwarded(&target, "203.0.113.1", request));
         assert_eq!(is_open, expected == Protection::None, "{policy}");
     }
+}
+
+#[test]
+fn an_exempt_path_counts_only_if_the_route_can_have_it() {
+    let encoded = target_of(json!({ "auth": service(json!({ "exempt": "/oauth2/" })) })).encode("shop/web");
+    let of = |path| Protection::of(encoded.splitn(3, '|').nth(2).unwrap(), path, &mut |_| None);
+    assert_eq!([of("/app"), of("/"), of("/oauth2/a")], [Protection::Login, Protection::None, Protection::None]);
 }
 
 #[test]

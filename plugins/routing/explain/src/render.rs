@@ -44,6 +44,11 @@ impl Render<'_> {
         self.0.value(Query::new("config-contains", text, json!([]))) == true
     }
 
+    /// Returns the rest of each line of haproxy.cfg that has this text.
+    pub(crate) fn config_after(&mut self, text: &str) -> Vec<String> {
+        self.0.get(Query::new("config-after", text, json!([]))).unwrap_or_default()
+    }
+
     pub(crate) fn setting(&mut self, name: &str) -> Value {
         self.0.value(Query::setting(name))
     }

@@ -15,6 +15,8 @@ use crate::{
 };
 
 const REDIRECTS: &str = "maps/https-redirect.map";
+/// The line that `_gateway-binds` writes beside a bind with `verify required`.
+const VERIFIED_SOCKET: &str = "  acl gateway_mtls so_name -m str routes:";
 const LISTENERS: &str = "maps/listeners.map";
 
 #[derive(Serialize)]
@@ -31,6 +33,8 @@ pub(crate) struct Sources {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Settings {
     https_redirect: bool,
+    /// The sockets of Gateways whose binds require a client certificate.
+    verified_sockets: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -75,7 +79,10 @@ pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translati
     Ok(Sources {
         maps: maps.chain([REDIRECTS]).collect(),
         context: [[LISTENERS, ROUTES]],
-        settings: Settings { https_redirect: render.setting("https_redirect") == true },
+        settings: Settings {
+            https_redirect: render.setting("https_redirect") == true,
+            verified_sockets: render.config_after(VERIFIED_SOCKET),
+        },
         routes: render.binds("tcp:").into_iter().filter_map(tcp_service).collect(),
     })
 }
@@ -95,8 +102,13 @@ pub(crate) fn routes(
         };
         for (mut row, value) in entries::rows(of_object, &listeners) {
             let Some(weighted) = targets::read(render, &mut row, value.text) else { continue };
-            let listener = value.listener.map(|name| Listener::new(name, listeners[name].socket.as_deref()));
-            for (policy, backends) in groups(render, &row, &weighted) {
+            let socket = value.listener.and_then(|name| listeners[name].socket.as_deref());
+            let listener = value.listener.map(|name| Listener::new(name, socket));
+            let is_verified = socket.is_some_and(|socket| settings.verifies(socket, &row));
+            for (mut policy, backends) in groups(render, &row, &weighted) {
+                if is_verified {
+                    policy.require_certificate();
+                }
                 let backend = value.text.split('|').next().unwrap_or_default();
                 let https = match (policy.redirects_to_https, &listener) {
                     _ if row.matching == "TLS passthrough" => HttpsUse::Passthrough,
@@ -133,7 +145,7 @@ fn groups(render: &mut Render<'_>, row: &Row, weighted: &[(Option<u64>, String)]
         if targets::only_claims_host(row, &target) {
             continue;
         }
-        let policy = TargetPolicy::of(render, &target, text);
+        let policy = TargetPolicy::of(render, &Match::of(row), &target, text);
         let mut backends = Vec::new();
         if policy.action == Action::Forward {
             backends = Backend::all_of(&target, weight.filter(|_| weighted.len() > 1));
@@ -151,6 +163,18 @@ fn describe(line: &Line) -> String {
     let host = if line.host.is_empty() { "*" } else { &line.host };
     let place = if *kind == MatchType::Regex { format!("{host} ~ {path}") } else { format!("{host}{path}") };
     if conditions.is_empty() { place } else { format!("{place} with {}", conditions.join(", ")) }
+}
+
+impl Settings {
+    /// Returns whether the bind of a route requires a client certificate. A port's TLSRoutes have binds of their own.
+    fn verifies(&self, socket: &str, row: &Row) -> bool {
+        let suffix = match row.matching {
+            "TLS passthrough" | "TCP" => return false,
+            "TLS" => "/tls",
+            _ => "",
+        };
+        self.verified_sockets.iter().any(|name| name.strip_suffix(suffix) == Some(socket))
+    }
 }
 
 impl Route {

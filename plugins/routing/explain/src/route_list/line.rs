@@ -11,6 +11,7 @@ use crate::{
     render::Render,
 };
 
+const CLIENT_CERTIFICATE: &str = "clientCertificate";
 const MICROSECONDS_PER_SECOND: f64 = 1e6;
 
 #[derive(Default, Serialize)]
@@ -151,6 +152,11 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+fn mirrors_of(target: &Target) -> impl Iterator<Item = &str> {
+    let of_filter = target.filters.mirror.iter().flatten().filter_map(|mirror| Some(mirror.split_once(':')?.1));
+    of_filter.chain(target.policy.mirror.iter().map(|destination| destination.backend.as_str()))
+}
+
 fn levels_of(target: &Target) -> Vec<AccessControl> {
     target.policy.guards.iter().cloned().chain([target.policy.clone().into()]).collect()
 }
@@ -192,6 +198,11 @@ impl Match {
         };
         Self { kind, path: row.path.clone(), ignore_case: words.is_some(), conditions: row.conditions.clone() }
     }
+
+    /// Returns a text with which each path of the route starts.
+    fn literal_start(&self) -> &str {
+        if self.ignore_case || self.kind == MatchType::Regex { "" } else { &self.path }
+    }
 }
 
 // === impl Backend ===
@@ -208,12 +219,14 @@ impl Backend {
         Self { name: name.to_owned(), service, weight }
     }
 
-    /// Returns the target's own backend and its canary.
+    /// Returns the target's own backend, its canary and its mirrors.
     pub(super) fn all_of(target: &Target, weight: Option<u64>) -> Vec<Self> {
         let canary = target.policy.canary.as_ref();
         let rest = canary.map(|canary| canary.total.saturating_sub(canary.weight));
         let own = Self::new(&target.backend, weight.or(rest));
-        [own].into_iter().chain(canary.map(|canary| Self::new(&canary.backend, Some(canary.weight)))).collect()
+        let canary = canary.map(|canary| Self::new(&canary.backend, Some(canary.weight)));
+        let mirrors = mirrors_of(target).map(|name| Self::new(name, Some(0)));
+        [own].into_iter().chain(canary).chain(mirrors).collect()
     }
 }
 
@@ -221,17 +234,17 @@ impl Backend {
 
 impl TargetPolicy {
     /// `text` is the target's text, with its fragments expanded.
-    pub(super) fn of(render: &mut Render<'_>, target: &Target, text: &str) -> Self {
+    pub(super) fn of(render: &mut Render<'_>, matching: &Match, target: &Target, text: &str) -> Self {
         let parameters = text.splitn(3, '|').nth(2).unwrap_or_default();
         let mut fragment = |digest: &str| render.entry(ROUTES, &format!("@{digest}")).map(|entry| entry.value);
-        let protection = Protection::of(parameters, &mut fragment);
+        let protection = Protection::of(parameters, matching.literal_start(), &mut fragment);
         let admits_nobody = protection == Protection::Networks(Vec::new()) && Access::methods(target).is_empty();
         let action = match target.backend.as_str() {
             CLOSED_BACKEND => Action::Closed,
             _ if admits_nobody => Action::Closed,
             _ if target.filters.redirect.is_some() => Action::Redirect,
             _ if target.policy.fixed_response.is_some() => Action::Respond,
-            _ if target.policy.canary.is_some() => Action::Forward,
+            _ if target.policy.canary.is_some() || mirrors_of(target).next().is_some() => Action::Forward,
             "haptic-invalid" | "haptic-unavailable" => Action::Error,
             "haptic-default" => Action::Respond,
             _ => Action::Forward,
@@ -243,6 +256,14 @@ impl TargetPolicy {
             redirects_to_https: target.filters.https.map(|status| status > 0),
         }
     }
+
+    /// Adds the client certificate that the route's listener requires.
+    pub(super) fn require_certificate(&mut self) {
+        (self.access.login, self.access.networks) = (true, Vec::new());
+        if !self.access.methods.contains(&CLIENT_CERTIFICATE) {
+            self.access.methods.push(CLIENT_CERTIFICATE);
+        }
+    }
 }
 
 // === impl Action ===
@@ -251,9 +272,9 @@ impl Action {
     /// Returns the action of a target whose first rule responds to every request, as that of a redirect annotation does.
     fn of_rules(target: &Target) -> Option<Self> {
         let policy = &target.policy;
-        // The rules of a snippet may run first, and skip it.
-        let has_snippets = !(is_default(&policy.server) && is_default(&policy.location));
-        match policy.rules.first().filter(|_| !has_snippets)? {
+        // A server snippet may select another location, which has other rules.
+        let has_other_locations = !is_default(&policy.server) || !policy.location.locations.is_empty();
+        match policy.location.rules.iter().chain(&policy.rules).next().filter(|_| !has_other_locations)? {
             route_model::Rule::Return { status: 300..400, .. } => Some(Self::Redirect),
             route_model::Rule::Return { .. } => Some(Self::Respond),
             _ => None,
@@ -290,7 +311,7 @@ impl Access {
             ("jwt", has_check("jwt")),
             ("oidc", has_check("oidc")),
             ("external", levels.iter().any(|level| level.auth.is_some())),
-            ("clientCertificate", levels.iter().any(|level| level.certificate.is_some())),
+            (CLIENT_CERTIFICATE, levels.iter().any(|level| level.certificate.is_some())),
         ];
         all.into_iter().filter_map(|(name, is_used)| is_used.then_some(name)).collect()
     }
