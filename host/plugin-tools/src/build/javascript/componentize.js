@@ -48,8 +48,9 @@ function withoutPropertyEscapes(code) {
 
 async function writeEntry() {
   await copyFile(new URL('runtime.js', import.meta.url), 'src/haptic-runtime.js');
-  const lines = ["import { connect } from './haptic-runtime.js';", `export * from '${await mainModule()}';`];
+  const lines = ["import { connect, stopClock } from './haptic-runtime.js';", `export * from '${await mainModule()}';`];
   if (loggingImport) lines.push(`import { log } from '${loggingImport}';`, 'connect(log);');
+  if (!features.includes('clocks')) lines.push('stopClock();');
   await writeFile('src/haptic-entry.js', lines.join('\n'));
   return resolve('src/haptic-entry.js');
 }

@@ -3,7 +3,13 @@
 // The host truncates a message to fewer bytes, and would count the rest against the plugin's output limit.
 const MAX_CHARACTERS = 2048;
 
-const LEVELS = { debug: 'debug', trace: 'debug', log: 'info', info: 'info', dir: 'info', table: 'info', warn: 'warn', error: 'error' };
+// The console's methods for each level.
+const METHODS = {
+  debug: ['debug', 'trace'],
+  info: ['log', 'info', 'dir', 'table', 'group', 'groupCollapsed', 'count'],
+  warn: ['warn'],
+  error: ['error'],
+};
 
 // The host's log function. The build evaluates the modules, and cannot call it.
 let log;
@@ -13,13 +19,21 @@ export function connect(hostLog) {
   log = hostLog;
 }
 
-for (const [method, level] of Object.entries(LEVELS)) {
+for (const [level, methods] of Object.entries(METHODS)) {
+  for (const method of methods) redirect(method, level);
+}
+
+function redirect(method, level) {
   const original = console[method];
   console[method] = (...values) => {
     if (log) log(level, format(values).slice(0, MAX_CHARACTERS).toWellFormed());
     else original?.apply(console, values);
   };
 }
+
+console.assert = (condition, ...values) => {
+  if (!condition) console.error('assertion failed:', ...values);
+};
 
 function format([first, ...rest]) {
   const substitute = (placeholder) => {
@@ -43,9 +57,19 @@ function describe(value) {
   }
 }
 
-// These would trap without a message.
-for (const name of ['fetch', 'setTimeout', 'setInterval']) {
-  globalThis[name] = () => {
+function unavailable(name) {
+  return () => {
     throw new Error(`\`${name}\` is not available in a plugin`);
   };
+}
+
+// These would trap without a message.
+for (const name of ['fetch', 'setTimeout', 'setInterval']) globalThis[name] = unavailable(name);
+AbortSignal.timeout = unavailable('AbortSignal.timeout');
+globalThis.clearTimeout = globalThis.clearInterval = () => {};
+console.time = console.timeLog = console.timeEnd = () => {};
+
+/** Replaces the monotonic clock, which traps in a plugin that is built without clocks. */
+export function stopClock() {
+  performance.now = () => 0;
 }

@@ -112,10 +112,10 @@ impl Plugin {
         Ok(())
     }
 
-    /// Compares the year and the random values of two instances.
+    /// Compares the time and the random values of two instances.
     fn has_fixed_sources(&self) -> Result<()> {
         let (first, second) = (self.result("sources")?, self.result("sources")?);
-        ensure!(first == second && first[0] == 1970, "{first} and {second}");
+        ensure!(first == second, "{first} and {second}");
         Ok(())
     }
 

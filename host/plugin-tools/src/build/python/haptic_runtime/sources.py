@@ -35,8 +35,8 @@ def restart():
 
 
 def _install_clocks():
-    # The C implementation reads the clock directly. Without it, `datetime` uses the one in Python.
-    sys.modules["_datetime"] = None
+    # The C implementation reads the clock directly. Without it, `datetime` and `zoneinfo` use the ones in Python.
+    sys.modules["_datetime"] = sys.modules["_zoneinfo"] = None
     time.time = _fixed("the clock (`time.time`, `datetime.now`)", time.time, lambda: 0.0)
     time.time_ns = _fixed("the clock (`time.time_ns`)", time.time_ns, lambda: 0)
     for name in ("monotonic", "perf_counter", "process_time", "thread_time"):

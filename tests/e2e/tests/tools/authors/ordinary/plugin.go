@@ -52,7 +52,7 @@ func libraries(any, map[string]any) (any, error) {
 }
 
 func sources(any, map[string]any) (any, error) {
-	return []any{time.Now().Year(), uuid.NewString(), rand.Float64()}, nil
+	return []any{time.Now().UnixNano(), uuid.NewString(), rand.Float64()}, nil
 }
 
 func unavailable(value any, _ map[string]any) (result any, err error) {

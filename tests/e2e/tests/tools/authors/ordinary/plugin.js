@@ -12,6 +12,8 @@ export class Filters {
     console.log('printed', 'ä', 1);
     console.warn('warned %d', 2);
     console.debug({ detail: [1n] }, '\ud800');
+    console.time('timer');
+    console.timeEnd('timer');
     console.log('x'.repeat(1 << 20));
   }
 
@@ -22,7 +24,7 @@ export class Filters {
   }
 
   sources() {
-    return [new Date().getUTCFullYear(), Date.now(), performance.now(), crypto.randomUUID(), Math.random()];
+    return [Date.now(), performance.now(), crypto.randomUUID(), Math.random()];
   }
 
   unavailable(value) {

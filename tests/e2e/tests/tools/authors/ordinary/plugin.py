@@ -54,7 +54,7 @@ class Filters:
 
     def sources(self, *_):
         time.sleep(3600)
-        return [datetime.now().year, str(uuid.uuid4()), random.random(), random.Random().random()]
+        return [datetime.now().isoformat(), str(uuid.uuid4()), random.random(), random.Random().random()]
 
     def unavailable(self, value, *_):
         calls = {
