@@ -200,6 +200,20 @@ spec:
                           - key
                           - name
                           type: object
+                        credentialsSecret:
+                          description: |-
+                            The name of a Secret in the same namespace with the credentials for `http`: `username` and `password`, or a
+                            bearer `token`.
+                          maxLength: 253
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        entry:
+                          description: 'The file in a `TarGzip` archive, by its path or the last parts of its path. Default: `name`.'
+                          maxLength: 1024
+                          minLength: 1
+                          nullable: true
+                          type: string
                         file:
                           description: A file in the controller's file system.
                           nullable: true
@@ -247,17 +261,36 @@ spec:
                           required:
                           - image
                           type: object
+                        refresh:
+                          description: The interval at which `http` is downloaded again, at least 1s. It replaces `sha256`.
+                          maxLength: 64
+                          nullable: true
+                          pattern: ^(?:0|(?:[0-9]+(?:\.[0-9]+)? ?(?i:[nuµμm]s|sec(?:ond)?s?|min(?:ute)?s?|hours?|days?|[smhdw]) ?)+)$
+                          type: string
                         sha256:
-                          description: The SHA-256 digest of the file, as 64 lower-case hex digits.
+                          description: The SHA-256 digest of the file before it is unpacked, as 64 lower-case hex digits.
+                          nullable: true
                           pattern: ^[0-9a-f]{64}$
+                          type: string
+                        unpack:
+                          description: The format from which a data file is unpacked.
+                          enum:
+                          - Gzip
+                          - TarGzip
+                          nullable: true
                           type: string
                       required:
                       - name
-                      - sha256
                       type: object
                       x-kubernetes-validations:
                       - message: exactly one of oci, http, configMap and file must be set
                         rule: '[has(self.oci), has(self.http), has(self.configMap), has(self.file)].filter(set, set).size() == 1'
+                      - message: exactly one of sha256 and refresh must be set
+                        rule: has(self.sha256) != has(self.refresh)
+                      - message: refresh and credentialsSecret require a source of type http
+                        rule: has(self.http) || !(has(self.refresh) || has(self.credentialsSecret))
+                      - message: entry requires that unpack is TarGzip
+                        rule: '!has(self.entry) || (has(self.unpack) && self.unpack == ''TarGzip'')'
                     maxItems: 8
                     type: array
                   grants:

@@ -762,10 +762,24 @@ spec:
                       items:
                         type: string
                       type: array
+                    mode:
+                      description: |-
+                        What the plugin's errors and failures do. `Enforce` blocks the output, and `Audit` reports them as warnings.
+                        Default: Enforce.
+                      enum:
+                      - Enforce
+                      - Audit
+                      type: string
                     plugin:
                       description: The name of the plugin. It must be listed in `plugins`.
                       maxLength: 253
                       minLength: 1
+                      type: string
+                    routes:
+                      description: A version of the route list.
+                      enum:
+                      - v1
+                      nullable: true
                       type: string
                   required:
                   - plugin

@@ -144,7 +144,7 @@ spec:
         {% for name in reviews %}
         spoe-message {{ name }}
           {% if name == "reply" %}
-          args status=var(txn.check_status) headers=var(txn.check_headers)
+          args status=var(txn.check_status) headers=var(txn.check_headers) authorizations=req.fhdr_cnt(authorization)
           {% else %}
           args status=status headers=res.hdrs_bin
           {% endif %}
