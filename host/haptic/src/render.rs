@@ -23,7 +23,6 @@ use haptic_pipeline::{
     config::Candidate,
     declared::{deployed_statuses, printable_objects},
     redact::{redacted, without_hashes},
-    routes::RouteLister,
 };
 use serde_json::{Value, json};
 
@@ -96,7 +95,7 @@ impl RenderOptions {
 
 /// Returns the route list, as JSON and as text.
 fn route_list(rendered: &Rendered, prepared: &Prepared) -> anyhow::Result<(Value, String)> {
-    let lister = RouteLister::new(&offline::plugin_loader()?);
+    let lister = offline::plugin_loader()?.route_lister();
     let list = lister.list(rendered, &prepared.store.snapshot(), &prepared.renderer)?;
     let text = String::from_utf8_lossy(&list.file().content).into_owned();
     let routes = text.lines().map(serde_json::from_str).collect::<Result<Vec<Value>, _>>()?;

@@ -128,7 +128,7 @@ impl Vocabularies {
                     && keys.iter().any(|key| vocabulary.unprefixed(key).is_some_and(|entry| entry.access)))
                 || (vocabulary.library == NGINX && may_be_nginx)
         });
-        let mut this = Self { used, plugin: BuiltinPlugin::new(loader, "routes"), error: RefCell::default() };
+        let mut this = Self { used, plugin: loader.builtin("routes"), error: RefCell::default() };
         // Several controllers share the fallback prefix, so it selects a vocabulary only if nothing else does.
         if this.used.iter().all(|vocabulary| vocabulary.library == NATIVE) {
             let prefixed = keys.iter().filter(|key| key.contains('/')).map(|key| (key.clone(), String::new()));

@@ -6,11 +6,9 @@
 //! character by character, and certificates and general files are not searched at all. The status page,
 //! `/debug/explain` and `haptic explain` return the same results.
 
-pub(crate) mod batches;
 mod lines;
-pub(crate) mod list;
-pub(crate) mod lookups;
-pub(crate) mod notes;
+mod list;
+mod notes;
 mod query;
 mod route;
 mod text;

@@ -10,6 +10,7 @@
 
 pub mod admission;
 pub mod attribution;
+mod builtin;
 mod bundled;
 pub mod clock;
 pub mod compiled;
@@ -24,6 +25,7 @@ pub mod http;
 #[cfg(test)]
 mod library_tests;
 pub mod load_gate;
+mod lookups;
 pub mod plugin_loader;
 pub mod quarantine;
 pub mod redact;

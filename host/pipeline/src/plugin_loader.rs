@@ -9,7 +9,6 @@ mod unpack;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
-pub use builtin::{BuiltinError, BuiltinPlugin};
 use bytes::Bytes;
 pub use data::DataState;
 use haptic_api as api;
@@ -28,6 +27,7 @@ pub use state::{PluginCondition, PluginError, PluginState, Verification};
 use thiserror::Error;
 use tokio::{sync::watch, time::Instant};
 
+pub use crate::builtin::{BuiltinError, BuiltinPlugin};
 use crate::{
     config::{Candidate, NamedPlugin},
     plugin_loader::{data::DataFiles, module::Module},
@@ -138,7 +138,7 @@ impl PluginLoader {
             if let Some(LoadedModule { plugin, bytes, data }) = module {
                 if handles_requests(&plugin) {
                     // Each policy has its own trial, and its settings may need less than the defaults do.
-                    if let Err(fault) = self.trials.check_handler(&plugin, spec, &data) {
+                    if let Err(fault) = self.trials.check_handler(&plugin, spec, &data).map_err(PluginError::from) {
                         result.warnings.push(trial_warning(named, &fault));
                         state.progress = Err(fault);
                     }
@@ -215,7 +215,9 @@ impl PluginLoader {
             if !handles_requests(&plugin) || data::files(named).next().is_none() {
                 return Ok(LoadedModule { plugin, bytes, data: DataFiles::new() });
             }
-            let check = |files: &DataFiles| self.trials.check_handler(&plugin, &named.plugin.spec, files);
+            let check = |files: &DataFiles| {
+                self.trials.check_handler(&plugin, &named.plugin.spec, files).map_err(PluginError::from)
+            };
             let (files, states) = data::load(&self.modules, named, attached, check);
             state.data = states;
             Ok(LoadedModule { plugin, bytes, data: files? })

@@ -11,10 +11,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{
-    File, FileKind, FilePath, ObjectRef, ROUTES_PATH, Rendered,
-    traits::{OutputValidators, TemplateFilters},
-};
+use haptic_model::{File, FileKind, FilePath, ObjectRef, ROUTES_PATH, Rendered, traits::OutputValidators};
 use haptic_render::Renderer;
 use haptic_store::{Object, Snapshot};
 use parking_lot::Mutex;
@@ -27,13 +24,13 @@ use self::{
     line::Route,
 };
 use crate::{
-    explain::{
+    builtin::{BuiltinError, BuiltinPlugin},
+    lookups::{
+        Lookups,
         batches::{BatchItem, call_in_batches},
-        list::certificates::Certificates,
-        lookups::Lookups,
-        notes::field,
+        certificates::Certificates,
+        field,
     },
-    plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader},
 };
 
 /// The built-in plugin that reads the maps.
@@ -92,17 +89,13 @@ struct Entry<'a> {
 // === impl RouteLister ===
 
 impl RouteLister {
-    pub fn new(loader: &PluginLoader) -> Self {
-        Self { plugin: BuiltinPlugin::new(loader, PLUGIN), previous: Mutex::default() }
+    pub(crate) fn new(plugin: BuiltinPlugin) -> Self {
+        Self { plugin, previous: Mutex::default() }
     }
 
     /// Returns a lister if one of the validators reads the list.
     pub(crate) fn for_validators(validators: &dyn OutputValidators) -> Option<Self> {
-        validators.route_filters().map(Self::with_filters)
-    }
-
-    fn with_filters(filters: Arc<dyn TemplateFilters>) -> Self {
-        Self { plugin: BuiltinPlugin::loaded(PLUGIN, filters), previous: Mutex::default() }
+        validators.route_filters().map(|filters| Self::new(BuiltinPlugin::lazy(PLUGIN, || Ok(filters))))
     }
 
     /// Lists the routes of a render of `snapshot`. This blocks.

@@ -7,11 +7,8 @@ use std::{path::PathBuf, sync::Arc};
 use haptic_api::{FailurePolicy, RouteListVersion};
 use haptic_haproxy::version::DYNAMIC_BACKENDS;
 use haptic_model::{Finding, SourceLocation};
+use haptic_pipeline::config::{self, Candidate, ConfigObjects};
 pub use haptic_pipeline::validator_input::ValidatorInput;
-use haptic_pipeline::{
-    config::{self, Candidate, ConfigObjects},
-    routes::RouteLister,
-};
 use haptic_store::{RawChange, RawObject, Store};
 use serde_json::Value;
 
@@ -67,7 +64,7 @@ impl Example {
 
         let routes = match routes {
             Some(RouteListVersion::V1) => {
-                Some(RouteLister::new(&plugin_loader()?).list(&rendered, &snapshot, &prepared.renderer)?)
+                Some(plugin_loader()?.route_lister().list(&rendered, &snapshot, &prepared.renderer)?)
             }
             None => None,
         };

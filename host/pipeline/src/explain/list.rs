@@ -1,18 +1,17 @@
 //! The searchable list of a render's routes. The plugin `explain` reads them from the maps.
 
-pub(crate) mod certificates;
 mod inputs;
 mod read;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-pub use certificates::RouteCertificate;
 use haptic_model::{Finding, ObjectRef, Rendered, Severity};
 use haptic_store::Snapshot;
 use serde::{Deserialize, Serialize};
 
-use self::{certificates::Certificates, inputs::Inputs, read::Reader};
-use crate::explain::RouteTracer;
+use self::{inputs::Inputs, read::Reader};
+pub use crate::lookups::certificates::RouteCertificate;
+use crate::{explain::RouteTracer, lookups::certificates::Certificates};
 
 /// The routes of one render, sorted by host and path. Building it reads every route, and a search compares only text.
 pub struct RouteList {

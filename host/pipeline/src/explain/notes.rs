@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use haptic_model::{ObjectRef, Severity};
-use haptic_store::Object;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::{
     explain::Explainer,
+    lookups::field,
     plugin_loader::{BuiltinError, BuiltinPlugin},
 };
 
@@ -60,11 +60,6 @@ impl Explainer<'_> {
         }
         Ok(notes)
     }
-}
-
-pub(crate) fn field(object: &std::sync::Arc<Object>, path: &[&str]) -> Value {
-    let value = path.iter().try_fold(object.as_value(), |value, name| value.get_attr(name).ok());
-    serde_json::to_value(value).unwrap_or_default()
 }
 
 fn mentions(value: &Value, names: &[String]) -> bool {

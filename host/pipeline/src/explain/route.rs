@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{
-    explain::{Explainer, LineOrigin, RouteQuery, lookups::Lookups, notes::Note},
+    explain::{Explainer, LineOrigin, RouteQuery, notes::Note},
+    lookups::Lookups,
     plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader},
 };
 
@@ -180,7 +181,7 @@ pub struct Target {
 
 impl RouteTracer {
     pub fn new(loader: &PluginLoader) -> Self {
-        Self(BuiltinPlugin::new(loader, "explain"))
+        Self(loader.builtin("explain"))
     }
 }
 

@@ -130,7 +130,7 @@ impl Installation {
     }
 
     fn routes_of(&self, name: &str) -> Vec<Value> {
-        let text = self.list_with(&RouteLister::new(&LOADER));
+        let text = self.list_with(&LOADER.route_lister());
         let routes = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         routes.filter(|route| route["owner"]["name"] == name).collect()
     }
@@ -293,7 +293,7 @@ fn routes_of_a_users_library_are_listed() {
 
 #[test]
 fn an_updated_list_equals_a_new_one() {
-    let (installation, lister) = (Installation::new(Rule::LOGIN), RouteLister::new(&LOADER));
+    let (installation, lister) = (Installation::new(Rule::LOGIN), LOADER.route_lister());
     let (secret, mut state) = (tls_secret(), 1_u64);
     let mut draw = |limit: usize| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -313,7 +313,7 @@ fn an_updated_list_equals_a_new_one() {
         };
         let object = raw(&labelled(object, ["one", "two"][draw(2)]));
         installation.change(&[if draw(5) == 0 { RawChange::Delete(object.key()) } else { RawChange::Upsert(object) }]);
-        assert_eq!(installation.list_with(&lister), installation.list_with(&RouteLister::new(&LOADER)), "step {step}");
+        assert_eq!(installation.list_with(&lister), installation.list_with(&LOADER.route_lister()), "step {step}");
     }
     assert!(installation.list_with(&lister).lines().count() > 2);
 }
@@ -374,7 +374,7 @@ fn the_webhook_denies_only_the_write_that_causes_a_violation() {
     assert_eq!(installation.review("ingresses", &exempt), ["Ingress shop/exempt"], "only a label differs");
     // These writes change the lines of the existing violations.
     assert_eq!(installation.review("ingresses", &with_tls(ingress("new", "/new", &[PASSWORD]))), [""; 0]);
-    assert_eq!(installation.review("routepolicies", &gateway_policy(json!({ "maxBodySize": "1k" }))), [""; 0]);
+    assert_eq!(installation.review("haptic_routepolicies", &gateway_policy(json!({ "maxBodySize": "1k" }))), [""; 0]);
 }
 
 #[test]
@@ -401,12 +401,12 @@ fn a_mirror_is_a_backend_even_if_the_routes_own_is_missing() {
 
 #[test]
 fn a_listeners_required_client_certificate_is_a_login() {
-    let (installation, lister) = (Installation::new(Rule::LOGIN), RouteLister::new(&LOADER));
+    let (installation, lister) = (Installation::new(Rule::LOGIN), LOADER.route_lister());
     let ca = rcgen::generate_simple_self_signed(["ca.test".to_owned()]).unwrap().cert.pem();
     let ca = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "ca", "namespace": "shop" }, "data": { "ca.crt": ca } });
     installation.apply([ca, tls_secret(), http_route("inner", "GET", None)]);
     for (mode, has_login) in [("AllowValidOnly", true), ("AllowInsecureFallback", false)] {
-        let mut gateway = gateway(8443);
+        let mut gateway = gateway(8444);
         let validation =
             json!({ "mode": mode, "caCertificateRefs": [{ "group": "", "kind": "ConfigMap", "name": "ca" }] });
         gateway["spec"]["tls"] = json!({ "frontend": { "default": { "validation": validation } } });

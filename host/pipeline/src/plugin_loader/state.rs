@@ -5,7 +5,7 @@ use std::sync::Arc;
 use haptic_api::{ConditionStatus, PluginConditionType, PluginReason};
 use haptic_model::traits::PluginFailureKind;
 use haptic_plugin_fetch::{FetchError, ModuleRequest, Reason};
-use haptic_plugin_host::{InvalidPluginSet, LoadErrorReason};
+use haptic_plugin_host::{InvalidPluginSet, LoadErrorReason, request::TrialError};
 use serde_json::Value;
 
 use crate::{config::NamedPlugin, plugin_loader::DataState};
@@ -223,6 +223,13 @@ impl PluginError {
             R::ConfigRefused | R::DeclarationRefused | R::StartFailed | R::UseRefused => PluginConditionType::Ready,
             _ => PluginConditionType::Fetched,
         }
+    }
+}
+
+impl From<TrialError> for PluginError {
+    fn from(error: TrialError) -> Self {
+        let message = format!("the request handler cannot work: {error}");
+        Self::new(PluginReason::StartFailed, message, "fix the grants or data files in spec.request")
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use haptic_api::{HAProxyPluginSpec, PartialBody, PluginReason, PluginRequest};
+use haptic_api::{HAProxyPluginSpec, PartialBody, PluginRequest};
 use haptic_model::{Digest, traits::PluginFailureKind};
 use haptic_plugin_host::{
     LoadedPlugin,
@@ -16,8 +16,6 @@ use haptic_plugin_host::{
 use haptic_request_api::{Grants, PluginSpec};
 use parking_lot::Mutex;
 use serde_json::Value;
-
-use crate::plugin_loader::PluginError;
 
 /// The time for each step of a handler with data files, which it may validate thoroughly.
 const DATA_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,16 +55,10 @@ impl Trials {
         loaded: &LoadedPlugin,
         manifest: &HAProxyPluginSpec,
         data: &BTreeMap<String, DataFile>,
-    ) -> Result<(), PluginError> {
+    ) -> Result<(), TrialError> {
         let handler = Handler::new(loaded, manifest, data.clone());
         match self.check_policy(loaded, &handler, "{}", &BTreeMap::new()) {
-            Err(error @ (TrialError::Unusable(_) | TrialError::Start(StartError::ResponsesNotGranted))) => {
-                Err(PluginError {
-                    reason: PluginReason::StartFailed,
-                    message: format!("the request handler cannot work: {error}"),
-                    next_step: "fix the grants or data files in spec.request".to_owned(),
-                })
-            }
+            Err(error @ (TrialError::Unusable(_) | TrialError::Start(StartError::ResponsesNotGranted))) => Err(error),
             Ok(_) | Err(TrialError::MissingSecret(_) | TrialError::Start(_)) => Ok(()),
         }
     }

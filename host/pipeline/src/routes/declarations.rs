@@ -8,7 +8,7 @@ use std::{
 
 use haptic_model::{FilePath, MapEntry, ObjectRef, Origin, Rendered, SharedList};
 
-use crate::explain::lookups::Map;
+use crate::lookups::Map;
 
 /// A unit and its object. The configuration itself has neither.
 #[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

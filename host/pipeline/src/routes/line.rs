@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::declarations::{Declaration, Owner};
-use crate::{explain::list::certificates::Certificates, quarantine::RejectedUnit};
+use crate::{lookups::certificates::Certificates, quarantine::RejectedUnit};
 
 #[derive(Debug)]
 pub(crate) struct RouteLine {

@@ -11,11 +11,13 @@ use haptic_util::truncate;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::explain::{
-    ListedRoute, RouteState, RouteTracer,
-    batches::{BatchItem, call_in_batches},
-    lookups::{Lookups, Map},
-    notes::field,
+use crate::{
+    explain::{ListedRoute, RouteState, RouteTracer},
+    lookups::{
+        Lookups, Map,
+        batches::{BatchItem, call_in_batches},
+        field,
+    },
 };
 
 /// Maximum length of a host, a path or a condition.

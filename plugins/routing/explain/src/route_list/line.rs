@@ -337,10 +337,13 @@ impl Limits {
 // === impl Rate ===
 
 impl Rate {
-    /// Parses `MICROSECONDS:BURST`.
+    /// Parses `MICROSECONDS:BURST`, whose burst counts the requests after the first.
     fn parse(text: &str) -> Option<Self> {
         let (interval, burst) = text.split_once(':')?;
         let interval = interval.parse::<f64>().ok()?.max(1.0);
-        Some(Self { per_second: MICROSECONDS_PER_SECOND / interval, burst: burst.parse().ok()? })
+        Some(Self {
+            per_second: MICROSECONDS_PER_SECOND / interval,
+            burst: burst.parse::<u64>().ok()?.saturating_add(1),
+        })
     }
 }

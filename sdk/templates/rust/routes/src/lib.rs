@@ -1,4 +1,4 @@
-//! Requires a login on every public route.
+//! Requires a login on every public route. Plugins do not need unsafe code.
 
 use haptic_plugin_sdk::{NoConfig, PluginError, RenderedOutput, RenderedOutputValidator, Report, Routes};
 

@@ -38,7 +38,7 @@ impl<'a> Certificates<'a> {
     }
 
     /// Searches the crt-lists and certificate files of a bind. Of several key types, the one that expires first counts.
-    pub(super) fn find(&mut self, files: &[String], host: &str) -> Option<RouteCertificate> {
+    pub(crate) fn find(&mut self, files: &[String], host: &str) -> Option<RouteCertificate> {
         let Selection { files, is_default } = self.select(files, host)?;
         let (expires, file) = files.into_iter().map(|file| (self.expiry(file), file)).min()?;
         Some(RouteCertificate { file: file.clone(), expires, is_default })

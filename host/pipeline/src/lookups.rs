@@ -1,9 +1,13 @@
 //! Calls a filter of the plugin `explain`, and performs the lookups in a render that it requests.
 
-use std::collections::HashMap;
+pub(crate) mod batches;
+pub(crate) mod certificates;
+
+use std::{collections::HashMap, sync::Arc};
 
 use haptic_model::{BackendRecord, CONFIG_PATH, Content, Entries, MapEntry, Rendered, SharedList};
 use haptic_render::Renderer;
+use haptic_store::Object;
 use pcre2::bytes::RegexBuilder;
 use serde::{
     Deserialize,
@@ -11,7 +15,7 @@ use serde::{
 };
 use serde_json::{Value, json};
 
-use crate::plugin_loader::{BuiltinError, BuiltinPlugin};
+use crate::builtin::{BuiltinError, BuiltinPlugin};
 
 /// Maximum number of servers listed for a backend.
 const MAX_SERVERS: usize = 50;
@@ -62,7 +66,7 @@ impl<'a> Lookups<'a> {
     }
 
     /// Like [`Self::call`], but starts with the results of an earlier call, and adds its own.
-    pub(super) fn call_with<T: DeserializeOwned>(
+    pub(crate) fn call_with<T: DeserializeOwned>(
         &mut self,
         filter: &str,
         input: Value,
@@ -165,6 +169,11 @@ impl<'a> Map<'a> {
         }
         positions
     }
+}
+
+pub(crate) fn field(object: &Arc<Object>, path: &[&str]) -> Value {
+    let value = path.iter().try_fold(object.as_value(), |value, name| value.get_attr(name).ok());
+    serde_json::to_value(value).unwrap_or_default()
 }
 
 /// Returns the ranges of a match and of its groups, null, `invalid` or `limit`. Each character of `subject` is one byte.

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::plugin_loader::BuiltinError;
+use crate::builtin::BuiltinError;
 
 /// The size of one call's input, which keeps it far below the plugin's limits of time and memory.
 const BATCH_BYTES: usize = 512 << 10;
