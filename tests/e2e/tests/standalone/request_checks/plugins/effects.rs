@@ -114,8 +114,9 @@ async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
     let expected = format!("{size}|xxx|ello");
     eventually("the new file", async || result("reads", "/").await.filter(|result| *result == expected)).await;
     assert_eq!((result("one", "/").await.as_deref(), haptic.processes()?.reloads), (Some("3"), reloads));
+    // A file that does not match its pin is not used, and the last good version stays.
     install(b"first", "forged")?;
-    site.ingress("reads", "/").until(403).await;
+    eventually("the other file", async || result("reads", "/").await.filter(|result| result == "5|rst|ello")).await;
     haptic.wait_for_message(0, &["the data file `text`", "DigestMismatch"]).await;
     Ok(())
 }
