@@ -85,10 +85,11 @@ async fn upload_validator(env: &TestEnv) -> Result<Value> {
         "binaryData": { "module": BASE64_STANDARD.encode(&module) },
     });
     env.objects.apply(&config_map).await?;
-    Ok(json!({ VALIDATOR: {
-        "enabled": true, "module": { "configMap": { "name": VALIDATOR, "key": "module" } },
-        "sha256": Digest::of(&module).to_string(), "limits": { "timeout": "2s" }, "validators": [{ "routes": "v1" }],
-    } }))
+    let spec = json!({
+        "module": { "configMap": { "name": VALIDATOR, "key": "module" } }, "sha256": Digest::of(&module).to_string(),
+        "limits": { "timeout": "2s" },
+    });
+    Ok(json!({ VALIDATOR: { "enabled": true, "spec": spec, "validators": [{ "routes": "v1" }] } }))
 }
 
 fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options, plugins: &Value) -> Result<()> {
