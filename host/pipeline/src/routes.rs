@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{File, FileKind, FilePath, ObjectRef, ROUTES_PATH, Rendered, traits::OutputValidators};
+use haptic_model::{File, FileKind, FilePath, ObjectRef, ROUTES_PATH, Rendered, Splice, traits::OutputValidators};
 use haptic_render::Renderer;
 use haptic_store::{Object, Snapshot};
 use parking_lot::Mutex;
@@ -154,15 +154,18 @@ impl Listing {
         }
 
         let is_unchanged = changed.is_empty() && relabelled.is_empty() && !has_new_certificates;
-        let file = previous.filter(|_| is_unchanged).map_or_else(
-            || {
+        let file = match previous.map(|previous| previous.file) {
+            Some(file) if is_unchanged => file,
+            earlier => {
                 let configuration = Arc::default();
                 let line = |route| RouteLine::new(&configuration, None, Arc::clone(route), None, &mut certificates);
-                let of_owners = owners.values().flat_map(|routes| routes.lines.iter().cloned());
-                Arc::new(RouteFile::new(sources.routes.iter().map(line).map(Arc::new).chain(of_owners).collect()))
-            },
-            |previous| previous.file,
-        );
+                let mut lines: Vec<_> = sources.routes.iter().map(line).map(Arc::new).collect();
+                for routes in owners.values() {
+                    lines.extend_from_slice(&routes.lines);
+                }
+                Arc::new(RouteFile::new(lines, earlier.as_deref()))
+            }
+        };
         Self { sources, rendered: rendered.clone(), snapshot: Arc::clone(snapshot), owners, file }
     }
 }
@@ -279,10 +282,19 @@ fn certificates_differ(earlier: &Rendered, rendered: &Rendered) -> bool {
 // === impl RouteFile ===
 
 impl RouteFile {
-    fn new(lines: Vec<Arc<RouteLine>>) -> Self {
-        let texts: Vec<&str> = lines.iter().map(|line| line.text.as_str()).collect();
+    /// Edits the content of an earlier list, so that only the changed part is copied and hashed.
+    fn new(lines: Vec<Arc<RouteLine>>, earlier: Option<&Self>) -> Self {
+        let (old, content) = earlier.map(|it| (&it.lines[..], it.file.content.clone())).unwrap_or_default();
+        let is_same = |(a, b): &(&Arc<RouteLine>, &Arc<RouteLine>)| Arc::ptr_eq(a, b) || a.text == b.text;
+        let start = old.iter().zip(&lines).take_while(is_same).count();
+        let end = old[start..].iter().rev().zip(lines[start..].iter().rev()).take_while(is_same).count();
+        let bytes = |lines: &[Arc<RouteLine>]| lines.iter().map(|line| line.text.len()).sum::<usize>();
+        let offset = bytes(&old[..start]);
+        let text: String = lines[start..lines.len() - end].iter().map(|line| line.text.as_str()).collect();
+        let splice = Splice { range: offset..offset + bytes(&old[start..old.len() - end]), text: text.into() };
+        let content = content.spliced(&[splice]).expect("the range is within the earlier lines");
         let path = FilePath::new(ROUTES_PATH).expect("the path is valid");
-        Self { file: File::new(path, FileKind::General, texts.concat()), lines }
+        Self { file: File::from_content(path, FileKind::General, content), lines }
     }
 
     pub fn file(&self) -> &File {
