@@ -94,10 +94,10 @@ pub(crate) fn only_claims_host(row: &Row, target: &route_model::Target) -> bool 
 fn add_test(row: &mut Row, test: &str) {
     match test.split(':').collect::<Vec<_>>()[..] {
         ["path", _, "matches", pattern, ..] if row.path == "/" => {
-            (row.path, row.matching) = (tables::decode(pattern), "regex")
+            (row.path, row.matching) = (tables::decode(pattern), "regex");
         }
         [subject @ ("path" | "method"), _, _, value, ..] => {
-            row.conditions.push(format!("{subject} {}", tables::decode(value)))
+            row.conditions.push(format!("{subject} {}", tables::decode(value)));
         }
         [subject, name, ..] => row.conditions.push(format!("{subject} {}", tables::decode(name))),
         _ => {}
