@@ -66,8 +66,9 @@ def main() -> None:
     rust = subprocess.check_output(["rustc", "--version"], cwd=ROOT, text=True).split(" ")[1]
     components = [
         *crates(ROOT, target, ["--package=haptic"]),
-        *crates(ROOT / "plugins", target, ["--package=request-module"]),
-        *crates(ROOT / "plugins", "wasm32-wasip2", ["--workspace", "--exclude=request-module"]),
+        *crates(ROOT, target, ["--package=request-module", "--features=module"]),
+        # The default members exclude the test guests.
+        *crates(ROOT / "plugins", "wasm32-wasip2", []),
         library("generic", "rust-std", rust),
         *debian_packages(Path(haproxies)),
         *public_cas(),

@@ -159,3 +159,19 @@ fn images_reject_an_haproxy_that_is_not_pinned() -> Result<()> {
     assert!(error.contains("has 3.0.1-1") && error.contains("haproxy-versions"), "{error}");
     Ok(())
 }
+
+#[test]
+#[ignore = "make test"]
+fn the_sbom_has_the_crates_of_the_binary_the_plugins_and_the_request_engine() -> Result<()> {
+    let haproxies = tempfile::tempdir()?;
+    fs::create_dir(haproxies.path().join("3.4"))?;
+    fs::write(haproxies.path().join("3.4/packages"), "haproxy 3.4.0-1 amd64 sid\n")?;
+    let mut script = Command::new(repository().join("host/haptic/packaging/sbom.py"));
+    script.args([VERSION, std::env::consts::ARCH]).arg(haproxies.path()).env("CA_BUNDLE", "own.pem");
+    let sbom: serde_json::Value = serde_json::from_str(&succeed(&mut script)?)?;
+    let components = sbom["components"].as_array().context("the SBOM has no components")?;
+    let count = |name: &str| components.iter().filter(|component| component["name"] == name).count();
+    assert_eq!(["wasmtime", "maxminddb", "mlua", "haproxy"].map(count), [1; 4]);
+    assert_eq!(count("proptest"), 0, "only tests use this crate");
+    Ok(())
+}
