@@ -58,10 +58,8 @@ fn plugins_do_not_depend_on_the_checkout_or_cargo_home() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let [checkout, home, out] = ["checkout", "home", "out"].map(|name| directory.path().join(name));
     fs::create_dir(&checkout)?;
-    let mut copy = Command::new("cp");
-    succeed(
-        copy.args(["-R", "plugins", "sdk", "wit", "rust-toolchain.toml"]).arg(&checkout).current_dir(repository()),
-    )?;
+    let copy = r#"git ls-files -z | xargs -0 cp --parents --no-dereference --target-directory "$0""#;
+    succeed(Command::new("sh").args(["-c", copy]).arg(&checkout).current_dir(repository()))?;
     // Shares the downloads and the registry settings under another path.
     let default_home = || env::home_dir().unwrap_or_default().join(".cargo");
     symlink(env::var_os("CARGO_HOME").map_or_else(default_home, PathBuf::from), &home)?;
