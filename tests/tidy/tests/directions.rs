@@ -205,6 +205,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 30] = [
         "haptic",
         &[
             "haptic-command",
+            "haptic-compare",
             "haptic-migrate",
             "haptic-plugin-tools",
             "haptic-api",

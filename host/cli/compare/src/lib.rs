@@ -21,4 +21,5 @@ pub use self::{
     report::Report,
     response::Aspect,
     run::{CompareError, ComparisonSettings, compare},
+    tls::unverified_tls_config,
 };

@@ -22,18 +22,23 @@ struct AnyCertificate;
 
 /// Returns a connector that offers the protocols up to `newest`.
 pub(crate) fn connector(newest: Protocol) -> TlsConnector {
-    let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .expect("ring supports the default versions")
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AnyCertificate))
-        .with_no_client_auth();
+    let mut config = unverified_tls_config();
     config.resumption = Resumption::disabled();
     config.alpn_protocols = match newest {
         Protocol::Http1 => vec![b"http/1.1".to_vec()],
         Protocol::Http2 => vec![ALPN_HTTP2.to_vec(), b"http/1.1".to_vec()],
     };
     TlsConnector::from(Arc::new(config))
+}
+
+/// Returns a configuration that accepts every certificate. Never send a secret with it.
+pub fn unverified_tls_config() -> ClientConfig {
+    ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default versions")
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(AnyCertificate))
+        .with_no_client_auth()
 }
 
 // === impl AnyCertificate ===

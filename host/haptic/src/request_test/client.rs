@@ -12,12 +12,7 @@ use haptic_pipeline::validation_tests::request::{Exchange, Headers, PreparedRequ
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{HeaderMap, Request, client::conn::http1};
 use hyper_util::rt::TokioIo;
-use rustls::{
-    ClientConfig, DigitallySignedStruct, SignatureScheme,
-    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    crypto::ring,
-    pki_types::{CertificateDer, ServerName, UnixTime},
-};
+use rustls::pki_types::ServerName;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpSocket,
@@ -26,10 +21,6 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 
 const MAX_BODY_BYTES: usize = 4 << 20;
-
-/// A verifier that accepts every certificate. Fixtures are self-signed, and the sandbox has no other server.
-#[derive(Debug)]
-struct AnyCertificate;
 
 /// Sends the request on a new connection. The result describes only the response.
 pub(super) async fn send(request: &PreparedRequest) -> anyhow::Result<Exchange> {
@@ -46,11 +37,8 @@ pub(super) async fn send(request: &PreparedRequest) -> anyhow::Result<Exchange> 
         Some("") => ServerName::from(destination.ip()),
         Some(name) => ServerName::try_from(name.to_owned()).with_context(|| format!("using {name:?} as SNI"))?,
     };
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-        .with_safe_default_protocol_versions()?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AnyCertificate))
-        .with_no_client_auth();
+    // Fixtures are self-signed, and the sandbox has no other server.
+    let config = haptic_compare::unverified_tls_config();
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
     send_on(stream.context("the TLS handshake failed")?, request).await
 }
@@ -92,41 +80,4 @@ pub(super) fn headers_of(map: &HeaderMap) -> Headers {
         headers.entry(name.to_string()).or_default().push(String::from_utf8_lossy(value.as_bytes()).into_owned());
     }
     headers
-}
-
-// === impl AnyCertificate ===
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ring::default_provider().signature_verification_algorithms.supported_schemes()
-    }
 }
