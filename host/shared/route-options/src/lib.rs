@@ -5,6 +5,7 @@
 
 mod declarations;
 mod form;
+mod group;
 mod key;
 mod name;
 mod native_key;
@@ -12,6 +13,7 @@ mod properties;
 
 pub use self::{
     form::{Form, FormName},
+    group::OptionGroup,
     key::{Class, Key, field_name, key_name},
     name::OptionName,
     native_key::{NativeKey, Syntax},

@@ -20,6 +20,7 @@ mod spellings;
 mod table;
 pub(crate) mod unhandled;
 
+use route_options::OptionGroup;
 use serde::Deserialize;
 use serde_json::Value;
 use translation::{Finding, Reason, Translation};
@@ -250,7 +251,7 @@ impl Summary {
         }
         let mut defaults = input.defaults.clone();
         if self.own.auth_url.is_some() || self.own.default_auth == Some(false) {
-            defaults.retain(|name| !name.starts_with("auth-"));
+            defaults.retain(|name| !OptionGroup::ExternalAuth.contains(name));
         }
         if !Family::all_of(&defaults).is_empty() {
             defaults.retain(|name| Family::of(name).is_none());

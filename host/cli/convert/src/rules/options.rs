@@ -2,7 +2,7 @@
 
 use haptic_util::json::{items, text};
 use route_model::{Match, Rule, Target, regex};
-use route_options::{Access, Neutral, OptionName, Role, Scope};
+use route_options::{Access, Neutral, OptionGroup, OptionName, Role, Scope};
 use serde_json::{Value, json};
 
 use super::{Action, Reader, filters, standard};
@@ -49,6 +49,16 @@ fn is_applied(name: &str) -> bool {
         Some(Scope::Applied | Scope::Ingress(_)) => true,
         Some(Scope::Policy | Scope::Inherited) => false,
         None => CONTROLLER_PARAMETERS.iter().any(|start| name.starts_with(start)) && !name.ends_with("-snippet"),
+    }
+}
+
+/// Returns nginx's name for the context of a translated snippet, or `None` for any other option.
+fn snippet_context(option: &str) -> Option<&'static str> {
+    match OptionName::find(option)? {
+        OptionName::ServerBlock => Some("server"),
+        OptionName::LocationBlock => Some("location"),
+        OptionName::AuthBlock => Some("auth"),
+        _ => None,
     }
 }
 
@@ -107,13 +117,16 @@ impl<'a> Settled<'a> {
     /// Removes the access control that every route gets from the setting `default_annotations`.
     fn remove_defaults(&mut self, defaults: &Options, is_restriction: impl Fn(&str) -> bool) {
         let is_default = |option: &str, value: &Value| defaults.by_name(option) == Some(value);
-        let is_auth = |option: &str| option.starts_with("auth-") && option != OptionName::AuthResponseHeaders.as_str();
+        let is_auth = |option: &str| {
+            OptionGroup::ExternalAuth.contains(option) && option != OptionName::AuthResponseHeaders.as_str()
+        };
         let has_own_auth = self.options.iter().any(|(option, value)| is_auth(option) && !is_default(option, value));
         if has_own_auth && defaults.has(OptionName::AuthUrl) && self.options.has(OptionName::AuthUrl) {
             self.set(OptionName::DefaultAuth, false);
         }
         self.options.retain(|option, value| {
-            let is_inherited = if option.starts_with("auth-") { !has_own_auth } else { is_restriction(option) };
+            let is_inherited =
+                if OptionGroup::ExternalAuth.contains(option) { !has_own_auth } else { is_restriction(option) };
             !is_inherited || !is_default(option, value)
         });
     }
@@ -138,9 +151,7 @@ impl<'a> Settled<'a> {
         let secret = self.take(OptionName::ClientCaSecret);
         let mode = self.options.get_or_set(OptionName::ClientCertificate, "required");
         let Some((namespace, name)) = text(&secret).split_once('/').filter(|_| *mode != "off") else {
-            self.options.retain(|option, _| {
-                !option.starts_with("client-") || option == OptionName::ClientAddressHeader.as_str()
-            });
+            self.options.retain(|option, _| !OptionGroup::ClientCertificate.contains(option));
             return None;
         };
         Some(ObjectName::new(namespace, name))
@@ -191,7 +202,7 @@ impl Reader<'_> {
         }
         let client_ca = settled.take_client_ca();
         settled.remove_defaults(&self.outline.defaults, |option| {
-            option.ends_with("-block") || roles.get(option) == Some(&Role::Restriction)
+            snippet_context(option).is_some() || roles.get(option) == Some(&Role::Restriction)
         });
         self.snippets.convert(settled, &self.policies);
         if !self.installation.is_behind_proxy() {
@@ -237,7 +248,7 @@ impl Reader<'_> {
 
     /// Reports an option without a field.
     fn lose_option(&mut self, option: &str, value: &Value) {
-        if let Some(context) = option.strip_suffix("-block") {
+        if let Some(context) = snippet_context(option) {
             return self.give_up(format!("the nginx snippet for the {context}, which no annotation has on its own"));
         }
         let declared = OptionName::find(option);

@@ -1,6 +1,7 @@
 //! The setting `default_annotations`.
 
 use route_model::{Access, Policy};
+use route_options::OptionGroup;
 use serde::Deserialize;
 use serde_json::json;
 use translation::{Query, Result, Stop, Translation};
@@ -63,7 +64,7 @@ pub(crate) fn access(
     let has_checks = !Family::all_of(&given).is_empty();
     given.retain(|name| {
         matches!(role_of(name), Some(Role::Restriction | Role::Parameter))
-            && (default_auth || !name.starts_with("auth-"))
+            && (default_auth || !OptionGroup::ExternalAuth.contains(name))
     });
     let mut options = Options { client_ca_secret: None, client_subject_pattern: None, ..given };
     let references = References { namespace: &namespace };

@@ -1,7 +1,7 @@
 //! Applies policies to one backend of a rule of Gateway API.
 
 use route_model::{AccessControl, Block, Match, Operator, OuterPolicy, PathType, Policy, Subject, Target, Test, regex};
-use route_options::{OptionName, Scope};
+use route_options::{OptionGroup, OptionName, Scope};
 use serde_json::json;
 use translation::{
     Query, Result, Translation, distinct, pair,
@@ -255,8 +255,8 @@ fn policy_of_parent(parents: &[Reading], request: &PolicyRequest, settings: &Tar
 /// authentication copies their headers. Otherwise a client's own are removed.
 fn take_unused_auth(options: &mut Options, default: &mut Policy) -> Vec<String> {
     let (mut unused, mut headers) = (options.names(), options.auth_response_headers.take().unwrap_or_default());
-    unused.retain(|name| name.starts_with("auth-"));
-    options.retain(|name| !name.starts_with("auth-"));
+    unused.retain(|name| OptionGroup::ExternalAuth.contains(name));
+    options.retain(|name| !OptionGroup::ExternalAuth.contains(name));
     if let Some(auth) = default.auth.as_mut().filter(|_| !headers.is_empty()) {
         auth.copy.get_or_insert_default().append(&mut headers);
         unused.retain(|name| name != "auth-response-headers");
