@@ -12,6 +12,7 @@ pub(crate) mod target;
 #[cfg(test)]
 mod tests;
 
+use route_options::OptionGroup;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Finding, Metadata, Query, Reason, Result, Translation, parse, without_nulls};
@@ -79,11 +80,14 @@ struct TargetRef {
 /// Emits what a policy sets.
 pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<()> {
     let Metadata { namespace, name, .. } = &input.metadata;
-    let (reading, invalid) =
+    let (reading, findings) =
         translation.with_findings(|translation| Reading::of(translation, namespace, &input.spec, input.settings));
-    let mut reading = Reading { invalid, ..reading? };
+    // A field still applies if a part of it has no effect.
+    let invalid = findings.iter().filter(|finding| finding.reason != Reason::IgnoredAnnotation);
+    let mut reading = Reading { invalid: invalid.map(Finding::message_with_hint).collect(), ..reading? };
     let (resolved, unresolved) = translation.with_findings(|translation| reading.resolve(translation, namespace, name));
-    (reading.resolved, reading.unresolved) = (resolved?, unresolved);
+    reading.resolved = resolved?;
+    reading.unresolved = unresolved.iter().map(Finding::message_with_hint).collect();
     if !reading.is_closed {
         alternatives::report(translation, &reading.options, Notation::Policy);
     }
@@ -150,7 +154,7 @@ impl Reading {
                 translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
             }
         }
-        let mut options = self.options.only(|name| !name.starts_with("client-"));
+        let mut options = self.options.only(|name| !OptionGroup::ClientCertificate.contains(name));
         (options.default_auth, options.error_statuses) = (None, None);
         options.backend_directives = options.backend_snippet.take();
         let references = References { namespace };

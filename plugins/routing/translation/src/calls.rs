@@ -35,7 +35,7 @@ pub enum Phase {
 impl Translation {
     pub fn warn(&mut self, finding: &Finding) {
         let Finding { message, reason, severity, hint } = finding;
-        self.findings.push(hint.as_ref().map_or_else(|| message.clone(), |hint| format!("{message}; {hint}")));
+        self.findings.push(finding.clone());
         self.call("warn", message, json!({ "reason": reason, "severity": severity, "hint": hint }));
     }
 
@@ -47,8 +47,8 @@ impl Translation {
         }
     }
 
-    /// Runs a step, and returns its result and the findings that it has reported, each with its hint.
-    pub fn with_findings<T>(&mut self, step: impl FnOnce(&mut Self) -> T) -> (T, Vec<String>) {
+    /// Runs a step, and returns its result and the findings that it has reported.
+    pub fn with_findings<T>(&mut self, step: impl FnOnce(&mut Self) -> T) -> (T, Vec<Finding>) {
         let first = self.findings.len();
         (step(self), self.findings[first..].to_vec())
     }

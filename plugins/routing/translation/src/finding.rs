@@ -87,6 +87,14 @@ impl Finding {
         Self::error(Reason::InvalidValue, message, hint)
     }
 
+    /// Returns the text for a condition, which has no field for a hint.
+    pub fn message_with_hint(&self) -> String {
+        match &self.hint {
+            Some(hint) => format!("{}; {hint}", self.message),
+            None => self.message.clone(),
+        }
+    }
+
     #[must_use]
     pub fn error_if(self, condition: bool) -> Self {
         if condition { Self { severity: Severity::Error, ..self } } else { self }

@@ -29,8 +29,8 @@ pub struct Translation {
     found: BTreeMap<String, Value>,
     missing: BTreeMap<String, Query>,
     calls: Vec<calls::Call>,
-    /// The findings so far, each with its hint.
-    findings: Vec<String>,
+    /// The findings so far.
+    findings: Vec<Finding>,
     /// Whether the caller is the macro of the second edition, whose private templates users may replace.
     has_overrides: bool,
 }

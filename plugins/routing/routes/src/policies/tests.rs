@@ -7,13 +7,19 @@ use crate::Routes;
 
 /// Reads the policy `shop/web`, whose only field belongs to `row`.
 fn read(option: &str, row: &Value, field: &str, value: &Value) -> Translated {
+    read_in(json!({}), option, row, field, value)
+}
+
+/// Reads that policy with the results of further lookups.
+fn read_in(mut world: Value, option: &str, row: &Value, field: &str, value: &Value) -> Translated {
     let settings = json!({
         "unenforced_access_control": "close", "max_header_bytes": 8192, "https_redirect": false, "hsts": "", "tls_passthrough": false,
     });
     let table = json!({ "rank": 0, "prefixes": ["haptic.rs/"], "keys": { option: row } });
     let input =
         json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { field: value }, "settings": settings });
-    translate::<Routes>("haptic_policy_options", &input, &json!({ format!("tables  {option}"): [table] }))
+    world[format!("tables  {option}")] = json!([table]);
+    translate::<Routes>("haptic_policy_options", &input, &world)
 }
 
 /// Returns the effect of a Gateway's and a route's options on a rule with these filters.
@@ -75,6 +81,19 @@ fn the_line_break_of_a_block_scalar_is_not_part_of_a_value() {
         let field = &crate::annotations::fields::path_of(option)["spec.".len()..];
         let read = read(option, &json!({ "form": form }), field, &json!([item, item]));
         assert_eq!(read.emitted("_route-policies")[0]["options"][option], json!([expected, expected]));
+    }
+}
+
+#[test]
+fn only_an_untranslated_directive_makes_a_snippet_invalid() {
+    for (list, reason, invalid) in [("ignored", "IgnoredAnnotation", 0), ("problems", "UntranslatedSnippet", 1)] {
+        let mut snippet = json!({ "block": route_model::Block::default(), "ignored": [], "problems": [] });
+        snippet[list] = json!([{ "line": 1, "directive": "a" }]);
+        let world = json!({ "filter nginx_snippet a; location": snippet });
+        let row = json!({ "form": "lines", "access": true });
+        let read = read_in(world, "nginx-location-snippet", &row, "nginxLocationSnippet", &json!("a;"));
+        assert_eq!(read.reasons(), [reason], "{:?}", read.lookups);
+        assert_eq!(read.emitted("_route-policies")[0]["invalid"].as_array().unwrap().len(), invalid);
     }
 }
 
