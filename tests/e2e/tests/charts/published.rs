@@ -133,7 +133,7 @@ fn check_sboms(work: &Path) -> Result<()> {
             sbom["components"].as_array().into_iter().flatten().filter_map(|it| it["purl"].as_str()).collect();
         let count = |name: &str| urls.iter().filter(|url| url.contains(&format!("/{name}@"))).count();
         // These are in the binary, a plugin and the request engine. Only tests use the last.
-        assert_eq!(["wasmtime", "maxminddb", "mlua", "proptest"].map(count), [1, 1, 1, 0]);
+        assert_eq!(["wasmtime", "serde_json_path", "mlua", "proptest"].map(count), [1, 1, 1, 0]);
         assert_eq!(count("haproxy"), pinned_haproxies()?.len());
         let has_public_cas = env::var_os("CA_BUNDLE").is_none_or(|path| path.is_empty());
         assert_eq!(count("ca-certificates"), usize::from(has_public_cas));

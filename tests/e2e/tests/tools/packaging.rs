@@ -171,7 +171,7 @@ fn the_sbom_has_the_crates_of_the_binary_the_plugins_and_the_request_engine() ->
     let sbom: serde_json::Value = serde_json::from_str(&succeed(&mut script)?)?;
     let components = sbom["components"].as_array().context("the SBOM has no components")?;
     let count = |name: &str| components.iter().filter(|component| component["name"] == name).count();
-    assert_eq!(["wasmtime", "maxminddb", "mlua", "haproxy"].map(count), [1; 4]);
+    assert_eq!(["wasmtime", "serde_json_path", "mlua", "haproxy"].map(count), [1; 4]);
     assert_eq!(count("proptest"), 0, "only tests use this crate");
     Ok(())
 }
