@@ -1,6 +1,6 @@
 //! Renders Ingresses in memory, as a controller with the printed values would.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, mem, sync::Arc};
 
 use anyhow::anyhow;
 use haptic_api::FailurePolicy;
@@ -9,10 +9,10 @@ use haptic_command::{
     output,
 };
 use haptic_haproxy::version::DYNAMIC_BACKENDS;
-use haptic_model::{Finding, Rendered};
+use haptic_model::{Digest, Finding, Rendered};
 use haptic_pipeline::{config::ConfigObjects, plugin_loader::PluginLoader, quarantine::Exclusions};
-use haptic_render::Memo;
-use haptic_store::{RawChange, RawObject};
+use haptic_render::{Memo, UnitFailure};
+use haptic_store::{RawChange, RawKey, RawObject};
 use haptic_util::json::items;
 use serde_json::{Value, json};
 
@@ -40,6 +40,15 @@ pub(crate) struct Rendering {
     pub(crate) loaded: Loaded,
     pub(crate) prepared: Prepared,
     pub(crate) findings: Vec<Finding>,
+    cache: RenderCache,
+}
+
+/// The state from which the next render starts.
+#[derive(Default)]
+struct RenderCache {
+    memo: Memo,
+    /// The content of each object in the store.
+    contents: BTreeMap<RawKey, Digest>,
 }
 
 pub(crate) const INGRESS_CONTROLLER: &str = "haptic.rs/ingress";
@@ -57,6 +66,26 @@ pub(crate) fn configuration(vocabularies: &Vocabularies) -> ConfigObjects {
     });
     let plugin = |name| manifest("HAProxyPlugin", name, json!({ "module": { "builtin": { "name": name } } }));
     ConfigObjects::select(plugins.and_then(plugin).into_iter().chain(manifest("HAProxyTemplateConfig", "haptic", spec)))
+}
+
+// === impl RenderCache ===
+
+impl RenderCache {
+    /// Returns the changes after which the store has exactly these objects. Of two with the same key, the last one wins.
+    fn replace_objects(&mut self, objects: impl Iterator<Item = Arc<RawObject>>) -> Vec<RawChange> {
+        let objects: BTreeMap<_, _> = objects.map(|object| (object.key(), object)).collect();
+        let mut earlier = mem::take(&mut self.contents);
+        let mut changes = Vec::new();
+        for (key, object) in objects {
+            let content = object.content();
+            if earlier.remove(&key) != Some(content) {
+                changes.push(RawChange::Upsert(object));
+            }
+            self.contents.insert(key, content);
+        }
+        changes.extend(earlier.into_keys().map(RawChange::Delete));
+        changes
+    }
 }
 
 // === impl Preview ===
@@ -88,32 +117,45 @@ impl Preview {
 
     /// Renders the objects with `context` as `extraContext`.
     pub(crate) fn render(&mut self, context: &Value, objects: &[Arc<RawObject>]) -> anyhow::Result<Rendering> {
-        loop {
-            let mut rendering = self.render_once(context, objects)?;
-            if !self.placeholders.absorb(&mut rendering.findings) {
-                return Ok(rendering);
-            }
-        }
-    }
-
-    fn render_once(&self, context: &Value, given: &[Arc<RawObject>]) -> anyhow::Result<Rendering> {
         let mut candidate = self.with_context(context).candidate().map_err(failed)?;
         // Only the cluster may be able to reach a module. Without it, the routes that select the plugin are closed.
         for named in &mut candidate.plugins {
             named.plugin.spec.failure_policy = FailurePolicy::Ignore;
         }
-        let objects =
-            self.objects.iter().chain(&self.policies).chain(given).cloned().chain(self.placeholders.objects());
-        let loaded = Loaded { objects: objects.map(RawChange::Upsert).collect(), candidate, findings: Vec::new() };
+        // The result of `update` must not depend on earlier states.
+        candidate.templates.unit_failure = UnitFailure::LeaveOut;
+        let loaded = Loaded { objects: Vec::new(), candidate, findings: Vec::new() };
         let prepared = loaded.prepare(&self.loader).map_err(failed)?;
+        self.execute(loaded, prepared, RenderCache::default(), objects)
+    }
+
+    /// Renders other objects with the same settings. Only the units whose input has changed run again.
+    pub(crate) fn update(&mut self, earlier: Rendering, objects: &[Arc<RawObject>]) -> anyhow::Result<Rendering> {
+        self.execute(earlier.loaded, earlier.prepared, earlier.cache, objects)
+    }
+
+    /// Renders until no reference needs another placeholder.
+    fn execute(
+        &mut self,
+        loaded: Loaded,
+        mut prepared: Prepared,
+        mut cache: RenderCache,
+        given: &[Arc<RawObject>],
+    ) -> anyhow::Result<Rendering> {
         let _progress = output::progress("rendering");
-        let (snapshot, mut memo) = (prepared.store.snapshot(), Memo::default());
-        let output = prepared
-            .pipeline()
-            .execute(&snapshot, DYNAMIC_BACKENDS, Exclusions::default(), &mut memo, offline::now())
-            .map_err(|error| failed(error.findings))?;
-        let findings = offline::merged(output.findings, prepared.store.findings());
-        Ok(Rendering { rendered: output.rendered, loaded, prepared, findings })
+        loop {
+            let objects = self.objects.iter().chain(&self.policies).chain(given).cloned();
+            prepared.store.sync(&cache.replace_objects(objects.chain(self.placeholders.objects())));
+            let snapshot = prepared.store.snapshot();
+            let output = prepared
+                .pipeline()
+                .execute(&snapshot, DYNAMIC_BACKENDS, Exclusions::default(), &mut cache.memo, offline::now())
+                .map_err(|error| failed(error.findings))?;
+            let mut findings = offline::merged(output.findings, prepared.store.findings());
+            if !self.placeholders.absorb(&mut findings) {
+                return Ok(Rendering { rendered: output.rendered, loaded, prepared, findings, cache });
+            }
+        }
     }
 
     /// Returns the configuration with these settings, and with the libraries that they need.

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use haptic_model::traits::{FilterCall, TemplateFilters};
+use haptic_model::traits::{FilterCall, FilterSession, TemplateFilters};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use thiserror::Error;
@@ -11,6 +11,12 @@ use thiserror::Error;
 pub struct BuiltinPlugin {
     name: &'static str,
     filters: LazyLock<LoadResult, Box<dyn FnOnce() -> LoadResult + Send>>,
+}
+
+/// One instance of a built-in plugin, for several calls.
+pub(crate) struct BuiltinSession<'a> {
+    pub(crate) plugin: &'a BuiltinPlugin,
+    filters: Box<dyn FilterSession>,
 }
 
 pub(crate) type LoadResult = Result<Arc<dyn TemplateFilters>, String>;
@@ -29,13 +35,23 @@ impl BuiltinPlugin {
 
     /// Calls a filter. This blocks.
     pub fn call<T: DeserializeOwned>(&self, filter: &str, value: &Value) -> Result<T, BuiltinError> {
+        self.session()?.call(filter, value)
+    }
+
+    pub(crate) fn session(&self) -> Result<BuiltinSession<'_>, BuiltinError> {
         let filters = self.filters.as_ref().map_err(|message| self.error(message))?;
-        let call = FilterCall { filter, value: &value.to_string(), positional: &[], named: &[] };
-        let result = filters.session().call(call).map_err(|error| self.error(&error))?;
-        serde_json::from_str(&result).map_err(|error| self.error(&error))
+        Ok(BuiltinSession { plugin: self, filters: filters.session() })
     }
 
     pub fn error(&self, message: &impl ToString) -> BuiltinError {
         BuiltinError { plugin: self.name, message: message.to_string() }
+    }
+}
+
+impl BuiltinSession<'_> {
+    pub(crate) fn call<T: DeserializeOwned>(&mut self, filter: &str, value: &Value) -> Result<T, BuiltinError> {
+        let call = FilterCall { filter, value: &value.to_string(), positional: &[], named: &[] };
+        let result = self.filters.call(call).map_err(|error| self.plugin.error(&error))?;
+        serde_json::from_str(&result).map_err(|error| self.plugin.error(&error))
     }
 }

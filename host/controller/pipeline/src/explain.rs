@@ -6,6 +6,7 @@
 //! character by character, and certificates and general files are not searched at all. The status page,
 //! `/debug/explain` and `haptic explain` return the same results.
 
+mod effects;
 mod lines;
 mod list;
 mod notes;
@@ -15,6 +16,7 @@ mod text;
 
 use std::sync::Arc;
 
+pub use effects::EffectCache;
 use haptic_model::{DeclaredPart, File, ObjectRef, Origin, Rendered, SourceLocation};
 use haptic_render::Renderer;
 use haptic_store::Snapshot;

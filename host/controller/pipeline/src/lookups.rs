@@ -15,7 +15,7 @@ use serde::{
 };
 use serde_json::{Value, json};
 
-use crate::builtin::{BuiltinError, BuiltinPlugin};
+use crate::builtin::{BuiltinError, BuiltinPlugin, BuiltinSession};
 
 /// Maximum number of servers listed for a backend.
 const MAX_SERVERS: usize = 50;
@@ -49,6 +49,29 @@ struct Response<T> {
     value: Option<T>,
 }
 
+/// Calls a filter until it requests no more lookups. `found` has the pairs of a query and its result, also for later calls.
+pub(crate) fn call_with_lookups<T: DeserializeOwned>(
+    session: &mut BuiltinSession<'_>,
+    filter: &str,
+    input: Value,
+    found: &mut Vec<Value>,
+    mut look_up: impl FnMut(&Value) -> Result<Value, BuiltinError>,
+) -> Result<T, BuiltinError> {
+    let mut arguments = Value::Array(vec![input, found.clone().into()]);
+    for _ in 0..MAX_CALLS {
+        let response: Response<T> = session.call(filter, &arguments)?;
+        if let Some(value) = response.value {
+            return Ok(value);
+        }
+        for query in response.lookups {
+            let result = look_up(&query)?;
+            found.push(Value::Array(vec![query, result]));
+        }
+        arguments[1] = found.clone().into();
+    }
+    Err(session.plugin.error(&format!("it has no result after {MAX_CALLS} calls")))
+}
+
 // === impl Lookups ===
 
 impl<'a> Lookups<'a> {
@@ -62,32 +85,15 @@ impl<'a> Lookups<'a> {
 
     /// Calls a filter until it has the results of all its lookups.
     pub(crate) fn call<T: DeserializeOwned>(&mut self, filter: &str, input: Value) -> Result<T, BuiltinError> {
-        self.call_with(filter, input, &mut Vec::new())
+        call_with_lookups(&mut self.plugin.session()?, filter, input, &mut Vec::new(), |query| self.look_up(query))
     }
 
-    /// Like [`Self::call`], but starts with the results of an earlier call, and adds its own.
-    pub(crate) fn call_with<T: DeserializeOwned>(
-        &mut self,
-        filter: &str,
-        input: Value,
-        found: &mut Vec<Value>,
-    ) -> Result<T, BuiltinError> {
-        let mut arguments = Value::Array(vec![input, found.clone().into()]);
-        for _ in 0..MAX_CALLS {
-            let response: Response<T> = self.plugin.call(filter, &arguments)?;
-            if let Some(value) = response.value {
-                return Ok(value);
-            }
-            for lookup in response.lookups {
-                let query = Query::deserialize(&lookup).map_err(|error| self.plugin.error(&error))?;
-                found.push(Value::Array(vec![lookup, self.look_up(&query)]));
-            }
-            arguments[1] = found.clone().into();
-        }
-        Err(self.plugin.error(&format!("it has no result after {MAX_CALLS} calls")))
+    pub(crate) fn look_up(&mut self, query: &Value) -> Result<Value, BuiltinError> {
+        let query = Query::deserialize(query).map_err(|error| self.plugin.error(&error))?;
+        Ok(self.find(&query))
     }
 
-    fn look_up(&mut self, (kind, name, key, _): &Query) -> Value {
+    fn find(&mut self, (kind, name, key, _): &Query) -> Value {
         let (plan, map) = (&self.rendered.plan, Map::of(self.rendered, name));
         let text = key.first().map_or("", String::as_str);
         match kind.as_str() {

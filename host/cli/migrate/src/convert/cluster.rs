@@ -5,10 +5,10 @@ use std::{
     sync::Arc,
 };
 
-use haptic_command::{gateway_api::GROUP, output};
-use haptic_convert::{Cluster, Effects, Installation, ObjectFinding, ObjectName, Observation, State};
+use haptic_command::gateway_api::GROUP;
+use haptic_convert::{Cluster, Installation, ObjectFinding, ObjectName, Observation, State};
 use haptic_model::{Finding, FindingCode};
-use haptic_pipeline::explain::RouteTracer;
+use haptic_pipeline::explain::{EffectCache, RouteTracer};
 use haptic_store::RawObject;
 use haptic_util::json::text;
 use serde_json::{Value, json};
@@ -27,7 +27,10 @@ pub(super) struct Simulation<'a> {
     /// The Ingresses, Gateway API objects and RoutePolicies of the input, by their kind and name.
     manifests: Manifests,
     before: Rendering,
+    /// The render of the previous state, from which the next one starts.
+    latest: Option<Rendering>,
     tracer: RouteTracer,
+    cache: EffectCache,
     /// A note for each plugin that a render has skipped, because loading it or a call failed.
     pub(super) plugin_failures: BTreeSet<String>,
 }
@@ -66,7 +69,17 @@ impl<'a> Simulation<'a> {
         with_outlines["_ingress_outlines"] = true.into();
         let before = preview.render(&with_outlines, &objects(surroundings, &manifests))?;
         let (tracer, plugin_failures) = (RouteTracer::new(&preview.loader), plugin_failures(&before).collect());
-        Ok(Self { preview, context, surroundings, manifests, before, tracer, plugin_failures })
+        Ok(Self {
+            preview,
+            context,
+            surroundings,
+            manifests,
+            before,
+            latest: None,
+            tracer,
+            cache: EffectCache::default(),
+            plugin_failures,
+        })
     }
 
     /// Returns the render of the unchanged input.
@@ -88,24 +101,20 @@ impl<'a> Simulation<'a> {
             manifest["metadata"]["creationTimestamp"] = created.unwrap_or(json!(OUTPUT_CREATED));
             manifests.insert(key, manifest);
         }
-        self.preview.render(&self.context, &objects(self.surroundings, &manifests))
-    }
-
-    fn effects(&self, rendering: &Rendering, batches: Vec<Vec<Value>>) -> anyhow::Result<Vec<Effects>> {
-        let _progress = output::progress("comparing requests");
-        let inspector = Inspector::new(rendering, &self.tracer, &self.surroundings.services);
-        let mut effects = Vec::new();
-        for batch in batches {
-            effects.extend(inspector.effects(batch)?);
+        let objects = objects(self.surroundings, &manifests);
+        match self.latest.take() {
+            Some(latest) => self.preview.update(latest, &objects),
+            None => self.preview.render(&self.context, &objects),
         }
-        Ok(effects)
     }
 }
 
 impl Cluster for Simulation<'_> {
     fn observe(&mut self, state: &State<'_>, batches: Vec<Vec<Value>>) -> anyhow::Result<Observation> {
+        let services = &self.surroundings.services;
         if state.applied.is_empty() && state.deleted.is_empty() {
-            return Ok(Observation { effects: self.effects(&self.before, batches)?, findings: Vec::new() });
+            let effects = Inspector::new(&self.before, &self.tracer, services).effects(batches, &mut self.cache)?;
+            return Ok(Observation { effects, findings: Vec::new() });
         }
         let after = self.render(state)?;
         self.plugin_failures.extend(plugin_failures(&after));
@@ -117,7 +126,9 @@ impl Cluster for Simulation<'_> {
             Some(ObjectFinding { kind: object.kind.to_string(), name, message: finding.message.clone() })
         };
         let findings = after.findings.iter().filter_map(describe).collect();
-        Ok(Observation { effects: self.effects(&after, batches)?, findings })
+        let effects = Inspector::new(&after, &self.tracer, services).effects(batches, &mut self.cache)?;
+        self.latest = Some(after);
+        Ok(Observation { effects, findings })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_convert::{Effects, ObjectName};
-use haptic_pipeline::explain::{Explainer, RouteTracer};
+use haptic_pipeline::explain::{EffectCache, Explainer, RouteTracer};
 use haptic_store::Snapshot;
 use serde::Deserialize;
 use serde_json::Value;
@@ -43,11 +43,12 @@ impl<'a> Inspector<'a> {
         Self { rendering, snapshot: rendering.prepared.store.snapshot(), tracer, services }
     }
 
-    pub(super) fn effects(&self, probes: Vec<Value>) -> anyhow::Result<Vec<Effects>> {
+    pub(super) fn effects(&self, batches: Vec<Vec<Value>>, cache: &mut EffectCache) -> anyhow::Result<Vec<Effects>> {
+        let _progress = haptic_command::output::progress("comparing requests");
         let Rendering { rendered, loaded, prepared, .. } = self.rendering;
         let (renderer, sources) = (&prepared.renderer, &loaded.candidate.sources);
         let results =
-            Explainer { rendered, snapshot: &self.snapshot, renderer, sources }.effects(self.tracer, probes)?;
+            Explainer { rendered, snapshot: &self.snapshot, renderer, sources }.effects(self.tracer, batches, cache)?;
         results.into_iter().map(|result| self.describe(result)).collect()
     }
 

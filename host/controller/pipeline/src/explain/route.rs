@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use haptic_model::{ObjectRef, PlanId};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     explain::{Explainer, LineOrigin, RouteQuery, notes::Note},
     lookups::Lookups,
-    plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader},
+    plugin_loader::{BuiltinPlugin, PluginLoader},
 };
 
 /// The plugin `explain`.
@@ -201,13 +201,6 @@ impl Explainer<'_> {
             (Vec::new(), Trace { path: query.path.clone(), summary, ..Trace::default() })
         });
         RouteResult { host: query.host.clone(), plan: self.rendered.plan.id, trace, notes }
-    }
-
-    /// Returns all that happens to some requests, for a comparison with another render. Unlike a trace, the result can
-    /// contain credentials. The requests share their lookups, so a few for the same host are the quickest.
-    pub fn effects(&self, RouteTracer(plugin): &RouteTracer, probes: Vec<Value>) -> Result<Vec<Value>, BuiltinError> {
-        let (mut lookups, mut found) = (Lookups::new(plugin, self.rendered).with_settings(self.renderer), Vec::new());
-        probes.into_iter().map(|probe| lookups.call_with("haptic_explain_effects", probe, &mut found)).collect()
     }
 
     /// Sets the author of each entry, and returns their objects.

@@ -372,3 +372,28 @@ fn route_shows_patterns_policies_and_why_an_object_has_no_effect() {
         "{result}"
     );
 }
+
+#[test]
+fn effects_are_reused_until_a_lookup_of_the_request_changes() {
+    let probe = serde_json::json!({
+        "request": {
+            "method": "GET", "isHttps": true, "authority": "shop.example", "host": "shop.example", "path": "/cart/new",
+            "query": "", "headers": [], "client": "203.0.113.1",
+        },
+        "scenario": { "draw": 500, "auth_status": 401, "has_certificate": false },
+    });
+    let mut cache = EffectCache::default();
+    // The first two hosts sort after and before that of the request, so its entries move.
+    for (host, backend, runs) in [
+        ("z.test", "web_web_81", 1),
+        ("a.test", "web_web_81", 1),
+        ("shop.example", "next_web_80", 2),
+        ("z.test", "web_web_81", 2),
+    ] {
+        let next = ingress("next", &format!("  rules:\n{}", rule(host, &[("/cart/new", "Prefix", 80)])));
+        let fixture = Fixture::new(CONFIG, &format!("{OBJECTS}{}{next}", routes()));
+        let effects = fixture.explainer().effects(&fixture.tracer, vec![vec![probe.clone()]], &mut cache).unwrap();
+        assert_eq!(effects[0]["backend"], format!("shop_{backend}"), "{host}");
+        assert_eq!(cache.run_count(), runs, "{host}");
+    }
+}

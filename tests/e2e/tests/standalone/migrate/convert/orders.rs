@@ -5,7 +5,7 @@ use std::fs;
 use anyhow::{Context as _, Result};
 use fastrand::Rng;
 use haptic_e2e::{is_long_run, seed};
-use haptic_pipeline::explain::{Explainer, RouteTracer};
+use haptic_pipeline::explain::{EffectCache, Explainer, RouteTracer};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -203,13 +203,10 @@ impl Installation {
         let OfflineRender { loaded, prepared, rendered } = &render_objects(&[&self.objects, objects].concat())?;
         let (snapshot, sources) = (&prepared.store.snapshot(), &loaded.candidate.sources);
         let explainer = Explainer { rendered, snapshot, renderer: &prepared.renderer, sources };
-        let mut decisions = Vec::new();
-        for batch in requests.chunks(16) {
-            for effects in explainer.effects(&self.tracer, batch.iter().map(probe).collect())? {
-                decisions.push(serde_json::from_value(effects)?);
-            }
-        }
-        Ok(decisions)
+        let batches = requests.chunks(16).map(|batch| batch.iter().map(probe).collect()).collect();
+        // A cold render and an empty cache keep this result independent of the converter's shortcuts.
+        let effects = explainer.effects(&self.tracer, batches, &mut EffectCache::default())?;
+        Ok(serde_json::from_value(effects.into())?)
     }
 }
 
