@@ -57,6 +57,8 @@ struct Request {
     before: Effects,
     /// The Ingress that has the request before the move.
     ingress: Option<usize>,
+    /// Whether a similar request could be denied, for example one with another address or header.
+    is_guarded: bool,
 }
 
 /// A restricted request that passes while some Ingresses are deleted.
@@ -82,8 +84,12 @@ impl<'a> Check<'a> {
         let inputs = probes.iter().map(|probe| (probe, probe.input(Draws::AsIs, None)));
         let effects = cluster.observe(&State::default(), batches(inputs))?.effects;
         let by_name: BTreeMap<_, _> = sources.iter().map(|source| source.ingress.name.to_string()).zip(0..).collect();
-        let request =
-            |(probe, before): (Probe, Effects)| Request { ingress: by_name.get(&before.route).copied(), probe, before };
+        let may_deny: Vec<_> = sources.iter().map(|source| source.outline.may_deny()).collect();
+        let request = |(probe, before): (Probe, Effects)| {
+            let ingress: Option<usize> = by_name.get(&before.route).copied();
+            let is_guarded = before.has_access_control() || ingress.is_some_and(|index| may_deny[index]);
+            Request { probe, before, ingress, is_guarded }
+        };
         Ok(Self { installation, hosts, requests: probes.into_iter().zip(effects).map(request).collect() })
     }
 
@@ -183,7 +189,7 @@ impl<'a> Check<'a> {
     ) -> anyhow::Result<Rejections> {
         let is_at_risk = |request: &&Request| {
             let host = &request.probe.host;
-            request.before.is_restricted()
+            (request.is_guarded || request.before.is_restricted())
                 && self.hosts.is_shared(host)
                 && !self.hosts.converted(sources, host).is_empty()
         };
@@ -269,10 +275,10 @@ impl Request {
     fn is_opened(&self, after: &Effects, sources: &[Source], output: &Output) -> bool {
         if after.admits_more_than(&self.before) {
             return true;
-        } else if after.status.is_some() || after.route == self.before.route || !self.before.has_access_control() {
+        } else if after.status.is_some() || after.route == self.before.route || !self.is_guarded {
             return false;
         }
-        // The effects do not show which users a login admits, so only the same options count as the same protection.
+        // The effects do not show all that a login, a list or a snippet denies, so only the same options protect alike.
         let Some(own) = self.ingress.map(|index| &sources[index].outline) else { return true };
         let of_route = output.routes.get(&after.route).into_iter().flatten().map(|index| &sources[*index]);
         let of_ingress = sources.iter().filter(|source| source.ingress.name.to_string() == after.route);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use route_model::{Match, Target};
+use route_model::{Block, Match, Target};
 use route_options::{OptionName, Role};
 use serde::Deserialize;
 use serde_json::Value;
@@ -125,6 +125,16 @@ impl Outline {
             None => false,
         };
         wanted.filter(|wanted| *wanted != by_default)
+    }
+
+    /// Returns whether an option of the Ingress can deny some client.
+    pub(crate) fn may_deny(&self) -> bool {
+        self.plain.iter().any(|(option, value)| match OptionName::find(option) {
+            Some(OptionName::ServerBlock | OptionName::LocationBlock) => {
+                Block::deserialize(value).map_or(true, |block| block.may_deny())
+            }
+            _ => self.roles.get(option) == Some(&Role::Restriction),
+        })
     }
 
     /// Returns whether another Ingress has every option with which this one controls access.

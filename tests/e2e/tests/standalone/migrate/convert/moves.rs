@@ -142,6 +142,19 @@ fn an_ingress_stays_while_one_with_a_weaker_login_repeats_its_path() -> Result<(
     Ok(())
 }
 
+/// No derived request has the header, or an address that only one of the lists admits.
+#[test]
+#[ignore = "make test-proxy"]
+fn an_ingress_stays_while_one_that_denies_less_repeats_its_path() -> Result<()> {
+    let against_bots = ("configuration-snippet", "if ($http_x_bot) { return 403; }");
+    for (strict, lax) in [(against_bots, &[][..]), ((OFFICE.0, "10.0.0.0/24"), &[OFFICE])] {
+        let objects = [ingress("a-strict", "shop.example", "/", &[strict]), ingress("b-lax", "shop.example", "/", lax)];
+        assert!(is_kept(&result_for("a-strict", &objects, 1)?), "{strict:?}");
+        assert!(!is_kept(&result_for("a-strict", &objects[..1], 0)?), "{strict:?}");
+    }
+    Ok(())
+}
+
 /// The server snippet protects a path of the other Ingress, which keeps that path until it is deleted.
 #[test]
 #[ignore = "make test-proxy"]
