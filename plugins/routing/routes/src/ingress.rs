@@ -20,7 +20,7 @@ mod rewrites;
 pub(crate) mod sharing;
 pub(crate) mod summary;
 pub(crate) mod target;
-mod url;
+pub(crate) mod url;
 pub(crate) mod variables;
 
 use std::collections::BTreeSet;

@@ -62,6 +62,9 @@ pub struct IngressDefaults {
     pub table: String,
     /// Whether the route has an HTTPS listener with a host name.
     pub has_certificate: bool,
+    /// The values of `$host`.
+    #[serde(default)]
+    pub hostnames: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]

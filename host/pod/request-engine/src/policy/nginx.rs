@@ -56,7 +56,7 @@ impl<'a> Evaluation<'a> {
         if !self.request.headers.has("x-haptic-depth") || paths::has_parent_segment(self.raw_path()) {
             return Ok(false);
         }
-        for namespace in [self.request.route.split('/').next().unwrap_or_default(), ""] {
+        for namespace in [self.tenant(), ""] {
             let key = [namespace.as_bytes(), b"|", self.request.host, self.raw_path()].concat();
             if self.environment.lookup(MapName::AuthEndpoints, &key)?.is_some() {
                 return Ok(true);

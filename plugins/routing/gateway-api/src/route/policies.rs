@@ -87,10 +87,11 @@ impl Scope<'_> {
                 own,
                 defaults: self.access.defaults.clone(),
                 has_default_checks: self.access.has_default_checks,
-                ingress_defaults: inheritance
-                    .defaults
-                    .clone()
-                    .map(|table| IngressDefaults { table, has_certificate: self.route.has_certificate }),
+                ingress_defaults: inheritance.defaults.clone().map(|table| IngressDefaults {
+                    table,
+                    has_certificate: self.route.has_certificate,
+                    hostnames: self.route.hostnames.clone(),
+                }),
                 options: filtered.options.clone(),
                 filters: filtered.filters.clone(),
                 matches: matches.to_vec(),

@@ -56,7 +56,7 @@ pub(super) fn read(
 
 /// Records the name and path of an authentication URL. If HAProxy serves it too, it must pass on the headers that
 /// describe the original request, but only to a route of `namespace`. The empty one stands for all.
-pub(super) fn mark_auth_endpoint(
+pub(crate) fn mark_auth_endpoint(
     translation: &mut Translation,
     namespace: &str,
     destination: &Destination,

@@ -24,6 +24,7 @@ use crate::{
         backend::{self, Balance},
         references::has_endpoints,
         target::{self, Host, TargetSettings},
+        url::mark_auth_endpoint,
         variables::PolicyTexts,
     },
     options::{CertificateMode, Options, is_on},
@@ -92,6 +93,7 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
     layers.effect.callbacks = logins.filter_map(|it| Some([it.check.id.clone(), it.callback.clone()?])).collect();
     layers.effect.own_login =
         layers.own.resolved.checks.iter().find_map(|it| it.callback.as_ref().map(|_| it.check.id.clone()));
+    layers.mark_auth_endpoints(translation, &request);
     layers.add_backend(translation, &request)?;
     layers.add_targets(&request, &settings)?;
     Ok(layers.effect)
@@ -334,6 +336,20 @@ impl Layers {
         let of_parents = readings.into_iter().flat_map(|reading| reading.resolved.checks);
         let outer_checks = defaults.checks.iter().cloned().chain(of_parents).collect();
         Ok(Self { default, outer: levels, outer_checks, own, effect })
+    }
+
+    /// Lets the authentication requests keep their forwarding headers, as those of an Ingress of ingress-nginx do.
+    fn mark_auth_endpoints(&self, translation: &mut Translation, request: &PolicyRequest) {
+        if !is_on(self.own.options.like_nginx) {
+            return;
+        }
+        let hosts = request.ingress_defaults.as_ref().map_or(&[][..], |defaults| &defaults.hostnames);
+        if let Some(own) = &self.own.resolved.auth {
+            mark_auth_endpoint(translation, &request.own.namespace, own, hosts);
+        }
+        if let Some(default) = &self.default.auth {
+            mark_auth_endpoint(translation, "", &default.destination, hosts);
+        }
     }
 
     fn add_backend(&mut self, translation: &mut Translation, request: &PolicyRequest) -> Result<()> {
