@@ -89,6 +89,7 @@ async fn runs_as_pid_1_in_a_read_only_container_and_reaps_orphans() -> Result<()
     let root = mounts.lines().find(|line| line.split(' ').nth(4) == Some("/")).context("no root mount found")?;
     ensure!(root.split(' ').nth(5).is_some_and(|options| options.split(',').any(|word| word == "ro")), "{root}");
 
+    let killed = pod.client().serving().await?.worker;
     signal(master, Signal::KILL)?;
     eventually("the master and worker to be reaped", async || {
         let gone = |pid: i32| !Path::new(&format!("/proc/{pid}")).exists();
@@ -98,6 +99,12 @@ async fn runs_as_pid_1_in_a_read_only_container_and_reaps_orphans() -> Result<()
     eventually("HAProxy to serve again", async || get(pod.traffic(), "shop", "/").await.ok()?.served_by().map(|_| ()))
         .await;
     ensure!(only_child(first)? == agent, "the agent must keep running");
+    // The next agent would reload a worker that is not in the record, which closes idle connections.
+    eventually("the agent to record the new worker", async || {
+        let worker = pod.client().serving().await.ok()?.worker;
+        (worker.is_some() && worker != killed).then_some(())
+    })
+    .await;
 
     let (mut kept, request) =
         (haptic_e2e::Connection::open(pod.traffic()).await?, "GET / HTTP/1.1\r\nHost: shop\r\n\r\n");

@@ -18,7 +18,7 @@ use crate::annotations::{
     client::{Call, Client, Exchange},
     groups_of, matrix,
     message::Message,
-    mock::{ID_HEADER, Role},
+    mock::{ID_HEADER, Role, Seen},
     selection,
     vocabulary::{self, Key},
 };
@@ -31,12 +31,20 @@ struct Correction {
     aspect: &'static str,
 }
 
+/// Two values that count as equal.
+struct Race {
+    /// The start of `FILE:CASE`.
+    case: &'static str,
+    aspect: &'static str,
+    values: [&'static str; 2],
+}
+
 /// One observed value of one request.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Subject {
     case: String,
     request: String,
-    /// `status`, `response NAME`, or `backend` or `auth` followed by `request`, `body` or a header's name.
+    /// `status`, `page of 413`, `response NAME`, or `backend` or `auth` followed by `request`, `body` or a header's name.
     aspect: String,
 }
 
@@ -47,6 +55,15 @@ const CORRECTIONS: &[Correction] = &[
     // More requests keep their connection to the backend.
     Correction { case: "", aspect: "backend connection" },
 ];
+/// The values that a race decides in both versions.
+const RACES: &[Race] = &[
+    // With TLS 1.3, a backend can reject a missing client certificate before or after HAProxy has sent the request.
+    Race { case: "ingress-nginx-backends.yaml:backend-tls", aspect: "status", values: ["{502}", "{503}"] },
+    // The 413 has HAProxy's page if the hop responds, and a text if it resets the stream first.
+    Race { case: "", aspect: "page of 413", values: ["text/html 106 no-cache", "text/plain 52 "] },
+];
+/// The headers that describe a page of HAProxy.
+const PAGE_HEADERS: [&str; 3] = ["content-type", "content-length", "cache-control"];
 /// The files that run without a long run or `HAPTIC_CASES`.
 const SAMPLE: [&str; 4] = ["native-access", "native-routing", "ingress-nginx-paths", "ingress-nginx-headers"];
 /// The headers whose values depend on the time or the request.
@@ -121,7 +138,9 @@ fn differences(current: &Observations, released: &Observations) -> Vec<String> {
         let Subject { case, request, aspect } = subject;
         let is_corrected = CORRECTIONS.iter().any(|it| case.starts_with(it.case) && aspect.starts_with(it.aspect));
         let [now, before] = [current, released].map(|all| all.get(subject).map_or("absent", String::as_str));
-        if now != before && !is_corrected {
+        let mut races = RACES.iter().filter(|race| case.starts_with(race.case) && aspect == race.aspect);
+        let is_race = races.any(|race| race.values.contains(&now) && race.values.contains(&before));
+        if now != before && !is_corrected && !is_race {
             differences.push(format!("{case}: {request}: {aspect} was {before:.200}, and is {now:.200}"));
         }
     }
@@ -175,8 +194,16 @@ impl Run<'_> {
     /// Returns the response's headers, and the last request at a backend and at the auth service.
     fn aspects(&self, exchange: &Exchange) -> Vec<(String, String)> {
         let mut aspects = headers("response", &exchange.response);
+        if exchange.status == 413 {
+            aspects.retain(|(aspect, _)| PAGE_HEADERS.iter().all(|name| *aspect != format!("response {name}")));
+            let page = PAGE_HEADERS.map(|name| exchange.response.header(name).unwrap_or_default());
+            aspects.push(("page of 413".to_owned(), page.join(" ")));
+        }
         for (side, role) in [("backend", Role::Backend), ("auth", Role::Auth)] {
-            if let Some(seen) = exchange.seen(&self.stage, role).pop() {
+            // A mirrored copy can reach a backend before or after the client's request.
+            let is_original =
+                |seen: &Seen| role == Role::Auth || seen.request.header("user-agent").as_deref() != Some("HAProxy");
+            if let Some(seen) = exchange.seen(&self.stage, role).into_iter().max_by_key(is_original) {
                 aspects.push((format!("{side} request"), format!("{} at {}", seen.request.start_line, seen.server)));
                 aspects.push((format!("{side} body"), format!("{} bytes", seen.body_bytes)));
                 aspects.extend(headers(side, &seen.request));
