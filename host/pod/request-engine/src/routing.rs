@@ -11,7 +11,7 @@ use std::rc::Rc;
 use bstr::ByteSlice as _;
 use route_model::CLOSED_BACKEND;
 
-pub(crate) use self::{candidates::RouteCaches, readings::Protection};
+pub(crate) use self::candidates::RouteCaches;
 use crate::{Engine, Environment, HashMap, Headers, Interrupt, MapName, Request, RouteQuery, paths};
 
 /// The names that stand for the responses 404, 400, 403 and 421.
@@ -199,6 +199,11 @@ impl<'a> TargetText<'a> {
 
     pub(crate) fn is_closed(self) -> bool {
         self.backend.starts_with(CLOSED_BACKEND)
+    }
+
+    /// Returns whether the path continues in the tables of a Gateway.
+    fn is_moved(self) -> bool {
+        self.backend == route_model::MOVED_BACKEND
     }
 
     pub(crate) fn is_guarded(self) -> bool {

@@ -1,4 +1,4 @@
-//! The lookups in a render. `host/controller/pipeline/src/explain/lookups.rs` performs them.
+//! The lookups in a render. `host/controller/pipeline/src/lookups.rs` performs them.
 
 use request_engine::{EngineError, GroupRanges};
 use serde::{Deserialize, Serialize};

@@ -1,10 +1,7 @@
 //! Whether the backend gets the path as the client has sent it.
 
 use super::{Evaluation, Step};
-use crate::{
-    paths,
-    routing::{Protection, Router, TargetText},
-};
+use crate::{paths, routing::Router};
 
 impl<'a> Evaluation<'a> {
     pub(super) fn decide_on_original_path(&mut self) -> Step {
@@ -27,7 +24,6 @@ impl<'a> Evaluation<'a> {
     /// normalized path, which is all that a user's own rules have tested.
     fn may_restore(&mut self, sent: &[u8]) -> Step<bool> {
         let request = self.request;
-        let text = TargetText { backend: request.backend, route: request.route, parameters: request.parameters };
         let segments = paths::lenient_segments(sent);
         // Snippets, checks and authentication services get the normalized path too, so they allow no `.` segments either.
         let reads_path = !self.target.model.checks.is_empty()
@@ -38,13 +34,9 @@ impl<'a> Evaluation<'a> {
         if has_host || segments.iter().any(|segment| segment == b".." || reads_path && segment == b".") {
             return Ok(false);
         }
-        let (own, own_text) =
-            (Protection::of(self.engine, text)?, [text.backend, text.route, text.parameters].join("|"));
         for reading in paths::other_readings(sent, self.raw_path()) {
             let mut router = Router::for_request(self.engine, self.environment, request);
-            let other = router.find_other_reading(request.listener, &reading, &own_text)?;
-            let other = Protection::of(self.engine, TargetText::of(other.as_deref().unwrap_or_default()))?;
-            if other.is_some() && other != own {
+            if router.has_other_protection(request, &reading)? {
                 return Ok(false);
             }
         }

@@ -8,7 +8,7 @@ use crate::{
     headers::buffered_size,
     paths,
     response::Edit,
-    routing::{Protection, Router, TargetText},
+    routing::{Router, TargetText},
     target::Level,
 };
 
@@ -84,13 +84,11 @@ impl Evaluation<'_> {
             return Ok(true);
         }
         let text = TargetText { backend: request.backend, route: request.route, parameters: request.parameters };
-        let (own, own_text) =
-            (Protection::of(self.engine, text)?, [text.backend, text.route, text.parameters].join("|"));
         let mut router = Router::for_request(self.engine, self.environment, request).with_query(query);
         for reading in [path.to_vec()].into_iter().chain(paths::other_readings(path, path)) {
-            let other = router.find_other_reading(request.listener, &reading, &own_text)?;
-            let other = Protection::of(self.engine, TargetText::of(other.as_deref().unwrap_or_default()))?;
-            if other.is_some() && other != own || router.is_closed(request.listener, text, &reading, 3)? {
+            if router.has_other_protection(request, &reading)?
+                || router.is_closed(request.listener, text, &reading, 3)?
+            {
                 return Ok(true);
             }
         }

@@ -2,13 +2,13 @@
 
 use std::rc::Rc;
 
-use route_model::{Block, CLOSED_BACKEND, Check, MOVED_BACKEND, Rule};
+use route_model::{Block, CLOSED_BACKEND, Check, Rule};
 
 use super::{AMBIGUOUS_BACKEND, Router, TargetText};
 use crate::{Engine, EngineError, Interrupt, MapName, Request, paths, target::ParsedTarget};
 
 /// The access control of a target.
-pub(crate) enum Protection {
+enum Protection {
     Closed,
     /// A policy, checks or a firewall.
     Enforced(Rc<ParsedTarget>),
@@ -25,7 +25,7 @@ impl Router<'_> {
     }
 
     /// Returns the target of another reading of the path that has selected `routed`.
-    pub(crate) fn find_other_reading(
+    fn find_other_reading(
         &mut self,
         listener: Option<&str>,
         reading: &[u8],
@@ -37,17 +37,59 @@ impl Router<'_> {
         }
     }
 
+    /// Returns whether a path has access control that differs from that of a routed request.
+    pub(crate) fn has_other_protection(&mut self, request: &Request<'_>, path: &[u8]) -> Result<bool, Interrupt> {
+        let routed = [request.backend, request.route, request.parameters].join("|");
+        for target in self.find_other_targets(request, path, &routed)? {
+            let other = Protection::of(self.engine, TargetText::of(&target))?;
+            if other.is_some() && other != Protection::of(self.engine, TargetText::of(&routed))? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the targets that another path of a routed request could have.
+    fn find_other_targets(
+        &mut self,
+        request: &Request<'_>,
+        path: &[u8],
+        routed: &str,
+    ) -> Result<Vec<Rc<str>>, Interrupt> {
+        let mut targets = Vec::from_iter(self.find_other_reading(request.listener, path, routed)?);
+        // On a half-moved host, the Gateway's tables lack the paths of the remaining Ingresses.
+        if request.listener.is_some()
+            && let Some(of_ingress) = self.find_reading(path)?
+        {
+            let text = TargetText::of(&of_ingress);
+            if text.is_guarded() && !text.is_moved() && self.has_moved(request)? {
+                targets.push(of_ingress);
+            }
+        }
+        Ok(targets)
+    }
+
+    /// Returns whether the maps of the Ingresses pass a request on to a Gateway.
+    fn has_moved(&mut self, request: &Request<'_>) -> Result<bool, Interrupt> {
+        let (path, _) = paths::split_target(request.target);
+        for reading in [path.to_vec()].into_iter().chain(paths::other_readings(path, path)) {
+            if self.find_reading(&reading)?.is_some_and(|target| TargetText::of(&target).is_moved()) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns the targets that a client could get for the path to which a rule has rewritten its request.
     pub(crate) fn find_rewritten(&mut self, request: &Request<'_>, path: &[u8]) -> Result<Vec<Rc<str>>, Interrupt> {
         let routed = [request.backend, request.route, request.parameters].join("|");
         if request.listener.is_some() && self.is_closed(request.listener, TargetText::of(&routed), path, 2)? {
             return Ok(vec![CLOSED_BACKEND.into()]);
         }
-        let Some(found) = self.find_other_reading(request.listener, path, &routed)? else { return Ok(Vec::new()) };
-        let text = TargetText::of(&found);
-        if text.backend != MOVED_BACKEND {
-            return Ok(vec![found]);
-        }
+        let found = self.find_other_targets(request, path, &routed)?;
+        let Some(text) = found.first().map(|target| TargetText::of(target)).filter(|text| text.is_moved()) else {
+            return Ok(found);
+        };
         // On a half-moved host, only the Gateway's tables have the policy. The entry's name starts with the Gateway.
         let gateway = text.route.rsplit('/').next().unwrap_or_default().split('_').take(2);
         let (gateway, mut targets) = (gateway.collect::<Vec<_>>().join("/"), Vec::new());
@@ -92,7 +134,7 @@ impl Router<'_> {
 
 impl Protection {
     /// Returns `None` for an open target.
-    pub(crate) fn of(engine: &Engine, text: TargetText<'_>) -> Result<Option<Self>, EngineError> {
+    fn of(engine: &Engine, text: TargetText<'_>) -> Result<Option<Self>, EngineError> {
         if !text.is_guarded() || text.is_closed() {
             return Ok(text.is_closed().then_some(Self::Closed));
         }
