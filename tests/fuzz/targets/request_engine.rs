@@ -106,6 +106,10 @@ impl Environment for Maps<'_> {
         Ok(Rc::new(TlsSession { is_verified_by_listener: true, ..TlsSession::default() }))
     }
 
+    fn is_moved_path(&mut self) -> Result<bool, Interrupt> {
+        Ok(true)
+    }
+
     fn has_trailers(&mut self) -> Result<bool, Interrupt> {
         Ok(false)
     }

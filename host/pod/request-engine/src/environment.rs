@@ -30,6 +30,9 @@ pub trait Environment {
 
     fn tls_session(&mut self) -> Result<Rc<TlsSession>, Interrupt>;
 
+    /// Returns whether the maps of the Ingresses have passed the request on to a Gateway, as on a half-moved host.
+    fn is_moved_path(&mut self) -> Result<bool, Interrupt>;
+
     fn has_trailers(&mut self) -> Result<bool, Interrupt>;
 
     /// Counts the request under a key until it ends, and returns the number of requests that have the key.

@@ -30,6 +30,7 @@ struct World {
     check_headers: Vec<Vec<Field>>,
     connections: Vec<String>,
     listener: Option<&'static str>,
+    is_moved_path: bool,
     draw: u64,
     /// The default is 10.0.0.1.
     client: Option<std::net::IpAddr>,
@@ -136,6 +137,10 @@ impl Environment for World {
 
     fn tls_session(&mut self) -> Result<Rc<TlsSession>, Interrupt> {
         Ok(Rc::default())
+    }
+
+    fn is_moved_path(&mut self) -> Result<bool, Interrupt> {
+        Ok(self.is_moved_path)
     }
 
     fn has_trailers(&mut self) -> Result<bool, Interrupt> {

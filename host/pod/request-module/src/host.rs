@@ -250,6 +250,10 @@ impl Environment for Host<'_> {
         Ok(Rc::clone(self.session.tls.insert(session)))
     }
 
+    fn is_moved_path(&mut self) -> Result<bool, Interrupt> {
+        self.call(|txn| Ok(!txn.text("req.moved")?.is_empty()))
+    }
+
     fn has_trailers(&mut self) -> Result<bool, Interrupt> {
         let Answer::Trailers(has_any) = self.answer(|host| {
             let may_follow = host.call(|txn| Ok(!txn.is_complete()? && txn.fetch("fc_http_major", ())? != b"1"))?;

@@ -11,12 +11,13 @@ use crate::{Txn, Worker, host::read_tls_session};
 pub(crate) const TICKET: &str = "txn.upload_ticket";
 /// The TLS session of the client, behind the hop.
 pub(crate) const TLS_SESSION: &str = "txn.tls_session";
-/// The variables from which the rules format the facts.
-const FACTS: [&str; 9] = [
+/// The variables that the decision reads.
+const FACTS: [&str; 10] = [
     "txn.scheme",
     "txn.request_id",
     "txn.listener",
     "req.hop",
+    "req.moved",
     "txn.route",
     "txn.filters",
     "txn.sent_target",

@@ -172,6 +172,7 @@ impl Frontend {
         let found = self.engine.find_route(environment, &query)?;
         let Some(gateway) = found.target.as_deref().and_then(gateway_of_moved) else { return Ok(found) };
         // The snippet `routed/01-moved-paths` does the same.
+        environment.is_moved_path = true;
         environment.note(format_args!("no Ingress has the path, so it goes to the routes of Gateway {gateway}"));
         let socket = format!("routes:{gateway}:{}", if socket.protocol == Protocol::Https { "https" } else { "http" });
         let listener = Some(Listener { socket: &socket, name: None, server_name: None });

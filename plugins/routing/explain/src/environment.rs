@@ -23,6 +23,7 @@ pub(crate) struct OfflineEnvironment<'a, 'r> {
     pub(crate) render: &'a mut Render<'r>,
     /// The SNI name, or `None` without TLS.
     server_name: Option<&'a str>,
+    pub(crate) is_moved_path: bool,
     pub(crate) steps: Vec<String>,
     /// The lookups of plain paths, and the patterns that have matched.
     pub(crate) tried: Vec<Lookup>,
@@ -67,7 +68,7 @@ enum MatchKind {
 impl<'a, 'r> OfflineEnvironment<'a, 'r> {
     pub(crate) fn new(render: &'a mut Render<'r>, server_name: Option<&'a str>) -> Self {
         let (steps, tried, latest, scenario, details) = Default::default();
-        Self { render, server_name, steps, tried, latest, scenario, details }
+        Self { render, server_name, is_moved_path: false, steps, tried, latest, scenario, details }
     }
 
     fn assume(&mut self, assumption: &str) {
@@ -151,6 +152,10 @@ impl Environment for OfflineEnvironment<'_, '_> {
             (session.certificate, session.subject) = (b"certificate".into(), b"CN=client".into());
         }
         Ok(Rc::new(session))
+    }
+
+    fn is_moved_path(&mut self) -> Result<bool, Interrupt> {
+        Ok(self.is_moved_path)
     }
 
     fn has_trailers(&mut self) -> Result<bool, Interrupt> {

@@ -58,26 +58,10 @@ impl Router<'_> {
     ) -> Result<Vec<Rc<str>>, Interrupt> {
         let mut targets = Vec::from_iter(self.find_other_reading(request.listener, path, routed)?);
         // On a half-moved host, the Gateway's tables lack the paths of the remaining Ingresses.
-        if request.listener.is_some()
-            && let Some(of_ingress) = self.find_reading(path)?
-        {
-            let text = TargetText::of(&of_ingress);
-            if text.is_guarded() && !text.is_moved() && self.has_moved(request)? {
-                targets.push(of_ingress);
-            }
+        if request.listener.is_some() && self.environment.is_moved_path()? {
+            targets.extend(self.find_reading(path)?.filter(|target| !TargetText::of(target).is_moved()));
         }
         Ok(targets)
-    }
-
-    /// Returns whether the maps of the Ingresses pass a request on to a Gateway.
-    fn has_moved(&mut self, request: &Request<'_>) -> Result<bool, Interrupt> {
-        let (path, _) = paths::split_target(request.target);
-        for reading in [path.to_vec()].into_iter().chain(paths::other_readings(path, path)) {
-            if self.find_reading(&reading)?.is_some_and(|target| TargetText::of(&target).is_moved()) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     /// Returns the targets that a client could get for the path to which a rule has rewritten its request.

@@ -165,11 +165,12 @@ fn a_server_rewrite_of_a_moved_path_does_not_pass_the_access_control_of_an_ingre
         target.policy.server.rules.push(route_model::Rule::Rewrite { regex, replacement: replacement.into(), flag });
         matches!(world.decide(&target, "GET /old/x").unwrap().action, Action::Reply(Reply { status: 403, .. }))
     };
-    assert!(!is_denied(world, "/admin/$1"), "a Gateway with its own address is independent of the Ingresses");
     world.declare(json!({
         "name": "shop/shop_edge_HTTPRoute_a", "hosts": ["shop.test"], "match": { "path": "/" },
         "targets": [{ "backend": route_model::MOVED_BACKEND, "guard": true }],
     }));
+    assert!(!is_denied(world, "/admin/$1"), "a Gateway with its own address is independent of the Ingresses");
+    world.is_moved_path = true;
     assert!(is_denied(world, "/admin/$1"));
     assert!(!is_denied(world, "/new/$1"));
 }

@@ -1,5 +1,7 @@
 //! Gateways on the ports of the Ingresses.
 
+mod rewrites;
+
 use std::{
     fs,
     net::{SocketAddr, UdpSocket},
