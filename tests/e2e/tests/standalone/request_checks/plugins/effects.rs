@@ -7,7 +7,7 @@ use haptic_e2e::{HaproxyBuild, Scrape, artifacts::documented_for_request_host, e
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::{Site, both_routes, ingress_with, policy, route, select};
+use super::{Site, both_routes, ingress_with, policy, random_bytes, route, route_with, select, with_body};
 
 const EVENTS: &str = "haptic_request_plugin_events_total";
 
@@ -118,5 +118,34 @@ async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
     install(b"first", "forged")?;
     eventually("the other file", async || result("reads", "/").await.filter(|result| result == "5|rst|ello")).await;
     haptic.wait_for_message(0, &["the data file `text`", "DigestMismatch"]).await;
+    Ok(())
+}
+
+on_haproxy!(new_targets_respect_remaining_ingresses:
+    #[ignore = "make test-proxy, long"]
+    new_targets_respect_remaining_ingresses_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    new_targets_respect_remaining_ingresses_on_3_4 = "3.4",
+);
+
+async fn new_targets_respect_remaining_ingresses(haproxy: HaproxyBuild) -> Result<()> {
+    let site = Site::open().await?;
+    site.shop.add_gateway(80)?;
+    site.shop.configure(&json!({ "shared_gateways": ["shop/edge"] }))?;
+    site.install("guest", &json!({ "bodyBytes": 200_000, "grants": { "target": true } }))?;
+    let plugins = select("guest", &json!({ "steps": [{ "path": "$" }] }));
+    let admin = ingress("admin", "half.test", "/admin", &[("haptic.rs/allow-list", "192.0.2.1")], "app");
+    site.shop.apply("routes", &[route_with("half", &json!({ "plugins": plugins })), admin])?;
+    let _haptic = site.serve(&haproxy, Vec::new()).await?;
+    site.ingress("half", "/?/open").until(200).await;
+    assert_eq!(site.ingress("half", "/admin").send().await?.status, 403);
+
+    // With the larger body, the plugin runs behind the hop for uploads.
+    for length in [10, 100_000] {
+        for (target, status) in [("/?/open", 200), ("/?/admin", 403), ("/?/%61dmin", 403)] {
+            let request = with_body(&site, site.ingress("half", target), &random_bytes(length))?;
+            assert_eq!(request.send().await?.status, status, "{target} with {length} bytes");
+        }
+    }
     Ok(())
 }
