@@ -17,6 +17,8 @@ use crate::{
 };
 
 const API_GROUP: &str = "gateway.envoyproxy.io/";
+const SECURITY_KIND: &str = "SecurityPolicy";
+const TRAFFIC_KIND: &str = "BackendTrafficPolicy";
 const TARGET_FIELDS: [&str; 3] = ["targetRef", "targetRefs", "targetSelectors"];
 const MAX_TARGETS: usize = 16;
 
@@ -25,6 +27,13 @@ struct Reader<'a> {
     namespace: &'a str,
     /// The fields that are not converted yet.
     rest: Value,
+    fields: PolicyFields,
+    remarks: Remarks,
+}
+
+/// The result of a [`Reader`].
+struct Reading {
+    targets: Vec<Value>,
     fields: PolicyFields,
     remarks: Remarks,
 }
@@ -42,71 +51,82 @@ pub fn convert(
     let has_targets = |object: &&Value| TARGET_FIELDS.iter().any(|field| !object["spec"][field].is_null());
     let policies: Vec<_> = objects.iter().filter(is_foreign).filter(has_targets).collect();
     let convert = |policy: &&Value| {
-        let (name, kind) = (ObjectName::of(policy), text(&policy["kind"]));
-        let source = format!("{kind} {name}");
-        if !text(&policy["apiVersion"]).starts_with(API_GROUP)
-            || !["SecurityPolicy", "BackendTrafficPolicy"].contains(&kind)
-        {
+        let kind = text(&policy["kind"]);
+        let is_known =
+            text(&policy["apiVersion"]).starts_with(API_GROUP) && [SECURITY_KIND, TRAFFIC_KIND].contains(&kind);
+        let source = format!("{kind} {}", ObjectName::of(policy));
+        if !is_known {
             let unconverted = [format!("the whole policy; {}", advise(kind, &policy["spec"]))].into();
             let remarks = Remarks { unconverted, ..Remarks::default() };
             return Converted { source, kept: true, remarks, objects: Vec::new() };
         }
-        let (fields, remarks) = Default::default();
-        let mut reader = Reader { namespace: &name.namespace, rest: policy["spec"].clone(), fields, remarks };
-        let targets = reader.targets(objects);
-        let is_security = kind == "SecurityPolicy";
-        if is_security {
-            reader.read_security();
-        } else {
-            reader.read_traffic();
-        }
-        let has_outer = policies.iter().any(|other| other["kind"] == kind && targets_gateway(&other["spec"]));
-        if reader.take("mergeType").is_null() && has_outer && targets.iter().any(|target| target["kind"] != "Gateway") {
-            reader.note(
-                "the policy of the Gateway now applies to these routes too; in Envoy Gateway, this one replaced it",
-            );
-        }
-        let Reader { rest, mut fields, mut remarks, .. } = reader;
-        let mut lost = BTreeSet::new();
-        let rest = without_taken("spec", &policy["spec"], &rest, &mut lost);
-        // Without CORS headers, browsers allow less.
-        if is_security && lost.iter().any(|field| !field.starts_with("spec.cors")) {
-            let denied = fields.get("denyList").map(|list| items(list).to_vec()).unwrap_or_default();
-            fields.extend(closing_fields());
-            fields["denyList"] = denied
-                .iter()
-                .chain(items(&fields["denyList"]).iter().filter(|it| !denied.contains(it)))
-                .cloned()
-                .collect();
-            let note =
-                "the routes are closed until you remove fixedResponseStatus, and 0.0.0.0/0 and ::/0 from denyList";
-            remarks.notes.insert(note.to_owned());
-        }
-        remarks.notes.extend((!lost.is_empty()).then(|| format!("for the rest, {}", advise(kind, &rest))));
-        remarks.unconverted.extend(lost);
-        let mut names = Names::new(installation, kind, BTreeSet::from([name.clone()]));
-        let write = |targets: &[Value]| {
-            let spec: PolicyFields =
-                [("targetRefs".to_owned(), json!(targets))].into_iter().chain(fields.clone()).collect();
-            let own = names.allocate(POLICY_KIND, &name, if is_security { "-security" } else { "-traffic" });
-            manifest(POLICY_KIND, &own, Some(Originals::new(kind, [&name])), spec)
-        };
-        let objects = targets.chunks(MAX_TARGETS).filter(|_| !fields.is_empty()).map(write).collect();
-        Converted { source, kept: false, remarks, objects }
+        let Reading { targets, fields, remarks } = read_policy(policy, &policies, objects, &advise);
+        Converted { source, kept: false, remarks, objects: route_policies(policy, &targets, &fields, installation) }
     };
     policies.iter().map(convert).collect()
+}
+
+/// Reads one of the `policies`, and reports the fields that it cannot convert.
+fn read_policy(
+    policy: &Value,
+    policies: &[&Value],
+    objects: &[Value],
+    advise: impl Fn(&str, &Value) -> String,
+) -> Reading {
+    let (name, kind) = (ObjectName::of(policy), text(&policy["kind"]));
+    let mut reader = Reader {
+        namespace: &name.namespace,
+        rest: policy["spec"].clone(),
+        fields: PolicyFields::default(),
+        remarks: Remarks::default(),
+    };
+    let targets = reader.targets(objects);
+    if kind == SECURITY_KIND {
+        reader.read_security();
+    } else {
+        reader.read_traffic();
+    }
+    let has_outer = policies.iter().any(|other| other["kind"] == kind && targets_gateway(&other["spec"]));
+    let targets_routes = targets.iter().any(|target| target["kind"] != "Gateway");
+    if reader.take("mergeType").is_null() && has_outer && targets_routes {
+        reader
+            .note("the policy of the Gateway now applies to these routes too; in Envoy Gateway, this one replaced it");
+    }
+
+    let mut lost = BTreeSet::new();
+    let rest = without_taken("spec", &policy["spec"], &reader.rest, &mut lost);
+    // Without CORS headers, browsers allow less.
+    if kind == SECURITY_KIND && lost.iter().any(|field| !field.starts_with("spec.cors")) {
+        reader.close_routes();
+    }
+    if !lost.is_empty() {
+        reader.note(&format!("for the rest, {}", advise(kind, &rest)));
+    }
+    reader.remarks.unconverted.extend(lost);
+    Reading { targets, fields: reader.fields, remarks: reader.remarks }
+}
+
+/// Returns the RoutePolicies that replace a policy, each with at most [`MAX_TARGETS`] targets.
+fn route_policies(policy: &Value, targets: &[Value], fields: &PolicyFields, installation: &Installation) -> Vec<Value> {
+    if fields.is_empty() {
+        return Vec::new();
+    }
+    let (name, kind) = (ObjectName::of(policy), text(&policy["kind"]));
+    let suffix = if kind == SECURITY_KIND { "-security" } else { "-traffic" };
+    let mut names = Names::new(installation, kind, BTreeSet::from([name.clone()]));
+    let write = |targets: &[Value]| {
+        let spec: PolicyFields =
+            [("targetRefs".to_owned(), json!(targets))].into_iter().chain(fields.clone()).collect();
+        let own = names.allocate(POLICY_KIND, &name, suffix);
+        manifest(POLICY_KIND, &own, Some(Originals::new(kind, [&name])), spec)
+    };
+    targets.chunks(MAX_TARGETS).map(write).collect()
 }
 
 fn targets_gateway(spec: &Value) -> bool {
     let mut targets =
         items(&spec["targetRefs"]).iter().chain(items(&spec["targetSelectors"])).chain([&spec["targetRef"]]);
     targets.any(|target| target["kind"] == "Gateway")
-}
-
-/// Returns the fields that deny every request. `satisfy: any` would lift the list, and an ACME challenge the status.
-fn closing_fields() -> PolicyFields {
-    let fields = [("denyList", json!(["0.0.0.0/0", "::/0"])), ("fixedResponseStatus", json!(403))];
-    fields.into_iter().map(|(field, value)| (field.to_owned(), value)).collect()
 }
 
 /// Returns what remains of a value, and adds the paths of its untouched parts to `found`.
@@ -163,6 +183,19 @@ impl Reader<'_> {
 
     fn note(&mut self, note: &str) {
         self.remarks.notes.insert(note.to_owned());
+    }
+
+    /// Denies every request in two ways, because `satisfy: any` would lift the list, and an ACME challenge the status.
+    fn close_routes(&mut self) {
+        let mut denied = self.fields.get("denyList").map(|list| items(list).to_vec()).unwrap_or_default();
+        for network in [json!("0.0.0.0/0"), json!("::/0")] {
+            if !denied.contains(&network) {
+                denied.push(network);
+            }
+        }
+        self.set("denyList", denied);
+        self.set("fixedResponseStatus", 403);
+        self.note("the routes are closed until you remove fixedResponseStatus, and 0.0.0.0/0 and ::/0 from denyList");
     }
 
     /// Returns the references to the targets. A RoutePolicy has no selectors, so it names the objects that match now.
