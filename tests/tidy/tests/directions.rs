@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 30] = [
+const HOST_CRATES: [(&str, &[&str], &str); 31] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
@@ -32,7 +32,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 30] = [
     ),
     (
         "haptic-plugin-fetch",
-        &["haptic-model"],
+        &["haptic-model", "haptic-http"],
         "fetching and verifying modules is independent of the Wasm host and of the objects that reference them",
     ),
     (
@@ -64,11 +64,15 @@ const HOST_CRATES: [(&str, &[&str], &str); 30] = [
     ),
     (
         "haptic-agent",
-        &["haptic-request-api", "haptic-model", "haptic-haproxy", "haptic-agent-api", "haptic-otlp"],
+        &["haptic-request-api", "haptic-model", "haptic-haproxy", "haptic-agent-api", "haptic-http", "haptic-otlp"],
         "the agent runs in every HAProxy pod, so it stays small and leaves decisions to the controller",
     ),
     ("haptic-request-api", &[], "the controller, the agent and the request host all share these types"),
-    ("haptic-request-checks", &["haptic-request-api"], "a check decides on a request, and knows neither SPOP nor Wasm"),
+    (
+        "haptic-request-checks",
+        &["haptic-request-api", "haptic-http"],
+        "a check decides on a request, and knows neither SPOP nor Wasm",
+    ),
     (
         "haptic-request-host",
         &["haptic-model", "haptic-request-api", "haptic-request-checks", "haptic-plugin-host"],
@@ -76,7 +80,12 @@ const HOST_CRATES: [(&str, &[&str], &str); 30] = [
     ),
     ("haptic-compare", &[], "the comparison sees both controllers only as a client does, so it favours neither"),
     ("haptic-convert", &["haptic-compare"], "the converter works on the results of renders, and runs none itself"),
-    ("haptic-otlp", &[], "both the controller and the agent export spans, so the exporter cannot depend on either"),
+    ("haptic-http", &[], "clients and servers of every process share these settings"),
+    (
+        "haptic-otlp",
+        &["haptic-http"],
+        "both the controller and the agent export spans, so the exporter cannot depend on either",
+    ),
     ("haptic-util", &[], "the helpers have no domain knowledge, so that every crate can use them"),
     (
         "haptic-pipeline",
@@ -91,6 +100,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 30] = [
             "haptic-plugin-host",
             "haptic-plugin-fetch",
             "haptic-haproxy",
+            "haptic-http",
         ],
         "the pipeline also runs offline, so it has no event bus and no Kubernetes client",
     ),
@@ -126,7 +136,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 30] = [
     ),
     (
         "haptic-admin",
-        &["haptic-model", "haptic-kubernetes", "haptic-pipeline", "haptic-stages", "haptic-status"],
+        &["haptic-model", "haptic-http", "haptic-kubernetes", "haptic-pipeline", "haptic-stages", "haptic-status"],
         "the endpoints only show state, and start before any mode or iteration",
     ),
     (
@@ -150,6 +160,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 30] = [
             "haptic-plugin-host",
             "haptic-plugin-fetch",
             "haptic-haproxy",
+            "haptic-http",
             "haptic-kubernetes",
         ],
         "the controller and the agent share only the agent API, so that their versions can differ",

@@ -4,7 +4,7 @@
 //! See [`Limits`]. At the connection limit, a new connection evicts the oldest, so hanging clients cannot block a
 //! probe. Request bodies are not read.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{future::pending, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{
     Extension, Json, Router,
@@ -14,22 +14,15 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
+use haptic_http::{ConnectionReuse, ServerSettings};
 use haptic_stages::{events::Correlation, telemetry::commentator::History};
 use haptic_util::{ConnectionLimit, accept_until, listen};
-use hyper::server::conn::http1;
-use hyper_util::{
-    rt::{TokioIo, TokioTimer},
-    service::TowerToHyperService,
-};
 use parking_lot::RwLock;
 use prometheus_client::{encoding::text, registry::Registry};
 use serde::Deserialize;
 use serde_json::json;
 use thiserror::Error;
-use tokio::{
-    net::{TcpListener, TcpStream},
-    time::timeout,
-};
+use tokio::{net::TcpListener, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{DebugState, Health, HealthReport, loopback, page};
@@ -225,25 +218,20 @@ impl Server {
         let Self { name, limits, listener, address, router } = self;
         tracing::info!(server = name, %address, "listening");
         let connections = ConnectionLimit::new(limits.connections);
+        let settings = ServerSettings {
+            name,
+            header_timeout: limits.head,
+            max_header_bytes: Some(MAX_HEADER_BYTES),
+            reuse: ConnectionReuse::OneRequest,
+        };
         let handle = |stream, _| {
             let (slot, router) = (connections.admit(), router.clone());
             async move {
-                if let Some(slot) = slot {
-                    slot.run(serve_connection(stream, router, limits)).await;
-                }
+                let Some(slot) = slot else { return };
+                let _ = timeout(limits.connection, slot.run(settings.serve(stream, router, pending()))).await;
             }
         };
         accept_until(listener, shutdown.cancelled(), handle).await.abort_all();
-    }
-}
-
-/// Serves one request on a connection.
-async fn serve_connection(stream: TcpStream, router: Router, limits: Limits) {
-    let mut server = http1::Builder::new();
-    server.timer(TokioTimer::new()).header_read_timeout(limits.head).max_buf_size(MAX_HEADER_BYTES).keep_alive(false);
-    let connection = server.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router));
-    if let Ok(Err(error)) = timeout(limits.connection, connection).await {
-        tracing::debug!(%error, "connection closed with an error");
     }
 }
 

@@ -13,19 +13,14 @@ use std::{
     io,
     net::SocketAddr,
     path::{Path, PathBuf},
-    pin::pin,
     sync::Arc,
     time::Duration,
 };
 
 use axum::Router;
 use haptic_agent_api::IDLE_LIMIT;
+use haptic_http::{ConnectionReuse, ServerSettings};
 use haptic_util::{ConnectionLimit, Listener, accept_until};
-use hyper::server::conn::http1;
-use hyper_util::{
-    rt::{TokioIo, TokioTimer},
-    service::TowerToHyperService,
-};
 use thiserror::Error;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
@@ -151,10 +146,13 @@ impl Service {
             warn!(limit = MAX_CONNECTIONS, "connection limit reached; closing new connection");
             return;
         };
-        let mut server = http1::Builder::new();
-        // hyper starts this timeout when the previous response ends, so it also limits idle time.
-        server.timer(TokioTimer::new()).header_read_timeout(IDLE_LIMIT);
-        http(&server, stream, self.router, &self.shutdown).await;
+        let settings = ServerSettings {
+            name: "api",
+            header_timeout: IDLE_LIMIT,
+            max_header_bytes: None,
+            reuse: ConnectionReuse::KeepAlive,
+        };
+        settings.serve(stream, self.router, self.shutdown.cancelled()).await;
     }
 }
 
@@ -166,26 +164,6 @@ async fn serve<D: Listener, F: Future<Output = ()> + Send + 'static>(
 ) {
     let mut connections = accept_until(listener, shutdown.cancelled(), handle).await;
     while connections.join_next().await.is_some() {}
-}
-
-/// Serves one connection until it closes. After `shutdown`, only the in-flight request is finished.
-async fn http<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
-    server: &http1::Builder,
-    stream: S,
-    router: Router,
-    shutdown: &CancellationToken,
-) {
-    let mut connection = pin!(server.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router)));
-    let result = tokio::select! {
-        result = connection.as_mut() => result,
-        () = shutdown.cancelled() => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
-        }
-    };
-    if let Err(error) = result {
-        debug!(%error, "connection closed with an error");
-    }
 }
 
 /// Performs the TLS handshake. Returns `None` if the client disconnects, times out or fails authentication.

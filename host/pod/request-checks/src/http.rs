@@ -6,9 +6,10 @@ use std::{
     time::Duration,
 };
 
+use haptic_http::client_builder;
 use haptic_request_api::{CheckError, Headers, Response};
 use haptic_util::root_cause;
-use reqwest::{Client, Method, NoProxy, Proxy, redirect::Policy};
+use reqwest::{Client, Method, NoProxy, Proxy};
 use rustls::pki_types::CertificateDer;
 use url::Url;
 
@@ -120,14 +121,12 @@ impl Pool {
     }
 
     fn build(&self) -> Result<Client, String> {
-        let mut builder = Client::builder()
+        let mut builder = client_builder()
             .tls_backend_preconfigured(trust::client_config(&self.private_cas).map_err(|error| error.to_string())?)
-            .redirect(Policy::none())
             .no_proxy()
             .timeout(TIMEOUT)
             .pool_max_idle_per_host(16)
-            .pool_idle_timeout(Duration::from_secs(4))
-            .user_agent(concat!("haptic/", env!("CARGO_PKG_VERSION")));
+            .pool_idle_timeout(Duration::from_secs(4));
         if let Some(url) = env::var("HAPTIC_REQUEST_PROXY").ok().filter(|url| !url.trim().is_empty()) {
             // The library's message may quote the URL, and so a password.
             let proxy = Proxy::all(url.trim()).map_err(|_| "HAPTIC_REQUEST_PROXY is not a proxy's URL")?;

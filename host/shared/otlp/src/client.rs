@@ -8,10 +8,11 @@ use std::{
 };
 
 use async_trait::async_trait;
+use haptic_http::client_builder;
 use haptic_util::root_cause;
 use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
 use parking_lot::Mutex;
-use reqwest::{Client, StatusCode, header, redirect::Policy};
+use reqwest::{Client, StatusCode, header};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{Endpoint, SetupError};
@@ -48,9 +49,7 @@ struct ExportFailure {
 
 impl RetryingClient {
     pub(crate) fn new(endpoint: Endpoint) -> Result<Self, SetupError> {
-        // The provider is process-wide. If one is already installed, it is the same one.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let builder = || Client::builder().redirect(Policy::none()).referer(false).timeout(REQUEST_TIMEOUT);
+        let builder = || client_builder().timeout(REQUEST_TIMEOUT);
         let client = match builder().build() {
             // Plain HTTP also works in an image without CA certificates.
             Err(_) if endpoint.url.scheme() == "http" => builder().tls_certs_only([]).build(),

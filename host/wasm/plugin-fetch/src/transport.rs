@@ -7,9 +7,10 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt as _;
+use haptic_http::client_builder;
 use haptic_util::root_cause;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use reqwest::{Certificate, Client, Url, redirect::Policy};
+use reqwest::{Certificate, Client, Url};
 use thiserror::Error;
 
 use crate::{FetchError, MAX_MODULE_BYTES, Reason};
@@ -77,13 +78,7 @@ impl Transport {
 
     fn client(&self) -> Result<&Client, FetchError> {
         let created = self.client.get_or_init(|| {
-            // The provider is process-wide. An error means that the same one is already installed.
-            let _ = rustls::crypto::ring::default_provider().install_default();
-            let builder = Client::builder()
-                .redirect(Policy::none())
-                .referer(false)
-                .connect_timeout(self.limits.connect)
-                .user_agent(concat!("haptic/", env!("CARGO_PKG_VERSION")));
+            let builder = client_builder().connect_timeout(self.limits.connect);
             let builder = match &*self.ca_certificates {
                 [] => builder,
                 ca_certificates => builder.tls_certs_merge(ca_certificates.iter().cloned()),

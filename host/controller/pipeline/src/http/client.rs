@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, thread, time::Duration};
 
+use haptic_http::client_builder;
 use haptic_store::{HttpContent, HttpEntry};
 use haptic_util::root_cause;
 use reqwest::{
     Client, StatusCode, Url,
     header::{self, HeaderName, HeaderValue},
-    redirect::Policy,
 };
 use tokio::{task::JoinSet, time::timeout};
 
@@ -137,14 +137,8 @@ impl Source {
     /// Creates the client on first use, so that only an `https` source needs the system's CAs.
     fn client(&self) -> Result<&Client, String> {
         let created = self.client.get_or_init(|| {
-            // The provider is process-wide. An error means that the same one is already installed.
-            let _ = rustls::crypto::ring::default_provider().install_default();
-            let mut builder = Client::builder()
-                .redirect(Policy::none())
-                .referer(false)
-                // A pooled connection would belong to the runtime of an earlier blocking fetch.
-                .pool_max_idle_per_host(0)
-                .user_agent(concat!("haptic/", env!("CARGO_PKG_VERSION")));
+            // A pooled connection would belong to the runtime of an earlier blocking fetch.
+            let mut builder = client_builder().pool_max_idle_per_host(0);
             if self.url.scheme() == "http" || !self.ca_certificates.is_empty() {
                 builder = builder.tls_certs_only(self.ca_certificates.iter().cloned());
             }

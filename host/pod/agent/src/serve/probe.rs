@@ -10,9 +10,8 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
+use haptic_http::{ConnectionReuse, ServerSettings};
 use haptic_util::ConnectionLimit;
-use hyper::server::conn::http1;
-use hyper_util::rt::TokioTimer;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
@@ -54,13 +53,17 @@ impl Agent {
             .route("/metrics", get(|State(agent): State<Self>| async move { agent.metrics_response() }))
             .with_state(self.clone());
         let connections = ConnectionLimit::new(MAX_PROBES);
+        let settings = ServerSettings {
+            name: "probes",
+            header_timeout: PROBE_TIMEOUT,
+            max_header_bytes: None,
+            reuse: ConnectionReuse::OneRequest,
+        };
         let handle = |stream: TcpStream, _| {
             let (slot, router, shutdown) = (connections.admit(), router.clone(), shutdown.clone());
             async move {
                 let Some(slot) = slot else { return };
-                let mut server = http1::Builder::new();
-                server.timer(TokioTimer::new()).header_read_timeout(PROBE_TIMEOUT).keep_alive(false);
-                slot.run(serve::http(&server, stream, router, &shutdown)).await;
+                slot.run(settings.serve(stream, router, shutdown.cancelled())).await;
             }
         };
         serve::serve(listener, shutdown.clone(), handle).await;

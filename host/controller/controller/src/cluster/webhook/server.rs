@@ -15,12 +15,8 @@ use axum::{
     response::Response,
 };
 use haptic_admin::ServeError;
+use haptic_http::{ConnectionReuse, ServerSettings};
 use haptic_util::{ConnectionLimit, ConnectionSlot, accept_until, listen};
-use hyper::server::conn::http1;
-use hyper_util::{
-    rt::{TokioIo, TokioTimer},
-    service::TowerToHyperService,
-};
 use tokio::{
     net::{TcpListener, TcpStream},
     time::{sleep, timeout},
@@ -125,21 +121,13 @@ async fn serve_connection(
         let slot = slot.clone();
         async move { slot.busy(next.run(request)).await }
     }));
-    let mut server = http1::Builder::new();
-    // hyper's header timeout starts when the previous response ends, so it acts as the idle timeout.
-    server.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT).max_buf_size(MAX_HEADER_BYTES);
-    let connection = server.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router));
-    let mut connection = std::pin::pin!(connection);
-    let ended = tokio::select! {
-        ended = connection.as_mut() => ended,
-        () = closed.cancelled() => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
-        }
+    let settings = ServerSettings {
+        name: "webhook",
+        header_timeout: IDLE_TIMEOUT,
+        max_header_bytes: Some(MAX_HEADER_BYTES),
+        reuse: ConnectionReuse::KeepAlive,
     };
-    if let Err(error) = ended {
-        tracing::debug!(%error, "webhook connection closed with an error");
-    }
+    settings.serve(stream, router, closed.cancelled()).await;
 }
 
 #[cfg(test)]
