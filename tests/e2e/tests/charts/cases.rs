@@ -12,6 +12,7 @@ use haptic_e2e::{artifacts::expect, binary, builds};
 use haptic_test_support::repository_path;
 use haptic_test_support::tools;
 use serde_json::Value;
+use similar::TextDiff;
 
 use crate::helm::{Helm, chart, documents, identity, root};
 
@@ -93,19 +94,33 @@ fn both_helm_versions_render_the_golden_files() -> Result<()> {
         let rendered = three.render(&case.values())?;
         assert_eq!(rendered, four.render(&case.values())?, "{}: Helm 3 and Helm 4 render different objects", case.name);
         let rendered = without_files(rendered);
-        let mut differences: Vec<Value> =
-            rendered.iter().filter(|object| !defaults.contains(object)).cloned().collect();
-        for object in &defaults {
-            if !rendered.iter().any(|found| identity(found) == identity(object)) {
-                differences.push(format!("not rendered: {}", identity(object).join(" ")).into());
-            }
-        }
-        expect(&case.directory.join("rendered.yaml"), &yaml(&differences)?)?;
         if case.name == "defaults" {
+            expect(&case.directory.join("rendered.yaml"), &yaml(&rendered)?)?;
             defaults = rendered;
+        } else {
+            expect(&case.directory.join("rendered.diff"), &differences(&defaults, &rendered)?)?;
         }
     }
     Ok(())
+}
+
+/// Returns the lines in which each object differs from that of the defaults. Line numbers would change too often.
+fn differences(defaults: &[Value], rendered: &[Value]) -> Result<String> {
+    let mut text = String::new();
+    for object in rendered.iter().filter(|object| !defaults.contains(object)) {
+        let default = defaults.iter().find(|default| identity(default) == identity(object));
+        let before = default.map(serde_norway::to_string).transpose()?.unwrap_or_default();
+        let after = serde_norway::to_string(object)?;
+        text += &format!("=== {}\n", identity(object).join(" "));
+        for hunk in TextDiff::from_lines(&before, &after).unified_diff().context_radius(2).iter_hunks() {
+            text += "@@\n";
+            text.extend(hunk.iter_changes().map(|change| format!("{}{change}", change.tag())));
+        }
+    }
+    for object in defaults.iter().filter(|object| !rendered.iter().any(|found| identity(found) == identity(object))) {
+        text += &format!("=== not rendered: {}\n", identity(object).join(" "));
+    }
+    Ok(text)
 }
 
 #[test]

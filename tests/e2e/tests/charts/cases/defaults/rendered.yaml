@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 rules:
 - apiGroups:
   - admissionregistration.k8s.io
@@ -109,9 +109,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
     rbac.authorization.k8s.io/aggregate-to-edit: 'true'
 rules:
 - apiGroups:
@@ -136,9 +136,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
     rbac.authorization.k8s.io/aggregate-to-view: 'true'
 rules:
 - apiGroups:
@@ -158,9 +158,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -179,9 +179,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -235,7 +235,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haptic
-        image: haptic:0.4.0
+        image: haptic:0.5.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -333,9 +333,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -390,7 +390,7 @@ spec:
         - pod-template-hash
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.4.0-3.4
+        image: haptic-haproxy:0.5.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -503,9 +503,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 spec:
   module:
     builtin:
@@ -520,9 +520,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 spec:
   controller:
     ingressStatus:
@@ -601,8 +601,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: haptic-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: haptic-0.5.0
   name: annotation-routes
   namespace: edge
 spec: see charts/libraries
@@ -618,8 +618,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: haptic-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: haptic-0.5.0
   name: annotations
   namespace: edge
 spec: see charts/libraries
@@ -635,8 +635,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: haptic-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: haptic-0.5.0
   name: base
   namespace: edge
 spec: see charts/libraries
@@ -652,8 +652,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: haptic-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: haptic-0.5.0
   name: ingress
   namespace: edge
 spec: see charts/libraries
@@ -669,8 +669,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: haptic-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: haptic-0.5.0
   name: metrics
   namespace: edge
 spec: see charts/libraries
@@ -686,8 +686,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: haptic-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: haptic-0.5.0
   name: route-access
   namespace: edge
 spec: see charts/libraries
@@ -703,8 +703,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: haptic-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: haptic-0.5.0
   name: route-policies
   namespace: edge
 spec: see charts/libraries
@@ -720,8 +720,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: haptic-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: haptic-0.5.0
   name: route-rules
   namespace: edge
 spec: see charts/libraries
@@ -737,8 +737,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: haptic-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: haptic-0.5.0
   name: routing
   namespace: edge
 spec: see charts/libraries
@@ -754,8 +754,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.4.0
-    helm.sh/chart: haptic-0.4.0
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: haptic-0.5.0
   name: ssl
   namespace: edge
 spec: see charts/libraries
@@ -768,9 +768,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 spec:
   controller: haptic.rs/ingress
 ---
@@ -783,9 +783,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 ---
 apiVersion: v1
 kind: Pod
@@ -796,9 +796,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -814,7 +814,7 @@ spec:
       type: RuntimeDefault
   containers:
   - name: probe
-    image: haptic:0.4.0
+    image: haptic:0.5.0
     imagePullPolicy: IfNotPresent
     args:
     - probe
@@ -841,9 +841,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -862,9 +862,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -883,9 +883,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -1153,9 +1153,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1174,9 +1174,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1188,9 +1188,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1202,9 +1202,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1216,9 +1216,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1230,9 +1230,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 spec:
   type: LoadBalancer
   selector:
@@ -1256,9 +1256,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1280,9 +1280,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 spec:
   selector:
     app.kubernetes.io/name: haptic
@@ -1302,9 +1302,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -1315,9 +1315,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
 automountServiceAccountToken: false
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1328,9 +1328,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.4.0
+    helm.sh/chart: haptic-0.5.0
   annotations:
     admissions.enforcer/disabled: 'true'
 webhooks:
