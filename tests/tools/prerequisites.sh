@@ -2,104 +2,76 @@
 # Checks the system packages that a make target needs. As root on Debian or Ubuntu it installs the missing ones. It then
 # lists everything that is still missing and fails, so that no build starts in vain.
 #
-# usage: prerequisites.sh build|lint|test|proxy|cluster|tools|cross|images|test-images|bench|site
+# usage: prerequisites.sh build|lint|cross|images|bench|site|GROUP      GROUP is one of programs.txt, such as `test-proxy`
 set -euo pipefail
 
-level=${1:-}
-case $level in
-  build | lint | test | proxy | cluster | tools | cross | images | test-images | bench | site) ;;
-  *) echo "usage: prerequisites.sh build|lint|test|proxy|cluster|tools|cross|images|test-images|bench|site" >&2; exit 2 ;;
-esac
-PATH=$PATH:/usr/sbin:/sbin
+level=${1:?usage: prerequisites.sh build|lint|cross|images|bench|site|GROUP}
+PATH=$PATH:/usr/sbin:/sbin:/usr/local/go/bin
 
-# need PROGRAM PACKAGE...
-need() { command -v "$1" >/dev/null || packages+=("${@:2}"); }
+# need PROGRAM[|OTHER] PACKAGE...
+need() { type -P "${1%|*}" >/dev/null || type -P "${1#*|}" >/dev/null || packages+=("${@:2}"); }
 
-find_missing_packages() {
-  packages=()
-  if [ "$level" = cross ]; then
-    if [ "$(uname -m)" = x86_64 ]; then
-      need aarch64-linux-gnu-gcc gcc-aarch64-linux-gnu libc6-dev-arm64-cross
-      need qemu-aarch64 qemu-user
-    else
-      need x86_64-linux-gnu-gcc gcc-x86-64-linux-gnu libc6-dev-amd64-cross
-      need qemu-x86_64 qemu-user
-    fi
-    return 0
-  fi
-  if [ "$level" = images ]; then
-    need buildah buildah
-    need skopeo skopeo
-    need python3 python3
-    need patchelf patchelf
-    need update-ca-certificates ca-certificates
-    return 0
-  fi
-  if [ "$level" = test-images ]; then
-    need skopeo skopeo
-    need podman podman
-    need runc runc
-    need h2load nghttp2-client
-    return 0
-  fi
-  if [ "$level" = site ]; then
-    need python3 python3
-    need node nodejs
-    need npm npm ca-certificates
-    return 0
-  fi
-  if [ "$level" = bench ]; then
-    need h2load nghttp2-client
-    need nginx nginx
-    need taskset util-linux
-    need curl curl
-    need openssl openssl
-    return 0
-  fi
+need_compilers() {
   need "${CARGO:-cargo}" rustup ca-certificates
   need cc gcc libc6-dev
   need make make
-  [ "$level" != build ] || return 0
-  need python3 python3
-  if [[ $level =~ lint|tools ]]; then
-    python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
-    need node nodejs
-    need npm npm
+}
+
+need_venv() { python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv); }
+
+need_declared_programs() {
+  local row
+  while read -ra row; do need "${row[@]}"; done <<<"$declared"
+  if declares npm; then need_venv; fi
+  if declares nginx && [ ! -e /usr/lib/nginx/modules/ngx_http_headers_more_filter_module.so ]; then
+    packages+=(libnginx-mod-http-headers-more-filter)
   fi
-  if [ "$level" = lint ]; then
-    need shellcheck shellcheck
-    need luacheck lua-check
-    return 0
-  fi
-  need pgrep procps
-  need script bsdutils
-  need curl curl
-  need openssl openssl
-  [ "$level" != test ] || return 0
-  need git git
-  need unshare util-linux
-  need strip binutils
-  need ip iproute2
-  command -v valkey-server >/dev/null || need redis-server redis-server
-  [ -x /usr/local/go/bin/go ] || need go golang-go ca-certificates
+}
+
+declares() { grep -q "^$1 " <<<"$declared"; }
+
+find_missing_packages() {
+  packages=()
   case $level in
-    proxy)
+    build) need_compilers ;;
+    lint)
+      need_compilers
+      need python3 python3
+      need_venv
       need node nodejs
-      need gunicorn gunicorn
+      need npm npm
+      need shellcheck shellcheck
+      need luacheck lua-check
+      ;;
+    cross)
+      if [ "$(uname -m)" = x86_64 ]; then
+        need aarch64-linux-gnu-gcc gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+        need qemu-aarch64 qemu-user
+      else
+        need x86_64-linux-gnu-gcc gcc-x86-64-linux-gnu libc6-dev-amd64-cross
+        need qemu-x86_64 qemu-user
+      fi
+      ;;
+    images)
+      need buildah buildah
+      need skopeo skopeo
+      need python3 python3
+      need patchelf patchelf
+      need update-ca-certificates ca-certificates
+      ;;
+    site)
+      need python3 python3
+      need node nodejs
+      need npm npm ca-certificates
+      ;;
+    bench)
+      need h2load nghttp2-client
       need nginx nginx
-      [ -e /usr/lib/nginx/modules/ngx_http_headers_more_filter_module.so ] || packages+=(libnginx-mod-http-headers-more-filter)
+      need taskset util-linux
+      need curl curl
+      need openssl openssl
       ;;
-    cluster)
-      need patchelf patchelf
-      need nft nftables
-      need conntrack conntrack
-      ;;
-    tools)
-      need patchelf patchelf
-      need systemd-analyze systemd
-      need chromium chromium fonts-dejavu-core
-      need chromedriver chromium-driver
-      ;;
+    *) need_declared_programs ;;
   esac
 }
 
@@ -132,6 +104,10 @@ install_available_packages() {
   install_without_services "${available[@]}" || echo "warning: apt-get install failed" >&2
 }
 
+case $level in
+  build | lint | cross | images | bench | site) declared= ;;
+  *) declared=$("$(dirname "$0")/programs.sh" packages "$level") ;;
+esac
 find_missing_packages
 if [ ${#packages[@]} -gt 0 ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
   install_available_packages
@@ -140,15 +116,15 @@ fi
 
 problems=()
 [ ${#packages[@]} = 0 ] || problems+=("install these Debian packages or their equivalents: ${packages[*]}")
-if [[ $level =~ lint|test|proxy|cluster|tools|site ]] && command -v python3 >/dev/null && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
+if { [[ $level =~ ^(lint|site)$ ]] || declares python3; } && command -v python3 >/dev/null && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
   problems+=("install Python 3.10 or newer (found $(python3 --version))")
 fi
-if [[ $level =~ proxy|tools ]]; then
+if declares node; then
   if command -v node >/dev/null && ! node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'; then
     problems+=("install Node.js 20 or newer (found $(node --version); Debian 12 and Ubuntu 24.04 ship version 18)")
   fi
 fi
-if [ "$level" = cluster ]; then
+if declares conntrack; then
   if [ "$(id -u)" != 0 ]; then
     problems+=("run as root, because the tests start a Kubernetes cluster (make test does not need root)")
   elif ! unshare --mount --net --ipc --uts --pid --fork true 2>/dev/null; then

@@ -16,10 +16,11 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
-from test_plan import CORE, CORES, LAYERS, LONG, ROOT, UNIT, Suite, Test, build, find_tests, group
+from test_plan import CORE, CORE_TARGET, CORES, LAYERS, LONG, ROOT, UNIT, Suite, Test, build, find_tests, group
 
 LOGS = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "test-logs"
 RESULT = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. (ok|FAILED)$", re.MULTILINE)
@@ -27,8 +28,8 @@ PROGRESS_SECONDS = 120
 SUITE_TIMEOUT_SECONDS = 45 * 60
 # On a full disk, a test cluster does not start and every test waits for it.
 MIN_FREE_BYTES = 2 << 30
-SLOWEST_SHOWN = 10
 NOT_IN_LAYER = "/not-available-in-this-layer"
+PROGRAMS = ROOT / "tests/tools/programs.sh"
 
 
 @dataclass(frozen=True)
@@ -52,7 +53,7 @@ class Process:
         self.unread = b""
         with self.log.open("w") as log:
             self.child = subprocess.Popen(
-                suite.command + arguments,
+                [str(PROGRAMS), "run", suite.programs, *suite.command, *arguments],
                 cwd=suite.binary.directory,
                 env=environment(suite.layer, scratch),
                 stdin=subprocess.DEVNULL,
@@ -96,10 +97,8 @@ class Process:
 
 
 def environment(layer: str, scratch: str) -> dict[str, str]:
-    """Returns the variables of a suite. Caches start empty, and the tools of slower layers are hidden."""
+    """Returns the variables of a suite. Caches start empty, and the unit tests get neither the binary nor HAProxy."""
     variables = dict(os.environ, HAPTIC_SCRATCH=scratch, XDG_CACHE_HOME=f"{scratch}/cache")
-    if layer in (UNIT, "test"):
-        variables["HAPTIC_REGISTRY_TOOLS_DIR"] = NOT_IN_LAYER
     if layer == UNIT:
         variables["HAPTIC_HAPROXY_DIR"] = variables["HAPTIC_BIN"] = NOT_IN_LAYER
     return variables
@@ -139,10 +138,15 @@ def run(queue: list[Suite], arguments: list[str], timeout: float, scratch: str) 
     return finished
 
 
-def report_times(tests: list[TestResult]) -> None:
-    rows = [f"{it.seconds:.1f}\t{it.suite}\t{it.name}" for it in sorted(tests, key=lambda it: -it.seconds)]
-    (LOGS / "times.tsv").write_text("".join(f"{row}\n" for row in rows))
-    print(f"\nthe slowest tests, in seconds; {LOGS / 'times.tsv'} has all:", *rows[:SLOWEST_SHOWN], sep="\n")
+def write_times(tests: list[TestResult]) -> None:
+    slowest_first = sorted(tests, key=lambda test: -test.seconds)
+    (LOGS / "times.tsv").write_text("".join(f"{test.seconds:.1f}\t{test.suite}\t{test.name}\n" for test in slowest_first))
+
+
+def print_skipped(tests: list[Test]) -> None:
+    """Prints the number of skipped tests for each target that runs them."""
+    for target, count in Counter(test.target for test in tests).most_common():
+        print(f"{count:6} skipped: make {target}")
 
 
 def print_counts(tests: list[Test]) -> None:
@@ -181,7 +185,7 @@ def main() -> None:
     if not selected:
         layers = ", ".join(sorted({test.layer for test in found})) or "no layer"
         sys.exit(f"error: no test of this target is selected: SUITES and FILTER match tests in {layers}")
-    suites, skipped = group(selected), len(found) - len(selected)
+    suites = group(selected, CORE_TARGET if options.core else None)
     LOGS.mkdir(parents=True, exist_ok=True)
     for directory in (LOGS, tempfile.gettempdir()):
         if shutil.disk_usage(directory).free < MIN_FREE_BYTES:
@@ -193,7 +197,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="haptic-", ignore_cleanup_errors=True) as scratch:
         finished = run(suites, ["--show-output"] if options.show_output else [], timeout, scratch)
     tests = [test for process in finished for test in process.tests]
-    report_times(tests)
+    write_times(tests)
     for process in finished:
         if options.show_output or process.child.returncode != 0:
             lines = process.log.read_text(errors="replace").splitlines()
@@ -204,8 +208,10 @@ def main() -> None:
         print(f"\nFAILED {test.suite} {test.name}\n  log:   {process.log}")
         target = "test" if process.suite.layer == UNIT else process.suite.layer
         print(f"  rerun: {make} {target} SUITES={process.suite.binary.name}" + (f" FILTER={test.name}" if test.name else ""))
-    print(f"\nthe tests took {time.monotonic() - started:.0f} s")
-    print(f"{len(tests) - len(failures)} passed, {len(failures)} failed, {skipped} skipped", flush=True)
+    skipped = set(found) - set(selected)
+    print(f"\n{len(tests) - len(failures)} passed, {len(failures)} failed, {len(skipped)} skipped", end=" ")
+    print(f"in {time.monotonic() - started:.0f} s")
+    print_skipped([test for test in found if test in skipped])
     sys.exit(1 if failures else 0)
 
 

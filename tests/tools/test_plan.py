@@ -31,6 +31,7 @@ LAYERS = [
 ]
 # The test also runs in CI.
 CORE = "core"
+CORE_TARGET = "test-core"
 # The test runs only with HAPTIC_LONG_TESTS=1, or if a filter selects it.
 LONG = "long"
 # A deadline is the subject of the test, so no other suite runs beside it.
@@ -60,6 +61,13 @@ class Test:
     layer: str = UNIT
     tags: frozenset[str] = frozenset()
 
+    @property
+    def target(self) -> str:
+        """Returns the make target that runs the test."""
+        if LONG in self.tags:
+            return "test-long"
+        return "test" if self.layer == UNIT else self.layer
+
 
 @dataclass(frozen=True)
 class Suite:
@@ -67,6 +75,8 @@ class Suite:
 
     binary: Binary
     layer: str
+    # The group in programs.txt that declares what the tests may start.
+    programs: str
     alone: bool
     # In the order in which they start.
     tests: tuple[str, ...]
@@ -123,10 +133,13 @@ def parse_reason(binary: Binary, name: str, reason: str) -> Test:
     return Test(binary, name, layer, frozenset(tags))
 
 
-def group(tests: list[Test]) -> list[Suite]:
+def group(tests: list[Test], programs: str | None) -> list[Suite]:
+    """Returns one suite for each binary and layer. Without `programs`, each gets those of its layer."""
     groups: dict[tuple[Binary, str, bool], list[str]] = {}
     for test in tests:
         groups.setdefault((test.binary, test.layer, ALONE in test.tags), []).append(test.name)
-    suites = [Suite(binary, layer, alone, tuple(names)) for (binary, layer, alone), names in groups.items()]
+    suites = [
+        Suite(binary, layer, programs or layer, alone, tuple(names)) for (binary, layer, alone), names in groups.items()
+    ]
     # The slow layers and the large suites start first, so that the short ones fill the gaps at the end.
     return sorted(suites, key=lambda suite: (suite.alone, -LAYERS.index(suite.layer), -len(suite.tests), suite.label))

@@ -1,6 +1,8 @@
 # The targets that run tests. The Makefile includes this file, and docs/development/testing.md describes the layers.
 
 RUN_TESTS := HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py
+# The targets that install the programs which a group of tests/tools/programs.txt declares.
+programs = $(1)-prerequisites $(shell tests/tools/programs.sh installers $(1))
 SELECTION = $(strip $(FILTER:%=--filter %) $(SUITES))
 # One Gateway API conformance test for each kind of route, and one for addresses. `make conformance` runs them all.
 GATEWAY_SAMPLE := GatewayStaticAddresses GRPCExactMethodMatching HTTPRouteSimpleSameNamespace TCPRouteReferenceGrant \
@@ -12,36 +14,36 @@ build-tests: toolchain announce-test plugins guests
 	@$(RECORD_SOURCES)
 
 .PHONY: test
-test: test-prerequisites haproxies build-tests $(if $(SELECTION),,test-side) ## Run `cargo test`, the plugins' tests and the main job on HAProxy; SUITES and FILTER select
+test: $(call programs,test) build-tests $(if $(SELECTION),,test-side) ## Run `cargo test`, the plugins' tests and the main job on HAProxy; SUITES and FILTER select
 	$(RUN_TESTS) --layer unit --layer test $(SELECTION)
 
 .PHONY: test-side
 test-side: toolchain
-	@for side in plugins sdk; do echo "== testing $$side"; (cd $$side && $(CARGO) test --quiet); done
+	@for side in plugins sdk; do echo "== testing $$side"; (cd $$side && ../tests/tools/programs.sh run unit $(CARGO) test --quiet); done
 	@$(RECORD_SOURCES)
 
 .PHONY: check
 check: lint check-generated test ## Run the lints and `make test`, and check the generated files
 
 .PHONY: test-libraries
-test-libraries: test-prerequisites haproxies libraries build-tests ## Pack the libraries, and run the golden renders and the request cases
+test-libraries: $(call programs,test) libraries build-tests ## Pack the libraries, and run the golden renders and the request cases
 	$(RUN_TESTS) --filter golden:: --filter annotations::cases_pass_as_written e2e/standalone
 
 .PHONY: test-proxy
-test-proxy: proxy-prerequisites haproxies oauth2-proxy traffic-tool build-tests ## Run the other tests with HAProxy
+test-proxy: $(call programs,test-proxy) build-tests ## Run the other tests with HAProxy
 	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-cluster
-test-cluster: cluster-prerequisites haproxies cluster-tools registry-tools helm-tools promtool conformance-tools build-tests ## Run the tests in a cluster and those of the charts (needs root)
+test-cluster: $(call programs,test-cluster) build-tests ## Run the tests in a cluster and those of the charts (needs root)
 	$(if $(SELECTION),,HAPTIC_BIN=$(DEBUG) tests/tools/conformance.sh run $(GATEWAY_SAMPLE))
 	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-tools
-test-tools: tools-prerequisites haproxies browser registry-tools oidc-provider build-tests authors-tools ## Run the tests with other languages, a browser and a registry
+test-tools: $(call programs,test-tools) browser build-tests authors-tools ## Run the tests with other languages, a browser and a registry
 	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-core
-test-core: cluster-prerequisites haproxies cluster-tools helm-tools gateway-crds build-tests ## Run the tests of the slower layers that CI runs (needs root)
+test-core: $(call programs,test-core) build-tests ## Run the tests of the slower layers that CI runs (needs root)
 	$(RUN_TESTS) --core $(SELECTION)
 
 .PHONY: test-counts
@@ -57,21 +59,19 @@ test-long: ## Run every test, on every HAProxy version and at full length (needs
 
 # Nothing runs beside the soak, because its load leaves other tests too little CPU time for their timeouts.
 .PHONY: test-soak
-test-soak: cluster-prerequisites haproxies cluster-tools build-tests ## Change routes under load for 30 minutes (needs root)
+test-soak: $(call programs,cluster) build-tests ## Change routes under load for 30 minutes (needs root)
 	HAPTIC_SOAK_SECONDS=$(or $(HAPTIC_SOAK_SECONDS),1800) $(RUN_TESTS) --filter soak:: e2e/cluster
 
 .PHONY: test-recipes
-test-recipes: cluster-prerequisites proxy-prerequisites haproxies oauth2-proxy oidc-provider cluster-tools helm-tools conformance-tools cert-manager build-tests ## Run docs/recipes in a cluster (needs root); RECIPES="jwt tcp" selects
-	tests/tools/install/grpcurl.sh $(TOOLS_ROOT)
+test-recipes: $(call programs,test-recipes) build-tests ## Run docs/recipes in a cluster (needs root); RECIPES="jwt tcp" selects
 	RECIPES="$(RECIPES)" $(RUN_TESTS) --show-output --layer $@ $(if $(RECIPES),--filter recipes::) $(SELECTION)
 
 .PHONY: test-applications
-test-applications: tools-prerequisites test-images-prerequisites haproxies registry-tools browser build-tests ## Run a registry, git, S3, gRPC and a browser through haptic; needs micromamba
+test-applications: test-tools-prerequisites test-images-prerequisites haproxies registry-tools browser build-tests ## Run a registry, git, S3, gRPC and a browser through haptic; needs micromamba
 	HAPTIC_BIN=$(DEBUG) tests/applications/run.sh
 
 .PHONY: test-logins
-test-logins: tools-prerequisites haproxies browser build-tests ## Log in at Keycloak, and fail over Sentinel and cluster stores; needs Maven and Java 17
-	tests/tools/install/keycloak.sh $(HAPTIC_CACHE)/keycloak
+test-logins: $(call programs,test-logins) browser build-tests ## Log in at Keycloak, and fail over Sentinel and cluster stores; needs Maven and Java 17
 	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-cluster-tool
@@ -79,11 +79,11 @@ test-cluster-tool: cluster-prerequisites ## Run the Go tests of the test cluster
 	tests/tools/install/cluster.sh $(TOOLS_ROOT) test
 
 .PHONY: test-upgrade
-test-upgrade: cluster-prerequisites haproxies cluster-tools helm-tools build-tests previous-release ## Upgrade from the previous release under load, and roll back (needs root)
+test-upgrade: $(call programs,test-upgrade) build-tests ## Upgrade from the previous release under load, and roll back (needs root)
 	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-images
-test-images: cluster-prerequisites test-images-prerequisites haproxies cluster-tools release-tools build-tests ## Build a release with a test key, verify it, and run it in podman and qemu-user (needs root)
+test-images: $(call programs,test-images) build-tests ## Build a release with a test key, verify it, and run it in podman and qemu-user (needs root)
 	rm -rf $(TEST_RELEASE) && mkdir -p $(TEST_RELEASE)
 	COSIGN_PASSWORD= $(COSIGN) generate-key-pair --output-key-prefix $(TEST_RELEASE)/cosign
 	COSIGN_PASSWORD= $(MAKE) release OUT=$(TEST_RELEASE) COSIGN_KEY=$(TEST_RELEASE)/cosign.key COSIGN_SIGNING_CONFIG=
@@ -97,7 +97,7 @@ conformance: cluster-prerequisites haproxies cluster-tools helm-tools conformanc
 	HAPTIC_BIN=$(DEBUG) HAPROXY_VERSION=$(HAPROXY_VERSION) tests/tools/conformance.sh run $(TESTS)
 
 .PHONY: test-install
-test-install: test-prerequisites haproxies build-tests ## Try `cargo install --git` on the last commit, and check that the plugins are reproducible
+test-install: $(call programs,test-install) build-tests ## Try `cargo install --git` on the last commit, and check that the plugins are reproducible
 	$(RUN_TESTS) --layer $@ $(SELECTION)
 
 .PHONY: test-model

@@ -23,6 +23,27 @@ fn no_source_file_is_longer_than_800_lines() -> Result<()> {
     Ok(())
 }
 
+/// A layer's tests reach only its programs. This also covers the layers that CI does not run.
+#[test]
+fn every_program_that_a_test_starts_is_declared() -> Result<()> {
+    let declarations = fs::read_to_string(root().join("tests/tools/programs.txt"))?;
+    let rows = declarations.lines().filter(|line| !line.starts_with(['#', '[']));
+    let declared: Vec<_> =
+        rows.flat_map(|row| row.split_whitespace().skip(1)).flat_map(|name| name.split('|')).collect();
+    let mut violations = Vec::new();
+    for source in sources()?.iter().filter(|source| source.is_test() && !source.path.starts_with("tests/bench")) {
+        for call in [concat!("Command::", "new(\""), concat!("spawn", "(\""), concat!("tools::", "program(\"")] {
+            let arguments = source.text.split(call).skip(1).filter_map(|rest| rest.split_once('"'));
+            let names = arguments.filter(|(_, rest)| !call.starts_with("spawn") || rest.starts_with(')'));
+            for (name, _) in names.filter(|(name, _)| !name.starts_with('/') && !declared.contains(name)) {
+                violations.push(format!("{}: add `{name}` to tests/tools/programs.txt", source.path.display()));
+            }
+        }
+    }
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
+    Ok(())
+}
+
 /// The patterns are split with `concat!` so that this file does not match them.
 #[test]
 fn sources_have_no_unfinished_code_ignored_tests_or_sleeps() -> Result<()> {

@@ -66,3 +66,11 @@ release-tools: registry-tools helm-tools ## Install cosign, Helm and oras for `m
 .PHONY: cert-manager
 cert-manager: ## Build cert-manager's controllers from its Go module
 	tests/tools/install/cert-manager.sh $(TOOLS_ROOT)
+
+.PHONY: grpcurl
+grpcurl:
+	tests/tools/install/grpcurl.sh $(TOOLS_ROOT)
+
+.PHONY: keycloak
+keycloak:
+	tests/tools/install/keycloak.sh $(HAPTIC_CACHE)/keycloak

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, fs, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::binary;
+use haptic_test_support::releases;
 use serde_json::{Value, json};
 
 use crate::{
@@ -117,7 +118,7 @@ fn roles_match_haptic_rbac_and_have_no_wildcards() -> Result<()> {
 #[test]
 #[ignore = "make test-cluster"]
 fn roles_cover_the_watch_that_an_older_copy_of_ingress_gets() -> Result<()> {
-    let copy = documents(include_str!("../../../cases/compatibility/735fefbb/libraries/ingress.yaml"))?.remove(0);
+    let copy = documents(&fs::read_to_string(releases::fixture("735fefbb", "libraries/ingress.yaml"))?)?.remove(0);
     let values = tempfile::NamedTempFile::new().context("create a temporary file")?;
     for namespaces in [json!([]), json!(["shop"])] {
         let mut watched = copy["spec"]["watchedResources"].clone();

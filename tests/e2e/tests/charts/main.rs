@@ -1,8 +1,8 @@
 //! Tests the charts with Helm 3 and Helm 4: their rendered output, the values they reject, and installation in a real
 //! Kubernetes cluster.
 //!
-//! Each `cases/NAME/values.yaml` has a golden file `rendered.yaml`. For `defaults` it contains all objects, and for
-//! other cases only those that differ from `defaults`. Set `HAPTIC_BLESS=1` to update the golden files.
+//! Each `cases/NAME/values.yaml` has a golden file. `defaults/rendered.yaml` contains all objects, and the `rendered.diff`
+//! of another case the lines that differ from them. Set `HAPTIC_BLESS=1` to update the golden files.
 
 mod access;
 mod audit;

@@ -19,7 +19,6 @@ use crate::{helm::root, published::run};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const REGISTRY: &str = "registry.example/team";
-const SYSTEM_PATH: &str = "/usr/bin:/bin";
 /// Takes the place of the download that the guide links to. The controllers are running by then.
 const INSTALL_GATEWAY_API: &str = r#"
 ```sh
@@ -58,7 +57,9 @@ fn the_quick_start_reaches_https_and_a_login() -> Result<()> {
         .replace(gateway, &format!("{INSTALL_GATEWAY_API}{gateway}"));
     let result = Guide::parse(&page(), &text)?.run(|shell| {
         shell.current_dir(&home).env_clear().env("HOME", &home);
-        shell.env("PATH", format!("{}/bin:{SYSTEM_PATH}", home.display())).env("KUBECONFIG", cluster.kubeconfig());
+        shell
+            .env("PATH", format!("{}/bin:{}", home.display(), tools::search_path()))
+            .env("KUBECONFIG", cluster.kubeconfig());
         shell.env("REGISTRY", REGISTRY).env("GATEWAY_CRDS", definitions);
     });
     result.with_context(|| describe(&cluster))

@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeSet,
     fs,
-    path::Path,
     process::{Command, Stdio},
     time::Instant,
 };
@@ -55,10 +54,9 @@ impl Nginx {
             config = config.replace(&format!("<certificate {name}>"), &directives);
         }
         fs::write(directory.path().join("nginx.conf"), config)?;
-        let program = Some("/usr/sbin/nginx").filter(|path| Path::new(path).exists()).unwrap_or("nginx");
-        let mut command = tokio::process::Command::new(program);
+        let mut command = tokio::process::Command::new("nginx");
         command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(directory.path()).stdin(Stdio::null());
-        let process = command.kill_on_drop(true).spawn().context("start nginx; `make test-tools` installs it")?;
+        let process = command.kill_on_drop(true).spawn().context("start nginx")?;
         eventually("nginx to listen", async || TcpStream::connect((ip.as_str(), 9081)).await.ok()).await;
         Ok(Self { ip, directory, _process: process })
     }

@@ -9,6 +9,7 @@ use std::{
 use anyhow::Result;
 use haptic_e2e::{CommandOutput, Echo, Network, binary, builds, eventually, get, stop_processes_of};
 use haptic_test_support::repository_path;
+use haptic_test_support::tools::search_path;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -29,7 +30,7 @@ impl Directory {
         }
         let mut command = Command::new("bash");
         command.args(["-c", script]).current_dir(&self.0).stdin(Stdio::null()).env_remove("NO_COLOR");
-        command.env("PATH", format!("{}:/usr/bin:/bin", programs.display())).env("TERM", "xterm");
+        command.env("PATH", format!("{}:{}", programs.display(), search_path())).env("TERM", "xterm");
         Ok(command)
     }
 

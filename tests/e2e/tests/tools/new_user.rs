@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{Guide, Network, builds, get, stop_processes_of, within};
+use haptic_test_support::tools::search_path;
 pub(crate) use haptic_test_support::{repository, tools::cache};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
@@ -32,8 +33,7 @@ pub(crate) async fn take_first_steps(haptic: &Path) -> Result<()> {
 /// Runs the quick start on a release archive. HAProxy is where Debian 13 has it: in an `sbin` that is not in `PATH`.
 pub(crate) fn follow_the_quick_start(archive: &Path) -> Result<()> {
     // The guide uses fixed ports and promises to need no root, so it gets its own network and an ordinary user.
-    const ISOLATE: &str =
-        r#"PATH=$PATH:/usr/sbin:/sbin ip link set lo up && exec unshare --map-user=1000 --map-group=1000 bash "$@""#;
+    const ISOLATE: &str = r#"ip link set lo up && exec unshare --map-user=1000 --map-group=1000 bash "$@""#;
     let home = tempfile::Builder::new().prefix("u").rand_bytes(6).tempdir_in("/tmp")?;
     let home = home.path();
     symlink(archive, home.join(archive.file_name().context("the archive has no name")?))?;
@@ -43,7 +43,7 @@ pub(crate) fn follow_the_quick_start(archive: &Path) -> Result<()> {
     shell.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", ISOLATE, "sh"]);
     let followed = Guide::read(&repository().join("docs/start/quickstart.md"))?.run_in(shell, |shell| {
         shell.current_dir(home).env_clear().env("HOME", home);
-        shell.env("PATH", format!("{}/bin:/usr/bin:/bin", home.display()));
+        shell.env("PATH", format!("{}/bin:{}", home.display(), search_path()));
     });
     followed
         .with_context(|| format!("haptic.log:\n{}", fs::read_to_string(home.join("haptic.log")).unwrap_or_default()))

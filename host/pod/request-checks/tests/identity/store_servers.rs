@@ -17,6 +17,7 @@ struct Server {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy, core"]
 async fn a_pod_returns_to_the_first_url() {
     let (mut first, mut second) = (Server::new(), Server::new());
     second.start("", &[]).await;
@@ -27,6 +28,7 @@ async fn a_pod_returns_to_the_first_url() {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy, core"]
 async fn a_pod_follows_its_sentinels_while_the_old_primary_accepts_writes() {
     let [mut old, mut new, mut first, mut second] = [(); 4].map(|()| Server::new());
     old.start("", &[]).await;

@@ -43,6 +43,7 @@ async fn start(provider: &Provider, tenant: &str) -> (Child, Oidc) {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy, core"]
 async fn a_stored_session_needs_one_small_cookie_and_ends_with_its_logout() {
     let (provider, groups, mut browser) = (Provider::start().await, group_ids(250), Browser::default());
     let (_server, oidc) = start(&provider, "logout").await;
@@ -63,6 +64,7 @@ async fn a_stored_session_needs_one_small_cookie_and_ends_with_its_logout() {
 }
 
 #[tokio::test]
+#[ignore = "make test-proxy, core"]
 async fn sessions_and_logins_continue_while_the_store_is_down() {
     let (provider, mut browser, mut later) = (Provider::start().await, Browser::default(), Browser::default());
     let (mut server, oidc) = start(&provider, "outage").await;

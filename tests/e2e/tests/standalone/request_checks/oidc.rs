@@ -182,7 +182,7 @@ async fn balance(listener: TcpListener, selected: watch::Receiver<SocketAddr>) -
 impl Provider {
     /// Starts a provider with short access tokens, which revokes a session if a refresh token is used twice.
     async fn start(origin: &str) -> Result<Self> {
-        let script = tools::cache().join("oidc-provider/provider.mjs");
+        let script = tools::directory("oidc-provider").join("provider.mjs");
         ensure!(script.exists(), "{} is missing: run `make oidc-provider`", script.display());
         let configuration = json!({
             "clients": [{

@@ -177,7 +177,7 @@ async fn wait_for_page(browser: &Browser, start: &str) -> Result<()> {
 
 impl Keycloak {
     async fn start(address: &str, origin: &str) -> Result<Self> {
-        let script = tools::cache().join("keycloak/bin/kc.sh");
+        let script = tools::directory("keycloak").join("bin/kc.sh");
         ensure!(script.exists(), "{} is missing: run `make test-logins`", script.display());
         let (directory, groups) = (tempfile::tempdir()?, (0..GROUPS).map(group).collect::<Vec<_>>());
         let mapper = |kind: &str, config: Value| json!({ "name": kind, "protocol": "openid-connect", "protocolMapper": kind, "config": config });
