@@ -1,17 +1,20 @@
 #!/usr/bin/env bash
-# Records the fixtures of a release in the directory RELEASE. See README.md.
-# usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY [names|manual|libraries|plugin|request-plugin|state|session|store]...
+# Records the fixtures of the newest release. See README.md.
+# usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY
 set -euo pipefail
-usage="usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY [names|manual|libraries|plugin|request-plugin|state|session|store]..."
+usage="usage: tests/cases/compatibility/record.sh RELEASE CHECKOUT BINARY"
 release=${1:?$usage}
 checkout=$(realpath "${2:?$usage}")
 binary=$(realpath "${3:?$usage}")
-shift 3
-cd "$(dirname "$0")/$release"
+fixtures=$(realpath "$(dirname "$0")")
+inputs=$fixtures/$release
 haproxy=${HAPTIC_HAPROXY_DIR:-$HOME/.cache/haptic/haproxy/bin}/haproxy-3.4
 # The path is short because the state directory holds Unix sockets.
 scratch=$(mktemp -d /tmp/hXXXXXX)
 trap 'jobs -p | xargs -r kill; wait; rm -rf "$scratch"' EXIT
+# The working directory becomes the archive.
+mkdir "$scratch/recorded"
+cd "$scratch/recorded"
 run=("$binary" run --standalone "$scratch/manifests" --state "$scratch/state" --haproxy "$haproxy")
 
 # Prints "LABEL METHOD PATH" for each route in the given source files.
@@ -21,78 +24,75 @@ routes() {
   (cd "$checkout" && sed -nE "s|.*\.route\(\"([^\"]+)\", ([a-z]+)\(.*|$label \U\2\E \1|p" "$@")
 }
 
-record_metrics() {
-  local pages=("$1") request_host=$checkout/docs/operations/request-host.md
-  [ ! -e "$request_host" ] || pages+=("$request_host")
-  {
-    awk -F ' *[|] *' '
-      /^## / { listed = /^## Metrics( of|$)/ }
-      /^[|] [A-Z]/ { typed = $3 == "Type" }
-      listed && /^[|] `/ {
-        gsub("`", "")
-        print $2 (typed ? " " $3 : "")
-        for (i = split($(3 + typed), labels, ", "); i > 0; i--) print $2 "{" labels[i] "}"
-      }
-    ' "${pages[@]}"
-    # No table of this release has the metrics of shared rate limits.
-    [ "$release" != b5dcb922 ] || grep -oE 'haptic_rate_limit_[a-z_]+' "$checkout/docs/rate-limits.md"
-  } | sort -u >names/metrics.txt
+# Adds the names on standard input that no earlier release has to a list.
+add_names() {
+  local list=$fixtures/names/$1 new
+  sed -i "/^# $release\$/,\$d" "$list"
+  new=$(sort -u | grep -vxFf "$list") || return 0
+  printf '# %s\n%s\n' "$release" "$new" >>"$list"
 }
 
-record_names() {
-  local metrics=docs/reference/metrics.md probes=host/admin/src
-  [ "$release" != 735fefbb ] || probes=host/controller/src/admin
-  "$binary" --version | cut -d' ' -f2 >version
-  if [ "$release" = 64ddbf7 ]; then
-    metrics=host/controller/docs/observability.md probes=host/controller/src/cluster/probes
-  fi
-  # No command of the release lists these three kinds of names, so they come from its sources and its manual.
-  (cd "$checkout" && awk '
+list_metrics() {
+  awk -F ' *[|] *' '
+    /^## / { listed = /^## Metrics( of|$)/ }
+    /^[|] [A-Z]/ { typed = $3 == "Type" }
+    listed && /^[|] `/ {
+      gsub("`", "")
+      print $2 (typed ? " " $3 : "")
+      for (i = split($(3 + typed), labels, ", "); i > 0; i--) print $2 "{" labels[i] "}"
+    }
+  ' "$checkout/docs/reference/metrics.md" "$checkout/docs/operations/request-host.md"
+}
+
+list_conditions() {
+  awk '
     /^pub enum .*(ConditionType|Reason|FindingCode) / { name = $3 }
     /^}/ { name = "" }
     name && /^    [A-Z][A-Za-z]*,$/ { sub(",", "", $1); print name, $1 }
-  ' host/api/src/{conditions,plugin}.rs host/model/src/finding.rs) | sort >names/conditions.txt
+  ' "$checkout"/host/shared/{api/src/{conditions,plugin,published}.rs,model/src/finding.rs}
+}
 
-  record_metrics "$checkout/$metrics"
+list_routes() {
+  local admin=host/controller/admin/src
+  routes agent-api host/pod/agent/src/http.rs
+  routes agent-probes host/pod/agent/src/serve/probe.rs
+  routes controller-probes "$admin/server.rs" | grep 'z$'
+  routes controller-debug "$admin/server.rs" "$admin/page.rs" | grep -v 'z$'
+  routes controller-metrics "$admin/server.rs" | grep /metrics
+  routes controller-webhook host/controller/controller/src/cluster/webhook/handler.rs
+}
 
-  {
-    routes agent-api host/agent/src/http.rs
-    routes agent-probes host/agent/src/serve/probe.rs
-    routes controller-probes "$probes/server.rs" | grep 'z$'
-    routes controller-debug "$probes/server.rs" "$probes/page.rs" | grep -v 'z$'
-    routes controller-metrics "$probes/server.rs" | grep /metrics
-    routes controller-webhook host/controller/src/cluster/webhook/handler.rs
-  } | sort >names/routes.txt
+# Prints the pages, the short topics that `haptic docs` accepts, and the pointers in the shipped sources.
+list_manual() {
+  local pages pointer='haptic docs \K[\w/#.-]*[a-z][\w/#-]*|\b(\w[\w-]*/)*docs/[\w/-]+\.md(#[\w-]+)?'
+  pages=$(git -C "$checkout" ls-tree -r --name-only "$release" | grep -v '^docs/reference/src/' |
+    grep -E '^(docs/.*|SECURITY|(charts/haptic/|wit/|plugins/([^/]+/){0,2})?README)\.md$')
+  echo "$pages"
+  grep -E '^(docs|plugins/[^/]+)/' <<<"$pages" | sed -E 's/(\/README)?\.md$//; s/.*\///' | grep -vx docs | sort | uniq -u
+  git -C "$checkout" grep -hoP "$pointer" "$release" -- host plugins sdk charts \
+    ':!*.md' ':!*/tests/*' ':!*/tests.rs' ':!*/cases/*' ':!host/haptic/src/docs/topics.rs'
+}
+
+record_names() {
+  local list
+  # No command of the release lists these names, so they come from its sources and its manual.
+  list_conditions | add_names conditions.txt
+  list_metrics | add_names metrics.txt
+  list_routes | add_names routes.txt
+  list_manual | add_names manual.txt
 
   # The tests write the other lists, and check that the release has the routes and annotations.
-  HAPTIC_RECORD_RELEASE=$release HAPTIC_RECORD_FROM=$checkout HAPTIC_BIN=$binary \
-    "${CARGO:-cargo}" test --workspace --test standalone -- --ignored compatibility::names::recorded::
-}
-
-# Records the pages, the short topics that `haptic docs` accepted, and the pointers in the shipped sources.
-record_manual() {
-  local pages pointer='haptic docs \K[\w/#.-]*[a-z][\w/#-]*|\b(\w[\w-]*/)*docs/[\w/-]+\.md(#[\w-]+)?'
-  pages=$(git -C "$checkout" ls-tree -r --name-only "$release" |
-    grep -E '^((.*/)?docs/.*|SECURITY|host/ARCHITECTURE|(charts/haptic/|wit/|plugins/([^/]+/){0,2})?README)\.md$')
-  {
-    echo "$pages"
-    if git -C "$checkout" cat-file -e "$release:host/haptic/src/docs.rs" 2>/dev/null; then
-      grep -E '^(docs|plugins/[^/]+)/' <<<"$pages" | sed -E 's/(\/README)?\.md$//; s/.*\///' | grep -vx docs | sort | uniq -u
-    fi
-    git -C "$checkout" grep -hoP "$pointer" "$release" -- host plugins sdk charts ':!*.md' ':!*/tests/*' ':!*/tests.rs' ':!*/cases/*'
-  } | sort -u >names/manual.txt
-}
-
-record_libraries() {
-  rm -rf libraries
-  cp -r "$checkout/charts/libraries" libraries
+  mkdir "$scratch/names"
+  (cd "$fixtures" && HAPTIC_RECORD_TO=$scratch/names HAPTIC_RECORD_FROM=$checkout HAPTIC_BIN=$binary \
+    "${CARGO:-cargo}" test --workspace --test standalone -- --ignored compatibility::names::recorded::)
+  for list in "$scratch"/names/*; do add_names "$(basename "$list")" <"$list"; done
 }
 
 copy_manifests() {
   rm -rf "$scratch"/{manifests,state}
-  cp -r manifests "$scratch/manifests"
+  cp -r "$inputs/manifests" "$scratch/manifests"
   cp "$checkout"/charts/libraries/{base,ingress}.yaml "$scratch/manifests"
-  [ ! -e request-plugin.wasm ] || cp request-plugin.wasm "$scratch"
+  cp request-plugin.wasm "$scratch"
 }
 
 record_state() {
@@ -100,7 +100,7 @@ record_state() {
   # The first run deploys another endpoint, so that the record of the second one includes a runtime change.
   sed -i 's/127.63.0.21/127.63.0.20/' "$scratch/manifests/shop.yaml"
   "${run[@]}" --once
-  cp manifests/shop.yaml "$scratch/manifests"
+  cp "$inputs/manifests/shop.yaml" "$scratch/manifests"
   "${run[@]}" &
   local pid=$!
   local recorded=false
@@ -116,7 +116,6 @@ record_state() {
   kill "$pid"
   wait "$pid"
   $recorded || { echo "error: the change was not applied within 30 seconds" >&2 && exit 1; }
-  rm -rf state
   mkdir state
   cp -r "$scratch"/state/{agent,haproxy,status} state
   # Machine code and the agent's own settings are specific to a machine.
@@ -125,10 +124,20 @@ record_state() {
   # A record has the manifest's absolute path, and is named after its digest. The tests put their own path there.
   local record
   record=$scratch/state/last-good-manifests/$(printf %s "$scratch/manifests/shop.yaml" | sha256sum | cut -d' ' -f1)
-  if [ "$release" != 64ddbf7 ]; then
-    mkdir -p last-good-manifests
-    sed "1s|$scratch||" "$record" >last-good-manifests/shop.yaml.txt
-  fi
+  mkdir last-good-manifests
+  sed "1s|$scratch||" "$record" >last-good-manifests/shop.yaml.txt
+}
+
+record_route_list() {
+  copy_manifests
+  "$binary" render --routes --haproxy "$haproxy" "$scratch/manifests" >routes.v1.jsonl
+}
+
+record_imported_site() {
+  (cd "$inputs/own-configuration" && GREETING=hello "$binary" init "$scratch/edge" --from haproxy.cfg)
+  sed -i 's|server old .*|{{ service_servers("default/app", 80) }}|' "$scratch/edge/haproxy/haproxy.cfg.j2"
+  cp "$inputs/own-configuration/app.yaml" "$scratch/edge"
+  mv "$scratch/edge" imported-site
 }
 
 request() {
@@ -138,7 +147,7 @@ request() {
 
 start_site() {
   copy_manifests
-  node ../provider.mjs http://127.63.0.31:9000 &
+  node "$fixtures/provider.mjs" http://127.63.0.31:9000 &
   "$binary" echo 127.63.0.11:9000=web &
   "${run[@]}" &
 }
@@ -165,7 +174,7 @@ record_store() {
   HAPTIC_RATE_LIMIT_STORE=redis://127.63.0.41 start_site
   log_in >stored-session-cookie.txt
   request http://plugin.localhost/write
-  redis-cli -h 127.63.0.41 --raw --eval ../dump-store.lua >store.txt
+  redis-cli -h 127.63.0.41 --raw --eval "$fixtures/dump-store.lua" >store.txt
   stop_site
   grep -q haptic:session: store.txt || { echo "error: the session is not in the store: record it again" >&2 && exit 1; }
 }
@@ -175,29 +184,26 @@ build_guest() {
   local flags
   flags="--remap-path-prefix=$(rustc --print sysroot)=/rust --remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=/cargo"
   flags+=" --remap-path-prefix=$checkout=/haptic --remap-path-prefix=$scratch=/build"
-  (cd "$checkout/tests/guests" && RUSTFLAGS=$flags cargo build --locked --release --package "$1" \
+  (cd "$checkout/plugins" && RUSTFLAGS=$flags cargo build --locked --release --package "$1" \
     --target wasm32-wasip2 --target-dir "$scratch/target")
-  install -m 644 "$scratch/target/wasm32-wasip2/release/$1.wasm" "$2"
+  install -m 644 "$scratch/target/wasm32-wasip2/release/${1//-/_}.wasm" "$2"
 }
 
-record_request_plugin() {
-  CARGO_PROFILE_RELEASE_LTO=true CARGO_PROFILE_RELEASE_OPT_LEVEL=z CARGO_PROFILE_RELEASE_STRIP=true \
-    build_guest request request-plugin.wasm
-  sed -i "s/^  sha256: .*/  sha256: $(sha256sum <request-plugin.wasm | cut -d' ' -f1)/" manifests/policies.yaml
+record_plugins() {
+  export CARGO_PROFILE_RELEASE_LTO=true CARGO_PROFILE_RELEASE_OPT_LEVEL=z CARGO_PROFILE_RELEASE_STRIP=true
+  build_guest request request-plugin.wasm
+  build_guest require-login route-validator.wasm
+  sed -i "s/^  sha256: .*/  sha256: $(sha256sum <request-plugin.wasm | cut -d' ' -f1)/" "$inputs/manifests/policies.yaml"
 }
 
 export LC_ALL=C
-(($#)) || set -- names manual libraries request-plugin state session store
-for part in "$@"; do
-  case $part in
-    names) record_names ;;
-    manual) record_manual ;;
-    libraries) record_libraries ;;
-    state) record_state ;;
-    session) record_session ;;
-    store) record_store ;;
-    plugin) build_guest frozen plugin.wasm ;;
-    request-plugin) record_request_plugin ;;
-    *) echo "$usage" >&2 && exit 2 ;;
-  esac
-done
+"$binary" --version | cut -d' ' -f2 >version
+cp -r "$checkout/charts/libraries" libraries
+(record_plugins)
+record_state
+record_route_list
+record_imported_site
+record_session
+record_store
+tar --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -c -- * | zstd --quiet -19 >"$inputs/recorded.tar.zst"
+record_names

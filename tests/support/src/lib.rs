@@ -4,6 +4,7 @@
 //! test is skipped silently.
 
 pub mod modules;
+pub mod releases;
 pub mod tools;
 
 use std::{

@@ -12,7 +12,7 @@
 # it reuses them from CARGO_TARGET_DIR. An existing build of the same commit is reused.
 set -euo pipefail
 
-COMMIT=175f22b635478987dad493c43e1fd199b885db03
+COMMIT=3de99fa81fee56f729d2d091d23ec18180703d8c
 ROOT=${1:?usage: tests/tools/install/previous-release.sh ROOT [PROFILE]}
 PROFILE=${2:-dev}
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
@@ -53,7 +53,7 @@ build() {
 # Cargo names a plugin's module without a hash, so a shared target directory would replace the current modules.
 [ ! -d "$CARGO_TARGET_DIR/plugins" ] || cp -a "$CARGO_TARGET_DIR/plugins" plugins-target
 plugins/build.sh modules plugins-target
-plugins/build-module.sh modules plugins-target
+host/pod/request-module/build.sh modules plugins-target
 build haptic-precompile
 HAPTIC_PRECOMPILER=$work/target/${PROFILE/dev/debug}/haptic-precompile plugins/precompile.sh modules
 build haptic

@@ -2,23 +2,23 @@
 
 mod checks;
 mod guards;
+mod imported_site;
 mod manual;
 mod names;
 mod overrides;
 mod plugin;
+mod route_list;
 mod settings;
 mod state;
 mod store;
 
-use std::path::PathBuf;
+use haptic_test_support::releases::{RELEASES, fixture};
 
-use crate::product::root;
-
-const FIRST_RELEASE: &str = "64ddbf7";
-const SECOND_RELEASE: &str = "735fefbb";
-const THIRD_RELEASE: &str = "b5dcb922";
-const FOURTH_RELEASE: &str = "175f22b6";
-const RELEASES: [&str; 4] = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE];
+const FIRST_RELEASE: &str = RELEASES[0];
+const SECOND_RELEASE: &str = RELEASES[1];
+const THIRD_RELEASE: &str = RELEASES[2];
+const FOURTH_RELEASE: &str = RELEASES[3];
+const FIFTH_RELEASE: &str = RELEASES[4];
 
 /// The chart's default image tag is the version. With an equal one, an upgrade would keep the old images.
 #[test]
@@ -30,6 +30,7 @@ fn version_differs_from_every_release() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn fixture(release: &str, name: &str) -> PathBuf {
-    root().join("tests/cases/compatibility").join(release).join(name)
+/// Returns whether a release is `first` or a later one.
+fn is_since(release: &str, first: &str) -> bool {
+    RELEASES.iter().skip_while(|known| **known != first).any(|known| *known == release)
 }

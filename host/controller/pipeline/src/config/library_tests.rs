@@ -9,7 +9,7 @@ use haptic_api::{
 };
 use haptic_haproxy::engine::{EngineFailure, EnginePart};
 use haptic_model::Finding;
-use haptic_test_support::repository_path;
+use haptic_test_support::{releases, repository_path};
 use serde_json::{Value, json};
 
 use super::{
@@ -247,7 +247,7 @@ fn configuration_that_needs_the_current_edition_keeps_it_without_the_engine() {
 }
 
 fn exported(release: &str, name: &str) -> Value {
-    let path = repository_path(format!("tests/cases/compatibility/{release}/libraries/{name}.yaml"));
+    let path = releases::fixture(release, "libraries").join(format!("{name}.yaml"));
     haptic_store::parse_manifest("copy.yaml", &std::fs::read_to_string(path).unwrap()).pop().unwrap().value()
 }
 

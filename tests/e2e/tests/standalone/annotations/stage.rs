@@ -71,9 +71,8 @@ const NGINX_WITH_PROXY_PROTOCOL: u8 = 65;
 /// The HTTP and HTTPS ports of the Ingresses while Gateways have the usual ones.
 pub(super) const MOVED_PORTS: (u16, u16) = (8180, 8543);
 const BACKEND_NAME: &str = "backend.test";
-/// haptic updates unedited copies of these libraries, so each gets an empty snippet. The first also displaces the guard.
-const PINNING_SNIPPETS: [(&str, &str); 3] =
-    [("routing", "routed/99-may-forward"), ("route-policies", "_pinned-policies"), ("ingress-nginx", "_pinned-nginx")];
+/// The guard that haptic adds to a copy of `routing` without this snippet.
+const GUARD_SNIPPET: &str = "routed/99-may-forward";
 
 // === impl Stage ===
 
@@ -178,12 +177,14 @@ impl Stage {
             names.insert(position, "gateway-listeners".to_owned());
         }
         for name in &names {
-            let path = repository_path(format!("tests/cases/compatibility/{release}/libraries/{name}.yaml"));
+            let path = haptic_test_support::releases::fixture(release, "libraries").join(format!("{name}.yaml"));
             let manifest = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
             let mut library: Value = serde_norway::from_str(&manifest)?;
-            if let Some((_, snippet)) = PINNING_SNIPPETS.iter().find(|(pinned, _)| pinned == name) {
-                library["spec"]["templateSnippets"][*snippet] = json!({ "template": "{# Empty. #}" });
-            }
+            // haptic updates an unedited copy, so each gets an empty snippet.
+            let snippets = &mut library["spec"]["templateSnippets"];
+            let lacks_guard = name == "routing" && snippets[GUARD_SNIPPET].is_null();
+            let added = if lacks_guard { GUARD_SNIPPET.to_owned() } else { format!("_pinned-{name}") };
+            snippets[added] = json!({ "template": "{# Empty. #}" });
             self.shop.write(&format!("common/libraries/{name}.yaml"), &library.to_string())?;
         }
         config["spec"]["libraryRefs"] = names.iter().map(|name| json!({ "name": name })).collect();
@@ -208,8 +209,7 @@ impl Stage {
             }
         }
         if !servers.is_empty() {
-            let debian = PathBuf::from("/usr/sbin/nginx");
-            let mut command = Command::new(if debian.exists() { debian } else { "nginx".into() });
+            let mut command = Command::new("nginx");
             command.args(["-e", "stderr", "-p"]).arg(self.directory.path());
             command.arg("-c").arg(self.write_fixture("nginx.conf", &servers)?);
             self.spawn("nginx", command, &self.nginx(&Request::default())?.https.to_string()).await?;

@@ -4,7 +4,7 @@ use anyhow::Result;
 use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, Shop, get, ingress, on_haproxy};
 use serde_json::{Value, json};
 
-use super::{FOURTH_RELEASE, THIRD_RELEASE, fixture};
+use super::{FIFTH_RELEASE, FOURTH_RELEASE, THIRD_RELEASE, fixture};
 use crate::product::read;
 
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +30,7 @@ async fn own_rules(haproxy: HaproxyBuild) -> Result<()> {
         OlderRules::Edition("v2"),
         OlderRules::Routing(THIRD_RELEASE),
         OlderRules::Routing(FOURTH_RELEASE),
+        OlderRules::Routing(FIFTH_RELEASE),
     ] {
         let shop = shop_with(rules).await?;
         let _haptic = Haptic::serve(&shop, &haproxy).await?;

@@ -4,34 +4,25 @@ mod recorded;
 
 use std::collections::BTreeSet;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use haptic_api::{
     ConfigConditionType, ConfigReason, OutputConditionType, OutputReason, PluginConditionType, PluginReason,
 };
 use haptic_e2e::artifacts::{documented, documented_for_request_host};
 use haptic_model::FindingCode;
+use haptic_test_support::releases;
 
-use super::{RELEASES, fixture};
-use crate::product::{listeners::all_metrics, read};
+use crate::product::listeners::all_metrics;
 
-/// Returns the lines of a file in a release's `names`.
-pub(super) fn released(release: &str, file: &str) -> Result<Vec<String>> {
-    let lines: Vec<_> = read(&fixture(release, "names").join(file))?.lines().map(str::to_owned).collect();
-    ensure!(!lines.is_empty(), "{file} is empty");
-    Ok(lines)
-}
-
-fn assert_kept(file: &str, current: &BTreeSet<String>) -> Result<()> {
-    for release in RELEASES {
-        let missing: Vec<_> = released(release, file)?.into_iter().filter(|name| !current.contains(name)).collect();
-        assert!(missing.is_empty(), "restore these public names, which users of {release} rely on: {missing:#?}");
-    }
-    Ok(())
+fn assert_kept(list: &str, current: &BTreeSet<String>) {
+    let mut missing = releases::names(list);
+    missing.retain(|(_, name)| !current.contains(name));
+    assert!(missing.is_empty(), "restore these public names, which users of those releases rely on: {missing:#?}");
 }
 
 #[test]
 #[ignore = "make test-proxy, core"]
-fn conditions_and_event_reasons_are_kept() -> Result<()> {
+fn conditions_and_event_reasons_are_kept() {
     fn names<T: ToString>(kind: &str, all: &[T]) -> Vec<String> {
         all.iter().map(|name| format!("{kind} {}", name.to_string())).collect()
     }
@@ -44,7 +35,7 @@ fn conditions_and_event_reasons_are_kept() -> Result<()> {
         names("PluginReason", &PluginReason::ALL),
         names("FindingCode", &FindingCode::ALL),
     ];
-    assert_kept("conditions.txt", &current.into_iter().flatten().collect())
+    assert_kept("conditions.txt", &current.into_iter().flatten().collect());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -65,5 +56,6 @@ async fn metrics_keep_their_types_and_labels() -> Result<()> {
         current.extend(row.labels.iter().map(|label| format!("{name}{{{label}}}")));
         current.extend([format!("{name} {}", row.kind), name]);
     }
-    assert_kept("metrics.txt", &current)
+    assert_kept("metrics.txt", &current);
+    Ok(())
 }

@@ -10,7 +10,7 @@ use haptic_e2e::{CONFIG, Curl, Haptic, HttpResponse, Shop, builds, eventually, g
 use haptic_pipeline::config::REPLACEABLE_SNIPPETS;
 use serde_json::{Value, json};
 
-use super::{FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, fixture};
+use super::{FIFTH_RELEASE, FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, fixture, is_since};
 use crate::{
     example::ADMIN,
     product::{libraries::libraries_in, read, root, templates::manifest},
@@ -109,6 +109,12 @@ async fn fourth_release_works_with_all_libraries() -> Result<()> {
     check_release(FOURTH_RELEASE, LibrarySet::Full).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn fifth_release_works_with_all_libraries() -> Result<()> {
+    check_release(FIFTH_RELEASE, LibrarySet::Full).await
+}
+
 async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
     let is_loaded =
         |library: &Value| set == LibrarySet::Full || !OPTIONAL.iter().any(|it| name(library).starts_with(it));
@@ -116,13 +122,13 @@ async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
         |directory: PathBuf| anyhow::Ok(libraries_in(&directory)?.into_iter().filter(is_loaded).collect::<Vec<_>>());
     let (released, editions) = (load(fixture(release, "libraries"))?, root().join("host/controller/pipeline/editions"));
     let current = load(root().join("charts/libraries"))?;
-    let mut pending = if release == FOURTH_RELEASE {
+    let mut pending = if is_since(release, FOURTH_RELEASE) {
         batches_of_current_edition(&released, &current)
     } else {
         batches(&released, &load(editions.join("v2"))?, &load(editions.join("v1"))?)
     };
     let mut bench = Bench::start(current).await?;
-    bench.keeps_paths = [THIRD_RELEASE, FOURTH_RELEASE].contains(&release) && set == LibrarySet::Full;
+    bench.keeps_paths = is_since(release, THIRD_RELEASE) && set == LibrarySet::Full;
     ensure!(bench.check(&[]).await? == Protection::Enforced, "the current libraries close a protected Ingress");
     let mut failures = Vec::new();
     while let Some(batch) = pending.pop() {
@@ -183,8 +189,17 @@ fn batches_of_current_edition(released: &[Value], current: &[Value]) -> Vec<Vec<
     let public = released.iter().flat_map(templates).filter(|(path, _)| is_public(path));
     let mut batches = vec![public.map(|(path, value)| Released::Template(path, value.clone())).collect()];
     let changed = released.iter().filter(|library| !current.contains(library));
-    batches.extend(changed.map(|library| vec![Released::Library(library.clone())]));
+    // haptic replaces the templates of most unedited copies.
+    batches.extend(
+        changed.flat_map(|library| [library.clone(), edited(library)]).map(|copy| vec![Released::Library(copy)]),
+    );
     batches
+}
+
+fn edited(library: &Value) -> Value {
+    let mut copy = library.clone();
+    copy["spec"]["templateSnippets"]["frontend/41-edited"] = json!({ "template": "# edited" });
+    copy
 }
 
 /// Returns the templates of a library, each with its path in a `spec`.

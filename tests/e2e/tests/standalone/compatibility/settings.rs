@@ -1,6 +1,7 @@
 //! A key of a user's `extraContext` keeps its meaning when a release adds a setting or a built-in of that name.
 
 use anyhow::{Context as _, Result};
+use haptic_test_support::releases;
 use serde_json::{Value, json};
 
 use crate::{
@@ -77,9 +78,9 @@ fn invalid_value_for_a_library_is_still_an_error() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy, core"]
 fn no_newer_function_or_variable_takes_a_users_key() -> Result<()> {
-    let first = super::names::released(super::FIRST_RELEASE, "templates.txt")?;
+    let released = releases::names("templates.txt");
     let mut newer = names()?.globals;
-    newer.retain(|name| !first.contains(&format!("global {name}")));
+    newer.retain(|name| !released.contains(&(super::FIRST_RELEASE, format!("global {name}"))));
     assert!(newer.contains("emit"), "{newer:?}");
     let settings: Value = newer.iter().map(|name| (name.clone(), json!("mine"))).collect();
     let expression: String =

@@ -14,7 +14,9 @@ use haptic_test_support::scratch_path;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::{FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, checks, fixture, store};
+use super::{
+    FIFTH_RELEASE, FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, checks, fixture, is_since, store,
+};
 use crate::{
     example::ADMIN,
     product::{
@@ -79,6 +81,18 @@ async fn last_good_manifests_of_the_fourth_release_replace_a_broken_file() -> Re
     replace_a_broken_file(FOURTH_RELEASE).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn state_sessions_and_request_plugin_of_the_fifth_release_work_before_and_after_a_change() -> Result<()> {
+    serve_until_replaced(FIFTH_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy, core"]
+async fn last_good_manifests_of_the_fifth_release_replace_a_broken_file() -> Result<()> {
+    replace_a_broken_file(FIFTH_RELEASE).await
+}
+
 async fn replace_a_broken_file(release: &str) -> Result<()> {
     let network = Network::claim()?;
     let mut workspace = Workspace::new()?;
@@ -111,11 +125,11 @@ async fn check_protection(release: &str) -> Result<()> {
         assert_eq!(admin.send().await?.status, 401);
         assert_eq!(admin.arguments(&["--user", ADMIN]).send().await?.served_by(), Some("web"));
     }
-    if [THIRD_RELEASE, FOURTH_RELEASE].contains(&release) {
+    if is_since(release, THIRD_RELEASE) {
         checks::assert_session_continues(&fixture(release, "session-cookie.txt"), address(1, 8080)).await?;
         checks::assert_plugin_handles_requests(address(1, 8080)).await?;
     }
-    if release == FOURTH_RELEASE {
+    if is_since(release, FOURTH_RELEASE) {
         checks::assert_session_continues(&fixture(release, "stored-session-cookie.txt"), address(1, 8080)).await?;
         checks::assert_plugin_keeps_its_state(address(1, 8080)).await?;
     }
@@ -132,7 +146,7 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
     }
     let mut workspace = Workspace::new()?;
     let mut stores = Vec::new();
-    if release == FOURTH_RELEASE {
+    if is_since(release, FOURTH_RELEASE) {
         stores.push(store::restore(&fixture("store.txt"), address(41, 6379)).await?);
         workspace.set_variable("HAPTIC_RATE_LIMIT_STORE", format!("redis://{}", address(41, 6379)));
     }
@@ -172,7 +186,7 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
     }
     workspace
         .write_manifest("shop.yaml", &read(&fixture("manifests/shop.yaml"))?.replace("127.63.0.21", "127.63.0.22"))?;
-    if [THIRD_RELEASE, FOURTH_RELEASE].contains(&release) {
+    if is_since(release, THIRD_RELEASE) {
         fs::copy(fixture("request-plugin.wasm"), workspace.path("request-plugin.wasm"))?;
         workspace.write_manifest("policies.yaml", &read(&fixture("manifests/policies.yaml"))?)?;
     }

@@ -100,7 +100,7 @@ async fn check_denied(shop: &Shop, haptic: &Haptic, protected: &[(SocketAddr, St
 }
 
 fn add_overrides(shop: &Shop) -> Result<()> {
-    let released = libraries_in(&root().join("tests/cases/compatibility/735fefbb/libraries"))?;
+    let released = libraries_in(&haptic_test_support::releases::fixture("735fefbb", "libraries"))?;
     let mut config: Value = serde_norway::from_str(&shop.read(CONFIG)?)?;
     for name in OVERRIDES {
         let snippet = released.iter().find_map(|library| library["spec"]["templateSnippets"].get(name));

@@ -50,7 +50,7 @@ struct Subject {
 
 type Observations = BTreeMap<Subject, String>;
 
-const RELEASE: &str = "175f22b6";
+const RELEASE: &str = "3de99fa8";
 const CORRECTIONS: &[Correction] = &[
     // More requests keep their connection to the backend.
     Correction { case: "", aspect: "backend connection" },

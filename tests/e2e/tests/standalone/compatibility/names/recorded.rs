@@ -1,25 +1,23 @@
 //! The checks that also run against a release. `record.sh` runs them with that release's binary, its checkout in
-//! `HAPTIC_RECORD_FROM` and its name in `HAPTIC_RECORD_RELEASE`, which makes them write the lists of names.
+//! `HAPTIC_RECORD_FROM`, and a directory in `HAPTIC_RECORD_TO`, where they then write the lists of names.
 
 use std::{collections::BTreeSet, env, fs, path::PathBuf};
 
 use anyhow::{Context as _, Result};
+use haptic_test_support::releases;
 use serde_json::{Map, Value, json};
 
-use super::{assert_kept, released};
-use crate::{
-    compatibility::{RELEASES, fixture},
-    product::{
-        between, help, libraries,
-        listeners::Listeners,
-        read, root,
-        schema::{self, strings},
-        templates,
-    },
+use super::assert_kept;
+use crate::product::{
+    between, help, libraries,
+    listeners::Listeners,
+    read, root,
+    schema::{self, strings},
+    templates,
 };
 
 const RECORD_FROM: &str = "HAPTIC_RECORD_FROM";
-const RECORD_RELEASE: &str = "HAPTIC_RECORD_RELEASE";
+const RECORD_TO: &str = "HAPTIC_RECORD_TO";
 /// Labels whose values are not part of the interface: the release, bucket bounds and the names of internal components.
 const UNSTABLE_LABELS: [&str; 3] = ["version", "le", "component"];
 
@@ -28,17 +26,11 @@ fn checkout() -> PathBuf {
     env::var_os(RECORD_FROM).map_or_else(root, PathBuf::from)
 }
 
-fn check(file: &str, current: BTreeSet<String>) -> Result<()> {
-    let Ok(release) = env::var(RECORD_RELEASE) else { return assert_kept(file, &current) };
+fn check(list: &str, current: BTreeSet<String>) -> Result<()> {
+    assert_kept(list, &current);
+    let Some(directory) = env::var_os(RECORD_TO) else { return Ok(()) };
     let text: String = current.iter().map(|name| format!("{name}\n")).collect();
-    fs::write(fixture(&release, "names").join(file), text).with_context(|| format!("write {file}"))
-}
-
-/// Returns the lines that the binary under test must support: those of the recorded release, or else of all.
-fn expected(file: &str) -> Result<BTreeSet<String>> {
-    let releases = env::var(RECORD_RELEASE).map_or_else(|_| RELEASES.map(str::to_owned).into(), |one| vec![one]);
-    let lists: Result<Vec<_>> = releases.iter().map(|release| released(release, file)).collect();
-    Ok(lists?.into_iter().flatten().collect())
+    fs::write(PathBuf::from(directory).join(list), text).with_context(|| format!("write {list}"))
 }
 
 /// Returns the path of each field, and `PATH=VALUE` for each value of an enumeration.
@@ -173,7 +165,7 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
 #[ignore = "make test-proxy, core"]
 fn annotations_keep_their_effect() -> Result<()> {
     let plain = libraries::render(&checkout(), json!({}), &[])?;
-    for line in expected("annotations.txt")? {
+    for (_, line) in releases::names("annotations.txt") {
         let (annotation, effect) = line.split_once(" => ").with_context(|| format!("`{line}` has no effect"))?;
         let annotation = annotation.split_once(": ").with_context(|| format!("`{line}` has no value"))?;
         let output = libraries::render(&checkout(), json!({}), &[annotation])?;
@@ -203,7 +195,7 @@ async fn metric_label_values_are_kept() -> Result<()> {
 #[ignore = "make test-proxy, core"]
 async fn http_routes_are_kept() -> Result<()> {
     let listeners = Listeners::start().await?;
-    for line in expected("routes.txt")? {
+    for (_, line) in releases::names("routes.txt") {
         let [listener, method, path] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("invalid route: {line}") };
         // Without this check, a listener that responds to every path would pass.
         assert_eq!(listeners.get(listener, "/no-such-route").await?.status, 404, "{listener}");
