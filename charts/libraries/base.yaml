@@ -433,9 +433,6 @@ spec:
         {% macro frontend_rules(own, variables={"_lacks_listeners": true}) %}
           {% set later = (hook("routed", after="60-filters") ~ hook("frontend", after="50-routing") ~ own) | regex_findall("(?m)^\\s*(\\S+)") %}
           {% set skips = ["http-request", "http-response", "http-after-response"] | reject("in", later) | list %}
-          {# The hop for kept connections would take requests before a later `use_backend` of another snippet. #}
-          {% set selections = hook("routed", after="99-more-hops") | regex_findall("(?m)^\\s*use_backend\\s.*") %}
-          {% set variables = dict(variables, _has_later_selection=false in selections | map("regex_match", "nearby[.]map") | list) %}
           {% set rules = hook("frontend", variables=dict(variables, _skips=skips)) ~ own %}
           {# The access log has one target and one format. It takes another form if a snippet adds more. #}
           {% set log = {"_has_log_target": rules | regex_findall("(?m)^\\s*log\\s") | length > 1,
@@ -804,8 +801,7 @@ spec:
         http-request set-var(txn.backend,ifnotempty) var(req.of_host),concat(,req.of_wildcard),concat(,req.of_any_host),word(1,^)
         {% endif %}
         {% include "_needs-lookup" ignore missing %}
-        {{ hook("routed", variables={"_skips": _skips, "_lacks_listeners": _lacks_listeners, "_lacks_ingresses": _lacks_ingresses,
-            "_has_later_selection": _has_later_selection is true}) }}
+        {{ hook("routed", variables={"_skips": _skips, "_lacks_listeners": _lacks_listeners, "_lacks_ingresses": _lacks_ingresses}) }}
         use_backend %[var(txn.backend)] if { var(txn.backend) -m found }
     global/00-header-count:
       template: |

@@ -317,11 +317,10 @@ spec:
             "slices": resources.endpointslices.fetch(wanted.namespace, wanted.service), "own_rules": own_rules or "",
             "haproxy": haproxy.version, "use_app_protocol": use_app_protocol}) %}
         {% set is_repeatable = resolved | dig("rules", "is_repeatable") %}
-        {% set is_kept %}{% if resolved.keywords | dig("ssl") or resolved | dig("rules", "route_retry") %}{% include "_backend-hops" ignore missing %}{% endif %}{% endset %}
+        {% if resolved | dig("rules", "route_retry") %}{% include "_retried-backend" ignore missing %}{% endif %}
         {# HTTP/2 has no header that ends a connection after one request. #}
         {% if resolved.keywords | dig("proto") == "h2" and not is_repeatable %}
-          {% set pool = {"pool_conn_name": "var(txn.haptic_own_connection)"} if is_kept | trim else {"pool_max_conn": 0} %}
-          {% set resolved = dict(resolved, keywords=dict(resolved.keywords, **pool)) %}
+          {% set resolved = dict(resolved, keywords=dict(resolved.keywords, pool_max_conn=0)) %}
         {% endif %}
 
         {% macro section(name, servers) %}
@@ -543,10 +542,11 @@ spec:
         {% if not _is_repeatable %}
         {# If a reused connection fails, HAProxy tells the client that nothing has happened, and the client repeats the request.
            The TOS stays as it is, but setting one selects a pool of its own, in which `close` leaves no connection. #}
-        # A request that must not run twice gets a new connection, unless it comes through the backend haptic-kept.
-        http-request set-var(txn.haptic_own_connection) txn.id32 unless { method GET HEAD OPTIONS } || { var(txn.haptic_may_reuse) -m found }
-        http-request set-bc-tos 0 if { var(txn.haptic_own_connection) -m found }
-        http-request add-header Connection close if { var(txn.haptic_own_connection) -m found }
+        # A request that must not run twice gets a new connection. No request follows one whose body may end early.
+        http-request set-bc-tos 0 unless { method GET HEAD OPTIONS }
+        http-request add-header Connection close if !{ method GET HEAD OPTIONS } || !{ internal.htx.has_eom }
+        {% else %}
+        {% include "_short-bodies" ignore missing %}
         {% endif %}
         {% if annotation_vocabularies is defined %}
         {# Every other rule sees the normalised path. One that a rule has edited stays as it is. #}

@@ -232,18 +232,6 @@ spec:
 
         core.register_filter("deadlines", Deadlines, function(prototype) return prototype end)
   templateSnippets:
-    _backend-hops:
-      template: |
-        {# Selects the hops for the unsafe requests of the backend `wanted`, and prints a word if one of them keeps its connections. #}
-        {% set retry = resolved | dig("rules", "route_retry") or [] %}
-        {% if retry[1:] %}
-          {{ map_entry("retried-backends.map", key=wanted.name, value="retries=" ~ retry[0] ~ "&codes=" ~ retry[1:] | select("ne", "response-timeout") | join) }}
-        {% endif %}
-        {# Behind a hop, an operator's rules would see neither the frontend's variables nor the client's connection. #}
-        {% if resolved.keywords | dig("ssl") and resolved.profile.mode == "http"
-            and not (is_repeatable or resolved.external or resolved | dig("rules", "directives") or (own_rules or "") | trim) %}
-          {{ map_entry("kept-backends.map", key=wanted.name, value="1") }}kept
-        {% endif %}
     _closed-by-engine:
       template: |
         {# The engine reads closed-paths.map. The backend's own response would not suffice, since a user's rule may select another. #}
@@ -361,6 +349,13 @@ spec:
         http-request set-var(req.needs_lookup) int(1) if { var(txn.backend),field(2,|),field(2,/),{{ is_closed }} -m found } || { var(txn.listener) -m str ? }
           {#- #} || { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found }
         {% endif %}
+    _retried-backend:
+      template: |
+        {# Selects the hop that retries the POST and PATCH requests of the backend `wanted` on the statuses of its route. #}
+        {% set retry = resolved.rules.route_retry %}
+        {% if retry[1:] %}
+          {{ map_entry("retried-backends.map", key=wanted.name, value="retries=" ~ retry[0] ~ "&codes=" ~ retry[1:] | select("ne", "response-timeout") | join) }}
+        {% endif %}
     _route-support:
       template: |
         {# What `declare_route` may use with this library. #}
@@ -416,6 +411,7 @@ spec:
         http-request set-header x-haptic-internal {% for _, sample, _ in fields %}%[{{ sample }}]{% if not loop.last %}|{% endif %}{% endfor +%}
         http-request del-header x-haptic-target
         http-request add-header x-haptic-target %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 } { var(txn.sent_target),length le 8192 }
+        {% include "_short-bodies" %}
         {% if compression.enabled %}
         # The other side compresses, because it knows the route's backend.
         filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
@@ -499,6 +495,14 @@ spec:
         tcp-request content set-var-fmt(req.lookup) {{ connection_facts() }} if { var(txn.backend) -m beg ? } || { var(txn.listener) -m str ? }
         {{ select_target(tcp_rule(), "none") }}
         {% endmacro %}
+    _short-bodies:
+      template: |
+        {# An HTTP/2 client can end its stream before the announced length. HAProxy 3.0 then keeps the HTTP/1 connection, on which the
+           server reads the next request as the rest of the body. #}
+        {% if not haproxy.at_least(3, 2) %}
+        # No request follows one whose body may end early.
+        http-request add-header Connection close if { fc_http_major ge 2 } !{ internal.htx.has_eom } { req.fhdr(content-length) -m found }
+        {% endif %}
     backends/30-routing:
       template: |
         {% for name, code, text in [["haptic-invalid", 500, "invalid"], ["haptic-unavailable", 503, "unavailable"]] %}
@@ -522,23 +526,14 @@ spec:
         {% from "_routing-hops" import enter_hop, is_rpc, leave_hop, outlast_attempts, parameter, socket, wait_for_small_body %}
         {% set has_policies = annotation_vocabularies is defined %}
         {% set retried = "var(txn.backend),map_str(" ~ map_file("retried-backends.map") ~ ")" %}
-        backend haptic-kept from haptic
-          # If a reused connection fails, HAProxy closes the client's, and the client repeats the request. Behind this hop, it gets 502.
-          timeout server 24d
-          {# Some proxies send `Connection: upgrade` with every request, which HAProxy 3.0 would take for one. #}
-          http-request del-header Connection
-          {{ enter_hop() }}
-          {# HAProxy treats no stream of HTTP/2 as the first request of its connection, for which it would reuse nothing. #}
-          server internal {{ socket("kept") }} proto h2 pool-max-conn 0
-
         frontend haptic-hops from haptic
-          # The other side of haptic-kept, and of haptic-metered for upgrades. With a filter, HAProxy 3.0 would ignore their timeout.
+          # The other side of haptic-metered for upgrades. With a filter, HAProxy 3.0 would ignore their timeout.
+          # Only a worker of release 0.4.0 uses the socket `kept`, while it stops.
           {% for name in ["kept"] + (["upgrade"] if has_policies else []) %}
           {{ bind("haptic-hops", address=socket(name), name=name) }}
           {% endfor %}
           {{ leave_hop() }}
           http-request set-uri %[pathq]
-          http-request set-var(txn.haptic_may_reuse) int(1) if { so_name -m str kept }
           {% include "routed/99-nearby" ignore missing %}
           use_backend %[var(txn.backend)]
           default_backend haptic-default
@@ -723,13 +718,8 @@ spec:
       template: |
         {# A backend with a filter cannot be added at run time. This comes after `99-metered`, and before `99-nearby`. #}
         {% from "_routing-hops" import is_timed %}
-        # A hop enforces deadlines and some retries. Another lets a request that must not run twice reuse a TLS connection.
+        # A hop enforces deadlines and some retries.
         use_backend haptic-timed if {{ is_timed(_is_behind_hop is true) }}
-        {% if _has_later_selection is not true %}
-        use_backend haptic-kept if !{ method GET HEAD OPTIONS } { var(txn.backend),map_str({{ map_file("kept-backends.map") }}) -m found }
-          {#- After 100 Continue over HTTP/2, HAProxy 3.0 loses the end of a response. A stopping worker may have no successor with this hop. #}
-          {#- #} !{ req.fhdr(expect) -m found } !{ req.fhdr(upgrade) -m found } !{ stopping } { lua.can_hop -m str yes }
-        {% endif %}
     routing-backend:
       template: |
         {# Include this in the body of a backend, because a frontend cannot set the server timeout. #}

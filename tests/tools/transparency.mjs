@@ -33,11 +33,12 @@ const ingresses = {
   small: { "max-body-size": "1k" },
 };
 /** These routes lead to the backends with TLS. */
-const withTls = { kept: {}, "kept-metered": ingresses.limited };
+const withTls = { tls: {}, "tls-metered": ingresses.limited };
 const EVERY_HOP = ["plain", "metered", "limited", "timed", ...Object.keys(withTls)];
 
 /** What the backends have seen, by path. */
 const [seen, executions] = [new EventEmitter(), new Map()];
+const usedOnce = new WeakSet();
 
 async function read(stream) {
   const chunks = [];
@@ -68,6 +69,18 @@ const handlers = {
     await read(request);
     response.setHeader("content-type", "text/plain").end("text ".repeat(1000));
   },
+  async reason(request, response) {
+    await read(request);
+    response.writeHead(400, "Version 1.2.3 exists already").end();
+  },
+  /** Closes a connection when its second request for this path arrives. */
+  async once(request, response) {
+    await read(request);
+    if (usedOnce.has(request.socket)) return request.socket.destroy();
+    usedOnce.add(request.socket);
+    return response.end();
+  },
+  refuse: (request, response) => response.writeHead(401).end("refused"),
   echo: (request, response) => request.on("data", (chunk) => response.write(chunk)).on("end", () => response.end()),
   many: (request, response) => response.writeHead(200, MANY).end(request.headers["x-109"]),
   hold: (request, response) => seen.emit(request.url, response),
@@ -180,13 +193,33 @@ const scenarios = {
       }
     }
   }],
-  "safe and repeatable requests, and all with TLS, reuse connections": [["plain", "repeatable", ...Object.keys(withTls)], async (client, route) => {
+  "safe and repeatable requests reuse connections": [["plain", "repeatable"], async (client, route) => {
     const cases = route === "plain" ? [["GET", "/port"]] : [["POST", "/port"], ["POST", "/http2/port"]];
     for (const [method, path] of cases) {
       const ports = new Set();
       for (let count = 0; count < 20; count += 1) ports.add((await client.send("h2", method, path))[1]);
       assert.ok(ports.size <= 10, `${method} ${path} used ${ports.size} connections`);
     }
+  }],
+  "an upload that ends early takes no other request": [[...EVERY_HOP, "repeatable"], async (client) => {
+    for (const method of ["POST", "GET"]) {
+      const headers = { ":method": method, ":authority": client.host, ":path": "/refuse", "content-length": 4_000_000 };
+      const upload = client.session.request(headers, { endStream: false }).on("error", () => {}).resume();
+      await Promise.all([once(upload, "response"), upload.write("start")]);
+      await new Promise((resolve) => upload.on("close", resolve).end());
+      assert.deepEqual((await client.send("h2", method, "/", {}, "")).slice(0, 2), [200, "0"]);
+    }
+  }],
+  "a status line keeps its reason phrase": [EVERY_HOP, async (client) => {
+    for (const headers of [{}, CHUNKED]) {
+      const [response] = await once(client.h1("PUT", "/reason", headers).end(Buffer.alloc(100_000)), "response");
+      await read(response);
+      assert.deepEqual([response.statusCode, response.statusMessage], [400, "Version 1.2.3 exists already"]);
+      assert.deepEqual(Object.keys(response.headers).filter((name) => name.startsWith("x-haptic")), []);
+    }
+  }],
+  "a request that arrives as an idle connection closes succeeds": [["plain", "tls"], async (client) => {
+    for (const method of ["PUT", "PUT", "DELETE", "DELETE"]) assert.equal((await client.send("h2", method, "/once"))[0], 200, method);
   }],
   "an unread response holds up no other": [[...EVERY_HOP, "repeatable"], async (client) => {
     for (const [path, headers] of [["", {}], ["/http2", GRPC]]) {

@@ -1,10 +1,28 @@
 -- Counts the bytes of a body whose size is not announced, on both sides of the hop of the backend `haptic-metered`.
+local REASON_HEADER = "x-haptic-reason"
 local BodyLimit = { id = "body limit", flags = filter.FLT_CFG_FL_HTX }
 BodyLimit.__index = BodyLimit
 
 function BodyLimit:new() return setmetatable({ action = self.action }, BodyLimit) end
 
+-- HTTP/2 has no reason phrase, so a header carries it across the hop.
+local function send_reason(txn, response)
+  if txn.sf:so_name() == "metered" then response:set_header(REASON_HEADER, response:get_stline().reason) end
+end
+
+local function restore_reason(txn, response)
+  local reason = txn.sf:res_fhdr(REASON_HEADER)
+  response:del_header(REASON_HEADER)
+  local status = response:get_stline().code
+  -- A rule on this side may have changed the status.
+  local is_same_status = (txn:get_var("txn.hop") or ""):match("%d+$") == status
+  if reason ~= "" and is_same_status then response:set_status(tonumber(status), reason) end
+end
+
 function BodyLimit:http_headers(txn, message)
+  if message:is_resp() then
+    if self.action == "abort" then send_reason(txn, message) else restore_reason(txn, message) end
+  end
   -- If only one direction is filtered, HAProxy stalls bidirectional streams. The bandwidth limit filters the response.
   if not message:is_resp() then
     self.remaining = tonumber(txn:get_var("txn.body_limit")) or txn:get_var("txn.bandwidth") and math.huge

@@ -95,6 +95,13 @@ static FIRST_INTERFACE: [BundledLibrary; 2] = [
 pub(crate) static SCRIPTS_GUARD: BundledLibrary = libraries!(@frozen "routing", "guards/scripts.yaml");
 /// The same for `routing` of 0.3.0.
 pub(crate) static ENGINE_GUARD: BundledLibrary = libraries!(@frozen "routing", "guards/engine.yaml");
+/// The snippet that keeps HAProxy 3.0 from reusing a connection after an incomplete body, for libraries before 0.5.0.
+pub(crate) static SHORT_BODIES_GUARD: BundledLibrary = libraries!(@frozen "base", "guards/short-bodies.yaml");
+
+/// Returns whether haptic has added this library as a security fix for older ones.
+pub(crate) fn is_guard(raw: &RawObject) -> bool {
+    [&SCRIPTS_GUARD, &ENGINE_GUARD, &SHORT_BODIES_GUARD].iter().any(|guard| *raw.source.file == *guard.file)
+}
 
 pub(crate) fn libraries_of(edition: LibraryEdition) -> &'static [BundledLibrary] {
     match edition {

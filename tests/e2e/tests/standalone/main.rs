@@ -56,6 +56,7 @@ mod route_validators;
 mod sensitive;
 mod serve;
 mod shared_entries;
+mod short_bodies;
 mod slow_reader;
 mod streams;
 mod tenants;

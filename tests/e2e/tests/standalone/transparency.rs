@@ -16,7 +16,7 @@ const GATEWAY_PORT: u16 = 8090;
 const OLD_CIPHER: [&str; 5] = ["--insecure", "--tls-max", "1.2", "--ciphers", "ECDHE-ECDSA-AES128-SHA"];
 
 on_haproxy!(traffic_is_unchanged:
-    #[ignore = "make test-proxy, long"]
+    #[ignore = "make test-proxy"]
     traffic_is_unchanged_on_3_0 = "3.0",
     #[ignore = "make test-proxy, long"]
     traffic_is_unchanged_on_3_2 = "3.2",
@@ -39,13 +39,13 @@ async fn traffic_is_unchanged(haproxy: HaproxyBuild) -> Result<()> {
 
     node.stdin.take().context("node has no stdin")?.write_all(b"\n").await?;
     assert_eq!(lines.next_line().await?.context("the clients did not finish")?, "failures: []");
-    for host in [r#""host":"plain.test""#, r#""host":"kept.test""#] {
+    for host in ["plain", "metered", "limited", "timed", "tls", "tls-metered"] {
         for path in ["/die/", "/http2/die/"] {
-            haptic.wait_for_message(0, &[host, &format!(r#""path":"{path}"#), r#""status":502"#]).await;
+            let words = [&format!(r#""host":"{host}.test""#), &format!(r#""path":"{path}"#), r#""status":502"#];
+            let line = haptic.wait_for_message(0, &words).await;
+            assert!(!line.contains("internal") && !line.contains("NOSRV"), "the log lacks the pod: {line}");
         }
     }
-    let line = haptic.wait_for_message(0, &[r#""host":"kept.test""#, r#""path":"/port""#]).await;
-    assert!(line.contains(r#""service":"https1""#) && !line.contains("internal") && !line.contains(":-1"), "{line}");
     Ok(())
 }
 

@@ -261,6 +261,9 @@ spec:
 
         {% endfor %}
         backend haptic-metered from haptic
+          .if !version_atleast(3.2)
+          http-request add-header Connection close if { fc_http_major ge 2 } !{ internal.htx.has_eom } { req.fhdr(content-length) -m found }
+          .endif
           filter lua.limit_body mark
           filter bwlim-out bandwidth default-limit 1m default-period 1s
           {% include "_inherited-compression" ignore missing %}

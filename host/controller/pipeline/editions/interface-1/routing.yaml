@@ -487,6 +487,9 @@ spec:
         {% set counter = 3 if annotation_vocabularies is defined else 2 %}
         {% macro field(number) %}var(req.sent),field({{ number }},|){% endmacro %}
         backend haptic-timed from haptic
+          .if !version_atleast(3.2)
+          http-request add-header Connection close if { fc_http_major ge 2 } !{ internal.htx.has_eom } { req.fhdr(content-length) -m found }
+          .endif
           no option redispatch
           option abortonclose
           retries 10

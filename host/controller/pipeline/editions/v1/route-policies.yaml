@@ -193,12 +193,18 @@ spec:
           http-request set-{{ action }} {{ field(loop.index + 4) }}
           {% endfor %}
           http-request del-header x-haptic-internal
+          .if !version_atleast(3.2)
+          http-request add-header Connection close if { fc_http_major ge 2 } !{ internal.htx.has_eom } { req.fhdr(content-length) -m found }
+          .endif
           http-request set-uri %[pathq]
           use_backend %[var(txn.backend)]
           default_backend haptic-default
 
         {% endfor %}
         backend haptic-metered from haptic
+          .if !version_atleast(3.2)
+          http-request add-header Connection close if { fc_http_major ge 2 } !{ internal.htx.has_eom } { req.fhdr(content-length) -m found }
+          .endif
           filter lua.limit_body mark
           filter bwlim-out bandwidth default-limit 1m default-period 1s
           {# A filter cannot send a complete response. The one behind the hop aborts the request, and these rules respond. #}

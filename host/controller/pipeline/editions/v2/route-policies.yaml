@@ -1597,6 +1597,9 @@ spec:
           http-request set-{{ action }} {{ field(loop.index + 4) }}
           {% endfor %}
           http-request del-header x-haptic-internal
+          .if !version_atleast(3.2)
+          http-request add-header Connection close if { fc_http_major ge 2 } !{ internal.htx.has_eom } { req.fhdr(content-length) -m found }
+          .endif
           http-request set-uri %[pathq]
           {{ report_server() }}
           {% include "filters/85-timed" %}
@@ -1607,6 +1610,9 @@ spec:
 
         {% endfor %}
         backend haptic-metered from haptic
+          .if !version_atleast(3.2)
+          http-request add-header Connection close if { fc_http_major ge 2 } !{ internal.htx.has_eom } { req.fhdr(content-length) -m found }
+          .endif
           filter lua.limit_body mark
           filter bwlim-out bandwidth default-limit 1m default-period 1s
           {{ read_report() }}

@@ -1170,6 +1170,9 @@ spec:
         {% set counter = 3 if "global/91-route-policies" in find_templates("tune\\.stick-counters 5") else 2 %}
         {% macro field(number) %}var(req.sent),field({{ number }},|){% endmacro %}
         backend haptic-timed from haptic
+          .if !version_atleast(3.2)
+          http-request add-header Connection close if { fc_http_major ge 2 } !{ internal.htx.has_eom } { req.fhdr(content-length) -m found }
+          .endif
           no option redispatch
           option abortonclose
           retries 10
@@ -1207,6 +1210,9 @@ spec:
           {% for action in ["src", "src-port", "dst", "dst-port"] %}
           http-request set-{{ action }} {{ field(loop.index + 4) }}
           {% endfor %}
+          .if !version_atleast(3.2)
+          http-request add-header Connection close if { fc_http_major ge 2 } !{ internal.htx.has_eom } { req.fhdr(content-length) -m found }
+          .endif
           {{ report_server() }}
           http-request set-var(txn.expiry) {{ parameter("deadline") }},add(txn.received)
           http-response deny deny_status 504 if { date(0,ms),sub(txn.expiry) ge 0 }

@@ -59,6 +59,17 @@ pub(super) fn select(
     libraries: &[Library],
     engine_failure: &dyn Fn() -> Option<EngineFailure>,
 ) -> Result<Selection, Vec<Finding>> {
+    let mut selection = select_edition(config, named, libraries, engine_failure)?;
+    guard::guard_short_bodies(&mut selection.libraries);
+    Ok(selection)
+}
+
+fn select_edition(
+    config: &RawObject,
+    named: Option<LibraryEdition>,
+    libraries: &[Library],
+    engine_failure: &dyn Fn() -> Option<EngineFailure>,
+) -> Result<Selection, Vec<Finding>> {
     let (current, own): (Vec<_>, Vec<_>) = libraries.iter().partition(|library| is_current(library));
     let layers: Vec<_> = own.into_iter().map(OwnLayer::of_library).chain([OwnLayer::of_config(config)]).collect();
     let mut needs = v2::needs(libraries, &layers, named);
@@ -99,7 +110,8 @@ fn select_rules(
     let interfaces = Interfaces::of(libraries);
     let overrides = layers.iter().flat_map(|layer| private_overrides(layer, current, &interfaces));
     if !engine::is_loaded_by(current) {
-        let (edition, libraries) = (LibraryEdition::CURRENT, libraries.to_vec());
+        let edition = LibraryEdition::CURRENT;
+        let libraries = interface::with_current(libraries);
         return Ok(Selection { edition, libraries, warnings: overrides.collect(), engine: None });
     }
     let needs = interfaces.needs(current, layers);

@@ -7,6 +7,7 @@ use haptic_store::RawObject;
 use serde_json::{Map, Value};
 
 use super::{BundledLibrary, merge_values};
+use crate::bundled::is_guard;
 
 #[derive(Default)]
 pub(super) struct Layers {
@@ -35,7 +36,7 @@ impl Layers {
             (spec.template_snippets.is_empty() && spec.requires == library.spec().requires && spec.requires.is_some())
                 || names.any(|name| library.versions().iter().any(|it| it.snippet(name).is_some()))
         });
-        let group = if is_bundled { &mut self.bundled } else { &mut self.own };
+        let group = if is_bundled || is_guard(raw) { &mut self.bundled } else { &mut self.own };
         group.add(raw, &spec.extra_context);
         group.schemas.extend(spec.extra_context_schema.clone());
     }

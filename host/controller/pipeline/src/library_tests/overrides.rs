@@ -71,15 +71,6 @@ fn a_decision_ends_the_rules_unless_own_ones_follow() {
 }
 
 #[test]
-fn kept_connections_yield_to_a_later_selection_of_the_backend() {
-    // The frontend behind the other hops always has the rule.
-    for (snippet, count) in [("routed/70-own", 3), ("routed/99-own", 1)] {
-        let rendered = Fixture::of("annotations").snippet(snippet, "use_backend own if { path /own }").render(SHOP);
-        assert_eq!(text(&rendered, "haproxy.cfg").matches("use_backend haptic-kept").count(), count, "{snippet}");
-    }
-}
-
-#[test]
 fn a_frontend_of_the_default_libraries_has_at_most_75_rules() {
     let config = text(&Fixture::of("annotations").render(SHOP), "haproxy.cfg");
     let (_, frontend) = config.split_once("\nfrontend https ").expect("the frontend is rendered");

@@ -1,10 +1,10 @@
-//! Adds the guard against a user's `http-request allow` to the texts of `routing` that lack one.
+//! Adds security fixes to the texts of the libraries that lack them.
 //!
-//! The guard is a layer of its own, so it also covers exported and edited copies, and their digests stay the same.
+//! Each guard is a layer of its own, so it also covers exported and edited copies, and their digests stay the same.
 
 use haptic_api::LibraryEdition;
 
-use crate::bundled::{ENGINE_GUARD, Library, SCRIPTS_GUARD};
+use crate::bundled::{BundledLibrary, ENGINE_GUARD, Library, SCRIPTS_GUARD, SHORT_BODIES_GUARD};
 
 /// The snippet with the guard's `use_backend` rules.
 const GUARD: &str = "routed/99-may-forward";
@@ -12,8 +12,13 @@ const GUARD: &str = "routed/99-may-forward";
 pub(super) const FILTER: &str = "filters/79-may-forward";
 /// A snippet that every older text of `routing` has.
 const SIGNATURE: &str = "routed/60-filters";
+/// The same for `ingress`.
+const INGRESS_SIGNATURE: &str = "units/50-ingress";
+/// The snippets with which the current backends and hops close a connection after a body that ends early.
+const LAST_RULES: &str = "_last-rules";
+const SHORT_BODIES: &str = "_short-bodies";
 
-/// Puts the guard before `libraries`, which have older rules, unless they have one or need none.
+/// Puts the guard against a user's `http-request allow` before `libraries`, which have older rules, unless they have one or need none.
 pub(super) fn guarded(mut libraries: Vec<Library>, edition: LibraryEdition) -> Vec<Library> {
     let has = |name: &str| libraries.iter().any(|(_, library)| library.spec.template_snippets.contains_key(name));
     if has(SIGNATURE) && !has(GUARD) {
@@ -21,4 +26,18 @@ pub(super) fn guarded(mut libraries: Vec<Library>, edition: LibraryEdition) -> V
         libraries.insert(0, guard.library());
     }
     libraries
+}
+
+/// Puts the guard against requests whose body ends early before `libraries`, unless their backends have its rule.
+pub(super) fn guard_short_bodies(libraries: &mut Vec<Library>) {
+    let text = |name: &str| {
+        let snippet = libraries.iter().rev().find_map(|(_, library)| library.spec.template_snippets.get(name));
+        snippet.map(|snippet| snippet.template.as_str())
+    };
+    let current_rules = BundledLibrary::find("ingress").and_then(|ingress| ingress.snippet(LAST_RULES));
+    let has_older_backends = text(INGRESS_SIGNATURE).is_some() && text(LAST_RULES) != current_rules;
+    let has_older_hops = text(SIGNATURE).is_some() && text(SHORT_BODIES).is_none();
+    if has_older_backends || has_older_hops {
+        libraries.insert(0, SHORT_BODIES_GUARD.library());
+    }
 }

@@ -33,6 +33,7 @@ struct TemplateUse {
 
 /// Puts the rules for interface 1 in the place of the bundled libraries that have such, and of their unedited copies.
 pub(super) fn with_first(libraries: &[Library]) -> Vec<Library> {
+    let libraries = with_current(libraries);
     let replaced = libraries.iter().map(|library| {
         let first = replaceable(library).and_then(BundledLibrary::for_first_interface);
         first.map_or_else(|| library.clone(), |first| replace(library, first))
@@ -40,7 +41,7 @@ pub(super) fn with_first(libraries: &[Library]) -> Vec<Library> {
     guard::guarded(replaced.collect(), LibraryEdition::CURRENT)
 }
 
-/// Puts the current rules in the place of their unedited copies from 0.3.0.
+/// Puts the current templates in the place of their unedited copies, so that these get security fixes.
 pub(super) fn with_current(libraries: &[Library]) -> Vec<Library> {
     let replaced = libraries.iter().map(|library| {
         let current = replaceable(library).filter(|_| !has_current_templates(library));
@@ -49,9 +50,11 @@ pub(super) fn with_current(libraries: &[Library]) -> Vec<Library> {
     replaced.collect()
 }
 
-/// Returns the bundled library with a text for each interface of which this is an unedited copy.
+/// Returns the bundled library whose templates can replace those of this unedited copy. Most copies from 0.3.0 lack
+/// settings that the current templates read.
 fn replaceable(library: &Library) -> Option<&'static BundledLibrary> {
-    let original = original_of(library).filter(|it| it.for_first_interface().is_some() && !is_edited(library))?;
+    let has_settings = |original: &&BundledLibrary| has_annotation(library) || original.for_first_interface().is_some();
+    let original = original_of(library).filter(has_settings).filter(|_| !is_edited(library))?;
     Some(original.in_edition(LibraryEdition::CURRENT))
 }
 

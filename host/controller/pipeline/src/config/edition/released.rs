@@ -79,12 +79,42 @@ const TEXTS_0_3: &[(&str, &str)] = &[
     ("route-deadlines.lua", "311e5b644766feaa"),
 ];
 
+/// The same for 0.4.0.
+const SNIPPETS_0_4: &[(&str, &str)] = &[
+    ("annotation-routes", "eae41c1dd5e0e2d0"),
+    ("annotations", "72d8594417df5e0a"),
+    ("base", "efa1f8984cc3ef8f"),
+    ("gateway-listeners", "df14e4beb5d879c7"),
+    ("gateway-routes", "7757fdd89f340931"),
+    ("gateway", "d6b18d0b15b3ac2c"),
+    ("haproxy-ingress", "b9c2af20aff0268d"),
+    ("ingress-nginx", "194d5c74351047a3"),
+    ("ingress", "12801aeede91655b"),
+    ("metrics", "5b97d2598b5eb879"),
+    ("route-access", "df33033a997c1ddc"),
+    ("route-policies", "b93ca51932d45d5f"),
+    ("routing", "e3b332f244de04e7"),
+    ("service-servers", "89e63f73501411f6"),
+    ("ssl", "b612bac84f1af52a"),
+    ("tcp", "b5ba460135bfdce0"),
+];
+const TEXTS_0_4: &[(&str, &str)] = &[
+    ("haproxy.cfg", "df71a9c6596c8f61"),
+    ("route-body.lua", "37c6b831c5f37340"),
+    ("route-pages.lua", "ad154e1797bb7b14"),
+    ("request-engine.lua", "c46c3b90d4212809"),
+    ("route-deadlines.lua", "df5da01aea2a55d8"),
+];
+
 /// Returns whether a library is an unedited copy from an earlier release of the current edition. Further files do not count.
 pub(super) fn is_of_current_edition((_, library): &Library) -> bool {
-    let spec = &library.spec;
-    let files = spec.files.iter().filter(|(name, _)| TEXTS_0_3.iter().any(|(known, _)| known == name));
-    let mut texts = files.map(|(_, file)| &file.template).chain(spec.haproxy_config.iter().map(|main| &main.template));
-    has_digest(SNIPPETS_0_3, &joined_snippets(spec)) && texts.all(|text| has_digest(TEXTS_0_3, text))
+    has_templates(&library.spec, SNIPPETS_0_3, TEXTS_0_3) || has_templates(&library.spec, SNIPPETS_0_4, TEXTS_0_4)
+}
+
+fn has_templates(spec: &HAProxyTemplateLibrarySpec, snippets: &[(&str, &str)], texts: &[(&str, &str)]) -> bool {
+    let files = spec.files.iter().filter(|(name, _)| texts.iter().any(|(known, _)| known == name));
+    let mut own = files.map(|(_, file)| &file.template).chain(spec.haproxy_config.iter().map(|main| &main.template));
+    has_digest(snippets, &joined_snippets(spec)) && own.all(|text| has_digest(texts, text))
 }
 
 /// Returns the bundled library of which this one has the released snippets. The object's name may have a prefix.
@@ -92,7 +122,7 @@ pub(super) fn original_of((raw, library): &Library) -> Option<&'static BundledLi
     let named = BUNDLED_LIBRARIES.iter().filter(|bundled| raw.name.ends_with(bundled.name));
     let named = named.max_by_key(|bundled| bundled.name.len())?;
     let snippets = joined_snippets(&library.spec);
-    (has_digest(SNIPPETS_0_2, &snippets) || has_digest(SNIPPETS_0_3, &snippets)).then_some(named)
+    [SNIPPETS_0_2, SNIPPETS_0_3, SNIPPETS_0_4].iter().any(|digests| has_digest(digests, &snippets)).then_some(named)
 }
 
 fn joined_snippets(spec: &HAProxyTemplateLibrarySpec) -> String {
@@ -101,7 +131,7 @@ fn joined_snippets(spec: &HAProxyTemplateLibrarySpec) -> String {
 
 /// Returns whether a file or a main template has its released text.
 pub(super) fn has_text(template: &str) -> bool {
-    has_digest(TEXTS_0_2, template) || has_digest(FIXED_TEXTS, template) || has_digest(TEXTS_0_3, template)
+    [TEXTS_0_2, FIXED_TEXTS, TEXTS_0_3, TEXTS_0_4].iter().any(|digests| has_digest(digests, template))
 }
 
 fn has_digest(digests: &[(&str, &str)], text: &str) -> bool {

@@ -157,3 +157,30 @@ fn every_older_text_of_routing_gets_a_guard() {
     let second = load(LOADED, &[], named("v2")).unwrap();
     assert!(second.templates.snippets.contains_key("filters/00-native"), "the guard has removed the plain rules");
 }
+
+#[test]
+fn unedited_copies_of_0_4_get_the_current_templates() {
+    for names in ["base ingress", "base ingress routing route-policies"] {
+        let copies: Vec<_> = names.split(' ').map(|name| exported("3de99fa8", name)).collect();
+        let candidate = load(names, &copies, json!({})).unwrap();
+        assert!(names.split(' ').all(|name| has_templates(&candidate, current(name))), "{names}");
+        assert_eq!(candidate.warnings, []);
+    }
+}
+
+#[test]
+fn only_older_backends_get_the_guard_against_short_bodies() {
+    let is_guarded = |copies: &[Value], spec| {
+        let candidate = load("base ingress routing", copies, spec).unwrap();
+        candidate.templates.snippets.contains_key("frontend/01-short-bodies")
+    };
+    assert!(!is_guarded(&[], json!({})));
+    for edition in ["v1", "v2"] {
+        assert!(is_guarded(&[], json!({ "templating": { "libraryEdition": edition } })), "{edition}");
+    }
+    for release in ["735fefbb", "b5dcb922", RELEASE, "3de99fa8"] {
+        for name in ["ingress", "routing"] {
+            assert!(is_guarded(&[edited(exported(release, name))], json!({})), "{name} of {release}");
+        }
+    }
+}
