@@ -2,6 +2,7 @@
 //!
 //! A plugin's filter of the same name replaces one of these, so that a new filter never breaks an existing plugin.
 
+mod directives;
 mod headers;
 pub(crate) mod joins;
 pub(crate) mod lists;
@@ -27,6 +28,11 @@ pub(crate) const FILTERS: &[(&str, &str)] = &[
         "closest_name(candidates): returns the candidate that the string is probably a misspelling of, or none",
     ),
     ("coalesce", "coalesce(fallback…): returns the first value that is defined and not none; keeps false, 0 and \"\""),
+    (
+        "directives",
+        "directives(word…): returns the words of each line of HAProxy text that starts with these words; a list stands for \
+         any of its words",
+    ),
     ("duration_ms", "converts a duration such as `1m30s` to milliseconds, rounded up"),
     ("fromyaml", "parses a YAML document"),
     (
@@ -61,6 +67,7 @@ pub(crate) fn register(env: &mut Environment<'static>, cache: &Patterns) {
     env.add_filter("certificate_error", tls::certificate_error);
     env.add_filter("closest_name", text::closest_name);
     env.add_filter("coalesce", lists::coalesce);
+    env.add_filter("directives", directives::directives);
     env.add_filter("duration_ms", text::duration_ms);
     env.add_filter("fromyaml", text::fromyaml);
     env.add_filter("header_block", headers::header_block);

@@ -76,7 +76,10 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "file(name, content, reload_on_change=true, sensitive=false): declares a general file and returns its path",
     ),
     ("find_templates", "find_templates(pattern): returns the names of the templates whose text contains a match"),
-    ("hook", "hook(name, after=, variables=): renders every snippet whose name starts with `name/`, sorted by name"),
+    (
+        "hook",
+        "hook(name, after=, before=, variables=): renders every snippet whose name starts with `name/`, sorted by name",
+    ),
     (
         "http.fetch",
         "http.fetch(url, critical=true, token=, username=, password=, headers=): returns the last valid content of a \

@@ -44,13 +44,18 @@ struct ChangedUnit {
     unit: Arc<Unit>,
 }
 
-/// Renders every snippet whose name starts with `name/`, or only those that sort after `name/AFTER`. A snippet does not
-/// see the caller's context. With `variables`, it is not memoized.
+/// Renders every snippet whose name starts with `name/`, or only those between `name/AFTER` and `name/BEFORE`. A
+/// snippet does not see the caller's context. With `variables`, it is not memoized.
 pub(crate) fn hook(state: &mut State, name: &str, kwargs: Kwargs) -> Result<Value, Error> {
-    let (after, variables) = (kwargs.get::<Option<&str>>("after")?, kwargs.get::<Option<Value>>("variables")?);
+    let after: Option<&str> = kwargs.get("after")?;
+    let before: Option<&str> = kwargs.get("before")?;
+    let variables: Option<Value> = kwargs.get("variables")?;
     kwargs.assert_all_used()?;
     let mut snippets = with(|session| session.names.hook_snippets(name))?;
-    snippets.retain(|snippet| after.is_none_or(|after| snippet[name.len() + 1..] > *after));
+    snippets.retain(|snippet| {
+        let own_name = &snippet[name.len() + 1..];
+        after.is_none_or(|after| own_name > after) && before.is_none_or(|before| own_name < before)
+    });
     let mut text = String::new();
     for snippet in snippets {
         let outermost = try_with(|session| {

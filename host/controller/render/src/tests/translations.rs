@@ -111,3 +111,17 @@ fn hook_can_skip_its_first_snippets_and_pass_variables() {
     let config = text(&rendered, "haproxy.cfg");
     assert_eq!(config.split_whitespace().collect::<Vec<_>>().join(" "), "global nbthread 2 maxconn 1 nbthread 5");
 }
+
+#[test]
+fn directives_of_a_part_of_a_hook_include_those_of_its_units() {
+    let main =
+        "global\n  # {{ hook('h', after='1', before='3') | directives(['acl', 'log']) | map('join', '+') | words }}";
+    let snippets = [
+        ("h/1", "log first"),
+        ("h/2", "# log comment\n  log 'a b' # c\nlog-format d\n{{ render_each('unit', ['e']) }}"),
+        ("h/3", "log last"),
+        ("unit", "acl {{ item }}\n"),
+    ];
+    let config = text(&Fixture::new(main, &snippets).render("{}"), "haproxy.cfg");
+    assert!(config.contains(r"# log+a\ b acl+e"), "{config}");
+}
