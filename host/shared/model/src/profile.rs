@@ -64,7 +64,20 @@ const NON_BACKEND_KEYWORDS: &[&str] = &[
 ///
 /// A cache rule cannot: in a `defaults` section it crashes the worker of HAProxy 3.0 and 3.4 at the first request.
 pub fn is_hoistable(line: &str) -> bool {
-    HOISTABLE.contains(&keyword(line)) && !is_cache_rule(line)
+    HOISTABLE.contains(&keyword(line)) && !is_cache_rule(line) || is_response_rule_without_wait(line)
+}
+
+/// Returns whether a line belongs to `tcp-response`, and no condition of it waits for the response. After such a wait,
+/// HAProxy skips the rules of a `defaults` section. An action may wait.
+fn is_response_rule_without_wait(line: &str) -> bool {
+    let words: Vec<_> = line.split_whitespace().collect();
+    let is_known_early = |sample: &str| matches!(sample, "method" | "bc_reused") || sample.starts_with("var(");
+    let condition = words.iter().skip_while(|word| !matches!(**word, "if" | "unless")).skip(1);
+    let condition = condition.copied().collect::<Vec<_>>().join(" ");
+    // Each term must be an anonymous ACL, because a named one may have any sample.
+    let mut terms =
+        condition.split('}').map(|term| term.trim_start_matches([' ', '|', '!'])).filter(|term| !term.is_empty());
+    keyword(line) == "tcp-response" && terms.all(|term| term.strip_prefix('{').map(keyword).is_some_and(is_known_early))
 }
 
 /// Returns whether this line of a `defaults` section applies only to backends that are loaded from the configuration
@@ -88,4 +101,23 @@ fn is_cache_rule(line: &str) -> bool {
 
 fn keyword(line: &str) -> &str {
     line.split_whitespace().next().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_hoistable;
+
+    #[test]
+    fn a_response_rule_is_hoisted_unless_its_condition_may_wait() {
+        for (rule, is_hoisted) in [
+            ("inspect-delay 24d", true),
+            ("content lua.wait", true),
+            ("content accept if { method GET HEAD } || !{ bc_reused } { var(txn.a) -m found }", true),
+            ("content accept if { method GET } { status gt 0 }", false),
+            ("content accept unless own_acl", false),
+            ("content accept if { bc_reused } WAIT_END", false),
+        ] {
+            assert_eq!(is_hoistable(&format!("tcp-response {rule}")), is_hoisted, "{rule}");
+        }
+    }
 }
