@@ -5,7 +5,7 @@ metadata:
   name: annotation-routes
   annotations:
     haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   extraContext:

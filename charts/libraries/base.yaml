@@ -5,7 +5,7 @@ metadata:
   name: base
   annotations:
     haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   extraContext:
@@ -344,7 +344,7 @@ spec:
         {% set global = hook("global") %}
         tune.bufsize {{ max_header_bytes + 6144 + 16384 }}
         {# In a buffer that a snippet has sized, the full reserve would take room from the headers. #}
-        tune.maxrewrite {{ 2048 if global | regex_match("(?m)^\\s*tune\\.bufsize\\s") else 16384 }}
+        tune.maxrewrite {{ 2048 if global | directives("tune.bufsize") else 16384 }}
         {# The default cache of a thread holds fewer than ten such buffers, so most would be allocated again for each request. #}
         tune.memory.hot-size 2097152
         # Each stream to a backend has its own HTTP/2 connection, so that an unread response holds up no other.
@@ -379,11 +379,13 @@ spec:
         timeout http-request {{ request_timeout }}
         timeout http-keep-alive {{ keep_alive_timeout }}
         timeout tunnel {{ tunnel_timeout }}
-        {{ hook("defaults") }}
+        {% set defaults = hook("defaults") %}
+        {{ defaults }}
+      {% from "_connections" import announce_reuse %}{{ announce_reuse(defaults) }}
 
       {% set sections = hook("sections") %}
       {# A configuration may define these resolvers itself. #}
-      {% if dns_servers or not sections | regex_match("(?m)^\\s*resolvers\\s+haptic\\s") %}
+      {% if dns_servers or not sections | directives("resolvers", "haptic") %}
       resolvers haptic
         {% if not dns_servers %}
         {# HAProxy does not start if the file is missing. The C library then uses the local name server. #}
@@ -409,7 +411,8 @@ spec:
       backend haptic-default from haptic
         {% set rules = hook("default-backend") %}
         {# HAProxy warns about a rule that follows a final one. #}
-        {% set is_final = rules | regex_findall("(?m)^\\s*http-request\\s+(?:return|deny|reject|tarpit|silent-drop)\\b.*") | map("regex_match", "\\s(?:if|unless)\\s") | reject | list %}
+        {% set responses = rules | directives("http-request", ["return", "deny", "reject", "tarpit", "silent-drop"]) %}
+        {% set is_final = responses | map("select", "in", ["if", "unless"]) | map("list") | reject | list %}
         {{ rules }}
         {% if not is_final and "404" in error_pages %}
         http-request return status 404 default-errorfiles
@@ -426,35 +429,56 @@ spec:
         filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
         compression algo gzip
         compression type{% for type in compression.types %} {{ type }}{% endfor +%}
+    _connections:
+      template: |
+        {# How far the bundled backends reuse connections. docs/development/route-features.md has the reasons. #}
+        {# Lines with which the operator handles a backend's connections or its failures. The request engine would bypass them. #}
+        {% set own_handling = ["http-reuse", "tcp-response", "errorfile", "errorfiles", "errorloc", "errorloc302", "errorloc303", "http-error"] %}
+
+        {# Emits which further requests may reuse a connection, given the text of the hook `defaults`. #}
+        {% macro announce_reuse(defaults) %}
+          {% from "_stages" import has_engine %}
+          {% if not defaults | directives("http-reuse") %}{{ emit("_connection-reuse", key=["first"]) }}{% endif %}
+          {% if result_of(has_engine) and haproxy.at_least(3, 2) and defaults | directives(own_handling) | length <= error_pages | length %}
+            {{ emit("_connection-reuse", key=["unsafe"]) }}
+          {% endif %}
+        {% endmacro %}
+
+        {# Returns whether a backend with the lines of these texts reuses connections for requests that must not run twice. #}
+        {% macro reuses_for_unsafe_methods(own_texts) %}
+          {% set handles_connections = own_texts | select | map("directives", own_handling) | select | list %}
+          {{ returns(collected("_connection-reuse", "unsafe") | length > 0 and not handles_connections) }}
+        {% endmacro %}
     _frontend:
       template: |
+        {# Returns the lines of a text that set the format of the log. #}
+        {% macro log_formats(text) %}{{ returns(text | directives("log-format") + text | directives("option", ["httplog", "httpslog", "tcplog"])) }}{% endmacro %}
+
         {# Prints the rules of an HTTP frontend: the hook `frontend` with these `variables`, and then `own`. HAProxy can skip rules only up
            to the end of a section, so `_skips` lists the kinds of rule of which none follows the hook `filters`. #}
         {% macro frontend_rules(own, variables={"_lacks_listeners": true}) %}
-          {% set later = (hook("routed", after="60-filters") ~ hook("frontend", after="50-routing") ~ own) | regex_findall("(?m)^\\s*(\\S+)") %}
-          {% set skips = ["http-request", "http-response", "http-after-response"] | reject("in", later) | list %}
+          {% set later = hook("routed", after="60-filters") ~ hook("frontend", after="50-routing") ~ own %}
+          {% set skips = ["http-request", "http-response", "http-after-response"] | reject("in", later | directives | map("first") | list) | list %}
           {% set rules = hook("frontend", variables=dict(variables, _skips=skips)) ~ own %}
           {# The access log has one target and one format. It takes another form if a snippet adds more. #}
-          {% set log = {"_has_log_target": rules | regex_findall("(?m)^\\s*log\\s") | length > 1,
-              "_has_log_format": rules | regex_findall("(?m)^\\s*(?:log-format|option\\s+(?:https?|tcp)log)\\s") | length > 1} %}
+          {% set log = {"_has_log_target": rules | directives("log") | length > 1, "_has_log_format": result_of(log_formats, rules) | length > 1} %}
           {% if log._has_log_target or log._has_log_format %}
             {% set rules = hook("frontend", variables=dict(variables, _skips=skips, **log)) ~ own %}
           {% endif %}
           {# Beside an SPOE filter, HAProxy requires a declaration for a cache and for compression. #}
-          {% set filters = rules | regex_findall("(?m)^\\s*filter\\s+(spoe|cache|comp)") %}
-          {% for name in rules | regex_findall("(?m)^\\s*http-\\S+\\s+cache-(?:use|store)\\s+(\\S+)") | unique if "spoe" in filters and "cache" not in filters %}
+          {% set has_spoe = rules | directives("filter", "spoe") %}
+          {% if has_spoe and not rules | directives("filter", "cache") %}
+            {% for name in rules | directives(["http-request", "http-response"], ["cache-use", "cache-store"]) | map(attribute=2) | unique %}
         filter cache {{ name }}
-          {% endfor %}
-          {% if rules | regex_match("-m beg forward upload") %}
-            {# The checks of an upload have not run yet, so no other rule may select a backend for it. #}
-        {{ rules | replace(rules | regex_search("(?ms)^([ \\t]*use_backend\\s.*)"), "") }}
-        # The agent first reads a body that a plugin needs and that exceeds a buffer.
-        use_backend haptic-uploads if { var(txn.decision) -m str upload }
-        {{ rules | replace(rules | regex_search("(?ms)\\A(.*?)^[ \\t]*use_backend\\s"), "") }}
-          {% else %}
-        {{ rules }}
+            {% endfor %}
           {% endif %}
-          {% if "spoe" in filters and "comp" not in filters and (hook("defaults") ~ rules) | regex_match("(?m)^\\s*compression\\s+algo") %}
+          {# The checks of an upload have not run yet, so no other rule may select a backend for it. #}
+          {% if "haptic-uploads" in (rules | directives("use_backend") | map(attribute=1) | list)[1:] %}
+        use_backend haptic-uploads if { var(txn.decision) -m beg upload }
+          {% endif %}
+        {{ rules }}
+          {% if has_spoe and not rules | directives("filter", ["compression", "comp-req", "comp-res"])
+              and (hook("defaults") ~ rules) | directives("compression", ["algo", "algo-req", "algo-res"]) %}
         filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
           {% endif %}
         {% endmacro %}
@@ -497,25 +521,6 @@ spec:
           {% endfor %}
           {{ frontend_rules(hook("frontend-http")) }}
           default_backend haptic-default
-    _inspect-by-rules:
-      template: |
-        {# For a configuration without the request engine. #}
-        {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
-        {% set is_absolute %}{ fc_http_major 1 } !{ url_beg / } !{ url '*' }{% endset %}
-        # An absolute URL must name the same host as the header.
-        http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if {{ is_absolute }}
-        http-request deny deny_status 400 if {{ is_absolute }} !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
-        {% endif %}
-        {% if normalize_paths %}
-        {% set if_needed %}if { var(txn.sent_target) -m found }{% endset %}
-        # The path is normalized if it needs it. These actions would also rewrite the query, so that is saved and restored.
-        http-request set-var(txn.sent_target) pathq if { path -m sub % // /. }
-        http-request set-pathq %[path] {{ if_needed }}
-        {% for step in ["percent-decode-unreserved strict", "percent-to-uppercase strict", "path-merge-slashes", "path-strip-dot", "path-strip-dotdot full"] %}
-        http-request normalize-uri {{ step | split | words }} {{ if_needed }}
-        {% endfor %}
-        http-request set-pathq %[path]%[var(txn.sent_target),regsub('^[^?]*','')] {{ if_needed }}
-        {% endif %}
     _raw-urls:
       template: |
         {# Only for a frontend that repeats HAProxy's checks, or whose requests come from one that does. #}
@@ -552,6 +557,27 @@ spec:
               "server_address=%[var(txn.hop_address)]", "server_address=%si", "route=%[var(txn.route),url_enc]", labels] -%}
         \x1e-\ span\ {{ fields | join(",") | literal }}\n
         {%- endmacro %}
+    _stages:
+      template: |
+        {# The stages of a frontend. With the library `routing`, the request engine runs them. #}
+        {% macro has_engine() %}
+          {% set support | trim %}{% include "_route-support" ignore missing %}{% endset %}
+          {{ returns(support != "") }}
+        {% endmacro %}
+
+        {# The call block has the rules that do the stage's work without the engine. #}
+        {% macro stage(name) %}
+          {% if result_of(has_engine) %}
+            {% with _stage = name %}{% include "_engine-stage" %}{% endwith %}
+          {% elif caller is defined %}
+        {{ caller() }}
+          {% endif %}
+        {% endmacro %}
+
+        {# Returns the facts about the frontend, which each of its hooks gets. #}
+        {% macro frontend_variables() %}
+          {{ returns({"_skips": _skips, "_lacks_listeners": _lacks_listeners, "_lacks_ingresses": _lacks_ingresses, "_before_lookup": _before_lookup}) }}
+        {% endmacro %}
     access-log:
       template: |
         {# A backend's name is NAMESPACE_INGRESS_SERVICE_PORT. Client text is truncated, so that an escaped line always fits. #}
@@ -627,7 +653,7 @@ spec:
             hint="remove that snippet, or set extraContext.request_tracing.enabled to false") }}
           {% endif %}
           {% set prints = "yes" if access_log.enabled and not _own_log.is_inherited else "no" %}
-        {{ log_target() | replace("raw", "rfc5424") }}
+        {{ log_target(format="rfc5424") }}
         log-format-sd {{ ('[haptic@32473 record="%ST %Ta ' ~ labels ~ '" print="' ~ prints ~ '"]') | literal }}
           {% if not _own_log.has_format and access_log.enabled %}
         log-format {{ access_log.log_format | literal if access_log.log_format else own_format }}
@@ -636,7 +662,7 @@ spec:
           {% endif %}
         {% else %}
         {# The limit covers both records. #}
-        {{ log_target() | replace("16384", "24576") if request_tracing.enabled else log_target() }}
+        {{ log_target(length=24576) if request_tracing.enabled else log_target() }}
         log-format {% if request_tracing.enabled %}{{ span_record(labels) }}{% endif %}\x1e{{ ("%ST %Ta " ~ labels) | literal }}
           {%- if access_log.enabled %}\ {{ access_log.log_format | literal if access_log.log_format else own_format }}{% endif +%}
         {{ log_errors() }}
@@ -665,10 +691,11 @@ spec:
     frontend/00-access-log:
       template: |
         {# A frontend has one format for all its log targets. Beside those of the configuration, the agent's record moves out of it. #}
+        {% from "_frontend" import log_formats %}
         {% set defaults = hook("defaults") %}
-        {% set _own_log = {"is_inherited": defaults | regex_match("(?m)^\\s*log\\s"), "has_target": _has_log_target | default(false),
-            "has_format": _has_log_format | default(false) or defaults | regex_match("(?m)^\\s*(?:log-format|option\\s+(?:https?|tcp)log)\\s")} %}
-        {% if defaults | regex_match("(?m)^\\s*log-format-sd\\s") and _own_log.is_inherited %}
+        {% set _own_log = {"is_inherited": defaults | directives("log"), "has_target": _has_log_target | default(false),
+            "has_format": _has_log_format | default(false) or result_of(log_formats, defaults)} %}
+        {% if defaults | directives("log-format-sd") and _own_log.is_inherited %}
         {{ warn("the access log, the traffic metrics and the spans of requests are off, because the hook defaults sets log-format-sd",
             hint="remove that line") }}
         {% else %}
@@ -677,19 +704,24 @@ spec:
         {% endif %}
     frontend/00-allow-raw-urls:
       template: |
+        {% from "_stages" import has_engine %}
         {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
-        {% set header_or_end %}[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: |\r\n\z{% endset %}
         # This option admits bytes above 127 in a URL. It also turns off the checks of the URL, the version and the headers.
         {% include "_raw-urls" %}
+        {% if not result_of(has_engine) %}
+        {% set header_or_end %}[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: |\r\n\z{% endset %}
         http-request deny deny_status 400 if { url -m reg '[\x00-\x20\x23\x7f]' } || { fc_http_major 1 } !{ req.ver 1.0 1.1 }
-          {#- #} || { fc_http_major 1 } { req.hdrs -m reg '\x00' '^(?!{{ header_or_end }})' '\n(?!{{ header_or_end }}|\z)' }
+        http-request deny deny_status 400 if { fc_http_major 1 } { req.hdrs -m reg '\x00' '^(?!{{ header_or_end }})' '\n(?!{{ header_or_end }}|\z)' }
         .if !version_atleast(3.4)
         http-request set-var-fmt(req.protocol) %HV if { fc_http_major 1 }
         http-request deny deny_status 400 if { fc_http_major 1 } !{ var(req.protocol) -m beg HTTP/ }
         .endif
         {% endif %}
+        {% endif %}
     frontend/00-client:
       template: |
+        {% from "_stages" import stage %}
+        {% call stage("client") %}
         {# Sets `src` and `txn.scheme` to those of the client. Each trusted proxy appends its peer to the header, so the client is
            the last entry that is not trusted. The walk stops at an entry that is not an address. #}
         # The client's scheme{% if trusted_proxies %} and address, which trusted proxies name{% endif %}.
@@ -705,9 +737,11 @@ spec:
           {%- for later in range(1, hop) %} { req.hdr_ip({{ client_address_header }},-{{ later }}) -m found }{% endfor +%}
         {% endfor %}
         {% endif %}
+        {% endcall %}
     frontend/00-health:
       template: |
-        {% if health_path %}
+        {% from "_stages" import has_engine %}
+        {% if health_path and not result_of(has_engine) %}
         # The health check of load balancers.
         http-request set-log-level silent if { path {{ health_path }} }
         http-request return status 503 content-type text/plain string "draining\n" if { var(proc.haptic_draining) -m found } { path {{ health_path }} }
@@ -742,14 +776,37 @@ spec:
         {% endif %}
     frontend/00-identify:
       template: |
+        {% from "_stages" import stage %}
+        {% call stage("identity") %}
         # Request ID: an incoming one is kept, so that a request can be traced across proxies, unless it could not be logged as it is.
         http-request set-header X-Request-ID %[uuid] unless { req.fhdr_cnt(x-request-id) eq 1 } { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9._:+/=@-]{1,128}$ }
         http-request set-var(txn.request_id) req.fhdr(x-request-id)
+        {% endcall %}
     frontend/00-normalize-path:
       template: |
-        {% include ["_inspect-by-engine", "_inspect-by-rules"] %}
+        {% from "_stages" import stage %}
+        {% call stage("target") %}
+        {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
+        {% set is_absolute %}{ fc_http_major 1 } !{ url_beg / } !{ url '*' }{% endset %}
+        # An absolute URL must name the same host as the header.
+        http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if {{ is_absolute }}
+        http-request deny deny_status 400 if {{ is_absolute }} !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
+        {% endif %}
+        {% if normalize_paths %}
+        {% set if_needed %}if { var(txn.sent_target) -m found }{% endset %}
+        # The path is normalized if it needs it. These actions would also rewrite the query, so that is saved and restored.
+        http-request set-var(txn.sent_target) pathq if { path -m sub % // /. }
+        http-request set-pathq %[path] {{ if_needed }}
+        {% for step in ["percent-decode-unreserved strict", "percent-to-uppercase strict", "path-merge-slashes", "path-strip-dot", "path-strip-dotdot full"] %}
+        http-request normalize-uri {{ step | split | words }} {{ if_needed }}
+        {% endfor %}
+        http-request set-pathq %[path]%[var(txn.sent_target),regsub('^[^?]*','')] {{ if_needed }}
+        {% endif %}
+        {% endcall %}
     frontend/10-forwarded:
       template: |
+        {% from "_stages" import stage %}
+        {% call stage("forwarding") %}
         # Forwarding headers from clients are untrusted, so they are replaced. CGI-style servers treat _ as -.
         {% set kept = trusted_proxy_headers if trusted_proxies else [] %}
         {% for name in kept %}
@@ -767,6 +824,7 @@ spec:
         {% for name in kept %}
         http-request set-header {{ name }} %[var(req.kept_header_{{ loop.index }})] if { var(req.kept_header_{{ loop.index }}) -m found }
         {% endfor %}
+        {% endcall %}
     frontend/20-responses:
       template: |
         {% if server_header %}
@@ -781,27 +839,27 @@ spec:
       template: |
         {# All frontends share one routing table, stored in maps, so the cost per request does not grow with the routes.
            The key is the host followed by the path. Hosts that contain `/` are rejected, so keys are unambiguous. #}
+        {% from "_stages" import frontend_variables, stage %}
         {% macro entries(key, host) -%}
           %[{{ key }},map_str({{ map_file("path-exact.map") }})]^%[{{ key }},map_str({{ map_file("path-prefix-exact.map") }})]^
           {#- #}%[{{ key }},map_beg({{ map_file("path-prefix.map") }})]^%[{{ host }},map_str({{ map_file("host-default.map") }})]^
         {%- endmacro %}
+        {% call stage("key") %}
         # Route: the host and the path for the lookup.
-        {% if not _lacks_ingresses %}
         http-request set-var(txn.host) req.hdr(host,1),field(1,:),rtrim(.),lower
-        {% endif %}
         http-request deny deny_status 400 if { var(txn.host) -m sub / }
         http-request set-var(txn.path) path
-        {{ hook("routing-path") }}
-        {% if not _lacks_ingresses %}
+        {% endcall %}
+        {{ hook("routing-path", variables=result_of(frontend_variables)) }}
+        {% call stage("route") %}
         # The entries for the exact path, a prefix and the default, of the host, else of its wildcard, else of any host. The first wins.
         http-request set-var-fmt(req.of_host) '%[var(txn.backend)]^{{ entries("var(txn.host),concat(,txn.path)", "var(txn.host)") }}'
         http-request set-var-fmt(txn.wildcard) '*.%[var(txn.host),field(2,.,0)]' if { var(req.of_host) -m str ^^^^^ }
         http-request set-var-fmt(req.of_wildcard) '{{ entries("var(txn.wildcard),concat(,txn.path)", "var(txn.wildcard)") }}' if { var(txn.wildcard) -m found }
         http-request set-var-fmt(req.of_any_host) '{{ entries("var(txn.path)", "str(*)") }}' if { var(req.of_wildcard) -m str ^^^^ }
         http-request set-var(txn.backend,ifnotempty) var(req.of_host),concat(,req.of_wildcard),concat(,req.of_any_host),word(1,^)
-        {% endif %}
-        {% include "_needs-lookup" ignore missing %}
-        {{ hook("routed", variables={"_skips": _skips, "_lacks_listeners": _lacks_listeners, "_lacks_ingresses": _lacks_ingresses}) }}
+        {% endcall %}
+        {{ hook("routed", variables=result_of(frontend_variables)) }}
         use_backend %[var(txn.backend)] if { var(txn.backend) -m found }
     global/00-header-count:
       template: |
@@ -824,8 +882,8 @@ spec:
            status in the traffic metrics, and prints LINE. Without an agent, HAPTIC_ACCESS_LOG is not set and nothing is logged. #}
         {% set time = ["time", "%[accept_date(ms),ms_utime(%Y-%m-%dT%H:%M:%S.%3NZ)]", "word"] %}
 
-        {% macro log_target() %}
-        log "${HAPTIC_ACCESS_LOG-/dev/null}" len 16384 format raw local0
+        {% macro log_target(format="raw", length=16384) %}
+        log "${HAPTIC_ACCESS_LOG-/dev/null}" len {{ length }} format {{ format }} local0
         option dontlognull
         {% endmacro %}
 
@@ -860,17 +918,21 @@ spec:
         {% endmacro %}
     routed/20-https-redirect:
       template: |
-        {# The hook `routed` runs once `txn.backend` is known. These maps hold the backends that differ from the global setting. #}
+        {# The hook `routed` runs once `txn.backend` is known. The map has the backends that differ from the global setting. #}
+        {% from "_stages" import stage %}
+        {% call stage("redirect") %}
         {% set wanted = "var(txn.backend,-),map_str(" ~ map_file("https-redirect.map") ~ "," ~ ("true" if https_redirect else "false") ~ ")" %}
         {% set port = "" if public_https_port == 443 else ":" ~ public_https_port %}
         # The redirect to HTTPS and HSTS, as the settings and the maps of backends have them.
         http-request redirect location {{ ("https://%[req.hdr(host),host_only]" ~ port ~ "%[pathq]") | literal }} code 308 if { var(txn.scheme) -m str http } { {{ wanted }} -m str true } !{ path_beg /.well-known/acme-challenge/ }
-          {#- A listener of the route tables has its own ports, and its routes declare their redirects, as the filter `https` does. #}
-          {%- if https_redirect %} !{ var(txn.listener) -m found } !{ var(txn.filters),param(https) -m found }{% endif +%}
+        {% endcall %}
     routed/30-hsts:
       template: |
+        {% from "_stages" import stage %}
+        {% call stage("hsts") %}
         {% if hsts %}
         http-request set-var-fmt(txn.hsts) {{ hsts | log_format }} if { var(txn.scheme) -m str https }
         {% endif %}
         http-request set-var(txn.hsts) var(txn.backend),map_str({{ map_file("hsts.map") }}) if { var(txn.scheme) -m str https }
+        {% endcall %}
         http-after-response set-header Strict-Transport-Security %[var(txn.hsts)] if { var(txn.hsts) -i -m beg max-age }

@@ -5,7 +5,7 @@ metadata:
   name: gateway
   annotations:
     haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   requires:
@@ -501,8 +501,7 @@ spec:
         {% set before_lookup %}
         {% if http3 is defined and http3.enabled and "https" in modes %}
         {# The QUIC bind of a port is named `quic/` and then like its TCP bind. The map has the public port of each such socket. #}
-        {% set public_port = "var(txn.socket),map_str(" ~ map_file("http3-ports.map") ~ ")" %}
-        http-request set-var(txn.socket) so_name,field(2,/,0) if { so_name -m beg quic/ }
+        {% set public_port = "so_name,regsub(^quic/,),map_str(" ~ map_file("http3-ports.map") ~ ")" %}
         http-after-response set-header Alt-Svc 'h3=":%[{{ public_port }}]"; ma=86400' if { {{ public_port }} -m found }
         {% endif %}
         {% if "mtls" in modes %}
@@ -599,26 +598,9 @@ spec:
           {% include "_last-rules" %}
         {% endcall %}
         {% call profile(from="haptic-tcp", mode="tcp", balance="leastconn", purpose="a TCPRoute or TLSRoute") %}{% endcall %}
-    frontend/49-shared-gateways:
+    frontend/49-gateway-clients:
       template: |
-        {# On the ports of the Ingresses, a host that a shared Gateway holds is looked up in that Gateway's tables. The most specific
-           name decides, and its value is the Gateway, or `-` for the Ingresses. The names of the maps sort after those of the routes, so
-           that a host is added after its routes and deleted before them. #}
-        {% if shared_gateways %}
-        {% set hosts, parents, domains = map_file("shared-hosts.map"), map_file("shared-parents.map"), map_file("shared-domains.map") %}
-        {% set host = "var(req.shared_host)" %}
-        # Shared Gateways: the first entry for the host, its parent or a wider domain names the holder. The engine tries longer names.
-        http-request set-var(req.shared_host) req.hdr(host,1),field(1,:),rtrim(.),lower unless { so_name -m sub routes: }
-        http-request set-var(req.challenge) path if { path -m beg /.well-known/acme-challenge/ }
-        http-request set-var-fmt(req.holders) '%[{{ host }},concat(,req.challenge),map_str({{ hosts }})]^%[{{ host }},map_str({{ hosts }})]^
-          {#- #}%[{{ host }},field(2,.,0),map_str({{ parents }})]{% for label in range(2, 10) %}^%[{{ host }},field({{ label }},.,0),map_str({{ domains }})]{% endfor %}'
-        http-request set-var(req.holder,ifnotempty) var(req.holders),word(1,^)
-        http-request set-var(req.holder,ifnotempty) {{ host }},lua.find_holder if !{ var(req.holder) -m found } { {{ host }},field(10,.,0),length gt 0 }
-        http-request set-var-fmt(txn.socket) routes:%[var(req.holder)]:%[ssl_fc,iif(https,http)] if { var(req.holder) -m sub / }
-        {# No listener on these ports validates clients, but its backends may also be behind one that does. #}
-        http-request del-header ^ssl[-_]client[-_] -m reg if { var(req.holder) -m sub / }
-        {% include "_listener-lookup" %}
-        {% endif %}
+        {% if _before_lookup %}{{ _before_lookup }}{% endif %}
     frontends/79-gateway-services:
       template: |
         {% if gateway_services.enabled and resources.gateways is defined %}
@@ -674,26 +656,6 @@ spec:
       template: |
         {% from "_gateway" import run_stage %}
         {% do result_of(run_stage, "class") %}
-    routed/01-moved-paths:
-      template: |
-        {% if shared_gateways and not _lacks_ingresses %}
-        {% from "_engine-facts" import route_facts %}
-        {% set is_moved %}if { var(req.moved) -m found }{% endset %}
-        # Half-moved hosts: a path that only a route has continues in the tables of the Gateway that its entry names.
-        http-request set-var(req.moved) var(txn.route),field(2,/) if { var(txn.backend) -m str haptic-moved }
-        http-request set-var-fmt(req.holder) %[var(req.moved),field(1,_)]/%[var(req.moved),field(2,_)] {{ is_moved }}
-        http-request set-var-fmt(txn.socket) routes:%[var(req.holder)]:%[ssl_fc,iif(https,http)] {{ is_moved }}
-        http-request del-header ^ssl[-_]client[-_] -m reg {{ is_moved }}
-        http-request unset-var(txn.backend) {{ is_moved }}
-        http-request set-var-fmt(req.lookup) {{ route_facts(false) }} {{ is_moved }}
-        http-request set-var(txn.backend) str(haptic-invalid) {{ is_moved }}
-        http-request unset-var(txn.route) {{ is_moved }}
-        http-request unset-var(txn.filters) {{ is_moved }}
-        http-request lua.find_route {{ is_moved }}
-        http-request set-var(txn.route,ifnotempty) var(txn.backend),field(2,|) {{ is_moved }}
-        http-request set-var(txn.filters,ifnotempty) var(txn.backend),field(3,|) {{ is_moved }}
-        http-request set-var(txn.backend) var(txn.backend),word(1,|) {{ is_moved }}
-        {% endif %}
     units/45-gateway-shared-tenants:
       template: |
         {% for name in ["httproutes", "grpcroutes"] if shared_gateways and untrusted_tenants and resources[name] is defined %}
@@ -745,6 +707,8 @@ spec:
         {% endif %}
     units/68-gateway-shared-hosts:
       template: |
+        {# On the ports of the Ingresses, the engine looks up a host that a shared Gateway holds in that Gateway's tables. The names of
+           these maps sort after those of the routes, so that a host is added after its routes and deleted before them. #}
         {% if shared_gateways %}
           {% from "ingress-classes" import each_ingress %}
           {% set kinds = ["httproutes", "grpcroutes"] %}

@@ -5,7 +5,7 @@ metadata:
   name: haproxy-ingress
   annotations:
     haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   requires:
@@ -879,7 +879,7 @@ spec:
             class: unsupported
             text: Error pages apply to all routes. Use the setting `error_pages`.
   templateSnippets:
-    frontend/11-haproxy-ingress:
+    frontend/00-backend-identity:
       template: |
         # The backends of haproxy-ingress trust these headers on every route.
         http-request del-header '^x[-_]ssl[-_]client[-_](cn|dn|sha1|sha2|cert)$' -m reg if { req.hdr_names -m reg ssl }

@@ -5,7 +5,7 @@ metadata:
   name: ingress-nginx
   annotations:
     haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   requires:
@@ -733,7 +733,7 @@ spec:
             - 'false'
             text: Tracing applies to all routes. Use the setting `request_tracing`.
   templateSnippets:
-    frontend/00-ingress-nginx:
+    frontend/00-balancer-scheme:
       template: |
         {% if proxy_protocol_sources %}
         # A load balancer that terminates TLS names the port that the client has used.
@@ -741,31 +741,9 @@ spec:
         {% endif %}
     routed/15-ingress-nginx:
       template: |
-        {% macro unless_exempt(default) %}haptic_nginx !{ var(txn.filters),param(nginx) -m sub {{ default }} }{% endmacro %}
-        {% macro sent(first, count=1) %}var(txn.sent_forwarding),field({{ first }},\r,{{ count }}){% endmacro %}
-        # The defaults of ingress-nginx. The filter nginx marks the routes that get them, and lists the exceptions.
-        acl haptic_nginx var(txn.filters),param(nginx) -m found
-        http-request deny deny_status 405 if METH_TRACE haptic_nginx
-        {% if not nginx_defaults.underscores_in_headers %}
-        http-request del-header _ -m sub if { req.hdr_names -m reg _ } {{ unless_exempt("underscores") }}
-        {% endif %}
+        {# The request engine applies the other defaults of ingress-nginx. The filter nginx marks their routes, and lists the exceptions. #}
         {% if not nginx_defaults.backend_server_header %}
-        http-response del-header Server if {{ unless_exempt("server") }}
-        {% endif %}
-        http-request set-header X-Scheme %[var(txn.scheme)] if haptic_nginx
-        http-request set-header X-Forwarded-Scheme %[var(txn.scheme)] if haptic_nginx
-        http-request set-header X-Original-Forwarded-For "%[{{ sent(1) }}]" if { "{{ sent(1) }}" -m len gt 0 } haptic_nginx
-        {% if trusted_proxies %}
-        http-request set-header X-Forwarded-Port "%[{{ sent(3) }}]" if { "{{ sent(3) }}" -m reg '^[0-9]{1,5}$' } haptic_nginx { var(req.hop) -m found }
-        {% endif %}
-        # The engine decides on the other forwarding headers, and on the path that the client has sent.
-        http-request set-var(txn.needs_filters) int(1) if { "{{ sent(5, 4) }}" -m reg '[^\r]' } || { req.fhdr(x-original-forwarded-host) -m found }
-          {%- if nginx_defaults.original_path %} || { var(txn.sent_target) -m found } !{ pathq,strcmp(txn.sent_target) eq 0 }{% endif +%}
-    routed/32-ingress-nginx:
-      template: |
-        {% if trusted_proxies or proxy_protocol_sources %}
-        # nginx sends HSTS only on its own TLS connections.
-        http-request unset-var(txn.hsts) if { var(txn.hsts) -m found } { fe_name -m str http } haptic_nginx !{ var(txn.filters),param(nginx) -m sub hsts }
+        http-response del-header Server if { var(txn.filters),param(nginx) -m found } !{ var(txn.filters),param(nginx) -m sub server }
         {% endif %}
     units/45-ingress-nginx:
       template: |

@@ -5,7 +5,7 @@ metadata:
   name: ingress
   annotations:
     haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   requires:
@@ -286,6 +286,9 @@ spec:
         {% if rules.has_affinity %}cookie haptic-affinity insert indirect dynamic{% endif +%}
         {% if rules.retry_on %}retry-on {{ rules.retry_on.conditions | words }}{% endif +%}
         {% if rules.retry_on and not rules.retry_on.is_for_all_methods %}http-request disable-l7-retry if { method POST PATCH LOCK }{% endif +%}
+        {% if rules.route_retry and rules.route_retry[0] != "0" or rules.retry_on and "empty-response" in rules.retry_on.conditions %}
+        http-request set-var(txn.is_retried) int(1) if !{ method GET HEAD OPTIONS POST PATCH LOCK } { internal.htx.has_eom }
+        {% endif %}
         {% if rules.retries is defined %}retries {{ rules.retries }}{% endif +%}
         {% if rules.check_request %}option httpchk {{ rules.check_request[0] }} {{ rules.check_request[1] | literal }}{% endif +%}
         {% if rules.detects_outliers %}option allbackups{% endif +%}
@@ -317,15 +320,20 @@ spec:
             "slices": resources.endpointslices.fetch(wanted.namespace, wanted.service), "own_rules": own_rules or "",
             "haproxy": haproxy.version, "use_app_protocol": use_app_protocol}) %}
         {% set is_repeatable = resolved | dig("rules", "is_repeatable") %}
+        {% set own_texts = [own_rules] + (resolved | dig("rules", "directives") or []) %}
         {% if resolved | dig("rules", "route_retry") %}{% include "_retried-backend" ignore missing %}{% endif %}
         {# HTTP/2 has no header that ends a connection after one request. #}
         {% if resolved.keywords | dig("proto") == "h2" and not is_repeatable %}
-          {% set resolved = dict(resolved, keywords=dict(resolved.keywords, pool_max_conn=0)) %}
+          {% from "_connections" import reuses_for_unsafe_methods %}
+          {% if not result_of(reuses_for_unsafe_methods, own_texts) %}
+            {% set resolved = dict(resolved, keywords=dict(resolved.keywords, pool_max_conn=0)) %}
+          {% endif %}
         {% endif %}
 
         {% macro section(name, servers) %}
           {% call backend(name, **resolved.profile) %}
             {% set rules, external = resolved.rules, resolved.external %}
+            {% set _is_repeatable, _own_texts = is_repeatable, own_texts %}
             {% if resolved.has_default_retries %}{% include "ingress-retries" %}{% endif +%}
             {% if rules %}{% include "_backend-rules" %}{% endif %}
             {% if own_rules %}{{ own_rules }}{% endif +%}
@@ -334,7 +342,7 @@ spec:
               {{ server(name, address, port, weight=server_weight, merge=true, disabled=disabled, **resolved.keywords) }}
               {% if spare %}{% include "_spare-server" %}{% endif %}
             {% endfor %}
-            {% if resolved.profile.mode == "http" %}{% with _is_repeatable = is_repeatable %}{% include "_last-rules" %}{% endwith %}{% endif %}
+            {% if resolved.profile.mode == "http" %}{% include "_last-rules" %}{% endif %}
           {% endcall %}
         {% endmacro %}
 
@@ -348,14 +356,6 @@ spec:
             {% endfor %}
           {% endcall %}
         {% endif %}
-    _closed-path-rules:
-      template: |
-        {% set owner, closed = "var(txn.backend),field(1,_)", "lower,map_beg(" ~ map_file("closed-paths.map") ~ ")" %}
-        # A path under a closed prefix is denied, but only where a route of the same namespace would serve it.
-        http-request set-var(req.closing) {{ owner }} if { {{ owner }},map_str({{ map_file("closed-namespaces.map") }}) -m found }
-        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.host),concat(,txn.path),{{ closed }} -m found }
-        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.wildcard),concat(,txn.path),{{ closed }} -m found } { var(txn.wildcard) -m found }
-        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.path),{{ closed }} -m found } { var(req.of_any_host) -m found }
     _denied-destinations:
       template: |
         {# The rules that limit where a tenant's name or URL leads, after `set-dst`. `port` is an expression for the destination's port. #}
@@ -538,15 +538,18 @@ spec:
         {% endfor %}
     _last-rules:
       template: |
-        {# The last rules of every HTTP backend. #}
-        {% if not _is_repeatable %}
+        {# The last rules of every HTTP backend. `_own_texts` have the operator's lines. #}
+        {% from "_connections" import reuses_for_unsafe_methods %}
+        {% if _is_repeatable %}
+        {% include "_short-bodies" ignore missing %}
+        {% elif result_of(reuses_for_unsafe_methods, _own_texts | default([])) %}
+        {% include "_await-response" %}
+        {% else %}
         {# If a reused connection fails, HAProxy tells the client that nothing has happened, and the client repeats the request.
            The TOS stays as it is, but setting one selects a pool of its own, in which `close` leaves no connection. #}
         # A request that must not run twice gets a new connection. No request follows one whose body may end early.
         http-request set-bc-tos 0 unless { method GET HEAD OPTIONS }
         http-request add-header Connection close if !{ method GET HEAD OPTIONS } || !{ internal.htx.has_eom }
-        {% else %}
-        {% include "_short-bodies" ignore missing %}
         {% endif %}
         {% if annotation_vocabularies is defined %}
         {# Every other rule sees the normalised path. One that a rule has edited stays as it is. #}
@@ -694,10 +697,17 @@ spec:
         {% endmacro %}
     ingress-retries:
       template: |
-        {# A backend may close an idle connection just as HAProxy reuses it. #}
+        {# A backend may close an idle connection just as HAProxy reuses it. With retries, a client's first request can take that risk. #}
         {% if retry_safe_requests %}
         retry-on conn-failure empty-response
+        {% if not _is_repeatable and collected("_connection-reuse", "first") | length %}http-reuse always{% endif +%}
+        {% if nginx_defaults is defined %}
+        {# nginx also repeats these. #}
+        http-request set-var(txn.is_retried) int(1) if { method PUT DELETE } { var(txn.filters),param(nginx) -m found } { internal.htx.has_eom }
+        http-request disable-l7-retry unless { method GET HEAD OPTIONS } || { var(txn.is_retried) -m found }
+        {% else %}
         http-request disable-l7-retry unless { method GET HEAD OPTIONS }
+        {% endif %}
         {% endif %}
     ingress:
       template: |
@@ -773,7 +783,9 @@ spec:
           {% if caller is defined %}
             {% set body = caller %}
             {% call backend(name, from="haptic" if mode == "http" else "haptic-tcp", mode=mode, balance=balance,
-                hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}{{ body() }}
+                hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}
+              {% set _own_texts = [body()] %}
+              {{ _own_texts[0] }}
               {% if mode == "http" %}{% include "_last-rules" %}{% endif %}
             {% endcall %}
           {% else %}
@@ -792,7 +804,15 @@ spec:
         {% endmacro %}
     routed/10-closed-paths:
       template: |
-        {% include ["_closed-by-engine", "_closed-path-rules"] %}
+        {% from "_stages" import has_engine %}
+        {% if not result_of(has_engine) %}
+        {% set owner, closed = "var(txn.backend),field(1,_)", "lower,map_beg(" ~ map_file("closed-paths.map") ~ ")" %}
+        # A path under a closed prefix is denied, but only where a route of the same namespace would serve it.
+        http-request set-var(req.closing) {{ owner }} if { {{ owner }},map_str({{ map_file("closed-namespaces.map") }}) -m found }
+        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.host),concat(,txn.path),{{ closed }} -m found }
+        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.wildcard),concat(,txn.path),{{ closed }} -m found } { var(txn.wildcard) -m found }
+        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.path),{{ closed }} -m found } { var(req.of_any_host) -m found }
+        {% endif %}
     routed/99-nearby:
       template: |
         {# Prefers the endpoints for this pod's node, then those for its zone. `txn.backend` keeps its value for logs and metrics.
@@ -800,7 +820,7 @@ spec:
         # Endpoints on this node, and then those in this zone, come first.
         {% for place in ["node", "zone"] %}
           {% set copy %}var(txn.backend),concat(|{{ place }}:"${HAPTIC_{{ place | upper }}-}"),map_str({{ map_file("nearby.map") }}){% endset %}
-        use_backend %[{{ copy }}] if { {{ copy }},nbsrv gt 0 }
+        use_backend %[var(txn.nearby_backend)] if { {{ copy }},set-var(txn.nearby_backend),nbsrv gt 0 }
         {% endfor %}
     units/39-route-policies:
       template: |

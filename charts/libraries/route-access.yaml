@@ -5,7 +5,7 @@ metadata:
   name: route-access
   annotations:
     haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   extraContext:
@@ -203,15 +203,6 @@ spec:
           mode {{ "spop" if haproxy.at_least(3, 2) else "tcp" }}
           server agent {{ agent.address }} resolvers haptic init-addr libc,none{% if haproxy.at_least(3, 2) %} pool-low-conn 16{% endif +%}
         {% endfor %}
-    routed/59-hide-sessions:
-      template: |
-        {% if emitted_anywhere("_cookie-domains") %}
-        # Every host of a login's cookie domain gets its cookies. The engine removes them, also on a route without filters.
-        acl haptic_has_session req.fhdr(cookie) -m sub haptic-
-        http-request set-var(txn.filters,ifnotexists) str(plain=any) if haptic_has_session { var(txn.backend) -m found }
-        http-request set-var(txn.needs_filters) int(1) if haptic_has_session
-        http-request set-header x-haptic-hide-sessions 1 if haptic_has_session
-        {% endif %}
     units/61-passwords:
       template: |
         {# The hashes that only crypt(3) can verify. Their user names are digests, which credentials.map refers to. #}

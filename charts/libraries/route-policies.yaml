@@ -5,7 +5,7 @@ metadata:
   name: route-policies
   annotations:
     haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   files:
@@ -54,39 +54,24 @@ spec:
           prototype.action = arguments[1]
           return prototype
         end)
-    route-pages.lua:
-      template: |
-        -- Sends an error page on HAProxy 3.0, whose rules cannot respond with arbitrary bytes.
-        --
-        -- `txn:done(reply)` evaluates the `http-after-response` rules before it returns, and a script that they start cannot run in
-        -- the Lua context that is still busy. A stream has one context for the files of `lua-load` and another for those of
-        -- `lua-load-per-thread`. This file therefore needs `lua-load`, and every script for responses `lua-load-per-thread`.
-        core.register_action("send_error_page", { "http-res" }, function(txn)
-          local body = txn.c:b64dec(txn:get_var("txn.error_page") or "")
-          txn:done(txn:reply({ status = 500, headers = { ["content-type"] = { "text/plain" } }, body = body or "" }))
-        end)
-
-        -- If a user's script does start in the busy context, HAProxy skips it and loses the result of `txn:done`. It would then
-        -- process the finished response again, and crash.
-        core.register_action("end_response", { "http-res" }, function() return act.ABORT end)
   templateSnippets:
     _policy-responses:
       template: |
-        {% set is_replaced %}{ var(txn.replaces_errors) -m found } { var(txn.decision) -m beg reply= }{% endset %}
         # A Service may have the pages for the backend's errors.
         http-response lua.replace_error if { var(txn.replaces_errors) -m found }
         {% if haproxy.at_least(3, 2) %}
-        http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if {{ is_replaced }}
+        http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if { var(txn.decision) -m beg reply= }
         {% else %}
-        http-response lua.send_error_page if {{ is_replaced }}
-        http-response lua.end_response if {{ is_replaced }}
+        {# On this version, a reply of the engine also passes these rules. #}
+        {% set is_replaced %}{ var(txn.replaces_errors) -m found } { var(txn.decision) -m beg reply= }{% endset %}
+        http-response lua.haptic_send_page if {{ is_replaced }}
+        http-response lua.haptic_end_response if {{ is_replaced }}
         # The backend haptic-metered has filters, so HAProxy 3.0 applies the client timeout to its tunnels.
         http-response set-timeout client var(txn.tunnel_timeout) if { var(txn.tunnel_timeout) -m found }
         {% endif %}
     _policy-waits:
       template: |
         {# The steps that the engine cannot do. The rules have no loop, so each object that may need a step has its own rules. #}
-        {% set has_listeners = not _lacks_listeners or gateway_controller is defined and shared_gateways %}
         {% set outer = (["default_annotations"] if default_annotations else []) + (["the Gateway", "the ListenerSet"] if has_listeners else []) %}
         {% macro run_checks(object) %}
         # The checks of {{ object | split | words }} run in the request host.
@@ -277,7 +262,7 @@ spec:
       template: |
         {# The hop for a body that a plugin reads and that exceeds a buffer. docs/development/frontend.md describes it. #}
         {% if emitted_anywhere("_request-checks") and "body" in request_plugin_features() %}
-        {% from "_routing-hops" import enter_hop, leave_hop, socket %}
+        {% from "_routing-hops" import enter_hop, leave_hop, socket, socket_name %}
         backend haptic-uploads from haptic
           # The agent reads the body for the checks, and sends the request to the frontend haptic-uploaded-requests.
           option http-server-close
@@ -288,7 +273,7 @@ spec:
           {# This rule answers `Expect: 100-continue`. #}
           http-request wait-for-body time 10s at-least 1
           {{ enter_hop() }}
-          http-request set-header x-haptic-upload %[var(txn.upload)]|{{ socket("uploads") | replace("abns@", "") }}
+          http-request set-header x-haptic-upload %[var(txn.upload)]|{{ socket_name("uploads") }}
           http-request set-header x-haptic-facts %[var(txn.upload_facts)]
           {% for name in ["time_us", "log", "fields"] %}
           http-response set-var(txn.checks.{{ name }},ifnotempty) res.fhdr(x-haptic-checks),field({{ loop.index }},|)
@@ -305,7 +290,7 @@ spec:
           {% for name in ["upload", "facts"] %}
           http-request del-header x-haptic-{{ name }}
           {% endfor %}
-          {% with _lacks_listeners = false, _has_uploads = false %}{% include "_decision-rules" %}{% endwith %}
+          {% with _lacks_listeners = false, _has_uploads = false, _stages = ["decision"] %}{% include "_engine-call" %}{% endwith %}
           http-after-response set-header Strict-Transport-Security %[var(txn.hsts)] if { var(txn.hsts) -i -m beg max-age }
           http-after-response set-header x-haptic-checks %[var(txn.checks.time_us)]|%[var(txn.checks.log)]|%[var(txn.checks.fields)]
           {% include "routed/99-metered" %}
@@ -347,24 +332,12 @@ spec:
         tcp-request session sc-set-gpt0(4) 1 if { var(sess.client_ca) -m found } !{ ssl_fc_is_resumed }
         tcp-request session set-var(sess.client_verified) int(1) if { var(sess.client_ca) -m found } { sc_get_gpt0(4) eq 1 } { ssl_c_verify 0 }
         {% endif %}
-    frontend/09-address-headers:
-      template: |
-        {# The order is that of `Forwarding::NAMES` in the engine. #}
-        # The next rules replace the forwarding headers, but some options read those of the client.
-        http-request set-var-fmt(txn.sent_forwarding) "{% for name in ["forwarded-for", "forwarded-proto", "forwarded-port", "real-ip",
-            "forwarded-host", "forwarded-method", "forwarded-uri", "forwarded-prefix"] -%}
-          %[req.fhdr(x-{{ name }})]\r{% endfor %}
-          {#- Each proxy may have added a line of its own. -#}
-          {% for line in [-4, -3, -2] %},%[req.fhdr(x-forwarded-for,{{ line }})]{% endfor %}" if { req.hdr_names -m reg x-(forwarded|real-ip) }
     global/91-route-policies:
       template: |
         {% do map_file("credentials.map", sensitive=true) %}
         {# The stick counters 0 to 2 stay free for the configuration's own rules. #}
         tune.stick-counters 5
         lua-load-per-thread general/route-body.lua
-        {% if not haproxy.at_least(3, 2) %}
-        lua-load general/route-pages.lua
-        {% endif %}
     route-policies-backend:
       template: |
         {# Include this in the body of a backend. Older versions of HAProxy need the other settings in the profile. #}
@@ -372,15 +345,8 @@ spec:
         {% for name in ["tunnel"] + (["connect", "queue"] if haproxy.at_least(3, 4) else []) %}
         http-request set-timeout {{ name }} var(txn.filters),param({{ name }}) if { var(txn.filters),param({{ name }}) -m found }
         {% endfor %}
-    routed/31-hsts:
-      template: |
-        http-request set-var(txn.hsts) var(txn.filters),param(hsts),url_dec if { var(txn.scheme) -m str https }
     routed/99-metered:
       template: |
         {# A filter would slow down every request of its section, and a backend that has one cannot be added at run time. #}
         # Backend: a request whose bytes are counted takes a second hop inside HAProxy.
         use_backend haptic-metered if { var(txn.metered) -m found }
-    routing-path/50-decode-slashes:
-      template: |
-        {# A backend may decode `/public/..%2Fadmin`, so on hosts with access control that path gets the route of `/admin`. #}
-        http-request set-var(txn.path) var(txn.path),concat(/,txn.host),lua.routing_path if { var(txn.path) -m reg '%2[Ff]|[\x80-\xff]' }

@@ -5,21 +5,70 @@ metadata:
   name: routing
   annotations:
     haptic.rs/library-edition: v3
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
 spec:
   revision: '1'
   requires:
     libraries:
     - base
   files:
+    haptic-await.lua:
+      template: |
+        -- Waits until a backend responds, or the request fails. If the backend's connection has failed, it sets `txn.is_lost`.
+        --
+        -- In `term_events`, `S` is the backend's side of the stream, `s` the client's, and `E` the backend's connection. The number 1
+        -- is a shutdown for writing, 4 an error in sending, and 2, 3, 5 and 6 are the ways in which reading ends.
+        core.register_action("haptic_await_response", { "tcp-res" }, function(txn)
+          if txn.f:status() then return act.CONTINUE end
+          local stream, backend = txn.sf:term_events():match("^[^,]*,[^,]*,[^,]*,([^,]*),([^,]*),")
+          local first = stream:gsub("S[14]", ""):sub(1, 2)
+          -- After an error in sending, a response may still arrive.
+          local is_lost = first:match("S[2356]") or first == "" and stream:match("S4") and backend:match("E[2356]")
+          if not is_lost then return first == "" and act.YIELD or act.CONTINUE end
+          txn:set_var("txn.is_lost", 1)
+          -- The access log has the state that HAProxy gives this failure on a new connection.
+          txn:set_var("txn.hop_state", "SH")
+          return act.CONTINUE
+        end)
+    haptic-pages.lua:
+      template: |
+        -- Sends the error pages that rules cannot: from `tcp-response`, and on HAProxy 3.0 those with arbitrary bytes.
+        --
+        -- `txn:done(reply)` evaluates the `http-after-response` rules, and a script that they start cannot run in the busy Lua context.
+        -- A stream has one context for `lua-load`, which this file needs, and another for `lua-load-per-thread`, which such scripts need.
+        local PAGE_FILE = "{% set page = error_pages | dig('502') or {} %}{{ file('error-502.body', page.body) if page else '' }}"
+        local PAGE_TYPE = "{{ (page | dig('content_type') or 'text/html; charset=utf-8') | url_encode }}"
+
+        local headers = { ["content-type"] = { "text/html" }, ["cache-control"] = { "no-cache" } }
+        local body = "<html><body><h1>502 Bad Gateway</h1>\nThe server returned an invalid or incomplete response.\n</body></html>\n"
+        if PAGE_FILE ~= "" then
+          local file <close> = assert(io.open(PAGE_FILE, "rb"))
+          local content_type = PAGE_TYPE:gsub("%%(%x%x)", function(digits) return string.char(tonumber(digits, 16)) end)
+          headers, body = { ["content-type"] = { content_type }, ["cache-control"] = { "no-store" } }, assert(file:read("a"))
+        end
+
+        core.register_action("haptic_send_502", { "tcp-res" }, function(txn)
+          local reply = txn:reply({ status = 502, headers = headers, body = body })
+          -- Only `done` without a reply ends the analysis of the request, for which a filter would wait forever. It leaves through an error.
+          pcall(txn.done, txn)
+          txn:done(reply)
+        end)
+
+        core.register_action("haptic_send_page", { "http-res" }, function(txn)
+          local page = txn.c:b64dec(txn:get_var("txn.error_page") or "")
+          txn:done(txn:reply({ status = 500, headers = { ["content-type"] = { "text/plain" } }, body = page or "" }))
+        end)
+
+        -- If a user's script does start in the busy context, HAProxy loses the result of `txn:done`, continues the response, and crashes.
+        core.register_action("haptic_end_response", { "tcp-res", "http-res" }, function() return act.ABORT end)
     request-engine.lua:
       template: |
         -- Connects HAProxy to the request engine, which the agent provides. The engine cannot wait, so it returns each wait.
         local MODULE = os.getenv("HAPTIC_REQUEST_ENGINE") or "./request-engine.so"
-        local SETTINGS = [[{% include "_engine-settings" %}]]
+        local SETTINGS = [=[{% include "_engine-settings" %}]=]
         local MAX_HEADERS = tonumber("{% include '_max-headers' %}")
-        local MIRROR_SOCKET = "{% set socket %}{% include '_routing-mirror-socket' %}{% endset %}{{ socket }}"
-        local SUBREQUEST_SOCKET = MIRROR_SOCKET:gsub("mirror", "subrequests")
+        local MIRROR_SOCKET = "{% from '_routing-hops' import socket %}{{ socket('mirror') }}"
+        local SUBREQUEST_SOCKET = "{{ socket('subrequests') }}"
         local SUBREQUEST_TIMEOUT_MS = 60000
         local MIRROR_TIMEOUT_MS = 10000
         -- The limit for each namespace and thread.
@@ -29,14 +78,13 @@ spec:
         local SCAN_INTERVAL_MS = 2000
 
         local module = assert(package.loadlib(MODULE, "luaopen_haptic_engine"))()
-        assert(module.newest_interface == 2, "the request engine belongs to another release of haptic")
-        -- The engine loads these maps. They are named here, because a scoped check has only the files that a text names.
-        --   {{ map_file("path-exact.map") }} {{ map_file("path-prefix-exact.map") }} {{ map_file("path-prefix.map") }}
-        --   {{ map_file("host-default.map") }} {{ map_file("path-regex.map") }} {{ map_file("path-regex-targets.map") }}
-        --   {{ map_file("decoded-hosts.map") }} {{ map_file("closed-namespaces.map") }} {{ map_file("closed-paths.map") }}
-        --   {{ map_file("listeners.map") }} {{ map_file("routes.map") }} {{ map_file("shared-domains.map") }}
-        --   {{ map_file("auth-endpoints.map") }} and, with `has_credentials`, maps/credentials.map
-        local has_started, engine = pcall(module.start, SETTINGS, MAX_HEADERS)
+        assert(module.start_interface_3, "the request engine belongs to an earlier release of haptic")
+        --[[ The engine loads these maps. They are named here, because a scoped check has only the files that a text names.
+        {% for name in ["path-exact", "path-prefix-exact", "path-prefix", "host-default", "path-regex", "path-regex-targets",
+            "decoded-hosts", "closed-namespaces", "closed-paths", "listeners", "routes", "shared-domains", "shared-hosts",
+            "shared-parents", "retried-backends", "https-redirect", "hsts", "trusted-proxies", "auth-endpoints"] %}
+        {{- map_file(name ~ ".map") }} {% endfor %}and, with `has_credentials`, maps/credentials.map ]]
+        local has_started, engine = pcall(module.start_interface_3, SETTINGS, MAX_HEADERS)
         -- HAProxy prints only errors that are strings.
         if not has_started then error(tostring(engine)) end
 
@@ -94,15 +142,8 @@ spec:
           end
         end
 
-        for _, name in ipairs({ "routing_path", "find_holder", "try_route", "try_decision" }) do
-          core.register_converters(name, engine[name])
-        end
-        -- HAProxy would continue after an error.
-        core.register_action("inspect_target", { "http-req" }, function(txn)
-          local has_run, is_valid = pcall(engine.inspect, txn)
-          return not has_run and act.ERROR or is_valid and act.CONTINUE or act.INVALID
-        end)
-        core.register_action("find_route", { "http-req", "tcp-req" }, action(engine.find_route))
+        core.register_converters("try_decision", engine.convert)
+        core.register_action("find_route", { "tcp-req" }, action(engine.route_connection))
         core.register_action("decide", { "http-req" }, action(engine.decide))
         core.register_action("resume_upload", { "http-req" }, engine.resume_upload)
         core.register_action("review_response", { "http-res" }, engine.review_response)
@@ -232,123 +273,186 @@ spec:
 
         core.register_filter("deadlines", Deadlines, function(prototype) return prototype end)
   templateSnippets:
-    _closed-by-engine:
+    _await-response:
       template: |
-        {# The engine reads closed-paths.map. The backend's own response would not suffice, since a user's rule may select another. #}
-        http-request deny deny_status 403 if { var(txn.backend) -m str haptic-closed-path }
+        {# If a reused connection fails, HAProxy tells the client that nothing has happened, and the client repeats the request. The rules
+           of `tcp-response` run before that. But they end with the first response, which may be 100 Continue. #}
+        {% set needs_new_connection %}!{ method GET HEAD OPTIONS } { req.fhdr(expect) -m found }
+          {#- nginx would repeat these, which HAProxy cannot do before it has the whole body. #}
+          {%- if nginx_defaults is defined %} || { method PUT DELETE } { var(txn.filters),param(nginx) -m found } !{ internal.htx.has_eom }{% endif %}
+        {%- endset %}
+        {# The TOS stays as it is, but setting one selects a pool of its own, in which `close` leaves no connection. #}
+        # A request that must not run twice gets 502 if its reused connection fails. Where that is impossible, it gets a new one.
+        http-request set-bc-tos 0 if {{ needs_new_connection }}
+        http-request add-header Connection close if {{ needs_new_connection }}
+        tcp-response inspect-delay 24d
+        tcp-response content accept if { method GET HEAD OPTIONS } || !{ bc_reused } || { var(txn.is_retried) -m found }
+        tcp-response content lua.haptic_await_response
+        tcp-response content lua.haptic_send_502 if { var(txn.is_lost) -m found }
+        tcp-response content lua.haptic_end_response if { var(txn.is_lost) -m found }
     _decision-rules:
       template: |
-        {% from "_engine-facts" import request_facts %}
-        {% macro parameter(name) %}var(txn.decision),param({{ name }}," "){% endmacro %}
-        # Decision: the converter decides if it can. Otherwise the action does, and names in txn.waits what it needs from the rules.
-        http-request set-var-fmt(req.facts) {{ request_facts() }} if { var(txn.filtered) -m found }
-        {% if _has_uploads is true %}
-        http-request set-var(txn.may_upload) int(1) if { var(txn.filtered) -m found } !{ internal.htx.has_eom }
-        {% endif %}
-        http-request set-var(txn.decision,ifnotempty) var(req.facts),lua.try_decision
-        {% if _is_last is true %}
-        # The request is ready if it has no filters, or if the decision needs no edit of it.
-        http-request allow if !{ var(txn.filtered) -m found } || { var(txn.decision) -m str forward } || { var(txn.decision) -m beg 'forward response_' }
-        {% endif %}
-        http-request lua.decide if !{ var(txn.decision) -m found } { var(txn.filtered) -m found }
-        {% include "_policy-waits" ignore missing %}
-        # Replies and denials. A request without a decision is denied too.
-        {% for status in ([400, 403, 413, 503] if firewall_agents is defined and firewall_agents else [400, 413, 503]) | chain(error_pages | map("int")) | reject("eq", 500) | unique | sort %}
-        {% if status | string in error_pages and status not in [400, 413] %}
-        http-request return status {{ status }} default-errorfiles if { var(txn.decision) -m beg page={{ status }} }
-        {% else %}
-        http-request deny deny_status {{ status }} if { var(txn.decision) -m beg page={{ status }} }
-        {% endif %}
-        {% endfor %}
-        {% if not haproxy.at_least(3, 2) %}
-        http-request use-service lua.reply if { var(txn.reply) -m found }
-        # Moves the header to the end. Otherwise the order would show whether a reply has replaced another response.
-        http-after-response set-header content-type %[res.fhdr(content-type)] if { var(txn.decision) -m beg reply= } { res.fhdr(content-type) -m found }
-        {% endif %}
-        http-request return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.reply),b64dec] if { var(txn.decision) -m beg reply= }
-        http-request deny deny_status 500 if !{ var(txn.decision) -m beg forward{% if _has_uploads is true %} upload{% endif %} } { var(txn.filtered) -m found }
-        # Edits of an admitted request, and of the response.
-        http-request set-pathq '%[{{ parameter("target") }}]' if { var(txn.decision) -m beg 'forward target=' }
-        http-request set-var(txn.backend) '{{ parameter("backend") }}'
+        {# The rules that only the last call of the engine has. #}
         http-request set-timeout client var(txn.client_timeout) if { var(txn.client_timeout) -m found }
-        {% for rule, message in [["http-request", "request"], ["http-after-response", "response"]] if haproxy.at_least(3, 4) %}
-        {% for action, block in [["del", parameter(message ~ "_remove")], ["add", parameter(message ~ "_add")]] %}
-        {{ rule }} {{ action }}-headers-bin '{{ block }},b64dec' if { '{{ block }}' -m found }
-        {% endfor %}
-        {% endfor %}
-        http-after-response lua.edit_response if { var(txn.edits_response) -m found }
-        # If that action fails, so must the response. No rule can deny one, but HAProxy cannot store a name of 256 characters.
-        http-after-response add-header {{ "x" * 256 }} 1 if { var(txn.edits_response) -m found } !{ status 500 }
         # A request whose body is buffered or mirrored may expect 100 Continue first.
         http-request wait-for-body time {{ tunnel_timeout }} at-least 1 if { var(txn.waits) -m str body }
         http-request lua.decide if { var(txn.waits) -m str body }
+        # The edits of the response. If the action fails, so does the rule after it, and with that the response.
+        {% if not haproxy.at_least(3, 2) %}
+        {# Moves the header to the end. Otherwise the order would show whether a reply has replaced another response. #}
+        http-after-response set-header content-type %[res.fhdr(content-type)] if { var(txn.decision) -m beg reply= } { res.fhdr(content-type) -m found }
+        {% elif haproxy.at_least(3, 4) %}
+        http-after-response del-headers-bin var(txn.edits),bytes(1024) if { var(txn.edits),length gt 1024 }
+        http-after-response add-headers-bin var(txn.edits),bytes(1280) if { var(txn.edits),length gt 1024 }
+        {% endif %}
+        http-after-response lua.edit_response if { var(txn.edits_response) -m found }
+        {# No rule can deny a response. But an empty block is invalid, and HAProxy cannot store a name of 256 characters. #}
+        http-after-response {% if haproxy.at_least(3, 4) %}add-headers-bin str(){% else %}add-header {{ "x" * 256 }} 1{% endif %} if { var(txn.edits_response) -m found } !{ status 500 }
         {% include "_policy-responses" ignore missing %}
+        {% if _has_uploads %}
+        # The agent first reads a body that a plugin needs and that exceeds a buffer.
+        use_backend haptic-uploads if { var(txn.decision) -m beg upload }
+        {% endif %}
+    _engine-call:
+      template: |
+        {# One call of the request engine for `_stages`. host/pod/request-module/src/result.rs writes its result. #}
+        {% macro field(number) %}var(txn.decision),field({{ number }},' '){% endmacro %}
+        {% set decides = "decision" in _stages %}
+        {% set continues = (["forward", "upload"] if _has_uploads else ["forward"]) if decides else ["after-" ~ _stages | last] %}
+        # The request engine runs the stages from `{{ _stages | first }}` to `{{ _stages | last }}`. The action replaces the converter if it must wait.
+        {% include "_engine-facts" %}
+        http-request set-var(txn.decision) var(req.facts),concat(,req.headers),lua.try_decision,set-var(txn.edits),field(-1,\n)
+        http-request lua.decide unless { var(txn.decision) -m beg {{ continues | words }} reply= page= }
+        # The fields of the result.
+        {% if trusted_proxies and "client" in _stages %}
+        http-request set-src {{ field(4) }}
+        {% endif %}
+        {% set has_listeners = not _lacks_listeners or gateway_controller is defined and shared_gateways %}
+        {# The variables in the order of their fields, each with the stages that set it. Only later calls read the last four. #}
+        {% set variables = [["txn.scheme", ["client"]], ["txn.listener", ["route"] if has_listeners else []], ["txn.host", ["key"]],
+            ["txn.route", ["route"]], ["txn.backend", ["route", "decision"]], ["txn.path", ["key", "slashes"]], ["txn.request_id", ["identity"]],
+            ["txn.hsts", ["hsts"]]] + ([] if decides else [["req.hop", ["client"]], ["req.moved", ["route"]], ["txn.sent_target", ["target"]],
+            ["txn.sent_forwarding", ["forwarding"]]]) %}
+        {% for name, setters in variables %}
+          {% if setters | select("in", _stages) | list %}
+        http-request set-var({{ name }},ifnotempty) {{ field(loop.index + 5) }}{% if name in ["txn.hsts", "txn.sent_forwarding"] %},url_dec{% endif +%}
+          {% endif %}
+        {% endfor %}
+        {% if "route" in _stages %}
+        http-request set-var(txn.filters,ifnotempty) {{ field(-1) }}
+        {% endif %}
+        {% if decides %}{% include "_policy-waits" ignore missing %}{% endif %}
+        # Replies and denials. A request without a result is denied too.
+        {% set pages = [400] + ([403] if decides or "route" in _stages else []) + ([405] if "defaults" in _stages and nginx_defaults is defined else []) %}
+        {% for status in (pages + ([413, 503] + error_pages | map("int") | list if decides else [])) | reject("eq", 500) | unique | sort %}
+          {% if status | string in error_pages and status not in [400, 413] %}
+        http-request return status {{ status }} default-errorfiles if { var(txn.decision) -m beg page={{ status }} }
+          {% else %}
+        http-request deny deny_status {{ status }} if { var(txn.decision) -m beg page={{ status }} }
+          {% endif %}
+        {% endfor %}
+        {% if not haproxy.at_least(3, 2) %}
+        http-request use-service lua.reply if { var(txn.reply) -m found }
+        {% endif %}
+        http-request return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.reply),b64dec] if { var(txn.decision) -m beg reply= }
+        http-request deny deny_status 500 unless { var(txn.decision) -m beg {{ continues | words }} }
+        # The edits of the request.
+        {% if decides or "target" in _stages %}http-request set-pathq %[{{ field(5) }}] if { {{ field(5) }} -m len gt 0 }{% endif +%}
+        {% if haproxy.at_least(3, 4) %}
+        http-request del-headers-bin var(txn.edits)
+        http-request add-headers-bin var(txn.edits),bytes(256)
+        {% else %}
+        http-request del-header x-forwarded -m beg if { var(txn.edits) -m beg 1 }
+        http-request del-header x-real-ip if { var(txn.edits) -m beg 1 }
+          {% for name in ["X-Request-ID", "X-Forwarded-For", "X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-Port", "X-Real-IP", "X-Scheme",
+              "X-Forwarded-Scheme", "X-Original-Forwarded-For"] %}
+        http-request add-header {{ name }} %[var(txn.edits),field({{ loop.index + 1 }},\n)] if { var(txn.edits),field({{ loop.index + 1 }},\n) -m len gt 0 }
+          {% endfor %}
+        {% endif %}
+        {% if decides %}{% include "_decision-rules" %}{% endif %}
     _engine-facts:
       template: |
-        {# The input of the request engine, with one fact on each line. host/pod/request-module/src/facts.rs reads it. #}
+        {# The input of a call, with one fact on each line. host/pod/request-module/src/facts.rs reads it. #}
         {% macro lines(samples) %}{% for sample in samples %}{% if sample %}%[{{ sample }}]{% endif %}\n{% endfor %}{% endmacro %}
-
         {# A text that may contain a line break follows its length. #}
-        {% macro counted(samples) %}{% for sample in samples %}%[{{ sample }},length]:%[{{ sample }}]\n{% endfor %}{% endmacro %}
-
-        {% macro route_facts(has_patterns) %}
-          {%- set key = "map_beg_key(" ~ map_file("path-prefix.map") ~ "),length" %}
-          {%- set keys = ["var(txn.host),concat(,txn.path)," ~ key, "var(txn.wildcard),concat(,txn.path)," ~ key, "var(txn.path)," ~ key] -%}
-        "{{ lines(["rand", "var(txn.socket)", "var(txn.listener)", "ssl_fc", "var(req.holder)", "method"] + (keys if has_patterns else ["", "", ""])
-            + ["var(txn.backend)", "pathq"]) }}{{ counted(["var(txn.host)", "var(txn.path)", "ssl_fc_sni,lower"]) }}%[req.hdrs]"
-        {%- endmacro %}
-
-        {% macro connection_facts() -%}
-        "{{ lines(["rand", "var(txn.socket)", "var(txn.listener)"] + [""] * 7) }}/\n{{ counted(["var(txn.host)"]) }}:\n:\n\r\n"
-        {%- endmacro %}
-
-        {% macro request_facts() -%}
-        "{{ lines(["rand", "src", "var(txn.scheme)", "method", "req.ver", "var(txn.request_id)", "var(txn.listener)", "var(req.hop)",
-            "internal.htx.has_eom", "req.body_size", "req.body_len", "cur_client_timeout", "var(txn.backend)", "var(txn.route)",
-            "var(txn.filters)", "pathq", "var(txn.sent_target)", "var(txn.sent_forwarding)"]) }}{{ counted(["var(txn.host)"]) }}%[req.hdrs]"
-        {%- endmacro %}
+        {% macro counted(samples) %}{% for sample in samples %}{% if sample %}%[{{ sample }},length]:%[{{ sample }}]{% else %}:{% endif %}\n{% endfor %}{% endmacro %}
+        {# The first call reads only the variables that an earlier rule may set. #}
+        {% set is_first = "client" in _stages %}
+        {% set variables = [none, none, "var(txn.scheme)", none, none, "var(txn.backend)", none, none, none, none, none] if is_first else [
+            "var(req.hop)", "var(req.moved)", "var(txn.scheme)", "var(txn.listener)", "var(txn.request_id)", "var(txn.backend)", "var(txn.route)",
+            "var(txn.filters)", "var(txn.hsts)", "var(txn.sent_target)", "var(txn.sent_forwarding)"] %}
+        {% set options = ([] if _lacks_ingresses else ["ingresses"]) + (["uploads"] if _has_uploads else []) %}
+        http-request set-var-fmt(req.facts) "{{ ([_stages | first, _stages | last] + options) | words }}\n
+          {{- lines(["src", "ssl_fc", none if _lacks_listeners else "so_name", "fc_http_major", "req.ver"]) }}
+          {%- if is_first and not haproxy.at_least(3, 4) %}%HV{% endif %}\n
+          {{- lines(["method", "internal.htx.has_eom", "req.body_size", "req.body_len", "cur_client_timeout", "url,length"] + variables) }}
+          {{- counted(([none, none] if is_first else ["var(txn.host)", "var(txn.path)"]) + [none if _lacks_listeners else "ssl_fc_sni,lower"]) }}
+          {#- A format copies its text byte by byte, so the call appends the headers. #}
+          {{- lines(["url", "pathq", "req.hdrs,set-var(req.headers),length"]) }}"
     _engine-settings:
       template: |
+        {% set has_nginx = nginx_defaults is defined %}
+        {% set stages = {"admits_raw_urls": raw_urls is true and (not has_nginx or nginx_defaults.raw_urls is not false),
+            "normalizes_paths": normalize_paths is true, "health_path": health_path or "", "client_address_header": client_address_header,
+            "trusted_proxy_headers": trusted_proxy_headers, "accepts_proxy_protocol": proxy_protocol_sources | length > 0,
+            "has_shared_gateways": gateway_controller is defined and shared_gateways | length > 0,
+            "has_nginx_defaults": has_nginx, "keeps_underscores": has_nginx and nginx_defaults.underscores_in_headers is true,
+            "redirects_to_https": https_redirect is true, "public_https_port": none if public_https_port == 443 else public_https_port,
+            "hsts": hsts or "", "hides_sessions": emitted_anywhere("_cookie-domains")} %}
+        {# The script has this text between `[=[` and `]=]`. #}
         {{- {"max_header_bytes": max_header_bytes, "error_pages": error_pages | map("int") | sort,
             "has_trusted_proxies": trusted_proxies | length > 0, "has_credentials": annotation_vocabularies is defined,
-            "relays_forwarded_host": nginx_defaults is defined and nginx_defaults.forwarded_host is true,
-            "restores_nginx_paths": nginx_defaults is undefined or nginx_defaults.original_path is not false,
+            "relays_forwarded_host": has_nginx and nginx_defaults.forwarded_host is true,
+            "restores_nginx_paths": not has_nginx or nginx_defaults.original_path is not false,
             "forwards_trailers": annotation_vocabularies is defined and not haproxy.at_least(3, 2),
-            "has_header_blocks": haproxy.at_least(3, 4), "normalizes_paths": normalize_paths is true,
-            "admits_raw_urls": raw_urls is true and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false)} | tojson -}}
+            "has_header_blocks": haproxy.at_least(3, 4), "stages": stages} | tojson | replace("]=", "]\\u003d") -}}
+        {# The networks are in a map, so that changing them needs no reload. #}
+        {% for network in trusted_proxies | unique %}{{ map_entry("trusted-proxies.map", key=network, value="1") }}{% endfor %}
+    _engine-stage:
+      template: |
+        {# The place of `_stage`. Stages without request rules between them share one call, which the last of them prints. #}
+        {% from "_engine-stages" import ends_call, stages %}
+        {% set own = stages | selectattr("0", "eq", _stage) | first %}
+        {% if _stage == "decision" or result_of(ends_call, own) %}
+          {% set call = namespace(stages=[_stage], is_open=_stage == "decision") %}
+          {% for stage in stages | reverse %}
+            {% set call.is_open = stage[0] == _stage or call.is_open and not result_of(ends_call, stage) %}
+            {% if call.is_open and stage[0] != _stage %}{% set call.stages = [stage[0]] + call.stages %}{% endif %}
+          {% endfor %}
+          {% with _stages = call.stages %}{% include "_engine-call" %}{% endwith %}
+        {% endif %}
+    _engine-stages:
+      template: |
+        {# The stages of the request engine before the decision. Each has the hook and the range of snippets up to the next stage. #}
+        {% from "_stages" import frontend_variables %}
+        {% set stages = [["client", "frontend", "00-client", "00-identify"], ["identity", "frontend", "00-identify", "00-normalize-path"],
+            ["target", "frontend", "00-normalize-path", "10-forwarded"], ["forwarding", "frontend", "10-forwarded", "50-routing"],
+            ["key", "routing-path", none, "50-decode-slashes"], ["slashes", "routing-path", "50-decode-slashes", none],
+            ["route", "routed", none, "15-haptic-defaults"], ["defaults", "routed", "15-haptic-defaults", "20-https-redirect"],
+            ["redirect", "routed", "20-https-redirect", "30-hsts"], ["hsts", "routed", "30-hsts", "60-filters"]] %}
+
+        {# Returns the text of the hook `filters` before and after the decision. #}
+        {% macro other_filters() %}
+          {% set variables = result_of(frontend_variables) %}
+          {{ returns([hook("filters", before="65-haptic-engine", variables=variables), hook("filters", after="65-haptic-engine", variables=variables)]) }}
+        {% endmacro %}
+
+        {# Returns whether a call must end after a stage, because request rules follow. Plain routes skip all of the hook `filters`. #}
+        {% macro ends_call(stage) %}
+          {% set name, hook_name, after, before = stage %}
+          {% set texts = [hook(hook_name, after=after, before=before, variables=result_of(frontend_variables))] %}
+          {% set filters = result_of(other_filters) if name == "hsts" else [] %}
+          {{ returns((texts + filters) | map("directives", "http-request") | select | list | length > 0) }}
+        {% endmacro %}
     _inherited-compression:
       template: |
         {# Beside another filter, HAProxy requires a declaration for the compression that a section inherits. #}
-        {% if not compression.enabled and hook("defaults") | regex_match("(?m)^\\s*compression\\s") %}
+        {% if not compression.enabled and hook("defaults") | directives("compression") %}
         filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
         {% endif %}
-    _inspect-by-engine:
-      template: |
-        # Unusual targets: the engine normalizes the path, and validates an absolute URL. An escaped space or letter is ordinary.
-        http-request lua.inspect_target if { path -m reg '/[/.]|%([^289A-F]|2[^0]|[89A-F][^0-9A-F]|.?$)' } || { fc_http_major 1 } !{ url_beg / }
-    _listener-lookup:
-      template: |
-        {% from "_routing-rules" import find_route, http_rule %}
-        {{ find_route(http_rule(), "req.hdr(host,1),field(1,:),rtrim(.),lower", "path", "haptic-default") }}
     _max-headers:
       template: |
-        {{ ([512] + hook("global") | regex_findall("(?m)^\\s*tune\\.http\\.maxhdr\\s+(\\d+)")) | last | int -}}
-    _needs-lookup:
-      template: |
-        {% set has_listeners = not _lacks_listeners or gateway_controller is defined and shared_gateways %}
-        {% set is_closed, has_pattern = "map_str(" ~ map_file("closed-namespaces.map") ~ ")", "lower,map_beg(" ~ map_file("path-regex.map") ~ ")" %}
-        # These lookups are not enough if the path has several readings, the namespace has closed paths, or a pattern may match.
-        http-request set-var(req.needs_lookup) int(1) if { path -m reg '[;\\\x80-\xff]|%(2[^0]|[3-7])|//|/\.\.?(/|$)' }
-          {#- #} || { var(txn.backend),field(1,_),{{ is_closed }} -m found }
-          {%- if annotation_vocabularies is defined and not _lacks_ingresses %}
-            {%- for host in ["txn.host", "txn.wildcard"] %} || { var({{ host }}),concat(,txn.path),{{ has_pattern }} -m found }{% endfor %}
-            {#- #} || { var(req.of_any_host) -m found } { var(txn.path),{{ has_pattern }} -m found }
-          {%- endif +%}
-        {% if has_listeners %}
-        # Nor are they for a deep wildcard, or on a connection with another SNI name, which must not reach another listener.
-        http-request set-var(req.needs_lookup) int(1) if { var(txn.backend),field(2,|),field(2,/),{{ is_closed }} -m found } || { var(txn.listener) -m str ? }
-          {#- #} || { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found }
-        {% endif %}
+        {{ ([512] + hook("global") | directives("tune.http.maxhdr") | map("last") | list) | last | int -}}
     _retried-backend:
       template: |
         {# Selects the hop that retries the POST and PATCH requests of the backend `wanted` on the statuses of its route. #}
@@ -365,7 +469,9 @@ spec:
         {# Rules for requests that take a second hop inside HAProxy. docs/development/frontend.md describes the hops. #}
         {% macro parameter(name) %}var(txn.filters),param({{ name }}){% endmacro %}
 
-        {% macro socket(name) %}{% filter replace("mirror", name) %}{% include "_routing-mirror-socket" %}{% endfilter %}{% endmacro %}
+        {# Abstract sockets belong to the network namespace, so the name includes the address. #}
+        {% macro socket_name(name) %}haptic-{{ name }}-{{ (((bind_address or "") ~ ":" ~ http_port) | sha256)[:16] }}{% endmacro %}
+        {% macro socket(name) %}abns@{{ socket_name(name) }}{% endmacro %}
 
         {# HAProxy retries only a request that it has received completely. A body without a length may be a stream. #}
         {% macro wait_for_small_body(filter=none) %}
@@ -386,13 +492,6 @@ spec:
         {%- endmacro %}
 
         {% macro is_rpc() %}{ fc_http_major ge 2 } { req.fhdr(content-type) -m reg '^application/(grpc([+;]|$)|connect[+])' }{% endmacro %}
-
-        {# A deadline must not end an upgraded connection. #}
-        {% macro is_timed(is_behind_hop) %}
-          {%- set may_hop %}{% if is_behind_hop %}!{ var(txn.timed) -m found } {% endif %}!{ req.fhdr(upgrade) -m found } { lua.can_hop -m str yes }{% endset -%}
-        !{ {{ parameter("plain") }} -m found } { var(txn.filters) -m reg '(^|&)(deadline|attempt|retries)=' } {{ may_hop }}
-          {#- #} || { method POST PATCH } { var(txn.backend),map_str({{ map_file("retried-backends.map") }}) -m found } {{ may_hop }}
-        {%- endmacro %}
 
         {# The fields of the header x-haptic-internal: each name, the sample that it carries, and the action that restores it. During a
            reload, the old worker's hops reach the new one, so neither their order nor the names of the sockets can change. #}
@@ -446,54 +545,12 @@ spec:
         {% endfor %}
         http-after-response set-header x-haptic-hop {% for name, _ in reported %}%[var(txn.hop_{{ name }},-)]|{% endfor %}%[status]
         {% endmacro %}
-    _routing-mirror-socket:
-      template: |
-        {# Abstract sockets belong to the network namespace, so the name includes the address. #}
-        abns@haptic-mirror-{{ ((bind_address or "") ~ ":" ~ http_port) | sha256 | regex_search("^.{16}") -}}
     _routing-rules:
       template: |
-        {# Macros that print the lookups on a listener. `rule` is `http-request` or `tcp-request content`. #}
-        {% from "_engine-facts" import connection_facts %}
-
-        {# Looks up the host name, a wildcard for its first label, the marker of deeper wildcards, and any host. #}
-        {% macro find_route(rule, host, path, otherwise) %}
-        {% set listeners, routes = "map_str(" ~ map_file("listeners.map") ~ ")", "map_beg(" ~ map_file("routes.map") ~ ")" %}
-        {% set on_listener %}if { var(txn.socket) -m found }{% endset %}
-        # Listener: the first entry for the socket and the host name selects the listener, and the first for the path the route.
-        {{ rule }} set-var(txn.socket) so_name if { so_name -m beg routes: }
-        {{ rule }} set-var(txn.host) {{ host | literal }} {{ on_listener }}
-        {{ rule }} set-var(req.parent) var(txn.host),field(2,.,0)
-        {{ rule }} set-var-fmt(req.listeners) '{% for key in ["|,txn.host", "|*.,req.parent", "|/", "|"] -%}
-          %[var(txn.socket),concat({{ key }}),{{ listeners }}]^{% endfor %}-' {{ on_listener }}
-        {{ rule }} set-var(txn.listener) var(req.listeners),word(1,^)
-        {{ rule }} set-var(req.route_path) {{ path | literal }},concat(/?) {{ on_listener }}
-        {{ rule }} set-var-fmt(req.routes) '{% for key in ["concat(|,txn.host,|),concat(,req.route_path)",
-            "concat(|*.,req.parent,|),concat(,req.route_path)", "concat(|/)", "concat(||,req.route_path)"] -%}
-          %[var(txn.listener),{{ key }},{{ routes }}]^{% if loop.first %}%[var(txn.backend)]^{% endif %}{% endfor %}{{ otherwise }}' {{ on_listener }}
-        {{ rule }} set-var(txn.backend) var(req.routes),word(1,^)
-        {% endmacro %}
-
-        {# Runs the engine if `req.lookup` is set, and splits the target. Without a result, the backend is `failed`. #}
-        {% macro select_target(rule, failed) %}
-        {{ rule }} set-var-fmt(txn.backend) %[var(req.lookup),lua.try_route]|{{ failed }} if { var(req.lookup) -m found }
-        {{ rule }} lua.find_route if { var(txn.backend) -m beg | }
-        # A target is BACKEND|ROUTE|FILTERS.
-        {{ rule }} set-var(txn.route,ifnotempty) var(txn.backend),field(2,|)
-        {{ rule }} set-var(txn.filters,ifnotempty) var(txn.backend),field(3,|)
-        {{ rule }} set-var(txn.backend) var(txn.backend),word(1,|)
-        {% endmacro %}
-
-        {# The filter `plain` marks a route whose filters concern only requests with a body, and for `https` also those over HTTP. #}
-        {% macro is_plain() %}{ var(txn.filters),param(plain),concat(:,txn.scheme) -m str any:http any:https https:https }{% endmacro %}
-
-        {% macro http_rule() %}http-request{% endmacro %}
-        {% macro tcp_rule() %}tcp-request content{% endmacro %}
-
+        {# Prints the rules that find the route of a TCP or TLS connection for the name `host`. #}
         {% macro route_connection(host) %}
-        {{ find_route(tcp_rule(), host, "str(/)", "none") }}
-        # Engine: weights and deep wildcards.
-        tcp-request content set-var-fmt(req.lookup) {{ connection_facts() }} if { var(txn.backend) -m beg ? } || { var(txn.listener) -m str ? }
-        {{ select_target(tcp_rule(), "none") }}
+        tcp-request content set-var(txn.host) {{ host | literal }}
+        tcp-request content lua.find_route
         {% endmacro %}
     _short-bodies:
       template: |
@@ -591,7 +648,10 @@ spec:
           http-request deny deny_status 504 if { var(txn.expired) -m found }
           http-response set-var(txn.responded) int(1)
           http-after-response lua.request_retry if { var(txn.retries_left) -m int gt 0 } { var(txn.attempts) -m found } { status ge 400 } !{ var(txn.expired) -m found }
-          {% with _is_behind_hop = true %}{% include "routed/99-more-hops" %}{% endwith %}
+          # A metered request may need the timed hop too. A deadline must not end an upgraded connection.
+          acl haptic_is_timed var(txn.filters) -m reg '(^|&)(deadline|attempt|retries)='
+          {% set may_hop %}!{ var(txn.timed) -m found } !{ req.fhdr(upgrade) -m found } { lua.can_hop -m str yes }{% endset %}
+          use_backend haptic-timed if haptic_is_timed {{ may_hop }} || { method POST PATCH } { {{ retried }} -m found } {{ may_hop }}
           {% include "routed/99-nearby" ignore missing %}
           use_backend %[var(txn.backend)]
           default_backend haptic-default
@@ -627,26 +687,14 @@ spec:
         {% if haproxy.at_least(3, 4) %}
         option use-small-buffers l7-retries
         {% endif %}
-    filters/64-haptic-h2c:
-      template: |
-        {% if not haproxy.at_least(3, 2) %}
-        # HAProxy never accepts an offer of h2c, but 3.0 leaves its headers, which a hop would take for an upgrade.
-        http-request del-header Upgrade if { req.fhdr(upgrade) -i h2c }
-        http-request del-header Connection if { req.hdr(connection) -i upgrade } !{ req.fhdr(upgrade) -m found }
-        {% endif %}
     filters/65-haptic-engine:
       template: |
-        {% if not _without_engine %}{% include "_decision-rules" %}{% endif %}
+        {% with _stage = "decision" %}{% include "_engine-stage" %}{% endwith %}
     frontend/00-haptic-reply-status:
       template: |
         {# This precedes all other rules for responses, so that they see the real status. #}
         # A rule needs a fixed status, so a reply of the engine gets its own afterwards.
         http-after-response lua.set_reply_status if { var(txn.decision) -m beg reply= }
-    frontend/49-route-tables:
-      template: |
-        {# Looks up the requests of binds whose name starts with `routes:`. With shared Gateways, the next snippet does. #}
-        {% if _before_lookup %}{{ _before_lookup }}{% endif %}
-        {% if not _lacks_listeners and not (gateway_controller is defined and shared_gateways) %}{% include "_listener-lookup" %}{% endif %}
     global/00-buffer-size:
       template: |
         {# With the default of 1 KiB, few requests of browsers would fit the buffers of `defaults/00-small-buffers`. #}
@@ -674,56 +722,56 @@ spec:
       template: |
         lua-load-per-thread general/request-engine.lua
         lua-load-per-thread general/route-deadlines.lua
+        {% if haproxy.at_least(3, 2) %}
+        lua-load-per-thread general/haptic-await.lua
+        {% endif %}
+        lua-load general/haptic-pages.lua
         set-var proc.mirror_token uuid
         {# During a reload, either worker may accept a request that the other has sent to a local socket. #}
         .if defined(HAPTIC_LOCAL_TOKEN)
         set-var proc.mirror_token env(HAPTIC_LOCAL_TOKEN)
         .endif
-    routed/00-select-target:
+    routed/15-haptic-defaults:
       template: |
-        {% from "_routing-rules" import http_rule, select_target %}
-        {% from "_engine-facts" import route_facts %}
-        # Engine: it then finds the route, as it does for one with tests or weights.
-        http-request set-var-fmt(req.lookup) {{ route_facts(annotation_vocabularies is defined and not _lacks_ingresses) }} if { var(req.needs_lookup) -m found } || { var(txn.backend) -m beg ? }
-        {{ select_target(http_rule(), "haptic-invalid") }}
-        {% if not _lacks_listeners or gateway_controller is defined and shared_gateways %}
-        http-request return status 421 content-type text/plain string "misdirected request\n" if { var(txn.backend) -m str haptic-misdirected }
-        {% endif %}
+        {% with _stage = "defaults" %}{% include "_engine-stage" %}{% endwith %}
     routed/60-filters:
       template: |
-        {% from "_routing-rules" import is_plain %}
-        {# An earlier rule can set `txn.needs_filters` for a request that needs them anyway. #}
+        {% from "_stages" import frontend_variables %}
+        {% from "_engine-stages" import other_filters %}
+        {% set before, after = result_of(other_filters) %}
+        {% for kind in _skips or [] if (before ~ after) | directives(kind) %}
         # Plain routes skip the filters, unless the request has a body.
-        http-request set-var(txn.filtered) int(1) unless !{ var(txn.filters) -m found } || {{ is_plain() }} { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found }
-        {# The engine's rules test its decision, so only those of other snippets must be skipped. #}
-        {% set others = hook("filters", variables={"_lacks_listeners": _lacks_listeners, "_without_engine": true}) | regex_findall("(?m)^\\s*(\\S+)") %}
-        {% for kind in _skips or [] if kind in others %}
-        {{ kind }} allow unless { var(txn.filtered) -m found }
+        {{ kind }} allow unless { var(txn.decision),field(3,' ') -m str filtered }
         {% endfor %}
-        {% set is_last = "http-request" in (_skips or []) and not hook("filters", after="65-haptic-engine") | regex_match("(?m)^\\s*http-request\\s") %}
         {# A request rule after the decision would see an upload before its checks. #}
         {% set features = request_plugin_features() if emitted_anywhere("_request-checks") else [] %}
-        {% set has_uploads = "body" in features and is_last %}
+        {% set has_uploads = "body" in features and "http-request" in (_skips or []) and not after | directives("http-request") %}
         {% if "large-body" in features and not has_uploads %}
         {{ warn("plugins cannot read a body that exceeds a buffer, because a frontend has its own http-request rules after the hook `filters/65-`",
             hint="move these rules to an earlier snippet, such as `filters/50-own`; until then such requests get 413") }}
         {% endif %}
-        {{ hook("filters", variables={"_lacks_listeners": _lacks_listeners, "_has_uploads": has_uploads, "_is_last": is_last}) }}
+        {{ hook("filters", variables=dict(result_of(frontend_variables), _has_uploads=has_uploads)) }}
     routed/99-may-forward:
       template: |
-        {% from "_routing-rules" import is_plain %}
-        # A rule such as `http-request allow` may have skipped the engine. Such a request reaches no backend.
-        use_backend haptic-invalid if { var(txn.filters) -m found } !{ var(txn.decision) -m beg forward } !{{ is_plain() }} || { var(req.needs_lookup) -m found } !{ var(req.lookup) -m found } { var(txn.backend) -m found }
+        {% from "_engine-stages" import ends_call, stages %}
+        {% if results_of(ends_call, stages | selectattr("1", "eq", "routed") | list) | select | list %}
+        # A rule such as `http-request allow` may have skipped the decision. Unless its route is plain, such a request reaches no backend.
+        acl haptic_plain_route var(txn.filters),param(plain),concat(:,txn.scheme) -m str any:http any:https https:https
+        use_backend haptic-invalid if { var(txn.filters) -m found } !{ var(txn.decision) -m beg forward } !haptic_plain_route
+        {% endif %}
     routed/99-more-hops:
       template: |
         {# A backend with a filter cannot be added at run time. This comes after `99-metered`, and before `99-nearby`. #}
-        {% from "_routing-hops" import is_timed %}
         # A hop enforces deadlines and some retries.
-        use_backend haptic-timed if {{ is_timed(_is_behind_hop is true) }}
+        use_backend haptic-timed if { var(txn.decision),field(2,' ') -m str timed } { lua.can_hop -m str yes }
     routing-backend:
       template: |
         {# Include this in the body of a backend, because a frontend cannot set the server timeout. #}
         http-request set-timeout server var(txn.filters),param(timeout) if { var(txn.filters),param(timeout) -m found }
+    routing-path/50-decode-slashes:
+      template: |
+        {# A backend may decode `/public/..%2Fadmin`, so on hosts with access control that path gets the route of `/admin`. #}
+        {% with _stage = "slashes" %}{% include "_engine-stage" %}{% endwith %}
     routing-wildcards:
       template: |
         {# Marks a socket or listener that has wildcard host names, so that the others never call Lua for them. #}

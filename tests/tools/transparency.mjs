@@ -1,7 +1,8 @@
 // Starts HTTP/1.1 and HTTP/2 backends with and without TLS, and prints the manifests of routes with and without a hop
 // inside HAProxy. After a line of input, it checks that the proxy does not change their traffic, and prints the failures.
 //
-// usage: node transparency.mjs ADDRESS HAPROXY_VERSION
+// usage: node transparency.mjs ADDRESS HAPROXY_VERSION LIBRARY
+// With the library ingress-nginx, which changes the defaults of all Ingresses, only the scenarios for nginx run.
 // The proxy listens there on 8080, and on 8090 for the Gateway shop/edge.
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -80,6 +81,7 @@ const handlers = {
     usedOnce.add(request.socket);
     return response.end();
   },
+  reset: (request) => (request.stream?.session ?? request.socket).destroy(),
   refuse: (request, response) => response.writeHead(401).end("refused"),
   echo: (request, response) => request.on("data", (chunk) => response.write(chunk)).on("end", () => response.end()),
   many: (request, response) => response.writeHead(200, MANY).end(request.headers["x-109"]),
@@ -131,6 +133,7 @@ async function manifests() {
     addIngress(`${name}-1`, name, { ...options, "backend-protocol": "https" }, [["/", "https1"]]);
     addIngress(`${name}-2`, name, { ...options, "backend-protocol": "h2" }, [["/http2", "https2"]]);
   }
+  addIngress("nginx", "nginx", {}, prefixes);
   const rules = prefixes.map(([value, name]) => (
     { matches: [{ path: { value } }], backendRefs: [{ name, port: 80 }], timeouts: { request: "1h" } }
   ));
@@ -193,12 +196,42 @@ const scenarios = {
       }
     }
   }],
-  "safe and repeatable requests reuse connections": [["plain", "repeatable"], async (client, route) => {
-    const cases = route === "plain" ? [["GET", "/port"]] : [["POST", "/port"], ["POST", "/http2/port"]];
-    for (const [method, path] of cases) {
+  "requests reuse connections": [["plain", "tls", "repeatable"], async (client, route) => {
+    const unsafe = [["POST", "/port", {}], ["POST", "/http2/port", GRPC], ["GET", "/http2/port", {}]];
+    // HAProxy 3.0 cannot report that a reused connection has failed.
+    const cases = process.argv[3] === "3.0" && route !== "repeatable" ? [] : unsafe;
+    for (const [method, path, headers] of [["GET", "/port", {}], ...cases]) {
       const ports = new Set();
-      for (let count = 0; count < 20; count += 1) ports.add((await client.send("h2", method, path))[1]);
+      for (let count = 0; count < 20; count += 1) ports.add((await client.send("h2", method, path, headers))[1]);
       assert.ok(ports.size <= 10, `${method} ${path} used ${ports.size} connections`);
+    }
+  }],
+  "a client's first GET reuses a connection": [["plain", "tls"], async (_, route) => {
+    const ports = new Set();
+    for (let count = 0; count < 20; count += 1) {
+      const client = new Client(route);
+      ports.add((await client.send("h1", "GET", "/port"))[1]);
+      client.close();
+    }
+    assert.ok(ports.size <= 10, `${ports.size} connections`);
+  }],
+  "a failure has the same page on a reused and on a new connection": [["plain"], async (client) => {
+    const pages = [];
+    for (const headers of [{}, { expect: "100-continue" }]) {
+      await client.send("h1", "POST", "/", {}, "order");
+      const path = `/die/${randomUUID()}`;
+      const [status, body, response] = await client.send("h1", "POST", path, headers, "order");
+      pages.push([status, body, response["content-type"], response["cache-control"], executions.get(path)]);
+    }
+    assert.deepEqual(pages[0], pages[1]);
+  }],
+  "an upload whose backend resets the connection gets 502": [["plain", "tls"], async (client) => {
+    for (const [protocol, prefix] of [["h1", ""], ["h2", ""], ["h2", "/http2"]]) {
+      await client.send(protocol, "POST", `${prefix}/`, {}, "order");
+      const request = client[protocol]("POST", `${prefix}/reset`).on("error", () => {});
+      const [response] = await Promise.all([once(request, "response"), request.write(Buffer.alloc(500_000))]);
+      assert.equal(response[0].statusCode ?? response[0][":status"], 502, `${protocol} ${prefix}`);
+      request.destroy();
     }
   }],
   "an upload that ends early takes no other request": [[...EVERY_HOP, "repeatable"], async (client) => {
@@ -218,8 +251,10 @@ const scenarios = {
       assert.deepEqual(Object.keys(response.headers).filter((name) => name.startsWith("x-haptic")), []);
     }
   }],
-  "a request that arrives as an idle connection closes succeeds": [["plain", "tls"], async (client) => {
-    for (const method of ["PUT", "PUT", "DELETE", "DELETE"]) assert.equal((await client.send("h2", method, "/once"))[0], 200, method);
+  "PUT and DELETE succeed on a route of nginx as an idle connection closes": [["nginx"], async (client) => {
+    for (const [method, body] of [["PUT", "a"], ["PUT", Buffer.alloc(200_000)], ["DELETE", undefined]]) {
+      for (let count = 0; count < 4; count += 1) assert.equal((await client.send("h1", method, "/once", {}, body))[0], 200, method);
+    }
   }],
   "an unread response holds up no other": [[...EVERY_HOP, "repeatable"], async (client) => {
     for (const [path, headers] of [["", {}], ["/http2", GRPC]]) {
@@ -316,7 +351,7 @@ process.stdout.write(`${JSON.stringify(await manifests())}\n`);
 await once(process.stdin, "data");
 const failures = [];
 for (const [name, [routes, scenario]] of Object.entries(scenarios)) {
-  for (const route of routes) {
+  for (const route of routes.filter((route) => (route === "nginx") === (process.argv[4] === "ingress-nginx"))) {
     const client = new Client(route);
     const timeout = sleep(Number(process.env.SCENARIO_TIMEOUT ?? 30_000)).then(() => assert.fail("timed out"));
     await Promise.race([scenario(client, route), timeout]).catch((error) => failures.push(`${name}, on ${route}: ${error.message}`));

@@ -283,8 +283,9 @@ cases:
     ingresses:
       - {paths: [/once]}
     requests:
-      - {body: 10, expect: {saw: {headers: {connection: null}}}}
-      - {path: /once, body: 10, expect: {saw: {headers: {connection: close}}}}
+      # With this header, a request that must not run twice gets a new connection on every version of HAProxy.
+      - {headers: &expect {Expect: 100-continue}, body: 10, expect: {saw: {headers: {connection: null}}}}
+      - {path: /once, headers: *expect, body: 10, expect: {saw: {headers: {connection: close}}}}
       - {path: /once, method: OPTIONS, expect: {saw: {headers: {connection: null}}}}
 
   - name: newer-options-in-the-second-edition

@@ -30,6 +30,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         has_trusted_proxies: false,
         relays_forwarded_host: true,
         forwards_trailers: true,
+        stages: request_engine::StageSettings::default(),
     });
     let (maps, target) = (&mut Maps { value, headers: headers.to_fields() }, target.as_bytes());
     for listener in [None, Some(Listener { socket: "s", name: None, server_name: None })] {
@@ -81,8 +82,8 @@ impl Environment for Maps<'_> {
         Ok(key.len().is_multiple_of(2).then(|| self.value.into()))
     }
 
-    fn prefix_length(&mut self, _: &[u8], _: &str) -> Option<usize> {
-        None
+    fn prefix_length(&mut self, _: &[u8], value: &str) -> Result<usize, Interrupt> {
+        Ok(value.len())
     }
 
     /// A pattern of even length matches, and its first group is the subject.

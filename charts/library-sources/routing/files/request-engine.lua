@@ -1,9 +1,9 @@
 -- Connects HAProxy to the request engine, which the agent provides. The engine cannot wait, so it returns each wait.
 local MODULE = os.getenv("HAPTIC_REQUEST_ENGINE") or "./request-engine.so"
-local SETTINGS = [[{% include "_engine-settings" %}]]
+local SETTINGS = [=[{% include "_engine-settings" %}]=]
 local MAX_HEADERS = tonumber("{% include '_max-headers' %}")
-local MIRROR_SOCKET = "{% set socket %}{% include '_routing-mirror-socket' %}{% endset %}{{ socket }}"
-local SUBREQUEST_SOCKET = MIRROR_SOCKET:gsub("mirror", "subrequests")
+local MIRROR_SOCKET = "{% from '_routing-hops' import socket %}{{ socket('mirror') }}"
+local SUBREQUEST_SOCKET = "{{ socket('subrequests') }}"
 local SUBREQUEST_TIMEOUT_MS = 60000
 local MIRROR_TIMEOUT_MS = 10000
 -- The limit for each namespace and thread.
@@ -13,14 +13,13 @@ local LOST_BACKEND_MS = tonumber("{{ lost_backend_seconds | default(0) }}") * 10
 local SCAN_INTERVAL_MS = 2000
 
 local module = assert(package.loadlib(MODULE, "luaopen_haptic_engine"))()
-assert(module.newest_interface == 2, "the request engine belongs to another release of haptic")
--- The engine loads these maps. They are named here, because a scoped check has only the files that a text names.
---   {{ map_file("path-exact.map") }} {{ map_file("path-prefix-exact.map") }} {{ map_file("path-prefix.map") }}
---   {{ map_file("host-default.map") }} {{ map_file("path-regex.map") }} {{ map_file("path-regex-targets.map") }}
---   {{ map_file("decoded-hosts.map") }} {{ map_file("closed-namespaces.map") }} {{ map_file("closed-paths.map") }}
---   {{ map_file("listeners.map") }} {{ map_file("routes.map") }} {{ map_file("shared-domains.map") }}
---   {{ map_file("auth-endpoints.map") }} and, with `has_credentials`, maps/credentials.map
-local has_started, engine = pcall(module.start, SETTINGS, MAX_HEADERS)
+assert(module.start_interface_3, "the request engine belongs to an earlier release of haptic")
+--[[ The engine loads these maps. They are named here, because a scoped check has only the files that a text names.
+{% for name in ["path-exact", "path-prefix-exact", "path-prefix", "host-default", "path-regex", "path-regex-targets",
+    "decoded-hosts", "closed-namespaces", "closed-paths", "listeners", "routes", "shared-domains", "shared-hosts",
+    "shared-parents", "retried-backends", "https-redirect", "hsts", "trusted-proxies", "auth-endpoints"] %}
+{{- map_file(name ~ ".map") }} {% endfor %}and, with `has_credentials`, maps/credentials.map ]]
+local has_started, engine = pcall(module.start_interface_3, SETTINGS, MAX_HEADERS)
 -- HAProxy prints only errors that are strings.
 if not has_started then error(tostring(engine)) end
 
@@ -78,15 +77,8 @@ local function action(step)
   end
 end
 
-for _, name in ipairs({ "routing_path", "find_holder", "try_route", "try_decision" }) do
-  core.register_converters(name, engine[name])
-end
--- HAProxy would continue after an error.
-core.register_action("inspect_target", { "http-req" }, function(txn)
-  local has_run, is_valid = pcall(engine.inspect, txn)
-  return not has_run and act.ERROR or is_valid and act.CONTINUE or act.INVALID
-end)
-core.register_action("find_route", { "http-req", "tcp-req" }, action(engine.find_route))
+core.register_converters("try_decision", engine.convert)
+core.register_action("find_route", { "tcp-req" }, action(engine.route_connection))
 core.register_action("decide", { "http-req" }, action(engine.decide))
 core.register_action("resume_upload", { "http-req" }, engine.resume_upload)
 core.register_action("review_response", { "http-res" }, engine.review_response)

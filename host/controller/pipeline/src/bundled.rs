@@ -6,6 +6,7 @@ use std::{
 };
 
 use haptic_api::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, LibraryEdition};
+use haptic_haproxy::engine::{INTERFACE, NEWEST_INTERFACE};
 use haptic_store::RawObject;
 
 /// A library with the object that it was decoded from.
@@ -86,7 +87,18 @@ libraries! {
     "metrics": "HAProxy's Prometheus exporter",
 }
 
-/// The templates of the current edition for interface 1 of the request engine. Its other libraries work with both.
+/// The templates of the current edition for interface 2 of the request engine. Its other libraries work with all interfaces.
+static SECOND_INTERFACE: [BundledLibrary; 8] = [
+    libraries!(@frozen "base", "interface-2/base.yaml"),
+    libraries!(@frozen "ingress", "interface-2/ingress.yaml"),
+    libraries!(@frozen "routing", "interface-2/routing.yaml"),
+    libraries!(@frozen "route-policies", "interface-2/route-policies.yaml"),
+    libraries!(@frozen "route-access", "interface-2/route-access.yaml"),
+    libraries!(@frozen "ingress-nginx", "interface-2/ingress-nginx.yaml"),
+    libraries!(@frozen "haproxy-ingress", "interface-2/haproxy-ingress.yaml"),
+    libraries!(@frozen "gateway", "interface-2/gateway.yaml"),
+];
+/// Those that differ from them for interface 1.
 static FIRST_INTERFACE: [BundledLibrary; 2] = [
     libraries!(@frozen "routing", "interface-1/routing.yaml"),
     libraries!(@frozen "route-policies", "interface-1/route-policies.yaml"),
@@ -185,14 +197,26 @@ impl BundledLibrary {
         [LibraryEdition::V3, LibraryEdition::V2, LibraryEdition::V1].map(|edition| self.in_edition(edition))
     }
 
-    /// Returns this library's templates for interface 1 of the request engine, if it has other ones for that.
-    pub(crate) fn for_first_interface(&self) -> Option<&'static Self> {
-        FIRST_INTERFACE.iter().find(|it| it.name == self.name)
+    /// Returns this library's templates for an interface of the request engine, if they are not the current ones.
+    pub(crate) fn for_interface(&self, interface: u32) -> Option<&'static Self> {
+        let frozen: &[&'static [Self]] = match interface {
+            1 => &[&FIRST_INTERFACE, &SECOND_INTERFACE],
+            2 => &[&SECOND_INTERFACE],
+            _ => &[],
+        };
+        frozen.iter().copied().flatten().find(|library| library.name == self.name)
     }
 
-    /// Returns this library in each edition, and for interface 1.
+    /// Returns this library in the current edition for each interface, the oldest first.
+    pub(crate) fn interfaces(&self) -> impl Iterator<Item = &'static Self> {
+        let current = self.in_edition(LibraryEdition::CURRENT);
+        (INTERFACE..=NEWEST_INTERFACE).map(move |interface| current.for_interface(interface).unwrap_or(current))
+    }
+
+    /// Returns this library in each edition, and for each older interface.
     pub(crate) fn versions(&self) -> Vec<&'static Self> {
-        self.editions().into_iter().chain(self.for_first_interface()).collect()
+        let older_interfaces = (INTERFACE..NEWEST_INTERFACE).filter_map(|interface| self.for_interface(interface));
+        self.editions().into_iter().chain(older_interfaces).collect()
     }
 
     /// Returns the text of a snippet.

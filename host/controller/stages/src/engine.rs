@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use haptic_agent_api::{AgentState, FEATURE_ENGINE_INTERFACE_2, RequestEngine};
+use haptic_agent_api::{AgentState, ENGINE_INTERFACE_FEATURES, RequestEngine};
 pub use haptic_haproxy::engine::EngineFailure;
-use haptic_haproxy::engine::{self, EnginePart, INTERFACE, NEWEST_INTERFACE};
+use haptic_haproxy::engine::{self, EnginePart, INTERFACE};
 use haptic_model::FileSet;
 
 /// Maximum numbers of reasons, and of pods for each, that a description names.
@@ -13,11 +13,11 @@ const MAX_PODS: usize = 10;
 
 /// Returns why a pod cannot run all files that need the engine, or `None` if it can.
 pub fn failure(state: &AgentState) -> Option<EngineFailure> {
-    let has_newest_interface = state.features.iter().any(|feature| feature == FEATURE_ENGINE_INTERFACE_2);
     let (missing, reason) = match &state.request_engine {
-        Some(RequestEngine::Interface(INTERFACE)) if has_newest_interface => return None,
         Some(RequestEngine::Interface(INTERFACE)) => {
-            (EnginePart::NewestInterface, format!("the agent has only interface {INTERFACE}"))
+            let has_feature = |wanted: &str| state.features.iter().any(|feature| feature == wanted);
+            let (lacking, _) = ENGINE_INTERFACE_FEATURES.into_iter().find(|(_, feature)| !has_feature(feature))?;
+            (EnginePart::Interface(lacking), format!("the agent's newest interface is {}", lacking - 1))
         }
         Some(RequestEngine::Interface(other)) => {
             (EnginePart::Module, format!("the agent has interface {other} instead of {INTERFACE}"))
@@ -35,9 +35,8 @@ pub fn rejection(files: &FileSet, failure: Option<&EngineFailure>) -> Option<Str
     if failure.lacks(EnginePart::Module) {
         engine::is_needed_by(files).then(|| format!("the configuration needs the request engine, but {reason}"))
     } else {
-        engine::needs_newest_interface(files).then(|| {
-            format!("the configuration needs interface {NEWEST_INTERFACE} of the request engine, but {reason}")
-        })
+        let needed = engine::needed_interface(files).filter(|needed| *needed > failure.newest_interface())?;
+        Some(format!("the configuration needs interface {needed} of the request engine, but {reason}"))
     }
 }
 

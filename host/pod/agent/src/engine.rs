@@ -24,12 +24,11 @@ use std::{
 };
 
 use haptic_agent_api::{
-    API_VERSION, AgentState, ApplyResult, BindAddress, ConflictReason, FEATURE_CHUNKS, FEATURE_CRT_LIST_DEL_ENTRY,
-    FEATURE_ENGINE_INTERFACE_2, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_MAP_RETAIN,
+    API_VERSION, AgentState, ApplyResult, BindAddress, ConflictReason, ENGINE_INTERFACE_FEATURES, FEATURE_CHUNKS,
+    FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_MAP_RETAIN,
     FEATURE_REQUEST_HOST, FailedCheck, HaproxyState, Inventory, RequestEngine, Serving, WorkerIdentity,
 };
 use haptic_haproxy::{
-    engine::NEWEST_INTERFACE,
     engine_probe::InstalledEngine,
     inspect::Inspector,
     process::{Exit, Launch, Master, ProcessIdentity, Running},
@@ -393,7 +392,9 @@ impl AgentTask {
             worker: identity(running.worker),
         });
         let plan = self.record.applied.filter(|_| with_plan).and_then(|applied| self.stored_plan(applied.plan));
-        let has_newest_interface = self.installed_engine().is_some_and(|it| it.interfaces.contains(&NEWEST_INTERFACE));
+        let has_interface =
+            |number: u32| self.installed_engine().is_some_and(|engine| engine.interfaces.contains(&number));
+        let interfaces = ENGINE_INTERFACE_FEATURES.into_iter().filter(|(number, _)| has_interface(*number));
         AgentState {
             api_version: API_VERSION,
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -407,7 +408,7 @@ impl AgentTask {
                 FEATURE_MAP_RETAIN,
             ]
             .into_iter()
-            .chain(has_newest_interface.then_some(FEATURE_ENGINE_INTERFACE_2))
+            .chain(interfaces.map(|(_, feature)| feature))
             .map(str::to_owned)
             .collect(),
             haproxy,

@@ -1,6 +1,6 @@
 //! The result of a route's filters and policy.
 
-use crate::{EngineError, Field, HeaderEdits, ResponsePlan, Subrequest};
+use crate::{EngineError, Field, HeaderEdits, ResponsePlan, Subrequest, response::Edit};
 
 pub struct Decision {
     pub action: Action,
@@ -69,7 +69,22 @@ pub enum ReplyBody {
     Text(Vec<u8>),
 }
 
+impl Decision {
+    /// Returns a decision that does nothing but its action.
+    pub(crate) fn new(action: Action) -> Self {
+        let mut response = ResponsePlan::default();
+        if matches!(action, Action::Reply(_)) {
+            response.edits.push(Edit::Origin);
+        }
+        Self { action, response, hsts: None, is_silent: false, error: None }
+    }
+}
+
 impl Reply {
+    pub(crate) fn text(status: u16, body: &str) -> Self {
+        Self { status, headers: Vec::new(), body: ReplyBody::Text(body.into()) }
+    }
+
     pub(crate) fn error_page(status: u16) -> Self {
         Self { status, headers: Vec::new(), body: ReplyBody::ErrorPage }
     }

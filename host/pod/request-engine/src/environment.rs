@@ -13,8 +13,8 @@ pub trait Environment {
     /// Returns the value of the key, or in a [prefix map](MapName::is_prefix) that of the longest key which starts it.
     fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt>;
 
-    /// Returns the length of the key at which [`MapName::PathPrefix`] has found `value`, or `None` if it is unknown.
-    fn prefix_length(&mut self, key: &[u8], value: &str) -> Option<usize>;
+    /// Returns the length of the entry's key at which a lookup of `key` in [`MapName::PathPrefix`] has found `value`.
+    fn prefix_length(&mut self, key: &[u8], value: &str) -> Result<usize, Interrupt>;
 
     /// Matches [`Search::source`] with PCRE2, at the expense of a tenant.
     fn search(&mut self, tenant: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt>;
@@ -61,6 +61,21 @@ pub trait Environment {
 
     /// Sends the request, with this path, query and headers, to firewall applications.
     fn inspect(&mut self, names: &[&str], target: &[u8], headers: &Headers<'_>) -> Result<FirewallVerdict, Interrupt>;
+
+    /// Returns an ID for a request that has none.
+    fn create_request_id(&mut self) -> Vec<u8> {
+        b"00000000-0000-4000-8000-000000000000".to_vec()
+    }
+
+    /// Returns whether load balancers should stop sending requests to this pod.
+    fn is_draining(&mut self) -> Result<bool, Interrupt> {
+        Ok(false)
+    }
+
+    /// Reports an error after which the request continues, to the backend `haptic-invalid`.
+    fn report(&mut self, error: EngineError) {
+        self.note(format_args!("{error}"));
+    }
 
     /// Records a step of the decision. The text has no credentials.
     fn note(&mut self, _step: Arguments<'_>) {}
@@ -121,6 +136,13 @@ pub enum MapName {
     SharedDomains,
     Credentials,
     AuthEndpoints,
+    SharedHosts,
+    SharedParents,
+    HttpsRedirect,
+    Hsts,
+    RetriedBackends,
+    /// Its keys are networks, and a lookup takes the text of an address.
+    TrustedProxies,
 }
 
 /// The TLS connection of a request. Each text is empty if the connection lacks it.
@@ -228,7 +250,7 @@ impl From<EngineError> for Interrupt {
 // === impl MapName ===
 
 impl MapName {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 20] = [
         Self::PathExact,
         Self::PathPrefixExact,
         Self::PathPrefix,
@@ -243,6 +265,12 @@ impl MapName {
         Self::SharedDomains,
         Self::Credentials,
         Self::AuthEndpoints,
+        Self::SharedHosts,
+        Self::SharedParents,
+        Self::HttpsRedirect,
+        Self::Hsts,
+        Self::RetriedBackends,
+        Self::TrustedProxies,
     ];
 
     pub fn file(self) -> &'static str {
@@ -261,6 +289,12 @@ impl MapName {
             Self::SharedDomains => "maps/shared-domains.map",
             Self::Credentials => "maps/credentials.map",
             Self::AuthEndpoints => "maps/auth-endpoints.map",
+            Self::SharedHosts => "maps/shared-hosts.map",
+            Self::SharedParents => "maps/shared-parents.map",
+            Self::HttpsRedirect => "maps/https-redirect.map",
+            Self::Hsts => "maps/hsts.map",
+            Self::RetriedBackends => "maps/retried-backends.map",
+            Self::TrustedProxies => "maps/trusted-proxies.map",
         }
     }
 

@@ -21,9 +21,16 @@ const HOP_HEADERS: [&str; 8] =
 /// Header fields in their order. They record how they differ from those that were parsed.
 #[derive(Clone, Default)]
 pub struct Headers<'a> {
-    /// The parsed fields borrow their text, and the added ones own it.
-    fields: Vec<(Text<'a>, Text<'a>)>,
+    fields: Vec<HeaderField<'a>>,
     removed: Vec<Vec<u8>>,
+}
+
+#[derive(Clone)]
+struct HeaderField<'a> {
+    /// In lower case.
+    name: Text<'a>,
+    value: Text<'a>,
+    is_added: bool,
 }
 
 /// The names to remove from a message, and then the fields to add.
@@ -48,6 +55,14 @@ pub(crate) fn is_same_name(one: &[u8], other: &[u8]) -> bool {
     one.len() == other.len() && one.iter().map(fold).eq(other.iter().map(fold))
 }
 
+/// Splits the value of `Host` into the name and the port. A number that is too large is no port.
+pub(crate) fn split_port(authority: &[u8]) -> (&[u8], Option<u16>) {
+    match authority.rsplit_once_str(":").filter(|(_, port)| port.iter().all(u8::is_ascii_digit)) {
+        Some((name, port)) => (name, port.to_str().ok().and_then(|port| port.parse().ok())),
+        None => (authority, None),
+    }
+}
+
 /// Escapes control characters. Decoded paths and arguments may contain line breaks, which must not end a header.
 pub(crate) fn escape_value(value: &[u8]) -> Vec<u8> {
     paths::encode(value, |byte| byte.is_ascii_control() && byte != b'\t')
@@ -58,7 +73,7 @@ impl<'a> Headers<'a> {
     pub fn parse(text: &'a [u8]) -> Self {
         let field = |line: &'a [u8]| {
             let (name, value) = line.split_at(line.iter().position(|byte| *byte == b':')?);
-            Some((Cow::Borrowed(name), Cow::Borrowed(value[1..].trim_ascii_start())))
+            Some(HeaderField { name: name.into(), value: value[1..].trim_ascii_start().into(), is_added: false })
         };
         let mut fields = Vec::with_capacity(USUAL_FIELDS);
         fields.extend(text.lines().filter_map(field));
@@ -66,7 +81,18 @@ impl<'a> Headers<'a> {
     }
 
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&[u8], &[u8])> {
-        self.fields.iter().map(|(name, value)| (&**name, &**value))
+        self.fields.iter().map(|field| (&*field.name, &*field.value))
+    }
+
+    /// Returns a copy that shares the texts.
+    pub(crate) fn borrowed(&self) -> Headers<'_> {
+        let mut fields = Vec::with_capacity(USUAL_FIELDS.max(self.fields.len()));
+        fields.extend(self.fields.iter().map(|field| HeaderField {
+            name: Cow::Borrowed(&field.name),
+            value: Cow::Borrowed(&field.value),
+            is_added: field.is_added,
+        }));
+        Headers { fields, removed: self.removed.clone() }
     }
 
     pub fn to_fields(&self) -> Vec<Field> {
@@ -81,6 +107,15 @@ impl<'a> Headers<'a> {
         self.values(name).next_back()
     }
 
+    /// Returns the comma-separated items of all values of a header.
+    pub(crate) fn items<'s>(&'s self, name: &'s str) -> impl DoubleEndedIterator<Item = &'s [u8]> {
+        self.values(name).flat_map(|value| value.split(|byte| *byte == b',')).map(<[u8]>::trim_ascii)
+    }
+
+    pub(crate) fn last_item<'s>(&'s self, name: &'s str) -> Option<&'s [u8]> {
+        self.items(name).next_back()
+    }
+
     pub(crate) fn has(&self, name: &str) -> bool {
         self.last(name).is_some()
     }
@@ -93,7 +128,13 @@ impl<'a> Headers<'a> {
     }
 
     pub(crate) fn add(&mut self, name: impl AsRef<[u8]>, value: impl Into<Vec<u8>>) {
-        self.fields.push((Cow::Owned(name.as_ref().to_ascii_lowercase()), Cow::Owned(value.into())));
+        let name = name.as_ref().to_ascii_lowercase().into();
+        self.fields.push(HeaderField { name, value: Cow::Owned(value.into()), is_added: true });
+    }
+
+    /// Like [`Self::add`], for a name that is in lower case.
+    pub(crate) fn add_known(&mut self, name: &'static str, value: Vec<u8>) {
+        self.fields.push(HeaderField { name: name.as_bytes().into(), value: value.into(), is_added: true });
     }
 
     pub(crate) fn remove(&mut self, name: impl AsRef<[u8]>) {
@@ -111,9 +152,8 @@ impl<'a> Headers<'a> {
     }
 
     pub(crate) fn remove_where(&mut self, mut is_removed: impl FnMut(&[u8]) -> bool) {
-        let removed = self.fields.extract_if(.., |(name, _)| is_removed(name));
-        self.removed
-            .extend(removed.filter(|(name, _)| matches!(name, Cow::Borrowed(_))).map(|(name, _)| name.to_vec()));
+        let removed = self.fields.extract_if(.., |field| is_removed(&field.name));
+        self.removed.extend(removed.filter(|field| !field.is_added).map(|field| field.name.into_owned()));
     }
 
     /// Replaces all spellings of a header. An empty value removes it, unless it is `Host`.
@@ -126,16 +166,38 @@ impl<'a> Headers<'a> {
         }
     }
 
-    pub(crate) fn apply(&mut self, edits: &HeaderEdits) {
+    pub fn apply(&mut self, edits: &HeaderEdits) {
         edits.removed.iter().for_each(|name| self.remove(name));
         edits.added.iter().for_each(|(name, value)| self.add(name, &**value));
+    }
+
+    pub fn edits(&self) -> HeaderEdits {
+        let mut removed = self.removed.clone();
+        removed.sort_unstable();
+        removed.dedup();
+        let mut added = Vec::with_capacity(self.fields.iter().filter(|field| field.is_added).count());
+        for field in self.fields.iter().filter(|field| field.is_added) {
+            added.push((field.name.to_vec(), field.value.to_vec()));
+        }
+        HeaderEdits { removed, added }
     }
 
     pub(crate) fn into_edits(mut self) -> HeaderEdits {
         self.removed.sort_unstable();
         self.removed.dedup();
-        let added = self.fields.into_iter().filter(|(name, _)| matches!(name, Cow::Owned(_)));
-        HeaderEdits { removed: self.removed, added: added.map(|(name, value)| (name.into(), value.into())).collect() }
+        let mut added = Vec::with_capacity(self.fields.iter().filter(|field| field.is_added).count());
+        for field in self.fields.into_iter().filter(|field| field.is_added) {
+            added.push((field.name.into_owned(), field.value.into_owned()));
+        }
+        HeaderEdits { removed: self.removed, added }
+    }
+
+    /// Makes the current fields those from which later edits differ.
+    pub fn forget_edits(&mut self) {
+        self.removed.clear();
+        for field in &mut self.fields {
+            field.is_added = false;
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Decides on requests: which route takes one, and what the route's filters and policy do to it.
+//! Decides on requests: who has sent one, which route takes it, and what the route's filters and policy do to it.
 //!
 //! The engine has no I/O. Map lookups, pattern matching and everything that waits belong to an [`Environment`]. If that
 //! returns [`Pending`], the caller obtains the result and runs the engine again from the start. A run therefore depends
@@ -20,6 +20,7 @@ pub mod rates;
 mod request;
 mod response;
 mod routing;
+mod stages;
 mod target;
 mod template;
 #[cfg(test)]
@@ -42,7 +43,8 @@ pub use crate::{
     protection::{FragmentReader, Protection},
     request::{BodyState, Forwarding, Listener, Request, RouteQuery},
     response::ResponsePlan,
-    routing::{CLOSED_PATH_BACKEND, FoundRoute, host_names, tenant_of},
+    routing::{CLOSED_PATH_BACKEND, FoundRoute, INVALID_BACKEND, TargetText, host_names, tenant_of},
+    stages::{Connection, IncomingRequest, Protocol, RouteNeeds, Stage, StageSettings, Variables},
 };
 
 /// A map with a fast hash function.
@@ -77,6 +79,7 @@ pub struct EngineSettings {
     pub relays_forwarded_host: bool,
     /// Whether the proxy passes request trailers to backends.
     pub forwards_trailers: bool,
+    pub stages: StageSettings,
 }
 
 impl EngineSettings {

@@ -31,10 +31,10 @@ use self::{
 };
 use crate::{
     Action, Decision, Engine, EngineError, Environment, Field, Forward, Headers, Interrupt, Pending, Reply, ReplyBody,
-    Request, ResponsePlan, Search, TargetEdit,
+    Request, Search, TargetEdit,
     paths::{self, split_target},
     pattern::{Groups, find_groups},
-    routing::tenant_of,
+    routing::{CHALLENGE_PATH, tenant_of},
     target::{Level, ParsedTarget},
 };
 
@@ -79,13 +79,7 @@ type Step<T = ()> = Result<T, Stop>;
 impl Engine {
     pub fn decide(&self, environment: &mut dyn Environment, request: &Request<'_>) -> Result<Decision, Pending> {
         let reply = |reply| Action::Reply(grpc::adapt(reply, request));
-        let failure = |error| Decision {
-            action: reply(Reply::error_page(500)),
-            response: ResponsePlan::default(),
-            hsts: None,
-            is_silent: false,
-            error: Some(error),
-        };
+        let failure = |error| Decision { error: Some(error), ..Decision::new(reply(Reply::error_page(500))) };
         let target = match self.target(request.parameters) {
             Ok(target) => target,
             Err(error) => return Ok(failure(error)),
@@ -133,7 +127,7 @@ impl<'a> Evaluation<'a> {
             entered: 0,
             reached: 0,
             filters: &target.model.filters,
-            headers: request.headers.clone(),
+            headers: request.headers.borrowed(),
             client: request.client.as_ref().map(IpAddr::to_canonical),
             is_https: request.is_https,
             rules: RuleState::new(request.target, &target.model.policy),
@@ -217,7 +211,7 @@ impl<'a> Evaluation<'a> {
     fn redirect_to_https(&mut self) -> Step {
         let Filters { https, https_port, .. } = &self.level.filters;
         let status = https.and_then(|status| u16::try_from(status).ok()).unwrap_or(0);
-        if status == 0 || self.is_https || self.request.target.starts_with(b"/.well-known/acme-challenge/") {
+        if status == 0 || self.is_https || self.request.target.starts_with(CHALLENGE_PATH) {
             return Ok(());
         }
         self.environment.note(format_args!("the request is redirected to HTTPS"));

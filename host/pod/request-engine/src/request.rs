@@ -4,6 +4,10 @@ use std::net::IpAddr;
 
 use crate::Headers;
 
+/// The number of lines of `X-Forwarded-For` before the last one that a policy reads.
+const MAX_EARLIER_LINES: usize = 3;
+const USUAL_FORWARDING_BYTES: usize = 128;
+
 /// What selects a route.
 pub struct RouteQuery<'a> {
     /// `None` for a TCP or TLS connection.
@@ -17,7 +21,7 @@ pub struct RouteQuery<'a> {
     pub path: &'a [u8],
     /// `None` on the ports of the Ingresses.
     pub listener: Option<Listener<'a>>,
-    /// The result of plain lookups that the caller has done, if they have found anything.
+    /// The target that a rule has chosen.
     pub found: Option<&'a str>,
 }
 
@@ -83,6 +87,35 @@ impl<'a> Forwarding<'a> {
         "x-forwarded-uri",
         "x-forwarded-prefix",
     ];
+
+    /// Returns the text for [`Self::parse`].
+    pub(crate) fn encode(headers: &Headers<'_>) -> Vec<u8> {
+        let mut values = [&[][..]; Self::NAMES.len()];
+        for (name, value) in headers.iter() {
+            if let Some(index) = Self::NAMES.iter().position(|known| known.as_bytes() == name) {
+                values[index] = value;
+            }
+        }
+        let mut text = Vec::with_capacity(USUAL_FORWARDING_BYTES);
+        for value in values {
+            text.extend(value);
+            text.push(b'\r');
+        }
+        // Each proxy may have added a line of its own.
+        let earlier: Vec<_> = headers.values(Self::NAMES[0]).rev().skip(1).take(MAX_EARLIER_LINES).collect();
+        for line in earlier.into_iter().rev() {
+            text.push(b',');
+            text.extend(line);
+        }
+        text
+    }
+
+    /// Parses the values of [`Self::NAMES`], each with a carriage return after it, and then the earlier addresses.
+    pub fn parse(text: &'a [u8]) -> Self {
+        let mut parts = text.split(|byte| *byte == b'\r');
+        let values = Self::NAMES.map(|_| parts.next().unwrap_or_default());
+        Self { values, earlier_addresses: parts.next().unwrap_or_default(), is_from_trusted_proxy: false }
+    }
 
     /// Returns `None` for another header than those of [`Self::NAMES`].
     pub(crate) fn get(&self, name: &str) -> Option<&'a [u8]> {

@@ -1,5 +1,5 @@
-//! Finds the route where plain map lookups cannot: patterns, tests, weights, deep wildcards, closed paths, and the
-//! access control of a path's other readings. docs/development/routing.md has the formats.
+//! Finds the route in the maps: plain paths, patterns, tests, weights, wildcards, closed paths, and the access control of
+//! a path's other readings. docs/development/routing.md has the formats.
 
 mod candidates;
 mod ingresses;
@@ -14,14 +14,17 @@ use route_model::CLOSED_BACKEND;
 pub(crate) use self::candidates::RouteCaches;
 use crate::{Engine, Environment, HashMap, Headers, Interrupt, MapName, Request, RouteQuery, paths};
 
-/// The names that stand for the responses 404, 400, 403 and 421.
-const DEFAULT_BACKEND: &str = "haptic-default";
+/// The names that stand for the responses 404, 400, 403, 421 and 500.
+pub(crate) const DEFAULT_BACKEND: &str = "haptic-default";
 const AMBIGUOUS_BACKEND: &str = "haptic-ambiguous";
 pub const CLOSED_PATH_BACKEND: &str = "haptic-closed-path";
-const MISDIRECTED_BACKEND: &str = "haptic-misdirected";
+pub(crate) const MISDIRECTED_BACKEND: &str = "haptic-misdirected";
+pub const INVALID_BACKEND: &str = "haptic-invalid";
+/// The start of the paths of ACME's HTTP challenges.
+pub(crate) const CHALLENGE_PATH: &[u8] = b"/.well-known/acme-challenge/";
 const MAX_HOST_BYTES: usize = 253;
 
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct FoundRoute {
     /// The text `BACKEND|ROUTE|PARAMETERS`, or `None` if the Ingresses have no route. The last two parts are optional.
     pub target: Option<Rc<str>>,
@@ -42,12 +45,12 @@ pub(crate) struct Router<'a> {
     headers: &'a Headers<'a>,
 }
 
-/// The parts of a target's text.
+/// The parts of the text `BACKEND|ROUTE|PARAMETERS`. The last two are optional.
 #[derive(Clone, Copy)]
-pub(crate) struct TargetText<'a> {
-    pub(crate) backend: &'a str,
-    pub(crate) route: &'a str,
-    pub(crate) parameters: &'a str,
+pub struct TargetText<'a> {
+    pub backend: &'a str,
+    pub route: &'a str,
+    pub parameters: &'a str,
 }
 
 /// Returns the host names that match a host on a listener, the most specific first.
@@ -89,9 +92,9 @@ impl Engine {
         if paths::is_ambiguous(path) && router.has_guards(listener)? {
             target = router.apply_readings(listener, path, request.path, target)?;
         }
-        if router.is_closed(listener, TargetText::of(&target), request.path, hosts)? {
+        if router.is_closed(listener, TargetText::split(&target), request.path, hosts)? {
             router.environment.note(format_args!("another object of the route's namespace has closed the path"));
-            target = [CLOSED_PATH_BACKEND, TargetText::of(&target).route].join("|").into();
+            target = [CLOSED_PATH_BACKEND, TargetText::split(&target).route].join("|").into();
         }
         found.target = Some(target);
         Ok(found)
@@ -186,7 +189,7 @@ impl<'a> Router<'a> {
 // === impl TargetText ===
 
 impl<'a> TargetText<'a> {
-    pub(crate) fn of(text: &'a str) -> Self {
+    pub fn split(text: &'a str) -> Self {
         let mut parts = text.splitn(3, '|');
         let [backend, route, parameters] = [(); 3].map(|()| parts.next().unwrap_or_default());
         Self { backend, route, parameters }

@@ -5,6 +5,7 @@ mod policies;
 mod protection;
 mod routes;
 mod sessions;
+mod stages;
 mod texts;
 
 use std::{collections::VecDeque, rc::Rc};
@@ -37,14 +38,19 @@ struct World {
 }
 
 fn engine() -> Engine {
-    Engine::new(EngineSettings {
+    Engine::new(settings())
+}
+
+fn settings() -> EngineSettings {
+    EngineSettings {
         max_target_bytes: 64,
         error_pages: vec![404],
         restores_nginx_paths: true,
         has_trusted_proxies: false,
         relays_forwarded_host: true,
         forwards_trailers: false,
-    })
+        stages: StageSettings::default(),
+    }
 }
 
 fn field(name: &str, value: &str) -> Field {
@@ -73,7 +79,9 @@ impl World {
     }
 
     fn entry(&self, map: MapName, key: &[u8]) -> Option<&(&'static str, String, String)> {
-        let matches = |own: &str| if map.is_prefix() { key.starts_with(own.as_bytes()) } else { key == own.as_bytes() };
+        // The keys of trusted proxies are the starts of their addresses.
+        let is_prefix = map.is_prefix() || map == MapName::TrustedProxies;
+        let matches = |own: &str| if is_prefix { key.starts_with(own.as_bytes()) } else { key == own.as_bytes() };
         self.entries
             .iter()
             .filter(|(file, own, _)| map.file().ends_with(&format!("/{file}")) && matches(own))
@@ -112,8 +120,8 @@ impl Environment for World {
         Ok(self.entry(map, key).map(|(.., value)| value.as_str().into()))
     }
 
-    fn prefix_length(&mut self, _: &[u8], _: &str) -> Option<usize> {
-        None
+    fn prefix_length(&mut self, key: &[u8], _: &str) -> Result<usize, Interrupt> {
+        Ok(self.entry(MapName::PathPrefix, key).map_or(0, |(_, found, _)| found.len()))
     }
 
     fn search(&mut self, _: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt> {

@@ -4,7 +4,7 @@ use mlua::Result;
 use request_engine::{CheckCall, CheckResult, Field, HeaderEdits, ResponseChecks, Review, TargetEdit};
 use route_model::read_block;
 
-use crate::{Txn, output::field_block, upload};
+use crate::{Txn, blocks::field_block, upload};
 
 /// Sets the variables of the message `check`, and returns the step of the rules.
 pub(crate) fn prepare_call(txn: &Txn, call: CheckCall<'_>) -> Result<&'static str> {

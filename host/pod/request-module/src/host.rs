@@ -9,7 +9,7 @@ use std::{
 
 use bstr::ByteSlice as _;
 use fastrand::Rng;
-use mlua::{BString, Lua, LuaString, Value};
+use mlua::{BString, Lua, Value};
 use parking_lot::Mutex;
 use pcre2::bytes::{CaptureLocations, Regex, RegexBuilder};
 use request_engine::{
@@ -23,10 +23,9 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{
     Txn, Worker,
+    blocks::field_block,
     budget::TICK,
     checks,
-    facts::PrefixKeys,
-    output::field_block,
     session::{Answer, Awaited, Blocker, Session, Wait},
     subrequest, upload,
 };
@@ -53,7 +52,6 @@ pub(crate) struct Host<'a> {
     /// A converter has none, so every service is pending for it.
     txn: Option<&'a Txn>,
     pub(crate) session: &'a mut Session,
-    pub(crate) prefixes: PrefixKeys<'a>,
     pub(crate) random: Rng,
     /// The number of the session's answers that this run has used.
     used: usize,
@@ -96,17 +94,7 @@ pub(crate) fn read_answer<'a>(
 impl<'a> Host<'a> {
     pub(crate) fn new(lua: &'a Lua, worker: &'a Worker, txn: Option<&'a Txn>, session: &'a mut Session) -> Self {
         worker.age_caches(session.meter.start_run(&worker.clock));
-        Self {
-            lua,
-            worker,
-            txn,
-            session,
-            prefixes: PrefixKeys::default(),
-            random: Rng::with_seed(0),
-            used: 0,
-            has_had_turn: false,
-            wait: Wait::None,
-        }
+        Self { lua, worker, txn, session, random: Rng::with_seed(0), used: 0, has_had_turn: false, wait: Wait::None }
     }
 
     /// Calls HAProxy, which only an action can.
@@ -175,20 +163,15 @@ impl Environment for Host<'_> {
         if let Some((.., value)) = self.session.lookups.iter().find(|(name, own, _)| *name == map && own == key) {
             return Ok(value.clone());
         }
-        let Some((_, object, lookup)) = self.worker.maps.iter().find(|(name, ..)| *name == map) else {
-            return Ok(None);
-        };
-        let found: Option<LuaString> =
-            lookup.call((object, LuaString::wrap(key))).map_err(|error| self.failure(error))?;
-        let value = found.map(|text| Rc::from(text.as_bytes().to_str_lossy()));
+        let value = self.worker.maps.lookup(self.lua, map, key).map_err(|error| self.failure(error))?;
         if map == MapName::Credentials {
             self.session.lookups.push((map, key.to_vec(), value.clone()));
         }
         Ok(value)
     }
 
-    fn prefix_length(&mut self, key: &[u8], _: &str) -> Option<usize> {
-        self.prefixes.length_of(key)
+    fn prefix_length(&mut self, key: &[u8], value: &str) -> Result<usize, Interrupt> {
+        self.worker.maps.prefix_length(self.lua, key, value).map_err(|error| self.failure(error))
     }
 
     fn search(&mut self, tenant: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt> {
@@ -248,6 +231,18 @@ impl Environment for Host<'_> {
             None => Rc::new(self.call(read_tls_session)?),
         };
         Ok(Rc::clone(self.session.tls.insert(session)))
+    }
+
+    fn create_request_id(&mut self) -> Vec<u8> {
+        self.worker.random.uuid()
+    }
+
+    fn is_draining(&mut self) -> Result<bool, Interrupt> {
+        self.call(|txn| Ok(txn.get::<Value>("proc.haptic_draining")?.is_some()))
+    }
+
+    fn report(&mut self, error: EngineError) {
+        self.worker.warn(error);
     }
 
     fn is_moved_path(&mut self) -> Result<bool, Interrupt> {

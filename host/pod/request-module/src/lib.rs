@@ -1,21 +1,27 @@
 //! The Lua module with which HAProxy runs the request engine. docs/development/frontend.md describes its rules.
 //!
-//! A converter is much cheaper than an action, but it gets one text, returns one, and cannot wait. Each stage therefore
-//! tries a converter first. If that has no result, an action runs the same engine with a `Txn`, and returns each
+//! A converter is much cheaper than an action, but it gets one text, returns one, and cannot wait. Each call therefore
+//! tries a converter first. If that has no result, an action runs the same stages with a `Txn`, and returns each
 //! `session::Wait` to `request-engine.lua`.
 #![cfg(feature = "module")]
 
+mod action;
+mod blocks;
 mod budget;
 mod checks;
-mod decide;
+mod connections;
+mod effects;
 mod facts;
 mod host;
-mod inspect;
-mod output;
+mod lines;
+mod maps;
+mod older;
 mod passwords;
+mod random;
 mod respond;
-mod route;
+mod result;
 mod session;
+mod stages;
 mod subrequest;
 mod txn;
 mod upload;
@@ -27,21 +33,18 @@ use std::{
 };
 
 use mlua::{ExternalResult as _, FromLuaMulti, Function, IntoLuaMulti, Lua, ObjectLike as _, Table};
-use request_engine::{Cache, Engine, EngineSettings, MapName};
+use request_engine::{Cache, Engine, EngineSettings, MapName, StageSettings};
 use serde::Deserialize;
 
 use crate::{
     budget::{Budgets, CpuClock},
     host::CompiledPattern,
+    maps::Maps,
     passwords::Passwords,
+    random::RandomSource,
     txn::Txn,
 };
 
-/// The versions of what the module and the libraries exchange: the functions, the facts and the variables.
-const OLDEST_INTERFACE: u32 = 1;
-const NEWEST_INTERFACE: u32 = 2;
-/// The libraries of 0.3.0 set this limit, but do not pass it.
-const DEFAULT_MAX_HEADERS: usize = 512;
 const CACHE_INTERVAL: Duration = Duration::from_mins(1);
 const PATTERN_CACHE_BYTES: usize = 16 << 20;
 const ADDRESS_CACHE_BYTES: usize = 1 << 20;
@@ -53,8 +56,8 @@ struct Worker {
     /// The value of `tune.http.maxhdr`.
     max_headers: usize,
     core: Table,
-    /// The objects of `Map.new`, with their method `lookup`.
-    maps: Vec<(MapName, Table, Function)>,
+    maps: Maps,
+    random: RandomSource,
     patterns: Cache<CompiledPattern>,
     budgets: Budgets,
     clock: CpuClock,
@@ -78,37 +81,53 @@ struct ModuleSettings {
     /// Whether the rules can apply header edits, with `add-headers-bin` and `del-headers-bin`.
     has_header_blocks: bool,
     #[serde(default)]
+    stages: StageSettings,
+    /// Interface 2 has these two in place of `stages`.
+    #[serde(default)]
     normalizes_paths: bool,
     #[serde(default)]
     admits_raw_urls: bool,
 }
 
+/// An interface is a version of what the module and the libraries exchange: the functions, the facts and the variables.
 #[mlua::lua_module]
 fn haptic_engine(lua: &Lua) -> mlua::Result<Table> {
-    let module = lua.create_table_from([("start", lua.create_function(start)?)])?;
-    module.set("interface", OLDEST_INTERFACE)?;
-    module.set("newest_interface", NEWEST_INTERFACE)?;
+    let module = lua.create_table()?;
+    module.set("start_interface_3", lua.create_function(start)?)?;
+    // The scripts of earlier releases require exactly these values.
+    module.set("start", lua.create_function(older::start)?)?;
+    module.set("interface", 1)?;
+    module.set("newest_interface", 2)?;
     Ok(module)
 }
 
 /// Loads the maps, and returns the functions for one thread.
-fn start(lua: &Lua, (settings, max_headers): (String, Option<usize>)) -> mlua::Result<Table> {
-    let worker = Rc::new(Worker::new(lua, serde_json::from_str(&settings).into_lua_err()?, max_headers)?);
+fn start(lua: &Lua, (settings, max_headers): (String, usize)) -> mlua::Result<Table> {
+    let (worker, functions) = start_worker(lua, &settings, max_headers, &[])?;
+    functions.set("convert", bind(lua, &worker, stages::convert)?)?;
+    functions.set("decide", bind(lua, &worker, stages::step)?)?;
+    functions.set("route_connection", bind(lua, &worker, connections::step)?)?;
+    Ok(functions)
+}
+
+/// Returns a thread's state, and the functions that every interface has.
+fn start_worker(
+    lua: &Lua,
+    settings: &str,
+    max_headers: usize,
+    missing_maps: &[MapName],
+) -> mlua::Result<(Rc<Worker>, Table)> {
+    let settings = serde_json::from_str(settings).into_lua_err()?;
+    let worker = Rc::new(Worker::new(lua, settings, max_headers, missing_maps)?);
     let mut sockets = backend_sockets::Scan::default();
-    lua.create_table_from([
+    let functions = lua.create_table_from([
         ("scan_sockets", lua.create_function_mut(move |_, timeout_ms| Ok(sockets.step(timeout_ms)))?),
-        ("inspect", bind(lua, &worker, inspect::inspect)?),
-        ("routing_path", bind(lua, &worker, |lua, worker, input| Ok(route::routing_path(lua, worker, input)))?),
-        ("find_holder", bind(lua, &worker, route::find_holder)?),
-        ("try_route", bind(lua, &worker, |lua, worker, input| Ok(route::convert(lua, worker, input)))?),
-        ("find_route", bind(lua, &worker, route::step)?),
-        ("try_decision", bind(lua, &worker, |lua, worker, input| Ok(decide::convert(lua, worker, input)))?),
-        ("decide", bind(lua, &worker, decide::step)?),
         ("resume_upload", bind(lua, &worker, upload::resume)?),
         ("review_response", bind(lua, &worker, respond::review_response)?),
         ("replace_error", bind(lua, &worker, respond::replace_error)?),
         ("edit_response", bind(lua, &worker, respond::edit_response)?),
-    ])
+    ])?;
+    Ok((worker, functions))
 }
 
 fn bind<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(
@@ -121,15 +140,10 @@ fn bind<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(
 }
 
 impl Worker {
-    fn new(lua: &Lua, settings: ModuleSettings, max_headers: Option<usize>) -> mlua::Result<Self> {
-        let class: Table = lua.globals().get("Map")?;
-        let load = |name: MapName| {
-            let kind: i64 = class.get(if name.is_prefix() { "_beg" } else { "_str" })?;
-            let map: Table = class.call_function("new", (name.file(), kind))?;
-            let lookup = map.get("lookup")?;
-            Ok((name, map, lookup))
+    fn new(lua: &Lua, settings: ModuleSettings, max_headers: usize, missing_maps: &[MapName]) -> mlua::Result<Self> {
+        let exists = |name: &MapName| {
+            !missing_maps.contains(name) && (*name != MapName::Credentials || settings.has_credentials)
         };
-        let names = MapName::ALL.into_iter().filter(|name| *name != MapName::Credentials || settings.has_credentials);
         Ok(Self {
             engine: Engine::new(EngineSettings {
                 max_target_bytes: settings.max_header_bytes,
@@ -138,10 +152,12 @@ impl Worker {
                 has_trusted_proxies: settings.has_trusted_proxies,
                 relays_forwarded_host: settings.relays_forwarded_host,
                 forwards_trailers: settings.forwards_trailers,
+                stages: settings.stages.clone(),
             }),
-            maps: names.map(load).collect::<mlua::Result<_>>()?,
+            maps: Maps::load(lua, MapName::ALL.into_iter().filter(exists))?,
+            random: RandomSource::default(),
             settings,
-            max_headers: max_headers.unwrap_or(DEFAULT_MAX_HEADERS),
+            max_headers,
             core: lua.globals().get("core")?,
             patterns: Cache::new(PATTERN_CACHE_BYTES),
             budgets: Budgets::for_patterns(),

@@ -4,9 +4,9 @@ use mlua::{Lua, Result, Value};
 use request_engine::{Headers, Interrupt, Reply, ResponsePlan};
 
 use crate::{
-    Txn, Worker, checks,
+    Txn, Worker, checks, effects,
     host::Host,
-    output::Output,
+    result,
     session::{Awaited, Session, Wait},
     subrequest,
     txn::Message,
@@ -27,18 +27,23 @@ pub(crate) fn review_response(_: &Lua, _: &Worker, txn: Txn) -> Result<()> {
     admitted.reply = admitted.response.apply_review(checks::read_review(&txn)?.as_ref());
     match &admitted.reply {
         Some(reply) => replace_response(&txn, reply).and_then(|()| txn.set("txn.replaces_errors", 1))?,
-        // The decision's own edits are outdated.
-        None => txn.set("txn.decision", "forward")?,
+        None => replace_decision(&txn, "forward")?,
     }
     txn.set("txn.edits_response", 1)?;
     txn.unset("txn.response_checks")
 }
 
 fn replace_response(txn: &Txn, reply: &Reply) -> Result<()> {
-    let mut output = Output::default();
-    output.add_reply(reply, "txn.error_page");
-    output.variables.iter().try_for_each(|(name, value)| txn.set_text(name, value))?;
-    txn.set_text("txn.decision", &output.text)
+    if let Some(body) = effects::encoded_body(reply) {
+        txn.set_text("txn.error_page", &body)?;
+    }
+    replace_decision(txn, &effects::outcome_of_reply(reply))
+}
+
+/// Also drops the decision's header edits, which are outdated.
+fn replace_decision(txn: &Txn, outcome: &str) -> Result<()> {
+    txn.unset("txn.edits")?;
+    txn.set("txn.decision", result::with_filters(outcome))
 }
 
 /// Fetches the page for an error of the backend, and turns the decision into a reply with it.

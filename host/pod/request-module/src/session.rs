@@ -11,10 +11,13 @@ use request_engine::{
     passwords::PasswordVerdict,
 };
 
-use crate::{Txn, Worker, budget::Meter, decide::Admitted, passwords::AttemptKey};
+use crate::{Txn, Worker, action::Admitted, budget::Meter, passwords::AttemptKey, stages::RoutedRequest};
 
 pub(crate) struct Session {
     pub(crate) facts: Rc<[u8]>,
+    /// The start of the request's random numbers.
+    pub(crate) seed: u64,
+    pub(crate) routed: Option<RoutedRequest>,
     /// The results of the services, in the order in which the engine needs them.
     pub(crate) answers: Vec<Answer>,
     /// The credentials that the request has read. Later runs must not see those of a later policy.
@@ -89,6 +92,8 @@ impl Session {
     pub(crate) fn new(facts: impl Into<Rc<[u8]>>) -> Self {
         Self {
             facts: facts.into(),
+            seed: 0,
+            routed: None,
             answers: Vec::new(),
             lookups: Vec::new(),
             tls: None,

@@ -3,6 +3,9 @@
 use mlua::{BString, FromLua, IntoLua, IntoLuaMulti, Lua, LuaString, ObjectLike as _, Result, Table, Value};
 use request_engine::HeaderEdits;
 
+/// Every buffer holds a text of this size.
+pub(crate) const SHORT_TEXT_BYTES: usize = 4096;
+
 pub(crate) struct Txn(pub(crate) Table);
 
 #[derive(Clone, Copy)]
@@ -43,7 +46,7 @@ impl Txn {
     /// Sets a text that the rules will read. They would silently cut one that exceeds a buffer.
     pub(crate) fn set_text(&self, name: &str, text: &[u8]) -> Result<()> {
         self.set(name, LuaString::wrap(text))?;
-        if text.len() > crate::output::SHORT_TEXT_BYTES && self.text(name)?.len() < text.len() {
+        if text.len() > SHORT_TEXT_BYTES && self.text(name)?.len() < text.len() {
             self.unset(name)?;
             return Err(mlua::Error::runtime(format!("{name} does not fit into tune.bufsize")));
         }
@@ -66,6 +69,12 @@ impl Txn {
 
     pub(crate) fn is_complete(&self) -> Result<bool> {
         Ok(self.fetch("internal_htx_has_eom", ())? == b"1")
+    }
+
+    /// Replaces the request's path, and keeps its query.
+    pub(crate) fn set_path(&self, path: &[u8]) -> Result<()> {
+        let is_set = self.0.raw_get::<Table>("http")?.call_method("req_set_path", LuaString::wrap(path))?;
+        if is_set { Ok(()) } else { Err(mlua::Error::runtime("HAProxy cannot set the normalized path")) }
     }
 
     pub(crate) fn edit(&self, message: Message, edits: &HeaderEdits) -> Result<()> {

@@ -61,6 +61,11 @@ pub const FEATURE_CHUNKS: &str = "chunks";
 pub const FEATURE_MAP_RETAIN: &str = "map_retain";
 /// The feature flag of an agent whose probe has found interface 2 in the request engine's module.
 pub const FEATURE_ENGINE_INTERFACE_2: &str = "engine_interface_2";
+/// The same for interface 3.
+pub const FEATURE_ENGINE_INTERFACE_3: &str = "engine_interface_3";
+/// The engine's interfaces after the first, each with its feature flag.
+pub const ENGINE_INTERFACE_FEATURES: [(u32, &str); 2] =
+    [(2, FEATURE_ENGINE_INTERFACE_2), (3, FEATURE_ENGINE_INTERFACE_3)];
 /// Maximum size of a Wasm module, in bytes.
 pub const MAX_MODULE_BYTES: usize = 100 << 20;
 /// Maximum size of the machine code of a module, in bytes.

@@ -23,9 +23,9 @@ use rustix::{
 /// agent to report exactly this one.
 pub const INTERFACE: u32 = 1;
 /// The version that the current libraries call.
-pub const NEWEST_INTERFACE: u32 = 2;
-/// The module's field with its newest interface. Only a script that needs [`NEWEST_INTERFACE`] has this word.
-pub const NEWEST_INTERFACE_FIELD: &str = "newest_interface";
+pub const NEWEST_INTERFACE: u32 = 3;
+/// The later interfaces, each with the field of the module that only a script for it has.
+const INTERFACE_FIELDS: [(u32, &str); 2] = [(3, "start_interface_3"), (2, "newest_interface")];
 /// The script that loads the module. A file set that has it does not load without the module.
 pub const SCRIPT_PATH: &str = "general/request-engine.lua";
 /// The name of the module's file. Without [`PATH_VARIABLE`], the script loads it from the working directory.
@@ -45,8 +45,8 @@ pub struct EngineModule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EnginePart {
     Module,
-    /// [`NEWEST_INTERFACE`], in a module that loads.
-    NewestInterface,
+    /// This interface and all later ones, in a module that loads.
+    Interface(u32),
 }
 
 /// What one or more HAProxy processes lack to run the current libraries, and why.
@@ -61,11 +61,14 @@ pub fn is_needed_by(files: &FileSet) -> bool {
     files.contains_key(SCRIPT_PATH)
 }
 
-/// Returns whether HAProxy needs [`NEWEST_INTERFACE`] to load `files`.
-pub fn needs_newest_interface(files: &FileSet) -> bool {
-    files
-        .get(SCRIPT_PATH)
-        .is_some_and(|script| String::from_utf8_lossy(&script.content).contains(NEWEST_INTERFACE_FIELD))
+/// Returns the interface that HAProxy needs to load `files`.
+pub fn needed_interface(files: &FileSet) -> Option<u32> {
+    files.get(SCRIPT_PATH).map(|script| interface_of_script(&String::from_utf8_lossy(&script.content)))
+}
+
+/// Returns the interface that the script which loads the module calls.
+pub fn interface_of_script(script: &str) -> u32 {
+    INTERFACE_FIELDS.iter().find(|(_, field)| script.contains(field)).map_or(INTERFACE, |(interface, _)| *interface)
 }
 
 // === impl EngineFailure ===
@@ -77,6 +80,13 @@ impl EngineFailure {
 
     pub fn lacks(&self, part: EnginePart) -> bool {
         self.missing.contains(&part)
+    }
+
+    /// Returns the newest interface that all modules have.
+    pub fn newest_interface(&self) -> u32 {
+        let limit =
+            |part: &EnginePart| if let EnginePart::Interface(lacking) = part { lacking - 1 } else { NEWEST_INTERFACE };
+        self.missing.iter().map(limit).min().unwrap_or(NEWEST_INTERFACE)
     }
 }
 

@@ -18,15 +18,20 @@ pub struct HeaderNames(pub Vec<String>);
 pub fn write_block<'a>(texts: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
     let mut block = Vec::new();
     for text in texts {
-        let (mut rest, mut limit, mut bits) = (text.len(), 240, 4);
-        while rest >= limit {
-            block.push((rest | limit).to_le_bytes()[0]);
-            (rest, limit, bits) = ((rest - limit) >> bits, 128, 7);
-        }
-        block.push(rest.to_le_bytes()[0]);
-        block.extend(text);
+        append_block(&mut block, text);
     }
     block
+}
+
+/// Appends one text of [`write_block`].
+pub fn append_block(block: &mut Vec<u8>, text: &[u8]) {
+    let (mut rest, mut limit, mut bits) = (text.len(), 240, 4);
+    while rest >= limit {
+        block.push((rest | limit).to_le_bytes()[0]);
+        (rest, limit, bits) = ((rest - limit) >> bits, 128, 7);
+    }
+    block.push(rest.to_le_bytes()[0]);
+    block.extend_from_slice(text);
 }
 
 /// Returns the texts of [`write_block`], or `None` if one is incomplete.

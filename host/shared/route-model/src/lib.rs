@@ -26,7 +26,7 @@ pub use block::{Block, Location, LocationMatch, Rule};
 pub use checks::Check;
 pub use filters::Filters;
 pub use fragments::Fragments;
-pub use headers::{Header, HeaderNames, Headers, read_block, write_block};
+pub use headers::{Header, HeaderNames, Headers, append_block, read_block, write_block};
 pub use levels::{Level, OuterPolicy};
 pub use matching::{Lookup, Match, Operator, PathType, Pattern, Subject, Test};
 pub use policy::{

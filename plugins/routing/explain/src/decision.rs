@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use request_engine::{
-    BodyState, CLOSED_PATH_BACKEND, Environment as _, Forward, FoundRoute, Headers, Interrupt, Listener, Pending,
-    Request, RouteQuery,
+    CLOSED_PATH_BACKEND, Environment as _, Forward, FoundRoute, INVALID_BACKEND, IncomingRequest, Interrupt, Pending,
+    Stage, TargetText,
 };
-use route_model::{CLOSED_BACKEND, MOVED_BACKEND, Target};
+use route_model::{CLOSED_BACKEND, Target};
 use serde::Serialize;
 
 use crate::{
@@ -19,7 +19,6 @@ use crate::{
 };
 
 const DEFAULT_BACKEND: &str = "haptic-default";
-const INVALID_BACKEND: &str = "haptic-invalid";
 /// The backends of the bundled libraries that respond themselves.
 const RESPONDERS: [(&str, u16); 5] = [
     ("haptic-ambiguous", 400),
@@ -75,158 +74,92 @@ pub(crate) struct Run {
     pub(crate) details: Details,
 }
 
-/// The parts of the text `BACKEND|ROUTE|PARAMETERS`.
-struct Route<'a> {
-    listener: Option<&'a str>,
-    backend: &'a str,
-    name: &'a str,
-    parameters: &'a str,
-}
-
 impl Frontend {
     /// With a scenario, the run records its details, and its action has the values of all query parameters.
     pub(crate) fn run(&self, render: &mut Render<'_>, socket: Socket<'_>, scenario: Option<Scenario>) -> Run {
-        let (sent, is_https) = (&self.sent, socket.protocol == Protocol::Https);
-        let environment = &mut OfflineEnvironment::new(render, is_https.then_some(&sent.host));
+        let is_https = socket.protocol == Protocol::Https;
+        let environment = &mut OfflineEnvironment::new(render, is_https.then_some(&self.sent.host));
         environment.scenario = scenario;
-        if socket.protocol == Protocol::Stream {
-            environment.note(format_args!("a connection arrives from {}", sent.client));
-        } else {
-            let scheme = if is_https { "https" } else { "http" };
-            let url = format!("{scheme}://{}{}{}", sent.authority, sent.path, sent.query);
-            environment.note(format_args!("{} {url} arrives from {}", sent.method, sent.client));
-            if self.path != sent.path {
-                environment.note(format_args!("the path is normalized to {}", self.path));
-            }
-        }
-        let found = self.find_route(environment, socket).unwrap_or_else(|interrupt| {
-            if let Interrupt::Failed(error) = interrupt {
-                environment.note(format_args!("{error}"));
-            }
-            FoundRoute { target: Some(INVALID_BACKEND.into()), ..FoundRoute::default() }
-        });
-        let tried = std::mem::take(&mut environment.tried);
-        let text = found.target.clone().unwrap_or(DEFAULT_BACKEND.into());
-        let mut parts = text.splitn(3, '|');
-        let [backend, name, parameters] = [(); 3].map(|()| parts.next().unwrap_or_default());
-        if !name.is_empty() {
-            environment.note(format_args!("the route {} takes it", decode(name)));
-        }
-        let is_closed_by_namespace = backend == CLOSED_PATH_BACKEND;
-        let action = match socket.protocol {
-            Protocol::Stream if status_of(backend).is_some() => Action::Close,
-            Protocol::Stream => {
-                Action::Forward { backend: backend.to_owned(), target: None, edited_headers: [].into() }
-            }
-            _ if self.has_invalid_escape => {
-                environment
-                    .note(format_args!("the path has an invalid escape, which is rejected before the route applies"));
-                Action::Reply { status: 400, location: None }
-            }
-            _ if is_closed_by_namespace => Action::to_backend(CLOSED_BACKEND, String::new(), &Forward::default()),
-            _ => self.decide(
-                environment,
-                socket,
-                &Route { listener: found.listener.as_deref(), backend, name, parameters },
-            ),
+        let (found, tried, action) = match socket {
+            Socket { name: Some(name), protocol: Protocol::Stream } => self.run_connection(environment, name),
+            _ => self.run_request(environment, self.request(socket.name, is_https)),
         };
+        let target = TargetText::split(found.target.as_deref().unwrap_or_default());
         if scenario.is_some() {
-            let (target, hsts) = (Target::decode_parameters(parameters), environment.render.setting("hsts"));
+            let hsts = environment.render.setting("hsts");
             let hsts = is_https.then(|| hsts.as_str().unwrap_or_default());
-            environment.details.add_target(&target.unwrap_or_default(), hsts, matches!(action, Action::Forward { .. }));
+            let parsed = Target::decode_parameters(target.parameters).unwrap_or_default();
+            environment.details.add_target(&parsed, hsts, matches!(action, Action::Forward { .. }));
         }
-        let details = std::mem::take(&mut environment.details);
-        let (steps, summary) = (std::mem::take(&mut environment.steps), action.describe());
-        Run {
-            decision: Decision { steps, route: decode(name), action, summary, is_closed_by_namespace },
-            found,
-            tried,
-            details,
-        }
+        let decision = Decision {
+            steps: std::mem::take(&mut environment.steps),
+            route: decode(target.route),
+            summary: action.describe(),
+            action,
+            is_closed_by_namespace: target.backend == CLOSED_PATH_BACKEND,
+        };
+        Run { decision, found, tried, details: std::mem::take(&mut environment.details) }
     }
 
-    fn find_route(
+    fn run_connection(
         &self,
         environment: &mut OfflineEnvironment<'_, '_>,
-        socket: Socket<'_>,
-    ) -> Result<FoundRoute, Interrupt> {
-        let (host, headers) = (self.sent.host.as_bytes(), self.headers(socket.protocol == Protocol::Https));
-        let is_http = socket.protocol != Protocol::Stream;
-        let (target, path) = if is_http {
-            (self.target(), self.engine.routing_path(environment, host, self.path.as_bytes())?)
-        } else {
-            ("/".to_owned(), b"/".to_vec())
-        };
-        if socket.name.is_none() && path != self.path.as_bytes() {
-            environment.note(format_args!("the host has access control, so the route is that of {}", lossy(&path)));
+        socket: &str,
+    ) -> (FoundRoute, Vec<Lookup>, Action) {
+        environment.note(format_args!("a connection arrives from {}", self.sent.client));
+        let found = self.engine.route_connection(environment, socket, self.sent.host.as_bytes());
+        if let Err(Interrupt::Failed(error)) = found {
+            environment.report(error);
         }
-        let query = RouteQuery {
-            method: is_http.then_some(self.sent.method.as_bytes()),
-            target: target.as_bytes(),
-            headers: Headers::parse(headers.as_bytes()),
-            host,
-            path: &path,
-            listener: socket.name.map(|socket| Listener { socket, name: None, server_name: None }),
-            found: None,
+        let found = found.unwrap_or_default();
+        note_route(environment, &found);
+        let action = match found.target.as_deref().map(|target| TargetText::split(target).backend) {
+            Some(backend) if status_of(backend).is_none() => {
+                Action::Forward { backend: backend.to_owned(), target: None, edited_headers: BTreeSet::new() }
+            }
+            _ => Action::Close,
         };
-        let found = self.engine.find_route(environment, &query)?;
-        let Some(gateway) = found.target.as_deref().and_then(gateway_of_moved) else { return Ok(found) };
-        // The snippet `routed/01-moved-paths` does the same.
-        environment.is_moved_path = true;
-        environment.note(format_args!("no Ingress has the path, so it goes to the routes of Gateway {gateway}"));
-        let socket = format!("routes:{gateway}:{}", if socket.protocol == Protocol::Https { "https" } else { "http" });
-        let listener = Some(Listener { socket: &socket, name: None, server_name: None });
-        let on_listener = self.engine.find_route(environment, &RouteQuery { listener, ..query })?;
-        Ok(FoundRoute { pattern: found.pattern, ..on_listener })
+        (found, Vec::new(), action)
     }
 
-    fn decide(&self, environment: &mut OfflineEnvironment<'_, '_>, socket: Socket<'_>, route: &Route<'_>) -> Action {
-        let (sent, is_https) = (&self.sent, socket.protocol == Protocol::Https);
-        let has_own_redirect = route.listener.is_some()
-            || Target::decode_parameters(route.parameters).is_some_and(|target| target.filters.https.is_some());
-        if !is_https && let Some(location) = self.https_location(environment.render, route.backend, has_own_redirect) {
-            environment.note(format_args!("the request is redirected to HTTPS"));
-            return Action::Reply { status: 308, location: Some(printable(&location)) };
+    fn run_request(
+        &self,
+        environment: &mut OfflineEnvironment<'_, '_>,
+        mut request: IncomingRequest<'_>,
+    ) -> (FoundRoute, Vec<Lookup>, Action) {
+        let scheme = if request.connection.is_tls { "https" } else { "http" };
+        let url = format!("{scheme}://{}{}", self.sent.authority, self.sent_target);
+        environment.note(format_args!("{} {url} arrives from {}", self.sent.method, self.sent.client));
+
+        let mut reply = never_waits(self.engine.run_stages(environment, &mut request, Stage::Client..=Stage::Route));
+        let tried = std::mem::take(&mut environment.tried);
+        note_route(environment, &request.found);
+        environment.is_moved_path = request.variables.is_moved;
+        if reply.is_none() {
+            reply = never_waits(self.engine.run_stages(environment, &mut request, Stage::Defaults..=Stage::Decision));
         }
-        let (target, sent_target, headers) =
-            (self.target(), [&*sent.path, &sent.query].concat(), self.headers(is_https));
-        if route.parameters.is_empty() {
-            return Action::to_backend(route.backend, printable(&target), &Forward::default());
-        }
-        let request = Request {
-            route: route.name,
-            parameters: route.parameters,
-            backend: route.backend,
-            listener: route.listener,
-            client: Some(sent.client),
-            is_https,
-            method: sent.method.as_bytes(),
-            target: target.as_bytes(),
-            sent_target: Some(sent_target.as_bytes()),
-            version: "1.1",
-            host: sent.host.as_bytes(),
-            headers: Headers::parse(headers.as_bytes()),
-            forwarding: self.forwarding(),
-            body: BodyState::NONE,
-            id: &[],
-            client_timeout_ms: 0,
-        };
-        let decision = match self.engine.decide(environment, &request) {
-            Ok(decision) => decision,
-            Err(Pending) => unreachable!("the offline environment never waits"),
-        };
+        // The result lists only the edits of the route.
+        request.headers.forget_edits();
+        let is_of_route = reply.is_none();
+        let decision = reply.unwrap_or_else(|| never_waits(self.engine.decide_on(environment, &request)));
         if let Some(error) = decision.error {
-            environment.note(format_args!("{error}"));
+            environment.report(error);
         }
-        if environment.scenario.is_some() {
+        if environment.scenario.is_some() && is_of_route {
             environment.add_decision(&decision);
         }
+        let action = self.action(&request, decision, environment.scenario.is_some());
+        (request.found, tried, action)
+    }
+
+    fn action(&self, request: &IncomingRequest<'_>, decision: request_engine::Decision, shows_values: bool) -> Action {
         match decision.action {
             request_engine::Action::Forward(forward) => {
-                let unchanged = if forward.restores_target { &sent_target } else { &target };
-                let target = lossy(forward.target.as_deref().unwrap_or(unchanged.as_bytes()));
-                let shown = if environment.scenario.is_some() { target } else { mask_parameters(&target, &sent.query) };
-                Action::to_backend(route.backend, shown, &forward)
+                let unchanged = if forward.restores_target { self.sent_target.as_bytes() } else { &request.target };
+                let target = lossy(forward.target.as_deref().unwrap_or(unchanged));
+                let shown = if shows_values { target } else { mask_parameters(&target, &self.sent.query) };
+                let backend = &request.variables.backend;
+                Action::to_backend(if backend.is_empty() { DEFAULT_BACKEND } else { backend }, shown, &forward)
             }
             request_engine::Action::Reply(reply) => {
                 let added = decision.response.edits_of_reply(&reply).added;
@@ -237,6 +170,17 @@ impl Frontend {
             request_engine::Action::Close | request_engine::Action::Upload { .. } => Action::Close,
         }
     }
+}
+
+fn note_route(environment: &mut OfflineEnvironment<'_, '_>, found: &FoundRoute) {
+    let route = TargetText::split(found.target.as_deref().unwrap_or_default()).route;
+    if !route.is_empty() {
+        environment.note(format_args!("the route {} takes it", decode(route)));
+    }
+}
+
+fn never_waits<T>(result: Result<T, Pending>) -> T {
+    result.unwrap_or_else(|Pending| unreachable!("the offline environment never waits"))
 }
 
 impl Action {
@@ -262,13 +206,6 @@ impl Action {
             Self::Close => "closes the connection".to_owned(),
         }
     }
-}
-
-/// Returns the shared Gateway to which a target passes its requests.
-fn gateway_of_moved(target: &str) -> Option<String> {
-    let route = target.strip_prefix(MOVED_BACKEND)?.strip_prefix('|')?;
-    let mut parts = route.split_once('/')?.1.split('_');
-    Some(format!("{}/{}", parts.next()?, parts.next()?))
 }
 
 fn status_of(backend: &str) -> Option<u16> {

@@ -87,6 +87,10 @@ impl Environment for OfflineEnvironment<'_, '_> {
             self.details.add("credentials", &String::from_utf8_lossy(key));
             return Ok(Some("unverified".into()));
         }
+        // A traced request names the client itself.
+        if map == MapName::TrustedProxies {
+            return Ok(None);
+        }
         let key = String::from_utf8_lossy(key).into_owned();
         // The list of candidates has requested the fragments by their whole key already.
         let entry = if map.is_prefix() && !key.starts_with('@') {
@@ -107,8 +111,9 @@ impl Environment for OfflineEnvironment<'_, '_> {
         Ok(self.latest.as_ref().map(|entry| entry.value.as_str().into()))
     }
 
-    fn prefix_length(&mut self, _: &[u8], value: &str) -> Option<usize> {
-        self.latest.as_ref().filter(|entry| entry.value == value).map(|entry| entry.key.len())
+    fn prefix_length(&mut self, key: &[u8], _: &str) -> Result<usize, Interrupt> {
+        let entries = self.render.prefixes(MapName::PathPrefix.file(), &String::from_utf8_lossy(key));
+        Ok(entries.first().map_or(0, |entry| entry.key.len()))
     }
 
     fn search(&mut self, _: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt> {

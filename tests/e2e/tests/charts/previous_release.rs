@@ -43,7 +43,7 @@ enum Workload {
 #[derive(Clone, Copy, Debug)]
 enum Verdict {
     CurrentRules,
-    RulesForInterface1,
+    RulesForInterface2,
     PreviousStaysActive,
 }
 
@@ -191,7 +191,7 @@ impl Verdict {
     fn while_mixed(first: Workload, version: Version) -> Self {
         match (first, version) {
             (Workload::Controllers, Version::Current) | (Workload::Agents, Version::Previous) => {
-                Self::RulesForInterface1
+                Self::RulesForInterface2
             }
             // The previous controllers cannot select the rules that suit the agents, so they must not use the libraries.
             (Workload::Agents, Version::Current) => Self::PreviousStaysActive,
@@ -201,8 +201,8 @@ impl Verdict {
 
     fn matches(self, summary: &str) -> bool {
         match self {
-            Self::CurrentRules => summary.starts_with("True ") && !summary.contains("edition"),
-            Self::RulesForInterface1 => summary.starts_with("True ") && summary.contains("rules for interface 1"),
+            Self::CurrentRules => summary.starts_with("True ") && !summary.contains("in use"),
+            Self::RulesForInterface2 => summary.starts_with("True ") && summary.contains("rules for interface 2"),
             Self::PreviousStaysActive => summary.starts_with("False ") && summary.contains("stays active"),
         }
     }

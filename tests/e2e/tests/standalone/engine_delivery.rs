@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::Result;
 use haptic_e2e::{Haptic, RunOptions, Shop, builds, eventually};
-use haptic_haproxy::engine::NEWEST_INTERFACE_FIELD;
+use haptic_haproxy::engine::{NEWEST_INTERFACE, interface_of_script};
 
 use crate::first_use::Directory;
 
@@ -73,23 +73,29 @@ async fn second_edition_serves_with_a_corrupt_module_and_every_command_gives_the
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
-async fn agent_with_only_the_first_interface_gets_its_rules_until_it_is_updated() -> Result<()> {
+async fn agent_with_an_older_interface_gets_its_rules_until_it_is_updated() -> Result<()> {
+    // These hide interfaces from the agent's probe.
+    let without_third = "s/probed[.]start_interface_3/probed.start_interface_0/g";
+    update_agent(2, without_third).await?;
+    update_agent(1, &format!("{without_third}; s/probed[.]newest_interface/probed.absent_interface/g")).await
+}
+
+async fn update_agent(interface: u32, rename: &str) -> Result<()> {
     let (shop, directory, haproxy) = (open().await?, Directory::new()?, builds(&["3.4"]).remove(0));
-    // Hides the newest interface from the agent's probe.
-    let rename = "s/probed[.]newest_interface/probed.absent_interface/g";
     directory.ok(&format!("LC_ALL=C sed '{rename}' .bin/haptic >older && chmod +x older"))?;
     let launcher = vec!["sh", "-c", r#"exec "$OLDER" "$@""#];
     let environment = vec![("OLDER", directory.0.path().join("older").display().to_string())];
     let mut older = Haptic::start(&shop, &haproxy, RunOptions { launcher, environment, ..RunOptions::default() })?;
     older.wait_until_served(&shop).await;
-    older.wait_for_message(0, &["the rules for interface 1 are in use"]).await;
+    older.wait_for_message(0, &[&format!("the rules for interface {interface} are in use")]).await;
     let script = shop.state().join("haproxy").join(SCRIPT);
-    assert!(!fs::read_to_string(&script)?.contains(NEWEST_INTERFACE_FIELD));
+    assert_eq!(interface_of_script(&fs::read_to_string(&script)?), interface);
     older.stop().await;
     drop(older);
 
     let _updated = Haptic::serve(&shop, &haproxy).await?;
-    let is_current = async || fs::read_to_string(&script).ok().filter(|text| text.contains(NEWEST_INTERFACE_FIELD));
+    let is_current =
+        async || fs::read_to_string(&script).ok().filter(|text| interface_of_script(text) == NEWEST_INTERFACE);
     eventually("the current script", is_current).await;
     Ok(())
 }

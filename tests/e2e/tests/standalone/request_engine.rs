@@ -294,7 +294,7 @@ async fn input_beyond_a_buffer_is_whole_and_errors_close_one_request(haproxy: Ha
     let (long, padding) = (format!("/{}%7E", "a".repeat(18_000)), format!("X-Padding: {}", "b".repeat(13_000)));
     let large = Request { headers: vec![padding, "X-Last: end".to_owned()], ..Request::new("large", &long) };
     let (actions, response) = large.send(&shop).await?;
-    assert_eq!((&*actions, response.status), ("inspect_target,find_route,decide,", 200));
+    assert_eq!((&*actions, response.status), ("decide,decide,decide,decide,", 200));
     assert!(response.body.contains("x-copy: end"), "the last header is lost");
     assert_eq!(Request { client: "10.1.3.3".to_owned(), ..large }.send(&shop).await?.1.status, 403);
 

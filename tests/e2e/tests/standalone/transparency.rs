@@ -3,7 +3,7 @@
 use std::{fs, process::Stdio};
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{Curl, HaproxyBuild, Haptic, Shop, builds, on_haproxy};
+use haptic_e2e::{Curl, HaproxyBuild, Haptic, RunOptions, Shop, builds, on_haproxy};
 use serde_json::json;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
@@ -24,26 +24,50 @@ on_haproxy!(traffic_is_unchanged:
     traffic_is_unchanged_on_3_4 = "3.4",
 );
 
-async fn traffic_is_unchanged(haproxy: HaproxyBuild) -> Result<()> {
-    let shop = Shop::open().await?;
-    shop.add_libraries(&["annotations", "gateway"])?;
+on_haproxy!(nginx_routes_repeat_put_and_delete:
+    #[ignore = "make test-proxy"]
+    nginx_routes_repeat_put_and_delete_on_3_0 = "3.0",
+    #[ignore = "make test-proxy"]
+    nginx_routes_repeat_put_and_delete_on_3_4 = "3.4",
+);
+
+/// Starts haptic with a library for Ingresses, and runs the scenarios of `transparency.mjs` for it.
+async fn run_scenarios(shop: &Shop, haproxy: &HaproxyBuild, library: &str) -> Result<Haptic> {
+    shop.add_libraries(&[library, "gateway"])?;
     shop.add_gateway(GATEWAY_PORT)?;
-    shop.configure(&json!({ "compression": { "enabled": true }, "access_log": { "enabled": true } }))?;
+    let mut settings = json!({ "compression": { "enabled": true }, "access_log": { "enabled": true } });
+    settings["error_pages"] = json!({ "502": { "body": "the pod has failed", "content_type": "text/x; a=\"b\"" } });
+    shop.configure(&settings)?;
     let mut command = Command::new("node");
-    command.arg(root().join("tests/tools/transparency.mjs")).args([&shop.address(1), haproxy.version]);
+    command.arg(root().join("tests/tools/transparency.mjs")).args([&shop.address(1), haproxy.version, library]);
     let mut node = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
     let mut lines = BufReader::new(node.stdout.take().context("node has no stdout")?).lines();
     let objects = lines.next_line().await?.context("the backends did not start")?;
     shop.apply("transparency", &serde_json::from_str::<Vec<serde_json::Value>>(&objects)?)?;
-    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    // With nginx's defaults, the shop's own hosts redirect to HTTPS, so `Haptic::serve` would not see them.
+    let haptic = Haptic::start(shop, haproxy, RunOptions::default())?;
+    haptic.wait_until_deployed(None).await;
 
     node.stdin.take().context("node has no stdin")?.write_all(b"\n").await?;
     assert_eq!(lines.next_line().await?.context("the clients did not finish")?, "failures: []");
+    Ok(haptic)
+}
+
+async fn nginx_routes_repeat_put_and_delete(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    run_scenarios(&shop, &haproxy, "ingress-nginx").await?;
+    Ok(())
+}
+
+async fn traffic_is_unchanged(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    let haptic = run_scenarios(&shop, &haproxy, "annotations").await?;
     for host in ["plain", "metered", "limited", "timed", "tls", "tls-metered"] {
         for path in ["/die/", "/http2/die/"] {
             let words = [&format!(r#""host":"{host}.test""#), &format!(r#""path":"{path}"#), r#""status":502"#];
             let line = haptic.wait_for_message(0, &words).await;
             assert!(!line.contains("internal") && !line.contains("NOSRV"), "the log lacks the pod: {line}");
+            assert!(line.contains(r#""termination_state":"SH""#), "{line}");
         }
     }
     Ok(())

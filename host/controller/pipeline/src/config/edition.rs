@@ -11,8 +11,10 @@ mod released;
 mod v1;
 mod v2;
 
+use std::collections::BTreeMap;
+
 use haptic_api::{FieldError, FileTemplate, HAProxyTemplateLibrarySpec, LibraryEdition};
-use haptic_haproxy::engine::EngineFailure;
+use haptic_haproxy::engine::{EngineFailure, INTERFACE, NEWEST_INTERFACE};
 use haptic_model::Finding;
 use haptic_store::RawObject;
 
@@ -107,37 +109,49 @@ fn select_rules(
     engine_failure: &dyn Fn() -> Option<EngineFailure>,
 ) -> Result<Selection, Vec<Finding>> {
     let Sources { config, libraries, current, layers } = sources;
-    let interfaces = Interfaces::of(libraries);
-    let overrides = layers.iter().flat_map(|layer| private_overrides(layer, current, &interfaces));
+    let interfaces = Interfaces::new(libraries);
+    let mut needs = interfaces.needs(current, layers);
+    let usual_interface = needs.iter().map(|need| need.interface).min().unwrap_or(NEWEST_INTERFACE);
+    needs.retain(|need| need.interface == usual_interface);
+    let needs: Vec<_> = needs.into_iter().map(|need| need.need).collect();
     if !engine::is_loaded_by(current) {
-        let edition = LibraryEdition::CURRENT;
-        let libraries = interface::with_current(libraries);
-        return Ok(Selection { edition, libraries, warnings: overrides.collect(), engine: None });
+        // The rules without the engine are the same for the interfaces 1 and 2.
+        let libraries = interface::with_rules(libraries, usual_interface);
+        let overrides = layers.iter().flat_map(|layer| private_overrides(layer, current, &|_| false));
+        return Ok(Selection {
+            edition: LibraryEdition::CURRENT,
+            libraries,
+            warnings: overrides.collect(),
+            engine: None,
+        });
     }
-    let needs = interfaces.needs(current, layers);
-    let obstacle_to_first_interface = interfaces.obstacle(current, layers);
-    if let Some(obstacle) = obstacle_to_first_interface.as_ref().filter(|_| !needs.is_empty()) {
-        let summary = format!("{obstacle}, but the rules for interface 1 of the request engine are needed");
+    let obstacle = |interface| Some((interface, interfaces.obstacle(interface, current, layers)?));
+    let obstacles_to_interfaces: BTreeMap<_, _> = (INTERFACE..NEWEST_INTERFACE).filter_map(obstacle).collect();
+    if let Some(obstacle) = obstacles_to_interfaces.get(&usual_interface) {
+        let summary =
+            format!("{obstacle}, but the rules for interface {usual_interface} of the request engine are needed");
         return Err(needs.iter().map(|need| located(need.layer, need.describe(&summary))).collect());
     }
     let obstacle_to_second_edition = named
         .map(|it| format!("spec.templating.libraryEdition is {}", it.name()))
         .or_else(|| obstacle_to_older(layers, current))
         .or_else(|| v2::missing_template(layers, current, &interfaces).map(|name| only_current(&name)));
-    let usual = if needs.is_empty() { Rules::Current } else { Rules::FirstInterface };
-    let options = RuleOptions { usual, obstacle_to_first_interface, obstacle_to_second_edition };
+    let options = RuleOptions { usual_interface, obstacles_to_interfaces, obstacle_to_second_edition };
     let engine = EngineUse::new(config, options, engine_failure());
 
     let (edition, libraries) = match engine.rules() {
-        Rules::Current => (LibraryEdition::CURRENT, interface::with_current(libraries)),
-        Rules::FirstInterface => (LibraryEdition::CURRENT, interface::with_first(libraries)),
+        Rules::Interface(interface) => (LibraryEdition::CURRENT, interface::with_rules(libraries, interface)),
         Rules::SecondEdition => (LibraryEdition::V2, in_edition(libraries, LibraryEdition::V2)),
     };
     let mut warnings = Vec::from_iter(engine.initial_warning());
     if edition == LibraryEdition::CURRENT {
-        let summary = "the rules for interface 1 of the request engine are in use, which get only security fixes";
-        warnings.extend(needs.iter().map(|need| warning(need.layer, need.describe(summary))));
-        warnings.extend(overrides);
+        let summary = format!(
+            "the rules for interface {usual_interface} of the request engine are in use, which get only security fixes"
+        );
+        warnings.extend(needs.iter().map(|need| warning(need.layer, need.describe(&summary))));
+        // An override that selects an older interface has the warning above.
+        let has_warning = |name: &str| interfaces.last_with_text(name) == Some(usual_interface);
+        warnings.extend(layers.iter().flat_map(|layer| private_overrides(layer, current, &has_warning)));
     }
     Ok(Selection { edition, libraries, warnings, engine: Some(engine) })
 }
@@ -210,10 +224,8 @@ fn replace((_, library): &Library, wanted: &BundledLibrary) -> Library {
     (wanted.object().clone(), library)
 }
 
-fn private_overrides(layer: &OwnLayer<'_>, current: &[&Library], interfaces: &Interfaces) -> Vec<Finding> {
-    // An override that selects interface 1 has its own warning.
-    let private =
-        layer.snippets().filter(|(name, _)| !REPLACEABLE_SNIPPETS.contains(name) && !interfaces.has_changed(name));
+fn private_overrides(layer: &OwnLayer<'_>, current: &[&Library], has_warning: &dyn Fn(&str) -> bool) -> Vec<Finding> {
+    let private = layer.snippets().filter(|(name, _)| !REPLACEABLE_SNIPPETS.contains(name) && !has_warning(name));
     let warnings = private.filter_map(|(name, _)| {
         let (owner, _) = current.iter().find(|(_, library)| library.spec.template_snippets.contains_key(name))?;
         let message = format!("`{name}` replaces a private snippet of the library {}", owner.name);

@@ -1,5 +1,7 @@
 //! A documented override applies to plain and annotated Ingresses alike, and never removes their access control.
 
+use serde_json::json;
+
 use super::{
     Fixture, findings,
     ingress::{SHOP, ingress, rule},
@@ -52,7 +54,7 @@ fn only_later_rules_disable_a_shortcut() {
         let fixture = Fixture::of("annotations").snippet("filters/50-own", "http-request deny\nhttp-response deny");
         let config = text(&fixture.snippet(snippet, template).render(SHOP), "haproxy.cfg");
         ["request", "response"]
-            .map(|kind| config.matches(&format!("http-{kind} allow unless {{ var(txn.filtered)")).count())
+            .map(|kind| config.matches(&format!("http-{kind} allow unless {{ var(txn.decision)")).count())
     };
     assert_eq!(allows("frontend/40-own", "http-request deny"), [2, 2]);
     assert_eq!(allows("frontend/60-own", "# http-request deny"), [2, 2]);
@@ -61,26 +63,48 @@ fn only_later_rules_disable_a_shortcut() {
     assert_eq!(allows("frontend-https/own", "http-request deny"), [1, 2]);
 }
 
+/// Returns the rules and ACLs of the frontend `http`.
+fn rules_of_http(fixture: &Fixture) -> Vec<String> {
+    let config = text(&fixture.render(SHOP), "haproxy.cfg");
+    let (_, frontend) = config.split_once("\nfrontend http ").expect("the frontend is rendered");
+    let lines = frontend.lines().map(str::trim).take_while(|line| !line.starts_with("default_backend"));
+    let is_rule =
+        |line: &&str| ["http-", "tcp-", "acl ", "use_backend "].iter().any(|keyword| line.starts_with(keyword));
+    lines.filter(is_rule).map(str::to_owned).collect()
+}
+
 #[test]
-fn a_decision_ends_the_rules_unless_own_ones_follow() {
-    for (snippet, count) in [("filters/50-own", 2), ("filters/70-own", 0), ("routed/70-own", 0)] {
-        let rendered = Fixture::of("annotations").snippet(snippet, "http-request deny").render(SHOP);
-        let config = text(&rendered, "haproxy.cfg");
-        assert_eq!(config.matches("http-request allow if !{ var(txn.filtered)").count(), count, "{snippet}");
+fn a_call_of_the_engine_ends_only_before_request_rules() {
+    let calls = |snippet, template| {
+        let rules = rules_of_http(&Fixture::of("annotations").snippet(snippet, template));
+        let stages = rules.iter().filter_map(|rule| rule.strip_prefix("http-request set-var-fmt(req.facts) \""));
+        stages.map(|facts| facts.split(' ').take(2).collect::<Vec<_>>().join("-")).collect::<Vec<_>>().join(" ")
+    };
+    for (snippet, expected) in [
+        ("frontend/00-a", "client-decision"),
+        ("frontend/00-deny", "client-client identity-decision"),
+        ("frontend/05-own", "client-target forwarding-decision"),
+        ("frontend/40-own", "client-forwarding key-decision"),
+        ("routing-path/10-own", "client-key slashes-decision"),
+        ("routing-path/own", "client-slashes route-decision"),
+        ("routed/10-own", "client-route defaults-decision"),
+        ("routed/40-own", "client-hsts decision-decision"),
+        ("filters/50-own", "client-hsts decision-decision"),
+        ("routed/70-own", "client-decision"),
+        ("frontend-http/own", "client-decision"),
+    ] {
+        assert_eq!(calls(snippet, "http-request deny if { path /a }"), expected, "{snippet}");
+        assert_eq!(calls(snippet, "acl own path /a\nhttp-response deny"), "client-decision", "{snippet}");
     }
 }
 
 #[test]
-fn a_frontend_of_the_default_libraries_has_at_most_75_rules() {
-    let config = text(&Fixture::of("annotations").render(SHOP), "haproxy.cfg");
-    let (_, frontend) = config.split_once("\nfrontend https ").expect("the frontend is rendered");
-    let (mut count, mut is_for_older_versions) = (0, false);
-    for line in frontend.lines().map(str::trim).take_while(|line| !line.starts_with("default_backend")) {
-        is_for_older_versions = line == ".if !version_atleast(3.4)" || is_for_older_versions && line != ".endif";
-        let is_rule = ["http-", "tcp-", "acl ", "use_backend "].iter().any(|keyword| line.starts_with(keyword));
-        count += usize::from(is_rule && !is_for_older_versions);
-    }
-    assert!((50..=75).contains(&count), "{count}");
+fn a_frontend_has_few_rules_and_only_the_log_and_the_facts_are_long() {
+    let libraries = ["annotations", "ingress-nginx", "gateway"].map(|name| json!({ "name": name, "bundled": true }));
+    let rules = rules_of_http(&Fixture(json!({ "libraryRefs": libraries })));
+    assert!((20..=44).contains(&rules.len()), "{}", rules.len());
+    let long: Vec<_> = rules.iter().filter(|rule| rule.len() > 160).filter_map(|rule| rule.split(' ').nth(1)).collect();
+    assert_eq!(long, ["set-var-fmt(txn.haptic_log)", "set-var-fmt(req.facts)"]);
 }
 
 #[test]

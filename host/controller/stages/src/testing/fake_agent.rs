@@ -9,8 +9,8 @@ use std::{
 use bytes::Bytes;
 use haptic_agent_api::{
     API_VERSION, AgentState, ApplyManifest, ApplyMode, ApplyResult, BackendTraffic, CheckTotals, Conflict,
-    ConflictReason, FEATURE_ENGINE_INTERFACE_2, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FailedCheck, HaproxyState,
-    Inventory, Serving, Timing, Token, WorkerIdentity,
+    ConflictReason, FEATURE_ENGINE_INTERFACE_2, FEATURE_ENGINE_INTERFACE_3, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH,
+    FailedCheck, HaproxyState, Inventory, Serving, Timing, Token, WorkerIdentity,
 };
 use haptic_model::{Digest, MinorVersion, Mode, ModuleCode, Plan, PlanId};
 use parking_lot::Mutex;
@@ -83,7 +83,9 @@ impl Default for FakeAgent {
 impl FakeAgent {
     pub fn new() -> Self {
         let state = AgentState {
-            features: [FEATURE_FILE_PATCH, FEATURE_FILE_DELTA, FEATURE_ENGINE_INTERFACE_2].map(str::to_owned).into(),
+            features: [FEATURE_FILE_PATCH, FEATURE_FILE_DELTA, FEATURE_ENGINE_INTERFACE_2, FEATURE_ENGINE_INTERFACE_3]
+                .map(str::to_owned)
+                .into(),
             api_version: API_VERSION,
             agent_version: "0".to_owned(),
             haproxy: Some(HaproxyState {

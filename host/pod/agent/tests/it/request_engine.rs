@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::MetadataExt as _, sync::LazyLock, time::Duration};
 
-use haptic_agent_api::{FEATURE_ENGINE_INTERFACE_2, RequestEngine};
+use haptic_agent_api::{ENGINE_INTERFACE_FEATURES, RequestEngine};
 use haptic_haproxy::engine::{EngineModule, FILE_NAME, INTERFACE, SCRIPT_PATH};
 use haptic_model::FileKind;
 use haptic_test_support::modules;
@@ -57,7 +57,8 @@ async fn worker_loads_the_module_also_after_its_file_was_removed() {
     for version in VERSIONS {
         let mut pod = pod_with_engine(version).await;
         assert_eq!(pod.state().await.request_engine, Some(RequestEngine::Interface(INTERFACE)), "{version}");
-        assert!(pod.state().await.features.iter().any(|it| it == FEATURE_ENGINE_INTERFACE_2), "{version}");
+        let features = pod.state().await.features;
+        assert!(ENGINE_INTERFACE_FEATURES.iter().all(|(_, flag)| features.iter().any(|own| own == flag)), "{version}");
         fs::remove_file(pod.path("r").join(FILE_NAME)).unwrap();
         assert!(pod.reload(&set(&pod)).await.ok, "{version}");
         assert_eq!(pod.get("any").await, INTERFACE.to_string(), "{version}");

@@ -66,8 +66,7 @@ impl Evaluation<'_> {
 
     fn cors_headers(&self, origin: Vec<u8>, is_preflight: bool) -> Vec<(&'static str, Vec<u8>)> {
         let filters = self.filters;
-        let joined =
-            |list: &Option<Vec<String>>| list.as_deref().unwrap_or_default().join(",").replace(',', ", ").into_bytes();
+        let joined = |list: &Option<Vec<String>>| list.as_deref().unwrap_or_default().join(", ").into_bytes();
         // Browsers take `*` literally in requests with credentials, so the response repeats what was requested.
         let allowed = |list: &Option<Vec<String>>, requested: &str| {
             let has_star = list.iter().flatten().any(|item| item == "*");

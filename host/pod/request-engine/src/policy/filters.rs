@@ -1,14 +1,12 @@
 //! The filters that follow the policy: rewrites, redirects and header edits.
 
-use bstr::ByteSlice as _;
 use route_model::Filters;
 
 use super::{Evaluation, Step, status_of};
-use crate::{Reply, paths};
+use crate::{Reply, headers::split_port, paths};
 
 pub(super) fn without_port(host: &[u8]) -> &[u8] {
-    let port = host.rsplit_once_str(":").filter(|(_, port)| port.iter().all(u8::is_ascii_digit));
-    port.map_or(host, |(name, _)| name)
+    split_port(host).0
 }
 
 impl Evaluation<'_> {

@@ -295,7 +295,7 @@ impl<'a> Evaluation<'a> {
         let request = self.request;
         let mut router = Router::for_request(self.engine, self.environment, request).with_query(&self.rules.query);
         let targets = router.find_rewritten(request, path)?;
-        for other in targets.iter().map(|target| TargetText::of(target)) {
+        for other in targets.iter().map(|target| TargetText::split(target)) {
             let is_denied = other.is_closed()
                 || other.is_guarded()
                     && !other.is_remainder()

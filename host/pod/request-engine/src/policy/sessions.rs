@@ -6,7 +6,7 @@ use route_model::Check;
 use super::Evaluation;
 use crate::{Field, Headers, response::Edit};
 
-/// The rules set this header if a login has a cookie domain, and routes without a login therefore get its cookies.
+/// The rules for older interfaces set this header in place of [`crate::StageSettings::hides_sessions`].
 const HIDE_SESSIONS: &str = "x-haptic-hide-sessions";
 /// The header in which a login gets the cookies. The login removes it, so that no later check reads it.
 const SESSIONS: &str = "x-haptic-sessions";
@@ -24,7 +24,8 @@ pub(super) struct Sessions {
 impl Evaluation<'_> {
     /// Removes the cookies of all logins, before a step can copy them or send them anywhere.
     pub(super) fn withhold_sessions(&mut self) {
-        if self.headers.has(HIDE_SESSIONS) || self.target.model.checks.iter().any(Check::is_login) {
+        let hides_all = self.engine.settings.stages.hides_sessions || self.headers.has(HIDE_SESSIONS);
+        if hides_all || self.target.model.checks.iter().any(Check::is_login) {
             self.headers.remove(HIDE_SESSIONS);
             self.sessions.received = take_cookies(&mut self.headers);
         }

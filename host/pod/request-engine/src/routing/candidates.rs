@@ -139,7 +139,7 @@ impl Router<'_> {
         let mut tests = tests.split('&');
         let key_length = tests.next().and_then(|length| length.parse().ok()).ok_or(EngineError::InvalidTarget)?;
         let tests = tests.map(|test| self.parse_test(lookup, test)).collect::<Result<_, _>>()?;
-        let first = TargetText::of(targets.split('!').next().unwrap_or_default());
+        let first = TargetText::split(targets.split('!').next().unwrap_or_default());
         let targets = if targets.starts_with(['@', '|']) { first.backend } else { targets }.to_owned();
         Ok(Candidate::Conditional(Conditional {
             key_length,
@@ -252,13 +252,14 @@ impl Router<'_> {
             return Ok(self.expand(lookup, drawn.unwrap_or(&targets[0]).1)?.into());
         };
         let targets = targets.iter().map(|(_, target)| *target);
-        let same = targets.clone().filter(|target| TargetText::of(target).backend == TargetText::of(routed).backend);
+        let same =
+            targets.clone().filter(|target| TargetText::split(target).backend == TargetText::split(routed).backend);
         for target in same.clone() {
             if self.expand(lookup, target)? == routed {
                 return Ok(routed.into());
             }
         }
-        let guarded = same.chain(targets.clone()).find(|target| TargetText::of(target).is_guarded());
+        let guarded = same.chain(targets.clone()).find(|target| TargetText::split(target).is_guarded());
         Ok(self.expand(lookup, guarded.or(targets.clone().next()).unwrap_or_default())?.into())
     }
 }

@@ -1,6 +1,6 @@
 //! The routes on the ports of the Ingresses: plain paths, and the patterns that can win over them.
 
-use std::{cmp::Reverse, rc::Rc};
+use std::{cell::OnceCell, cmp::Reverse, rc::Rc};
 
 use route_model::{CLOSED_BACKEND, text};
 
@@ -10,9 +10,26 @@ use crate::{EngineError, Interrupt, MapName, Search, paths};
 /// The route that the maps of plain paths have for one host name.
 struct PlainRoute {
     target: Rc<str>,
-    /// The length of its path without a final slash. `None` for the host's default route.
-    stem: Option<usize>,
-    is_exact: bool,
+    kind: PlainKind,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum PlainKind {
+    Exact,
+    /// A prefix without its final slash.
+    PrefixItself,
+    Prefix,
+    HostDefault,
+}
+
+/// A plain route with which patterns compete.
+struct Rival<'a> {
+    route: &'a PlainRoute,
+    /// The key of its lookup: the host name and the request's path.
+    host: &'a [u8],
+    path: &'a [u8],
+    /// The result of [`Router::stem`], which may take many lookups.
+    stem: OnceCell<Option<usize>>,
 }
 
 /// The objects that have patterns under one literal prefix, the oldest first.
@@ -36,10 +53,11 @@ fn stem_length(path: &[u8]) -> usize {
 impl Router<'_> {
     /// Returns the route, and the number of host names that the plain lookups have tried.
     pub(super) fn find_ingress(&mut self, path: &[u8], found: Option<&str>) -> Result<(FoundRoute, usize), Interrupt> {
-        let (mut route, hosts) = self.search_hosts(path, &paths::normalize(&paths::decode(path)), found)?;
+        let (mut route, hosts) = self.search_hosts(path, |path| paths::normalize(&paths::decode(path)), found)?;
         if route.pattern.is_none() {
-            // A rule of the user's may have chosen the backend.
-            route.target = found.map(Rc::from).or(route.target);
+            // A rule of the user's may have chosen the backend. Otherwise the first claim of a line wins.
+            let first_claim = |line: Rc<str>| line.split_once('^').map_or(Rc::clone(&line), |(first, _)| first.into());
+            route.target = found.map(Rc::from).or(route.target.map(first_claim));
         }
         if let Some(line) = route.target.clone().filter(|target| target.starts_with('?')) {
             route.target = Some(self.choose_in_line(&line, path)?.unwrap_or(DEFAULT_BACKEND.into()));
@@ -49,19 +67,18 @@ impl Router<'_> {
 
     /// Returns the target of a path that a backend or a rewrite may reach.
     pub(crate) fn find_reading(&mut self, path: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
-        let (FoundRoute { target: Some(target), .. }, hosts) = self.search_hosts(path, &paths::decode(path), None)?
-        else {
+        let (FoundRoute { target: Some(target), .. }, hosts) = self.search_hosts(path, paths::decode, None)? else {
             return Ok(None);
         };
-        let is_closed = self.is_closed(None, TargetText::of(&target), path, hosts)?;
+        let is_closed = self.is_closed(None, TargetText::split(&target), path, hosts)?;
         Ok(Some(if is_closed { CLOSED_BACKEND.into() } else { target }))
     }
 
-    /// `subject` is the text that patterns must match, and `found` the result of the rules.
+    /// `subject` returns the text that patterns must match, and `found` is the target that a rule has chosen.
     fn search_hosts(
         &mut self,
         path: &[u8],
-        subject: &[u8],
+        subject: fn(&[u8]) -> Vec<u8>,
         found: Option<&str>,
     ) -> Result<(FoundRoute, usize), Interrupt> {
         let (hosts, mut tried, mut plain) = (self.ingress_hosts(), 0, None);
@@ -73,8 +90,9 @@ impl Router<'_> {
         let is_preset = found.is_some() && found != plain.as_ref().and_then(|plain| plain.target.split('^').next());
         for (number, host) in (1..).zip(&hosts[..if is_preset { 1 } else { tried }]) {
             let own = plain.as_ref().filter(|_| number == tried);
-            if !own.is_some_and(|own| own.is_exact)
-                && let Some(route) = self.find_pattern(host, path, subject, own)?
+            let rival = own.map(|route| Rival { route, host, path, stem: OnceCell::new() });
+            if own.is_none_or(|own| own.kind != PlainKind::Exact)
+                && let Some(route) = self.find_pattern(host, path, subject, rival.as_ref())?
             {
                 return Ok((route, tried));
             }
@@ -84,31 +102,56 @@ impl Router<'_> {
 
     fn find_plain(&mut self, host: &[u8], path: &[u8]) -> Result<Option<PlainRoute>, Interrupt> {
         let key = [host, path].concat();
-        for (map, is_exact) in [(MapName::PathExact, true), (MapName::PathPrefixExact, false)] {
+        let maps = [
+            (MapName::PathExact, PlainKind::Exact),
+            (MapName::PathPrefixExact, PlainKind::PrefixItself),
+            (MapName::PathPrefix, PlainKind::Prefix),
+        ];
+        for (map, kind) in maps {
             if let Some(target) = self.environment.lookup(map, &key)? {
-                return Ok(Some(PlainRoute { target, stem: Some(stem_length(path)), is_exact }));
+                return Ok(Some(PlainRoute { target, kind }));
             }
         }
-        if let Some(target) = self.environment.lookup(MapName::PathPrefix, &key)? {
-            let length = self.prefix_length(&key, &target)?.max(host.len());
-            return Ok(Some(PlainRoute { target, stem: Some(stem_length(&key[host.len()..length])), is_exact: false }));
-        }
         let default = self.environment.lookup(MapName::HostDefault, if host.is_empty() { b"*" } else { host })?;
-        Ok(default.map(|target| PlainRoute { target, stem: None, is_exact: false }))
+        Ok(default.map(|target| PlainRoute { target, kind: PlainKind::HostDefault }))
     }
 
-    /// Bisects for the length of the entry's key, unless the environment knows it.
-    fn prefix_length(&mut self, key: &[u8], target: &str) -> Result<usize, Interrupt> {
-        if let Some(length) = self.environment.prefix_length(key, target) {
-            return Ok(length.min(key.len()));
+    /// Returns the length of a plain route's path without a final slash, or `None` for the host's default route.
+    fn stem(&mut self, rival: &Rival<'_>) -> Result<Option<usize>, Interrupt> {
+        if let Some(stem) = rival.stem.get() {
+            return Ok(*stem);
         }
-        let (mut low, mut high) = (0, key.len());
-        while low < high {
-            let middle = low.midpoint(high);
-            let is_found = self.environment.lookup(MapName::PathPrefix, &key[..middle])?.as_deref() == Some(target);
-            if is_found { high = middle } else { low = middle + 1 }
+        let stem = match rival.route.kind {
+            PlainKind::Exact | PlainKind::PrefixItself => Some(stem_length(rival.path)),
+            PlainKind::Prefix => {
+                let key_length =
+                    self.environment.prefix_length(&[rival.host, rival.path].concat(), &rival.route.target)?;
+                let length = key_length.saturating_sub(rival.host.len()).min(rival.path.len());
+                Some(stem_length(&rival.path[..length]))
+            }
+            PlainKind::HostDefault => None,
+        };
+        Ok(*rival.stem.get_or_init(|| stem))
+    }
+
+    /// Within a namespace the longer text wins, but a wider open pattern never takes a protected path.
+    fn wins(
+        &mut self,
+        candidate: &Candidate,
+        target: &str,
+        namespace: &str,
+        rival: &Rival<'_>,
+    ) -> Result<bool, Interrupt> {
+        if *target == *rival.route.target {
+            return Ok(true);
         }
-        Ok(low)
+        let rival_stem = self.stem(rival)?;
+        let own = TargetText::split(target);
+        let other = TargetText::split(&rival.route.target);
+        let is_by_text = namespace == other.namespace()
+            && (!candidate.claims_prefix || own.has("nginx=") && other.has("nginx="))
+            && (Some(candidate.stem) >= rival_stem || own.is_guarded() || !other.is_guarded());
+        Ok(Some(if is_by_text { candidate.rank } else { candidate.stem }) > rival_stem)
     }
 
     /// Returns the pattern of `host` that wins over its plain route. Namespaces take turns by longer literal prefix, and
@@ -117,27 +160,39 @@ impl Router<'_> {
         &mut self,
         host: &[u8],
         path: &[u8],
-        subject: &[u8],
-        plain: Option<&PlainRoute>,
+        subject: fn(&[u8]) -> Vec<u8>,
+        rival: Option<&Rival<'_>>,
     ) -> Result<Option<FoundRoute>, Interrupt> {
-        let path = path.to_ascii_lowercase();
-        let lines = self.pattern_lines(host, &path)?;
+        let lower_path = path.to_ascii_lowercase();
+        let lines = self.pattern_lines(host, &lower_path)?;
+        if lines.is_empty() {
+            return Ok(None);
+        }
+        let subject = &subject(path);
         let mut namespaces = Vec::new();
         for line in &lines {
-            let stem = Some(stem_length(&path[..line.prefix_length]));
+            let stem = Some(stem_length(&lower_path[..line.prefix_length]));
             for (namespace, _) in line.owners() {
-                let contends =
-                    plain.is_none_or(|it| stem > it.stem || TargetText::of(&it.target).namespace() == namespace);
+                let contends = match rival {
+                    Some(rival) if TargetText::split(&rival.route.target).namespace() != namespace => {
+                        stem > self.stem(rival)?
+                    }
+                    _ => true,
+                };
                 if contends && !namespaces.contains(&namespace) {
                     namespaces.push(namespace);
                 }
             }
         }
         for namespace in namespaces {
-            for candidate in self.candidates(host, &path, &lines, namespace)? {
-                let target = self.lookup(MapName::PathRegexTargets, &[host, b"~", candidate.key.as_bytes()])?;
-                let wins = |target: &Rc<str>| plain.is_none_or(|plain| candidate.wins(target, namespace, plain));
-                let Some(target) = target.filter(wins) else { continue };
+            for candidate in self.candidates(host, &lower_path, &lines, namespace)? {
+                let key = [host, b"~", candidate.key.as_bytes()];
+                let Some(target) = self.lookup(MapName::PathRegexTargets, &key)? else { continue };
+                if let Some(rival) = rival
+                    && !self.wins(&candidate, &target, namespace, rival)?
+                {
+                    continue;
+                }
                 let pattern = text::decode(&candidate.key).ok_or(EngineError::InvalidPattern)?;
                 if self.environment.search(namespace, Search { pattern: &pattern, subject })?.is_some() {
                     self.environment.note(format_args!("the path matches the pattern {pattern}"));
@@ -197,17 +252,5 @@ impl Candidate {
         let (rank, rest) = text.split_once(':')?;
         let (claims, key) = rest.split_once(':')?;
         Some(Self { rank: rank.parse().ok()?, claims_prefix: claims == "+", key: key.to_owned(), stem })
-    }
-
-    /// Within a namespace the longer text wins, but a wider open pattern never takes a protected path.
-    fn wins(&self, target: &str, namespace: &str, plain: &PlainRoute) -> bool {
-        if *target == *plain.target {
-            return true;
-        }
-        let (own, other) = (TargetText::of(target), TargetText::of(&plain.target));
-        let is_by_text = namespace == other.namespace()
-            && (!self.claims_prefix || own.has("nginx=") && other.has("nginx="))
-            && (Some(self.stem) >= plain.stem || own.is_guarded() || !other.is_guarded());
-        Some(if is_by_text { self.rank } else { self.stem }) > plain.stem
     }
 }

@@ -169,7 +169,7 @@ impl Router<'_> {
 
     /// Returns the target for a request that both match. It has the access control of both, or rejects the request.
     fn select_stricter(&mut self, pattern: Rc<str>, prefix: Rc<str>) -> Result<Rc<str>, Interrupt> {
-        let (of_pattern, of_prefix) = (TargetText::of(&pattern), TargetText::of(&prefix));
+        let (of_pattern, of_prefix) = (TargetText::split(&pattern), TargetText::split(&prefix));
         let restrictions =
             |text| Target::decode(text).map(|(it, _)| Restrictions::of(&it)).ok_or(EngineError::InvalidTarget);
         let winner = if !of_prefix.is_guarded() || of_pattern.is_closed() {

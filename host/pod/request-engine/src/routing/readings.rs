@@ -41,8 +41,8 @@ impl Router<'_> {
     pub(crate) fn has_other_protection(&mut self, request: &Request<'_>, path: &[u8]) -> Result<bool, Interrupt> {
         let routed = [request.backend, request.route, request.parameters].join("|");
         for target in self.find_other_targets(request, path, &routed)? {
-            let other = Protection::of(self.engine, TargetText::of(&target))?;
-            if other.is_some() && other != Protection::of(self.engine, TargetText::of(&routed))? {
+            let other = Protection::of(self.engine, TargetText::split(&target))?;
+            if other.is_some() && other != Protection::of(self.engine, TargetText::split(&routed))? {
                 return Ok(true);
             }
         }
@@ -59,7 +59,7 @@ impl Router<'_> {
         let mut targets = Vec::from_iter(self.find_other_reading(request.listener, path, routed)?);
         // On a half-moved host, the Gateway's tables lack the paths of the remaining Ingresses.
         if request.listener.is_some() && self.environment.is_moved_path()? {
-            targets.extend(self.find_reading(path)?.filter(|target| !TargetText::of(target).is_moved()));
+            targets.extend(self.find_reading(path)?.filter(|target| !TargetText::split(target).is_moved()));
         }
         Ok(targets)
     }
@@ -67,11 +67,11 @@ impl Router<'_> {
     /// Returns the targets that a client could get for the path to which a rule has rewritten its request.
     pub(crate) fn find_rewritten(&mut self, request: &Request<'_>, path: &[u8]) -> Result<Vec<Rc<str>>, Interrupt> {
         let routed = [request.backend, request.route, request.parameters].join("|");
-        if request.listener.is_some() && self.is_closed(request.listener, TargetText::of(&routed), path, 2)? {
+        if request.listener.is_some() && self.is_closed(request.listener, TargetText::split(&routed), path, 2)? {
             return Ok(vec![CLOSED_BACKEND.into()]);
         }
         let found = self.find_other_targets(request, path, &routed)?;
-        let Some(text) = found.first().map(|target| TargetText::of(target)).filter(|text| text.is_moved()) else {
+        let Some(text) = found.first().map(|target| TargetText::split(target)).filter(|text| text.is_moved()) else {
             return Ok(found);
         };
         // On a half-moved host, only the Gateway's tables have the policy. The entry's name starts with the Gateway.
@@ -92,16 +92,17 @@ impl Router<'_> {
         routed: &[u8],
         mut target: Rc<str>,
     ) -> Result<Rc<str>, Interrupt> {
-        if TargetText::of(&target).is_remainder() || TargetText::of(&target).backend == super::MISDIRECTED_BACKEND {
+        if TargetText::split(&target).is_remainder() || TargetText::split(&target).backend == super::MISDIRECTED_BACKEND
+        {
             return Ok(target);
         }
-        let mut protection = Protection::of(self.engine, TargetText::of(&target))?;
+        let mut protection = Protection::of(self.engine, TargetText::split(&target))?;
         for reading in paths::other_readings(path, if listener.is_some() { path } else { routed }) {
             if protection == Some(Protection::Closed) {
                 break;
             }
             let Some(other) = self.find_other_reading(listener, &reading, &target)? else { continue };
-            let Some(of_other) = Protection::of(self.engine, TargetText::of(&other))? else { continue };
+            let Some(of_other) = Protection::of(self.engine, TargetText::split(&other))? else { continue };
             if protection.as_ref() == Some(&of_other) {
                 continue;
             }

@@ -4,4 +4,5 @@ local open, reason = package.loadlib(path, "luaopen_haptic_engine")
 if not open then error(reason, 0) end
 local probed = open()
 local interface = probed.interface
-io.stderr:write("request engine interface ", interface, " to ", probed.newest_interface or interface, "\n")
+local newest = probed.start_interface_3 and 3 or probed.newest_interface or interface
+io.stderr:write("request engine interface ", interface, " to ", newest, "\n")

@@ -25,6 +25,9 @@ mkdir "$pod/data"
 mount -t tmpfs -o mode=0700 tmpfs "$pod/data"
 become=""
 if [ "$ORDINARY" = yes ]; then
+    # The links to the declared programs may be in the directory that a mount below hides.
+    cp -RP "${PATH%%:*}" "$pod/programs"
+    PATH=$pod/programs:$PATH
     chown 65534:65534 "$pod/data"
     become="setpriv --reuid 65534 --regid 65534 --clear-groups --inh-caps=-all --bounding-set=-all"
     if ! $become test -x "$haproxy"; then

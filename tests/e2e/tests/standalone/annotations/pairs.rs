@@ -45,7 +45,9 @@ on_haproxy!(pairs_pass:
 #[test]
 #[ignore = "make test-proxy"]
 fn no_script_for_responses_shares_a_context_with_one_that_responds() -> Result<()> {
-    for directory in ["charts/libraries", "host/controller/pipeline/editions/v1"] {
+    let senders =
+        [("charts/libraries", "haptic-pages.lua"), ("host/controller/pipeline/editions/v1", "route-pages.lua")];
+    for (directory, sender) in senders {
         let libraries = libraries_in(&repository_path(directory))?;
         let entries = |field: &'static str| {
             let all = libraries.iter().filter_map(move |library| library["spec"][field].as_object()).flatten();
@@ -64,7 +66,7 @@ fn no_script_for_responses_shares_a_context_with_one_that_responds() -> Result<(
                 callers.push((name, is_shared));
             }
         }
-        assert_eq!(callers, [("route-pages.lua", true)], "{directory}");
+        assert_eq!(callers, [(sender, true)], "{directory}");
     }
     Ok(())
 }

@@ -167,6 +167,13 @@ impl Stage {
         Ok(ingresses)
     }
 
+    /// Adds a rule between every two stages of the frontends, so that each stage has its own call of the engine.
+    pub(super) fn add_hook_rules(&self) -> Result<()> {
+        let mut config: Value = serde_norway::from_str(&self.shop.read(CONFIG)?)?;
+        merge(&mut config["spec"], &serde_norway::from_str(&fixture("hook-rules.yaml")?)?);
+        self.shop.write(CONFIG, &config.to_string())
+    }
+
     /// Replaces the configuration's libraries with those of a release in `tests/cases/compatibility`.
     pub(super) fn use_release(&self, release: &str) -> Result<()> {
         let mut config: Value = serde_norway::from_str(&self.shop.read(CONFIG)?)?;

@@ -7,12 +7,21 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use haptic_api::{
     ConfigConditionType, ConfigReason, OutputConditionType, OutputReason, PluginConditionType, PluginReason,
+    WithheldReason,
 };
 use haptic_e2e::artifacts::{documented, documented_for_request_host};
 use haptic_model::FindingCode;
 use haptic_test_support::releases;
 
 use crate::product::listeners::all_metrics;
+
+const WITHHELD_REASONS: [WithheldReason; 5] = [
+    WithheldReason::Certificate,
+    WithheldReason::PrivateKey,
+    WithheldReason::Binary,
+    WithheldReason::TooLarge,
+    WithheldReason::Sensitive,
+];
 
 fn assert_kept(list: &str, current: &BTreeSet<String>) {
     let mut missing = releases::names(list);
@@ -34,6 +43,7 @@ fn conditions_and_event_reasons_are_kept() {
         names("PluginConditionType", &PluginConditionType::ALL),
         names("PluginReason", &PluginReason::ALL),
         names("FindingCode", &FindingCode::ALL),
+        WITHHELD_REASONS.iter().map(|reason| format!("WithheldReason {reason:?}")).collect(),
     ];
     assert_kept("conditions.txt", &current.into_iter().flatten().collect());
 }

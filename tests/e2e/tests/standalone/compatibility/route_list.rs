@@ -50,6 +50,10 @@ fn route_validator_of_the_fifth_release_rejects_only_routes_without_a_login() ->
     let plugin = json!({ "module": { "file": { "path": path } }, "sha256": digest, "limits": { "timeout": "5s" } });
     workspace.write_manifest("validator.json", &manifest("HAProxyPlugin", "require-login", plugin))?;
     let mut config: Value = serde_norway::from_str(&read(&fixture(FIFTH_RELEASE, "manifests/config.yaml"))?)?;
+    config["spec"]["plugins"]
+        .as_array_mut()
+        .context("the plugins are missing")?
+        .push(json!({ "name": "require-login" }));
     config["spec"]["validators"] = json!([{ "plugin": "require-login", "routes": "v1", "mode": "Audit" }]);
     workspace.write_manifest("config.yaml", &config.to_string())?;
 

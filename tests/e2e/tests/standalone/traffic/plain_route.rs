@@ -19,28 +19,28 @@ const MAX_LUA_LINES: usize = 300;
 /// HAProxy cannot add a filter at run time. Without this idle one, a tenant's first check would cause a reload.
 const PRELOADED_FILTER: &str = "filter spoe engine haptic-checks config general/request-host.conf";
 
-/// Adds the fetch `has_run`, which returns whether an action, fetch or converter has run since its last call.
+/// Adds the fetch `calls`, which lists the actions, fetches and converters that have run since its last call.
 const MARKER: &str = r#"
-local has_run = false
+local calls = ""
 for _, name in ipairs({ "register_action", "register_fetches", "register_converters" }) do
   local register = core[name]
   if name == "register_fetches" then
-    register("has_run", function()
-      local result = has_run
-      has_run = false
-      return tostring(result)
+    register("calls", function()
+      local result = calls
+      calls = ""
+      return result
     end)
   end
   core[name] = function(...)
     local arguments = { ... }
     local position = name == "register_action" and 3 or 2
     local body = arguments[position]
-    arguments[position] = function(...) has_run = true return body(...) end
+    arguments[position] = function(...) calls = calls .. arguments[1] .. "," return body(...) end
     register(table.unpack(arguments))
   end
 end
 "#;
-const REPORT: &str = "http-after-response set-header X-Work lua=%[lua.has_run],filters=%[var(txn.filtered,0)]\n";
+const REPORT: &str = "http-after-response set-header X-Work \"%[lua.calls]%[var(txn.decision),field(3,' ')]\"\n";
 
 /// Each of these is removed or replaced even if it is the only such header of a request.
 const UNTRUSTED: [&str; 14] = [
@@ -87,10 +87,10 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
     let https = || shop.curl_tls(HOST, "/a?b").arguments(&["--http2"]);
     let gateway = Curl::new((shop.http().ip(), GATEWAY_PORT).into(), &format!("http://{HOST}/a?b"));
     for request in [http(), https(), gateway] {
-        assert_eq!(request.until(200).await.header("x-work"), Some("lua=false,filters=0"));
+        assert_eq!(request.until(200).await.header("x-work"), Some("try_decision,"));
     }
     let response = shop.curl(HOST, "/a%2Fb").arguments(&["--data", "c"]).send().await?;
-    assert_eq!(response.header("x-work"), Some("lua=true,filters=1"), "the report shows work");
+    assert!(response.header("x-work").is_some_and(|work| work.ends_with(",filtered")), "{response:?}");
 
     for name in UNTRUSTED {
         for request in [http(), https()] {
@@ -122,9 +122,9 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
 
 on_haproxy!(plain_route:
     #[ignore = "make test-proxy, long"]
-    passes_few_rules_and_no_lua_on_3_0 = "3.0",
+    passes_few_rules_and_one_call_on_3_0 = "3.0",
     #[ignore = "make test-proxy"]
-    passes_few_rules_and_no_lua_on_3_4 = "3.4",
+    passes_few_rules_and_one_call_on_3_4 = "3.4",
 );
 
 fn lines_of<'a>(config: &'a str, frontend: &str) -> Result<impl Iterator<Item = &'a str>> {

@@ -492,6 +492,6 @@ async fn terminating_pod_with_only_the_first_interface_is_named() {
     world.list(&[deleted(pod("old", 1)), pod("new", 2)]).await;
     world.fleet.synced().wait_for(|synced| *synced).await.unwrap();
     let failure = world.fleet.without_engine.wait_for(Option::is_some).await.unwrap().clone().unwrap();
-    assert!(failure.lacks(EnginePart::NewestInterface) && !failure.lacks(EnginePart::Module), "{failure:?}");
+    assert!(failure.lacks(EnginePart::Interface(2)) && !failure.lacks(EnginePart::Module), "{failure:?}");
     assert!(failure.reason.contains("pod old,"), "{failure:?}");
 }

@@ -1,8 +1,10 @@
 //! The current edition's need for the request engine. Older rules replace the current ones while a part of the engine is
 //! unavailable.
 
+use std::collections::BTreeMap;
+
 use haptic_api::FieldError;
-use haptic_haproxy::engine::{EngineFailure, EnginePart, SCRIPT_PATH};
+use haptic_haproxy::engine::{EngineFailure, EnginePart, NEWEST_INTERFACE, SCRIPT_PATH};
 use haptic_model::Finding;
 use haptic_store::RawObject;
 
@@ -22,17 +24,18 @@ pub struct EngineUse {
 /// A text of the libraries, by what it needs from the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rules {
-    Current,
-    FirstInterface,
+    /// Those of the current edition for this interface.
+    Interface(u32),
     SecondEdition,
 }
 
 /// The rules that a configuration can use.
 #[derive(Clone, Debug)]
 pub(super) struct RuleOptions {
-    /// The rules while the whole engine is available.
-    pub(super) usual: Rules,
-    pub(super) obstacle_to_first_interface: Option<String>,
+    /// The interface while the whole engine is available.
+    pub(super) usual_interface: u32,
+    /// Why the rules for an older interface cannot be used.
+    pub(super) obstacles_to_interfaces: BTreeMap<u32, String>,
     pub(super) obstacle_to_second_edition: Option<String>,
 }
 
@@ -69,20 +72,23 @@ impl EngineUse {
 
     /// Returns the warning for an unavailable part of the engine.
     pub fn warning(&self, failure: &EngineFailure) -> Finding {
-        let summary =
-            if failure.lacks(EnginePart::Module) { self.without_module() } else { self.without_newest_interface() };
+        let summary = if failure.lacks(EnginePart::Module) {
+            self.without_module()
+        } else {
+            self.without_interface(failure.newest_interface())
+        };
         Finding { message: format!("{summary} is unavailable: {}", failure.reason), ..self.warning.clone() }
     }
 
     fn rules_for(&self, failure: Option<&EngineFailure>) -> Rules {
-        let lacks = |part| failure.is_some_and(|failure| failure.lacks(part));
-        if lacks(EnginePart::Module) && self.options.obstacle_to_second_edition.is_none() {
-            Rules::SecondEdition
-        } else if lacks(EnginePart::NewestInterface) && self.options.obstacle_to_first_interface.is_none() {
-            Rules::FirstInterface
-        } else {
-            self.options.usual
+        let lacks_module = failure.is_some_and(|failure| failure.lacks(EnginePart::Module));
+        if lacks_module && self.options.obstacle_to_second_edition.is_none() {
+            return Rules::SecondEdition;
         }
+        let usual = self.options.usual_interface;
+        let available = failure.map_or(usual, EngineFailure::newest_interface);
+        let oldest = (available..usual).find(|older| !self.options.obstacles_to_interfaces.contains_key(older));
+        Rules::Interface(oldest.unwrap_or(usual))
     }
 
     fn without_module(&self) -> String {
@@ -94,12 +100,17 @@ impl EngineUse {
         format!("{summary} the request engine")
     }
 
-    fn without_newest_interface(&self) -> String {
-        let summary = match (&self.options.obstacle_to_first_interface, self.rules()) {
+    fn without_interface(&self, available: u32) -> String {
+        let summary = match (self.options.obstacles_to_interfaces.get(&available), self.rules()) {
+            (_, Rules::Interface(used)) if used <= available => {
+                format!("the rules for interface {used} are in use, because")
+            }
+            (Some(obstacle), Rules::Interface(used)) if used < NEWEST_INTERFACE => {
+                format!("{obstacle}, so the rules for interface {used} are in use although")
+            }
             (Some(obstacle), _) => format!("{obstacle}, so the current rules are in use although"),
-            (None, Rules::FirstInterface) => "the rules for interface 1 are in use, because".to_owned(),
-            (None, _) => "the rules for interface 1 are not yet in use although".to_owned(),
+            (None, _) => format!("the rules for interface {available} are not yet in use although"),
         };
-        format!("{summary} interface 2 of the request engine")
+        format!("{summary} interface {} of the request engine", available + 1)
     }
 }

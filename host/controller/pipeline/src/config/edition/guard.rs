@@ -34,8 +34,9 @@ pub(super) fn guard_short_bodies(libraries: &mut Vec<Library>) {
         let snippet = libraries.iter().rev().find_map(|(_, library)| library.spec.template_snippets.get(name));
         snippet.map(|snippet| snippet.template.as_str())
     };
-    let current_rules = BundledLibrary::find("ingress").and_then(|ingress| ingress.snippet(LAST_RULES));
-    let has_older_backends = text(INGRESS_SIGNATURE).is_some() && text(LAST_RULES) != current_rules;
+    let mut fixed_versions = BundledLibrary::find("ingress").into_iter().flat_map(BundledLibrary::interfaces);
+    let has_older_backends = text(INGRESS_SIGNATURE).is_some()
+        && fixed_versions.all(|ingress| ingress.snippet(LAST_RULES) != text(LAST_RULES));
     let has_older_hops = text(SIGNATURE).is_some() && text(SHORT_BODIES).is_none();
     if has_older_backends || has_older_hops {
         libraries.insert(0, SHORT_BODIES_GUARD.library());

@@ -1,27 +1,34 @@
-//! Finds what needs the current edition's rules for interface 1 of the request engine, which are those of 0.3.0 with
-//! security fixes, and what cannot work with them.
+//! Finds what needs the current edition's rules for an older interface of the request engine, and what cannot work with
+//! them. The rules for the interfaces 1 and 2 are those of 0.3.0 and 0.4.0, with security fixes.
 
 use std::sync::Arc;
 
 use haptic_api::{LibraryEdition, yaml::Step};
-use haptic_haproxy::engine::NEWEST_INTERFACE_FIELD;
+use haptic_haproxy::engine::{INTERFACE, NEWEST_INTERFACE, interface_of_script};
 
 use super::{
     engine::script_name,
     guard, has_current_templates, is_edited, original_of,
     own::{Need, OwnLayer, entries, loaded, path},
     replace,
-    v2::{INCLUDABLE_SNIPPETS, remedy_for},
+    v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, remedy_for},
 };
 use crate::bundled::{BundledLibrary, Library};
 
 /// The annotation of the libraries since 0.4.0.
 const ANNOTATION: &str = "haptic.rs/engine-interface";
+/// The release that has introduced each interface, the oldest first.
+const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
 
-/// The loaded libraries that have a text for each interface.
+/// The loaded libraries that have other templates for an older interface.
 pub(super) struct Interfaces {
-    current: Vec<&'static BundledLibrary>,
-    first: Vec<&'static BundledLibrary>,
+    libraries: Vec<&'static BundledLibrary>,
+}
+
+/// A part of a layer that works only with the rules for this interface.
+pub(super) struct InterfaceNeed<'a> {
+    pub(super) interface: u32,
+    pub(super) need: Need<'a>,
 }
 
 /// A name that a user's template replaces or uses.
@@ -31,30 +38,27 @@ struct TemplateUse {
     verb: &'static str,
 }
 
-/// Puts the rules for interface 1 in the place of the bundled libraries that have such, and of their unedited copies.
-pub(super) fn with_first(libraries: &[Library]) -> Vec<Library> {
-    let libraries = with_current(libraries);
+/// Puts the rules for an interface in the place of the bundled libraries and of their unedited copies, so that these also
+/// get security fixes.
+pub(super) fn with_rules(libraries: &[Library], interface: u32) -> Vec<Library> {
     let replaced = libraries.iter().map(|library| {
-        let first = replaceable(library).and_then(BundledLibrary::for_first_interface);
-        first.map_or_else(|| library.clone(), |first| replace(library, first))
+        let Some(current) = replaceable(library) else { return library.clone() };
+        match current.for_interface(interface) {
+            Some(frozen) => replace(library, frozen),
+            None if is_bundled(library) || has_current_templates(library) => library.clone(),
+            None => replace(library, current),
+        }
     });
     guard::guarded(replaced.collect(), LibraryEdition::CURRENT)
 }
 
-/// Puts the current templates in the place of their unedited copies, so that these get security fixes.
-pub(super) fn with_current(libraries: &[Library]) -> Vec<Library> {
-    let replaced = libraries.iter().map(|library| {
-        let current = replaceable(library).filter(|_| !has_current_templates(library));
-        current.map_or_else(|| library.clone(), |current| replace(library, current))
-    });
-    replaced.collect()
-}
-
-/// Returns the bundled library whose templates can replace those of this unedited copy. Most copies from 0.3.0 lack
-/// settings that the current templates read.
+/// Returns the bundled library whose templates can replace those of this one. Most copies from 0.3.0 lack settings that
+/// later templates read.
 fn replaceable(library: &Library) -> Option<&'static BundledLibrary> {
-    let has_settings = |original: &&BundledLibrary| has_annotation(library) || original.for_first_interface().is_some();
-    let original = original_of(library).filter(has_settings).filter(|_| !is_edited(library))?;
+    let has_settings = |original: &&BundledLibrary| {
+        annotated_interface(library).is_some() || ["routing", "route-policies"].contains(&original.name)
+    };
+    let original = original_of(library).filter(has_settings).filter(|_| is_bundled(library) || !is_edited(library))?;
     Some(original.in_edition(LibraryEdition::CURRENT))
 }
 
@@ -63,89 +67,116 @@ fn is_bundled((raw, _): &Library) -> bool {
     BundledLibrary::find(&raw.name).is_some_and(|bundled| Arc::ptr_eq(bundled.object(), raw))
 }
 
-fn has_annotation((raw, _): &Library) -> bool {
-    !raw.value()["metadata"]["annotations"][ANNOTATION].is_null()
+fn annotated_interface((raw, _): &Library) -> Option<u32> {
+    raw.value()["metadata"]["annotations"][ANNOTATION].as_str()?.parse().ok()
 }
 
-/// Returns whether a layer replaces the engine's script with one for the newest interface.
-fn has_newest_script(layer: &OwnLayer<'_>) -> bool {
-    layer.spec["files"][script_name()]["template"].as_str().is_some_and(|text| text.contains(NEWEST_INTERFACE_FIELD))
+/// Returns the interface of a layer's own script for the engine.
+fn script_interface(layer: &OwnLayer<'_>) -> Option<u32> {
+    layer.spec["files"][script_name()]["template"].as_str().map(interface_of_script)
 }
 
 fn private_uses(layer: &OwnLayer<'_>) -> Vec<TemplateUse> {
     let mut uses = Vec::new();
     for field in ["templateSnippets", "files"] {
-        for (name, _) in entries(&layer.spec[field]) {
+        for (name, _) in entries(&layer.spec[field]).filter(|(name, _)| !REPLACEABLE_SNIPPETS.contains(&name.as_str()))
+        {
             uses.push(TemplateUse { path: path(&[field, name.as_str()]), name: name.clone(), verb: "replaced" });
         }
     }
-    let used = layer.references().into_iter().filter(|(_, name)| !INCLUDABLE_SNIPPETS.contains(&name.as_str()));
+    let is_public = |name: &str| INCLUDABLE_SNIPPETS.contains(&name) || REPLACEABLE_SNIPPETS.contains(&name);
+    let used = layer.references().into_iter().filter(|(_, name)| !is_public(name));
     uses.extend(used.map(|(path, name)| TemplateUse { path, name, verb: "used" }));
     uses
-}
-
-/// Returns the text of a snippet or file.
-fn text_in(libraries: &[&'static BundledLibrary], name: &str) -> Option<&'static str> {
-    libraries.iter().find_map(|library| {
-        let file = || library.has_file(name).then(|| library.spec().files[name].template.as_str());
-        library.snippet(name).or_else(file)
-    })
 }
 
 // === impl Interfaces ===
 
 impl Interfaces {
-    pub(super) fn of(libraries: &[Library]) -> Self {
-        let loaded = loaded(libraries, LibraryEdition::CURRENT).into_iter();
-        let (current, first) = loaded.filter_map(|it| Some((it, it.for_first_interface()?))).unzip();
-        Self { current, first }
+    pub(super) fn new(libraries: &[Library]) -> Self {
+        let mut libraries = loaded(libraries, LibraryEdition::CURRENT);
+        libraries.retain(|library| library.for_interface(INTERFACE).is_some());
+        Self { libraries }
     }
 
-    /// Returns whether the rules for interface 1 have this snippet or file.
-    pub(super) fn first_has(&self, name: &str) -> bool {
-        text_in(&self.first, name).is_some()
+    /// Returns whether the rules for an older interface have this snippet or file.
+    pub(super) fn has_older(&self, name: &str) -> bool {
+        (INTERFACE..NEWEST_INTERFACE).any(|interface| self.text(interface, name).is_some())
     }
 
-    /// Returns whether the current rules have changed or removed this snippet or file.
-    pub(super) fn has_changed(&self, name: &str) -> bool {
-        text_in(&self.first, name).is_some_and(|first| text_in(&self.current, name) != Some(first))
+    /// Returns the oldest interface after which this snippet or file has changed or has been removed.
+    pub(super) fn last_with_text(&self, name: &str) -> Option<u32> {
+        (INTERFACE..NEWEST_INTERFACE).find(|interface| {
+            self.text(*interface, name).is_some_and(|text| self.text(interface + 1, name) != Some(text))
+        })
     }
 
-    /// Returns the reasons for interface 1. `current` are the libraries of the current edition, and their copies.
-    pub(super) fn needs<'a>(&self, current: &[&'a Library], layers: &[OwnLayer<'a>]) -> Vec<Need<'a>> {
-        let (edition, mut needs) = (LibraryEdition::CURRENT, Vec::new());
+    /// Returns the reasons for an older interface. `current` are the libraries of the current edition, and their copies.
+    pub(super) fn needs<'a>(&self, current: &[&'a Library], layers: &[OwnLayer<'a>]) -> Vec<InterfaceNeed<'a>> {
+        let edition = LibraryEdition::CURRENT;
+        let mut needs = Vec::new();
         for &library in current {
-            if !has_current_templates(library) && !has_annotation(library) && replaceable(library).is_none() {
-                let cause = "this library is a copy from 0.3.0".to_owned();
-                let remedy = "use the bundled library, or export it again".to_owned();
-                needs.push(Need { edition, layer: &library.0, path: path(&[]), cause, remedy });
-            }
+            let Some(interface) = self.interface_of_copy(library) else { continue };
+            let Some((_, release)) = (INTERFACE..).zip(RELEASES).find(|(own, _)| *own == interface) else { continue };
+            let cause = format!("this library is a copy from {release}");
+            let remedy = "use the bundled library, or export it again".to_owned();
+            needs.push(InterfaceNeed {
+                interface,
+                need: Need { edition, layer: &library.0, path: path(&[]), cause, remedy },
+            });
         }
         for layer in layers {
-            let newest_script = has_newest_script(layer).then(|| path(&["files", script_name()]));
-            let mut places = Vec::from_iter(newest_script);
+            let mut places = Vec::new();
             for TemplateUse { path, name, verb } in private_uses(layer) {
-                if self.has_changed(&name) && !places.contains(&path) {
+                let interface =
+                    if name == script_name() { script_interface(layer) } else { self.last_with_text(&name) };
+                let Some(interface) = interface.filter(|interface| *interface < NEWEST_INTERFACE) else { continue };
+                if self.has_older(&name) && !places.contains(&path) {
                     places.push(path.clone());
-                    let (cause, remedy) = (format!("`{name}` is {verb}"), remedy_for(&name));
-                    needs.push(Need { edition, layer: layer.raw, path, cause, remedy });
+                    let cause = format!("`{name}` is {verb}");
+                    let need = Need { edition, layer: layer.raw, path, cause, remedy: remedy_for(&name) };
+                    needs.push(InterfaceNeed { interface, need });
                 }
             }
         }
         needs
     }
 
-    /// Returns why the rules for interface 1 cannot replace the current ones.
-    pub(super) fn obstacle(&self, current: &[&Library], layers: &[OwnLayer<'_>]) -> Option<String> {
-        let mut copies = current.iter().filter(|library| !is_bundled(library));
-        if let Some((raw, _)) = copies.find(|library| is_edited(library) && has_annotation(library)) {
-            return Some(format!("{} is an edited copy for interface 2", raw.reference()));
+    /// Returns why the rules for an older interface cannot replace later ones.
+    pub(super) fn obstacle(&self, interface: u32, current: &[&Library], layers: &[OwnLayer<'_>]) -> Option<String> {
+        for library in current.iter().filter(|library| !is_bundled(library) && is_edited(library)) {
+            // A library that has no other templates for interface 2 works with them too.
+            let oldest = self.interface_of_copy(library).or(annotated_interface(library).map(|own| own.min(2)));
+            if let Some(oldest) = oldest.filter(|oldest| *oldest > interface) {
+                return Some(format!("{} is an edited copy for interface {oldest}", library.0.reference()));
+            }
         }
-        if layers.iter().any(has_newest_script) {
-            return Some(format!("`{}` is replaced with a script for interface 2", script_name()));
+        if let Some(later) = layers.iter().filter_map(script_interface).find(|own| *own > interface) {
+            return Some(format!("`{}` is replaced with a script for interface {later}", script_name()));
         }
-        let is_new = |it: &TemplateUse| text_in(&self.current, &it.name).is_some() && !self.first_has(&it.name);
-        let new = layers.iter().flat_map(private_uses).find(is_new)?;
-        Some(format!("only the rules for interface 2 have `{}`", new.name))
+        let mut lacking =
+            layers.iter().flat_map(private_uses).filter(|used| self.text(interface, &used.name).is_none());
+        lacking.find_map(|used| {
+            let later = (interface + 1..=NEWEST_INTERFACE).find(|later| self.text(*later, &used.name).is_some())?;
+            Some(format!("only the rules for interface {later} have `{}`", used.name))
+        })
+    }
+
+    /// Returns the only interface with which a copy works, unless bundled templates replace it or it works with several.
+    fn interface_of_copy(&self, library: &Library) -> Option<u32> {
+        if has_current_templates(library) || replaceable(library).is_some() {
+            return None;
+        }
+        let Some(annotated) = annotated_interface(library) else { return Some(INTERFACE) };
+        self.libraries.iter().any(|bundled| bundled.is_original_of(library)).then_some(annotated)
+    }
+
+    /// Returns the text of a snippet or file in the rules for an interface.
+    fn text(&self, interface: u32, name: &str) -> Option<&'static str> {
+        self.libraries.iter().find_map(|current| {
+            let library = current.for_interface(interface).unwrap_or(current);
+            let file = || library.has_file(name).then(|| library.spec().files[name].template.as_str());
+            library.snippet(name).or_else(file)
+        })
     }
 }

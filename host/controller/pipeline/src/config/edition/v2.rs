@@ -54,13 +54,10 @@ const REPLACEMENTS: [(&[&str], &str); 9] = [
 /// Returns the text that an override of this snippet replaces, which is that of the edition or interface that it selects.
 pub fn snippet_to_override(library: &BundledLibrary, name: &str) -> Option<&'static str> {
     let [current, v2, v1] = library.editions();
-    let first_interface = library.for_first_interface().unwrap_or(current);
-    let editions = if REPLACEABLE_SNIPPETS.contains(&name) {
-        [current, first_interface, v2, v1]
-    } else {
-        [v2, v1, first_interface, current]
-    };
-    editions.into_iter().find_map(|edition| edition.snippet(name))
+    if REPLACEABLE_SNIPPETS.contains(&name) {
+        return [current, v2, v1].into_iter().find_map(|edition| edition.snippet(name));
+    }
+    [v2, v1].into_iter().chain(library.interfaces()).find_map(|version| version.snippet(name))
 }
 
 pub(super) fn needs<'a>(
@@ -75,10 +72,7 @@ pub(super) fn needs<'a>(
     let is_taken = |name: &str| {
         layers.iter().flat_map(OwnLayer::snippets).any(|(own, _)| own == name)
             && loaded.iter().all(|it| it.snippet(name).is_none())
-            && loaded.iter().any(|it| {
-                let mut later = it.for_first_interface().into_iter().chain([it.in_edition(LibraryEdition::CURRENT)]);
-                later.any(|library| library.snippet(name).is_some())
-            })
+            && loaded.iter().flat_map(|library| library.interfaces()).any(|later| later.snippet(name).is_some())
     };
     for layer in layers.iter().filter(|_| !loaded.is_empty()) {
         let mut add = |path, cause, remedy| {
@@ -153,7 +147,7 @@ pub(super) fn missing_template(
             spec.template_snippets.contains_key(name) || spec.files.contains_key(name)
         };
         let older = || BUNDLED_LIBRARIES.iter().map(|it| it.in_edition(LibraryEdition::V2));
-        (current.iter().any(|(_, library)| has(&library.spec)) || interfaces.first_has(name))
+        (current.iter().any(|(_, library)| has(&library.spec)) || interfaces.has_older(name))
             && older().all(|it| it.snippet(name).is_none() && !it.has_file(name))
     };
     let replaced = layers.iter().flat_map(|layer| ["templateSnippets", "files"].map(|field| &layer.spec[field]));

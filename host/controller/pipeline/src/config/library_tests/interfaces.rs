@@ -17,7 +17,11 @@ fn current(name: &str) -> &'static BundledLibrary {
 }
 
 fn first(name: &str) -> &'static BundledLibrary {
-    current(name).for_first_interface().unwrap()
+    current(name).for_interface(1).unwrap()
+}
+
+fn second(name: &str) -> &'static BundledLibrary {
+    current(name).for_interface(2).unwrap()
 }
 
 /// Returns whether the candidate has all templates of the library.
@@ -39,7 +43,7 @@ fn edited(mut library: Value) -> Value {
 }
 
 fn old_agent() -> EngineFailure {
-    EngineFailure::new(EnginePart::NewestInterface, "the reason")
+    EngineFailure::new(EnginePart::Interface(2), "the reason")
 }
 
 fn load_for(failure: &EngineFailure, copies: &[Value], spec: Value) -> Candidate {
@@ -112,7 +116,7 @@ fn private_snippet_that_has_changed_selects_the_first_interface() {
     for library in REWRITTEN {
         for (name, text) in first(library).spec().template_snippets.iter().filter(|(name, _)| !in_older_edition(name)) {
             assert_eq!(snippet_to_override(current(library), name), Some(text.template.as_str()));
-            if REWRITTEN.into_iter().any(|it| current(it).snippet(name) == Some(text.template.as_str())) {
+            if REWRITTEN.into_iter().any(|it| second(it).snippet(name) == Some(text.template.as_str())) {
                 continue;
             }
             let including = snippet("units/70-mine", &format!("{{% include '{name}' %}}"));
@@ -129,17 +133,56 @@ fn private_snippet_that_has_changed_selects_the_first_interface() {
 #[test]
 fn templates_for_the_second_interface_are_never_mixed_with_the_first() {
     let script = json!({ "files": { "request-engine.lua": { "template": "assert(module.newest_interface)" } } });
-    let copy = edited(current("routing").object().value());
+    let copy = edited(exported("3de99fa8", "routing"));
     for (cause, mut copies, spec) in [("edited copy", vec![copy], json!({})), ("request-engine.lua", vec![], script)] {
         let candidate = load_for(&old_agent(), &copies, spec.clone());
-        assert!(has_templates(&candidate, current("route-policies")), "{cause}");
-        assert!([cause, "the reason"].iter().all(|it| only_warning(&candidate).contains(it)), "{cause}");
+        assert!(has_templates(&candidate, second("route-policies")), "{cause}");
+        assert!([cause, "the reason"].iter().all(|text| candidate.warnings[0].message.contains(text)), "{cause}");
         assert!(!candidate.engine.unwrap().is_outdated(None), "{cause}");
 
         copies.push(exported(RELEASE, "base"));
         let findings = load(LOADED, &copies, spec).unwrap_err();
         assert!([cause, "0.3.0"].iter().all(|it| findings[0].message.contains(it)), "{findings:?}");
     }
+}
+
+#[test]
+fn pods_of_0_4_get_the_second_interface_and_mixed_pods_the_oldest() {
+    let mut failure = EngineFailure::new(EnginePart::Interface(3), "the reason");
+    let candidate = load_for(&failure, &[], json!({}));
+    assert!(LOADED.split(' ').all(|name| has_templates(&candidate, second(name))));
+    assert!(only_warning(&candidate).contains("the rules for interface 2 are in use"));
+    let engine = candidate.engine.unwrap();
+    assert!(engine.is_outdated(None) && engine.is_outdated(Some(&old_agent())) && !engine.is_outdated(Some(&failure)));
+
+    failure.missing.insert(EnginePart::Interface(2));
+    let candidate = load_for(&failure, &[], json!({}));
+    assert!(has_rules(&candidate, first) && has_templates(&candidate, second("base")));
+}
+
+#[test]
+fn edits_of_templates_from_0_4_select_the_second_interface() {
+    let script = json!({ "files": { "request-engine.lua": { "template": "assert(module.newest_interface)" } } });
+    for (cause, copies, spec) in [
+        ("0.4.0", vec![edited(exported("3de99fa8", "ingress-nginx"))], json!({})),
+        ("_needs-lookup", vec![], snippet("_needs-lookup", "")),
+        ("request-engine.lua", vec![], script),
+    ] {
+        let candidate = load(LOADED, &copies, spec).unwrap();
+        assert!(["base", "route-policies"].iter().all(|name| has_templates(&candidate, second(name))), "{cause}");
+        assert!([cause, "interface 2"].iter().all(|text| only_warning(&candidate).contains(text)), "{cause}");
+    }
+    let unchanged = load("base ssl routing", &[edited(exported("3de99fa8", "ssl"))], json!({})).unwrap();
+    assert!(has_templates(&unchanged, current("routing")) && unchanged.warnings.is_empty());
+}
+
+#[test]
+fn an_edited_copy_of_the_current_rules_is_never_mixed_with_older_ones() {
+    let copy = edited(current("routing").object().value());
+    let candidate = load_for(&EngineFailure::new(EnginePart::Interface(3), "the reason"), &[copy.clone()], json!({}));
+    assert!(has_templates(&candidate, current("base")) && only_warning(&candidate).contains("edited copy"));
+    let findings = load(LOADED, &[copy, edited(exported("3de99fa8", "base"))], json!({})).unwrap_err();
+    assert!(["interface 3", "0.4.0"].iter().all(|text| findings[0].message.contains(text)), "{findings:?}");
 }
 
 #[test]

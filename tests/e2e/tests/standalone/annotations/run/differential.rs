@@ -48,6 +48,13 @@ struct Subject {
     aspect: String,
 }
 
+/// What the hooks of the frontends contain.
+#[derive(Clone, Copy, PartialEq)]
+enum Hooks {
+    Empty,
+    WithRules,
+}
+
 type Observations = BTreeMap<Subject, String>;
 
 const RELEASE: &str = "3de99fa8";
@@ -80,12 +87,24 @@ static VARYING: LazyLock<Regex> = LazyLock::new(|| {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn current_libraries_differ_from_the_release_only_by_corrections() -> Result<()> {
-    let (haproxy, keys) = (builds(&["3.4"]).remove(0), vocabulary::keys()?);
-    let (mut count, mut differences) = (0, Vec::new());
+    compare_cases(Hooks::Empty).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-proxy"]
+async fn rules_in_hooks_see_the_same_as_in_the_release() -> Result<()> {
+    compare_cases(Hooks::WithRules).await
+}
+
+async fn compare_cases(hooks: Hooks) -> Result<()> {
+    let haproxy = builds(&["3.4"]).remove(0);
+    let keys = vocabulary::keys()?;
+    let mut count = 0;
+    let mut differences = Vec::new();
     for directory in [ANNOTATION_CASES, GATEWAY_CASES] {
         for group in groups_of(load(directory)?) {
             count += group.len();
-            let compared = Box::pin(compare(&haproxy, &group, &keys)).await;
+            let compared = Box::pin(compare(&haproxy, &group, &keys, hooks)).await;
             differences.extend(compared.unwrap_or_else(|error| vec![format!("{}: {error:#}", group[0].label)]));
         }
     }
@@ -111,10 +130,13 @@ fn load(directory: &str) -> Result<Vec<Source>> {
 }
 
 /// Runs one haptic after the other, so that both have the same addresses and certificates.
-async fn compare(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key]) -> Result<Vec<String>> {
+async fn compare(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key], hooks: Hooks) -> Result<Vec<String>> {
     let variants = matrix::first_variants(2);
     let (mut stage, mut cases) = prepare(haproxy, sources, keys, variants).await?;
     write_manifests(&stage, &cases, Step::All)?;
+    if hooks == Hooks::WithRules {
+        stage.add_hook_rules()?;
+    }
     let mut results = Vec::new();
     for libraries in ["the checkout", RELEASE] {
         if libraries == RELEASE {

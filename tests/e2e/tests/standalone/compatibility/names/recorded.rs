@@ -141,8 +141,8 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
         hooks.extend(between(&libraries::template_text(&library), "hook(\"", "\"").map(str::to_owned));
     }
     // A configuration that needs a retired snippet or script gets older templates, which `overrides` tests.
-    let editions =
-        ["v1", "v2", "interface-1"].map(|edition| checkout().join("host/controller/pipeline/editions").join(edition));
+    let editions = ["v1", "v2", "interface-1", "interface-2"]
+        .map(|edition| checkout().join("host/controller/pipeline/editions").join(edition));
     let older: Result<Vec<_>> =
         editions.iter().filter(|it| it.exists()).map(|it| libraries::libraries_in(it)).collect();
     for library in older?.concat() {

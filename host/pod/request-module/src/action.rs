@@ -1,0 +1,167 @@
+//! The action that runs the engine until it has a decision. It returns each wait to `request-engine.lua`.
+
+use std::time::{Duration, Instant};
+
+use mlua::{BString, Lua, ObjectLike as _, Result, Value};
+use request_engine::{Action, Decision, Mirror, Reply, ResponsePlan};
+
+use crate::{
+    Txn, Worker,
+    budget::TICK,
+    effects::Variable,
+    host::{Host, read_answer},
+    result,
+    session::{Answer, Session, Wait},
+    subrequest, upload,
+};
+
+/// A body that takes longer is streamed, or not mirrored.
+const BUFFER_TIMEOUT: Duration = Duration::from_secs(10);
+const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
+/// A little more than the reserve of `tune.maxrewrite`, at which HAProxy stops reading: with a user's own `tune.bufsize`,
+/// and with that of the libraries.
+const NEARLY_FULL_BYTES: (usize, usize) = (3 * 1024, 17 * 1024);
+/// The level of `set_loglevel` that logs nothing.
+const SILENT: i32 = -1;
+
+/// How the rules of one interface pass a request to the engine, and get its decision.
+pub(crate) struct Interface {
+    pub(crate) start: fn(&Worker, &Txn) -> Result<Session>,
+    /// Runs the engine once, and [publishes](publish) the decision. Returns `None` if the engine must wait.
+    pub(crate) run: fn(&mut Host<'_>, &Txn) -> Result<Option<Decision>>,
+}
+
+/// What remains to do after the decision.
+pub(crate) struct Admitted {
+    pub(crate) response: ResponsePlan,
+    pub(crate) reply: Option<Reply>,
+    buffers_body: bool,
+    mirrors: Vec<Mirror>,
+    /// The start of the wait for the body.
+    waits_since: Option<Instant>,
+}
+
+/// Runs the engine until it has a decision or needs a wait. `result` is that of the previous wait.
+pub(crate) fn step(
+    lua: &Lua,
+    worker: &Worker,
+    interface: &Interface,
+    (txn, is_resumed, result): (Txn, bool, Value),
+) -> Result<Wait> {
+    let is_known = is_resumed || !txn.take("txn.waits")?.is_empty();
+    let mut session = if is_known { Session::of(&txn)? } else { (interface.start)(worker, &txn)?.attach(lua, &txn)? };
+    if is_resumed && session.admitted.is_none() {
+        txn.unset("txn.decision")?;
+        txn.unset("txn.hop_state")?;
+    }
+    let wait = advance(lua, worker, interface, &txn, &mut session, &result)?;
+    if session.admitted.is_some() {
+        return Ok(wait);
+    }
+    match wait {
+        Wait::Close => {}
+        Wait::None => txn.set_text("txn.decision", &result::undecided("waiting", &session))?,
+        // HAProxy abandons an action that waits if the client leaves. With these values, it logs the client's abort.
+        _ => {
+            txn.set_text("txn.decision", &result::undecided("page=400", &session))?;
+            txn.set("txn.hop_state", "CR")?;
+        }
+    }
+    Ok(wait)
+}
+
+fn advance(
+    lua: &Lua,
+    worker: &Worker,
+    interface: &Interface,
+    txn: &Txn,
+    session: &mut Session,
+    result: &Value,
+) -> Result<Wait> {
+    if let Some(sleep) = session.remaining_sleep(worker) {
+        return Ok(sleep);
+    }
+    if session.admitted.is_none() {
+        if read_answer(worker, txn, session, result)?.is_some_and(Answer::is_outage) {
+            // HAProxy also skips a service if the client has left. Only the attempt to wait shows that.
+            return Ok(Wait::Sleep(TICK));
+        }
+        let mut host = Host::new(lua, worker, Some(txn), session);
+        let Some(decision) = (interface.run)(&mut host, txn)? else { return Ok(host.wait) };
+        decision.error.inspect(|error| worker.warn(error));
+        if decision.is_silent {
+            txn.0.call_method::<()>("set_loglevel", SILENT)?;
+        }
+        if decision.action == Action::Close {
+            return Ok(Wait::Close);
+        }
+        // The rest of the session is freed now, because Lua's collector does not know its size.
+        *session = Session { admitted: Some(Admitted::new(decision)), ..Session::new([]) };
+    }
+    session.admitted.as_mut().map_or(Ok(Wait::None), |admitted| admitted.take_body(lua, worker, txn))
+}
+
+/// Sets the variables from which the rules apply a decision.
+pub(crate) fn publish(txn: &Txn, decision: &Decision, variables: &[Variable], text: &[u8]) -> Result<()> {
+    variables.iter().try_for_each(|(name, value)| txn.set_text(name, value))?;
+    if let Action::Upload { bytes } = decision.action {
+        upload::prepare(txn, bytes)?;
+    }
+    // This comes last, because the rules deny a request without it.
+    txn.set_text("txn.decision", text)
+}
+
+impl Admitted {
+    fn new(decision: Decision) -> Self {
+        let (reply, buffers_body, mirrors) = match decision.action {
+            Action::Forward(forward) => (None, forward.buffers_body, forward.mirrors),
+            Action::Reply(reply) => (Some(reply), false, Vec::new()),
+            Action::Close | Action::Upload { .. } => (None, false, Vec::new()),
+        };
+        Self { response: decision.response, reply, buffers_body, mirrors, waits_since: None }
+    }
+
+    /// Waits for the body if it is needed, and then sends one copy of the request after the other.
+    fn take_body(&mut self, lua: &Lua, worker: &Worker, txn: &Txn) -> Result<Wait> {
+        let is_mirrored = |mirror: &Mirror| (1..=worker.settings.max_header_bytes as u64).contains(&mirror.body_bytes);
+        if (self.buffers_body || self.mirrors.iter().any(is_mirrored))
+            && let Some(wait) = self.await_body(worker, txn)?
+        {
+            return Ok(wait);
+        }
+        if std::mem::take(&mut self.buffers_body) && txn.is_complete()? {
+            txn.set("txn.buffered", 1)?;
+            txn.set("txn.metered", 1)?;
+        }
+        while let Some(Mirror { request, body_bytes }) = self.mirrors.pop() {
+            let body = if body_bytes > 0 {
+                txn.sample::<BString>("req_body", ())?.unwrap_or_default()
+            } else {
+                BString::default()
+            };
+            if body.len() as u64 == body_bytes {
+                return subrequest::mirror(lua, worker, txn, &request, &body);
+            }
+        }
+        Ok(Wait::None)
+    }
+
+    /// Polls until the request is complete or nearly fills its buffer. The rule `wait-for-body` would respond with 408
+    /// after its timeout, but only that rule answers `Expect: 100-continue`.
+    fn await_body(&mut self, worker: &Worker, txn: &Txn) -> Result<Option<Wait>> {
+        let size: usize = txn.sample("internal_htx_size", ())?.unwrap_or(0);
+        let reserve =
+            size.saturating_sub(worker.settings.max_header_bytes).clamp(NEARLY_FULL_BYTES.0, NEARLY_FULL_BYTES.1);
+        if txn.is_complete()? || txn.sample("internal_htx_free_data", ())? <= Some(reserve) {
+            return Ok(None);
+        }
+        let is_first = self.waits_since.is_none();
+        let elapsed = self.waits_since.get_or_insert_with(Instant::now).elapsed();
+        if is_first && !txn.fetch("req_fhdr", "expect")?.is_empty() {
+            txn.set("txn.waits", "body")?;
+            return Ok(Some(Wait::None));
+        }
+        let timeout = if self.buffers_body { BUFFER_TIMEOUT } else { MIRROR_TIMEOUT };
+        Ok((elapsed < timeout).then(|| Wait::Sleep((elapsed / 8).min(Duration::from_millis(100)))))
+    }
+}

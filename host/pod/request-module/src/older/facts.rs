@@ -1,0 +1,91 @@
+//! Reads the texts that the snippet `_engine-facts` formats.
+
+use fastrand::Rng;
+use request_engine::{BodyState, Forwarding, Listener, Request, RouteQuery};
+
+use crate::{
+    Txn,
+    lines::{Lines, complete, counted},
+};
+
+const SHORT_ROUTE_FACTS: usize = 10;
+const SHORT_REQUEST_FACTS: usize = 14;
+
+/// Returns the generator for a request's draws. The converter and the action must draw the same, or a result that needs
+/// the action would be drawn twice.
+pub(super) fn read_random(text: &[u8]) -> Rng {
+    Lines(text).number().flatten().map_or_else(Rng::new, Rng::with_seed)
+}
+
+pub(super) fn read_route(text: &[u8]) -> Option<RouteQuery<'_>> {
+    let mut lines = Lines(text);
+    lines.next()?;
+    let (socket, listener, is_tls, holder) = (lines.text()?, lines.text()?, lines.flag()?, lines.next()?);
+    let method = Some(lines.next()?).filter(|method| !method.is_empty());
+    // The lengths of the keys in `path-prefix.map`, which the engine finds itself.
+    for _ in 0..3 {
+        lines.next()?;
+    }
+    let found = Some(lines.text()?).filter(|found| !found.is_empty());
+    let (target, host, path, server_name) = (lines.next()?, lines.counted()?, lines.counted()?, lines.counted()?);
+    let listener = (!socket.is_empty()).then(|| Listener {
+        socket,
+        name: Some(listener).filter(|name| !["", "?"].contains(name)),
+        // On the ports of the Ingresses, a connection can serve any host, also while that host moves.
+        server_name: (is_tls && holder.is_empty()).then_some(server_name),
+    });
+    Some(RouteQuery { method, target, headers: lines.headers()?, host, path, listener, found })
+}
+
+pub(super) fn read_request(text: &[u8]) -> Option<Request<'_>> {
+    let mut lines = Lines(text);
+    lines.next()?;
+    let (client, scheme, method, version) = (lines.text()?, lines.next()?, lines.next()?, lines.text()?);
+    let (id, listener, trusted_hops, is_complete) = (lines.next()?, lines.text()?, lines.next()?, lines.flag()?);
+    let (known_bytes, client_timeout) = (lines.number()?.max(lines.number()?), lines.number()?);
+    let (backend, route, parameters) = (lines.text()?, lines.text()?, lines.text()?);
+    let target = lines.next()?;
+    let sent_target = lines.next()?;
+    let forwarding = Forwarding { is_from_trusted_proxy: !trusted_hops.is_empty(), ..Forwarding::parse(lines.next()?) };
+    Some(Request {
+        route,
+        parameters,
+        backend,
+        listener: Some(listener).filter(|name| !name.is_empty()),
+        client: client.parse().ok(),
+        is_https: scheme == b"https",
+        method,
+        target,
+        sent_target: Some(sent_target).filter(|sent| !sent.is_empty()),
+        version,
+        host: lines.counted()?,
+        headers: lines.headers()?,
+        forwarding,
+        body: BodyState { known_bytes: known_bytes.unwrap_or(0), is_complete },
+        id,
+        client_timeout_ms: client_timeout.unwrap_or(0),
+    })
+}
+
+/// Returns the whole text for [`read_route`].
+pub(super) fn fetch_route(txn: &Txn) -> mlua::Result<Vec<u8>> {
+    let text = txn.text("req.lookup")?;
+    if read_route(&text).is_some() {
+        return Ok(text);
+    }
+    let server_name = txn.fetch("ssl_fc_sni", ())?.to_ascii_lowercase();
+    let [host, path, server_name] = [txn.text("txn.host")?, txn.text("txn.path")?, server_name].map(counted);
+    complete(txn, &text, SHORT_ROUTE_FACTS, &[txn.fetch("pathq", ())?, host, path, server_name])
+}
+
+/// Returns the whole text for [`read_request`].
+pub(super) fn fetch_request(txn: &Txn) -> mlua::Result<Vec<u8>> {
+    let text = txn.text("req.facts")?;
+    if read_request(&text).is_some() {
+        return Ok(text);
+    }
+    let (parameters, target, host) =
+        (txn.text("txn.filters")?, txn.fetch("pathq", ())?, counted(txn.text("txn.host")?));
+    let long = [parameters, target, txn.text("txn.sent_target")?, txn.text("txn.sent_forwarding")?, host];
+    complete(txn, &text, SHORT_REQUEST_FACTS, &long)
+}

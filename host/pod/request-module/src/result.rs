@@ -1,0 +1,281 @@
+//! Writes the result of a call for the rules of the snippet `_engine-call`.
+//!
+//! `txn.decision` has fields that spaces separate. The first is the outcome: `forward`, `reply=STATUS`, `page=STATUS`,
+//! `upload`, or `after-STAGE` if the call ends before the decision. `txn.edits` has the header edits.
+
+use bstr::ByteSlice as _;
+use memchr::{memchr_iter, memchr2};
+use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
+use request_engine::{Action, Decision, HeaderEdits, RouteNeeds, Stage, Variables};
+
+use crate::{
+    ModuleSettings, blocks,
+    effects::{self, Variable},
+    facts::Call,
+    session::Session,
+    txn::SHORT_TEXT_BYTES,
+};
+
+/// The positions in `txn.edits` of the blocks after the first, which has the names to remove from the request. A text that
+/// ends before the third block has no edits of the response.
+const REQUEST_FIELDS: usize = 256;
+const RESPONSE_NAMES: usize = 1024;
+const RESPONSE_FIELDS: usize = 1280;
+/// Before HAProxy 3.4, the rules can add only these headers, whose values are the lines of `txn.edits` after the first.
+const NAMED_HEADERS: [&[u8]; 9] = [
+    b"x-request-id",
+    b"x-forwarded-for",
+    b"x-forwarded-proto",
+    b"x-forwarded-host",
+    b"x-forwarded-port",
+    b"x-real-ip",
+    b"x-scheme",
+    b"x-forwarded-scheme",
+    b"x-original-forwarded-for",
+];
+/// The number of fields that [`write_decision`] writes.
+const DECISION_FIELDS: usize = 5;
+const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
+/// A block without header fields.
+const EMPTY_FIELDS: [u8; 2] = [0, 0];
+const USUAL_RESULT_BYTES: usize = 2048;
+const USUAL_FIELD_BYTES: usize = 512;
+
+/// The header edits of a decision, divided between the rules and an action.
+pub(crate) struct Edits<'a> {
+    /// The value of `txn.edits`.
+    pub(crate) encoded: Vec<u8>,
+    /// The edits of the request, if the rules cannot make them.
+    pub(crate) remaining: Option<&'a HeaderEdits>,
+    /// Whether the action `edit_response` must run.
+    pub(crate) edits_response: bool,
+}
+
+/// Returns the converter's result: the edits, a line feed and the fields. Returns `None` if the call needs an action.
+pub(crate) fn for_converter(
+    call: &Call<'_>,
+    decision: &Decision,
+    needs: RouteNeeds,
+    settings: &ModuleSettings,
+) -> Option<Vec<u8>> {
+    if effects::needs_action(decision) || !effects::variables(decision, &call.request.target).is_empty() {
+        return None;
+    }
+    let request_edits = if let Action::Forward(forward) = &decision.action { Some(&forward.headers) } else { None };
+    let edits = Edits::new(call, decision, request_edits, settings);
+    if edits.remaining.is_some() || edits.edits_response {
+        return None;
+    }
+    let mut fields = Vec::with_capacity(USUAL_FIELD_BYTES);
+    write_decision(&mut fields, call, decision, needs);
+    let count = DECISION_FIELDS + write_variables(&mut fields, call, decision);
+    // A value with one of these bytes would shift or cut the fields.
+    if memchr_iter(b' ', &fields).count() != count - 1 || memchr2(b'\n', 0, &fields).is_some() {
+        return None;
+    }
+    let mut result = edits.encoded;
+    if settings.has_header_blocks && result.len() <= RESPONSE_NAMES && result.len() + fields.len() >= RESPONSE_NAMES {
+        // The rules would take the fields for edits of the response. Zero bytes are an empty block.
+        result.resize(RESPONSE_FIELDS + EMPTY_FIELDS.len(), 0);
+    }
+    result.push(b'\n');
+    result.extend(fields);
+    (result.len() <= SHORT_TEXT_BYTES).then_some(result)
+}
+
+/// Returns the result of a converter that leaves the call to the action. That must draw the same random numbers, or a
+/// result that needs the action would be drawn twice.
+pub(crate) fn pending(seed: u64) -> Vec<u8> {
+    format!("pending={seed}").into()
+}
+
+pub(crate) fn read_seed(decision: &[u8]) -> Option<u64> {
+    decision.strip_prefix(b"pending=")?.to_str().ok()?.parse().ok()
+}
+
+/// Returns the fields for a request that waits.
+pub(crate) fn undecided(outcome: &str, session: &Session) -> Vec<u8> {
+    let client = session.routed.as_ref().map_or("", |routed| &routed.variables.client);
+    format!("{} {client}", with_filters(outcome)).into()
+}
+
+/// Returns the first three fields for a request whose filters apply.
+pub(crate) fn with_filters(outcome: &str) -> String {
+    format!("{outcome}  filtered")
+}
+
+/// Writes the first five fields, which are all that an action needs: the outcome, whether the request takes the timed
+/// hop, whether its filters apply, a new address of the client, and a new path and query.
+pub(crate) fn write_decision(text: &mut Vec<u8>, call: &Call<'_>, decision: &Decision, needs: RouteNeeds) {
+    let request = &call.request;
+    let last = *call.stages.end();
+    let forward = if let Action::Forward(forward) = &decision.action { Some(forward) } else { None };
+    if forward.is_some() && last != Stage::Decision {
+        text.extend(b"after-");
+        text.extend(last.name().as_bytes());
+    } else {
+        text.extend(effects::outcome(&decision.action).as_bytes());
+    }
+    write_field(text, if needs.timed_hop { b"timed" } else { b"" });
+    write_field(text, if needs.filters { b"filtered" } else { b"" });
+    let client = &request.variables.client;
+    write_field(text, if client == call.source { b"" } else { client.as_bytes() });
+    match forward.and_then(|forward| forward.target.as_ref()) {
+        Some(target) => write_field(text, &target.replace(" ", "%20")),
+        None if *request.target != *call.target => write_field(text, &request.target),
+        None => write_field(text, b""),
+    }
+}
+
+/// Writes the variables, and returns their number. A rule scans the text up to its field, so the long ones come last.
+fn write_variables(text: &mut Vec<u8>, call: &Call<'_>, decision: &Decision) -> usize {
+    let variables = &call.request.variables;
+    let backend = chosen_backend(decision).unwrap_or(&variables.backend);
+    let plain = [
+        &variables.scheme,
+        variables.listener.as_bytes(),
+        &variables.host,
+        variables.route.as_bytes(),
+        backend.as_bytes(),
+        &variables.path,
+        &variables.request_id,
+    ];
+    for value in plain {
+        write_field(text, value);
+    }
+    write_escaped_field(text, &variables.hsts);
+    let mut count = plain.len() + 1;
+    if *call.stages.end() != Stage::Decision {
+        let for_later_calls = [flag(variables.is_from_trusted_proxy), flag(variables.is_moved), &variables.sent_target];
+        for value in for_later_calls {
+            write_field(text, value);
+        }
+        write_escaped_field(text, &variables.sent_forwarding);
+        count += for_later_calls.len() + 1;
+    }
+    write_field(text, variables.filters.as_bytes());
+    count + 1
+}
+
+/// Returns the variables with their names, for an action to set.
+pub(crate) fn named_variables(variables: &Variables) -> impl Iterator<Item = (&'static str, &[u8])> {
+    let all = [
+        ("req.hop", flag(variables.is_from_trusted_proxy)),
+        ("req.moved", flag(variables.is_moved)),
+        ("txn.scheme", &variables.scheme),
+        ("txn.request_id", &variables.request_id),
+        ("txn.sent_target", &variables.sent_target),
+        ("txn.sent_forwarding", &variables.sent_forwarding),
+        ("txn.host", &variables.host),
+        ("txn.path", &variables.path),
+        ("txn.listener", variables.listener.as_bytes()),
+        ("txn.backend", variables.backend.as_bytes()),
+        ("txn.route", variables.route.as_bytes()),
+        ("txn.filters", variables.filters.as_bytes()),
+        ("txn.hsts", &variables.hsts),
+    ];
+    all.into_iter().filter(|(_, value)| !value.is_empty())
+}
+
+/// Returns the variables that an action sets for a decision.
+pub(crate) fn action_variables(call: &Call<'_>, decision: &Decision, edits: Edits<'_>) -> Vec<Variable> {
+    let mut variables = effects::variables(decision, &call.request.target);
+    variables.extend(chosen_backend(decision).map(|backend| ("txn.backend", backend.into())));
+    variables.extend(edits.edits_response.then(|| effects::flag(effects::EDITS_RESPONSE)));
+    variables.push(("txn.edits", edits.encoded));
+    variables
+}
+
+fn chosen_backend(decision: &Decision) -> Option<&str> {
+    if let Action::Forward(forward) = &decision.action { forward.backend.as_deref() } else { None }
+}
+
+fn flag(is_set: bool) -> &'static [u8] {
+    if is_set { b"1" } else { b"" }
+}
+
+fn write_field(text: &mut Vec<u8>, value: &[u8]) {
+    text.push(b' ');
+    text.extend_from_slice(value);
+}
+
+fn write_escaped_field(text: &mut Vec<u8>, value: &[u8]) {
+    text.push(b' ');
+    for part in percent_encode(value, ESCAPED) {
+        text.extend_from_slice(part.as_bytes());
+    }
+}
+
+// === impl Edits ===
+
+impl<'a> Edits<'a> {
+    pub(crate) fn new(
+        call: &Call<'_>,
+        decision: &Decision,
+        request: Option<&'a HeaderEdits>,
+        settings: &ModuleSettings,
+    ) -> Self {
+        let mut encoded = Vec::with_capacity(USUAL_RESULT_BYTES);
+        let request = request.filter(|edits| !edits.is_empty());
+        let response = effects::response_edits(decision);
+        if !settings.has_header_blocks {
+            let remaining = request.filter(|edits| !write_named_headers(&mut encoded, edits, call));
+            if encoded.is_empty() {
+                encoded.resize(NAMED_HEADERS.len(), b'\n');
+            }
+            return Self { encoded, remaining, edits_response: response.is_none_or(|edits| !edits.is_empty()) };
+        }
+        let remaining = request.filter(|edits| !write_blocks(&mut encoded, edits, REQUEST_FIELDS, RESPONSE_NAMES));
+        if encoded.is_empty() {
+            encoded.resize(REQUEST_FIELDS + EMPTY_FIELDS.len(), 0);
+        }
+        let Some(response) = response else { return Self { encoded, remaining, edits_response: true } };
+        if response.is_empty() {
+            return Self { encoded, remaining, edits_response: false };
+        }
+        encoded.resize(RESPONSE_NAMES, 0);
+        let is_written = write_blocks(&mut encoded, &response, RESPONSE_FIELDS, SHORT_TEXT_BYTES);
+        Self { encoded, remaining, edits_response: !is_written }
+    }
+}
+
+/// Appends the names to remove, and at the position `fields` those to add. Returns false, and writes nothing, if a block
+/// exceeds its space or the rules would skip an edit.
+fn write_blocks(encoded: &mut Vec<u8>, edits: &HeaderEdits, fields: usize, end: usize) -> bool {
+    let start = encoded.len();
+    blocks::append_names(encoded, &edits.removed);
+    let names_fit = encoded.len() <= fields;
+    encoded.resize(fields, 0);
+    blocks::append_fields(encoded, blocks::pairs(&edits.added));
+    let is_written = names_fit && encoded.len() <= end && blocks::can_apply(edits);
+    if !is_written {
+        encoded.truncate(start);
+    }
+    is_written
+}
+
+/// Writes whether the rules remove the forwarding headers, and the values of [`NAMED_HEADERS`]. Returns false, and writes
+/// nothing, if there are other edits.
+fn write_named_headers(encoded: &mut Vec<u8>, edits: &HeaderEdits, call: &Call<'_>) -> bool {
+    // That stage removes all such headers, as the rules do.
+    let is_removed_by_rules = |name: &Vec<u8>| {
+        call.stages.contains(&Stage::Forwarding) && (name.starts_with(b"x-forwarded") || name == b"x-real-ip")
+    };
+    let mut values = [&[][..]; NAMED_HEADERS.len()];
+    for (name, value) in blocks::pairs(&edits.added) {
+        match NAMED_HEADERS.iter().position(|known| *known == name) {
+            Some(index) if values[index].is_empty() && !value.is_empty() => values[index] = value,
+            _ => return false,
+        }
+    }
+    let length: usize = values.iter().map(|value| value.len()).sum();
+    if !edits.removed.iter().all(is_removed_by_rules) || length > SHORT_TEXT_BYTES {
+        return false;
+    }
+    encoded.extend(flag(!edits.removed.is_empty()));
+    for value in values {
+        encoded.push(b'\n');
+        encoded.extend_from_slice(value);
+    }
+    true
+}

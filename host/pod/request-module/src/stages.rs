@@ -1,0 +1,151 @@
+//! Runs the engine's stages for the rules: in a converter if possible, and otherwise in an action.
+
+use std::rc::Rc;
+
+use fastrand::Rng;
+use mlua::{Lua, LuaString, Result, Value};
+use request_engine::{Action, Decision, HeaderEdits, Interrupt, RouteNeeds, Stage, Variables};
+
+use crate::{
+    Txn, Worker,
+    action::{self, Interface},
+    facts::{self, Call},
+    host::Host,
+    lines::incomplete,
+    result::{self, Edits},
+    session::{Session, Wait},
+    txn::Message,
+};
+
+/// What the stages before the decision have done to a request. A run after a wait starts from here, because the maps may
+/// have changed.
+pub(crate) struct RoutedRequest {
+    pub(crate) variables: Variables,
+    target: Vec<u8>,
+    edits: HeaderEdits,
+}
+
+/// Returns the values of `txn.edits` and `txn.decision`.
+pub(crate) fn convert(lua: &Lua, worker: &Worker, facts: LuaString) -> Result<LuaString> {
+    let seed = worker.random.next();
+    let result = try_convert(lua, worker, &facts.as_bytes(), seed);
+    lua.create_string(result.unwrap_or_else(|| result::pending(seed)))
+}
+
+fn try_convert(lua: &Lua, worker: &Worker, facts: &[u8], seed: u64) -> Option<Vec<u8>> {
+    let mut call = facts::read(facts)?;
+    let mut session = Session { seed, ..Session::new([]) };
+    let mut host = Host::new(lua, worker, None, &mut session);
+    let reply = run_stages(&mut host, &mut call)?;
+    let (decision, needs) = finish(&mut host, &call, reply).ok()?;
+    let result = result::for_converter(&call, &decision, needs, &worker.settings)?;
+    decision.error.inspect(|error| worker.warn(error));
+    Some(result)
+}
+
+pub(crate) fn step(lua: &Lua, worker: &Worker, arguments: (Txn, bool, Value)) -> Result<Wait> {
+    action::step(lua, worker, &Interface { start, run }, arguments)
+}
+
+fn start(worker: &Worker, txn: &Txn) -> Result<Session> {
+    let seed = result::read_seed(&txn.text("txn.decision")?).unwrap_or_else(|| worker.random.next());
+    // The converter has written no edits, or these are the ones of an earlier call.
+    txn.unset("txn.edits")?;
+    Ok(Session { seed, ..Session::new(facts::fetch(txn)?) })
+}
+
+fn run(host: &mut Host<'_>, txn: &Txn) -> Result<Option<Decision>> {
+    let text = Rc::clone(&host.session.facts);
+    let mut call = facts::read(&text).ok_or_else(incomplete)?;
+    let mut reply = None;
+    if let Some(routed) = &host.session.routed {
+        routed.restore(&mut call);
+    } else {
+        let Some(outcome) = run_stages(host, &mut call) else { return Ok(None) };
+        reply = outcome;
+        set_variables(txn, &call)?;
+        host.session.routed = Some(RoutedRequest::save(&call));
+    }
+    match finish(host, &call, reply) {
+        Ok((decision, needs)) => apply(host.worker, txn, &call, &decision, needs).map(|()| Some(decision)),
+        Err(Interrupt::Pending) => Ok(None),
+        Err(Interrupt::Failed(error)) => Err(mlua::Error::runtime(error)),
+    }
+}
+
+/// Runs the stages before the decision. Returns `None` if they must wait, and else the reply of one, if any.
+#[expect(clippy::option_option, reason = "a stage may wait or respond")]
+fn run_stages(host: &mut Host<'_>, call: &mut Call<'_>) -> Option<Option<Decision>> {
+    host.random = Rng::with_seed(host.session.seed);
+    host.worker.engine.run_stages(host, &mut call.request, call.stages.clone()).ok()
+}
+
+/// Returns the decision of a call whose other stages have run.
+fn finish(
+    host: &mut Host<'_>,
+    call: &Call<'_>,
+    reply: Option<Decision>,
+) -> std::result::Result<(Decision, RouteNeeds), Interrupt> {
+    let engine = &host.worker.engine;
+    if let Some(reply) = reply {
+        // The rules that give a reply its headers are in the hook `filters`.
+        let has_headers = matches!(&reply.action, Action::Reply(own) if !own.headers.is_empty());
+        return Ok((reply, RouteNeeds { filters: has_headers, timed_hop: false }));
+    }
+    if *call.stages.end() < Stage::Route {
+        return Ok((call.request.forward(), RouteNeeds::default()));
+    }
+    let needs = engine.route_needs(host, &call.request)?;
+    if *call.stages.end() < Stage::Decision || !needs.filters {
+        return Ok((call.request.forward(), needs));
+    }
+    // Each run draws the same numbers, whether or not it has found the route.
+    host.random = Rng::with_seed(!host.session.seed);
+    let decision = engine.decide_on(host, &call.request).map_err(|_| Interrupt::Pending)?;
+    Ok((decision, needs))
+}
+
+/// Shows the results of the stages to the rules and services that the decision waits for, and to the access log.
+fn set_variables(txn: &Txn, call: &Call<'_>) -> Result<()> {
+    let request = &call.request;
+    result::named_variables(&request.variables).try_for_each(|(name, value)| txn.set_text(name, value))?;
+    if call.has_uploads && !request.body.is_complete {
+        txn.set("txn.may_upload", 1)?;
+    }
+    if *request.target == *call.target { Ok(()) } else { txn.set_path(request.path()) }
+}
+
+fn apply(worker: &Worker, txn: &Txn, call: &Call<'_>, decision: &Decision, needs: RouteNeeds) -> Result<()> {
+    let before_upload;
+    let request_edits = match &decision.action {
+        Action::Forward(forward) => Some(&forward.headers),
+        Action::Upload { .. } => {
+            before_upload = call.request.headers.edits();
+            Some(&before_upload)
+        }
+        Action::Reply(_) | Action::Close => None,
+    };
+    let edits = Edits::new(call, decision, request_edits, &worker.settings);
+    if let Some(remaining) = edits.remaining {
+        txn.edit(Message::Request, remaining)?;
+    }
+    let mut text = Vec::new();
+    result::write_decision(&mut text, call, decision, needs);
+    action::publish(txn, decision, &result::action_variables(call, decision, edits), &text)
+}
+
+// === impl RoutedRequest ===
+
+impl RoutedRequest {
+    fn save(call: &Call<'_>) -> Self {
+        let request = &call.request;
+        Self { variables: request.variables.clone(), target: request.target.to_vec(), edits: request.headers.edits() }
+    }
+
+    fn restore(&self, call: &mut Call<'_>) {
+        let request = &mut call.request;
+        request.variables.clone_from(&self.variables);
+        request.target = self.target.clone().into();
+        request.headers.apply(&self.edits);
+    }
+}
