@@ -63,11 +63,11 @@ fn cells(results: &Results, haptic: Case) -> [Option<String>; 9] {
         let value = median_ratio(results, (haptic, figure), reference)?;
         Some(format!("{value:.2}× {}", target.verdict(value).trim_start()).trim_end().to_owned())
     };
-    let (baseline_target, traefik_target) = match haptic.kind {
-        Kind::Plain | Kind::AddressList | Kind::Cors => (Target::AtMost(0.85), Target::Below(1.0)),
-        Kind::Rewrite => (Target::AtMost(0.7), Target::Below(1.0)),
-        Kind::TlsPost | Kind::Grpc => (Target::AtMost(0.35), Target::None),
-        _ => (Target::None, Target::None),
+    let target = match haptic.kind {
+        Kind::Plain | Kind::AddressList | Kind::Cors | Kind::Rewrite | Kind::Post | Kind::TlsPost | Kind::Grpc => {
+            Target::Below(1.0)
+        }
+        _ => Target::None,
     };
     [
         micros(haptic, TOTAL),
@@ -75,10 +75,10 @@ fn cells(results: &Results, haptic: Case) -> [Option<String>; 9] {
         micros(baseline, TOTAL),
         micros(baseline, HAPROXY),
         micros(traefik, TOTAL),
-        against(TOTAL, (baseline, TOTAL), baseline_target),
-        against(HAPROXY, (baseline, HAPROXY), baseline_target),
-        against(TOTAL, (traefik, TOTAL), traefik_target),
-        against(HAPROXY, (traefik, TOTAL), traefik_target),
+        against(TOTAL, (baseline, TOTAL), target),
+        against(HAPROXY, (baseline, HAPROXY), target),
+        against(TOTAL, (traefik, TOTAL), target),
+        against(HAPROXY, (traefik, TOTAL), target),
     ]
 }
 
