@@ -86,8 +86,7 @@ pub(crate) fn read(text: &[u8]) -> Option<Call<'_>> {
 /// Returns the whole text for [`read`].
 pub(crate) fn fetch(txn: &Txn) -> mlua::Result<Vec<u8>> {
     let facts = txn.text("req.facts")?;
-    let headers = txn.text("req.headers")?;
-    let text = [&facts[..], &headers].concat();
+    let text = [&facts[..], &txn.text("req.headers")?].concat();
     if read(&text).is_some() {
         return Ok(text);
     }
@@ -103,7 +102,8 @@ pub(crate) fn fetch(txn: &Txn) -> mlua::Result<Vec<u8>> {
         counted(txn.fetch("ssl_fc_sni", ())?.to_ascii_lowercase()),
         txn.fetch("url", ())?,
         txn.fetch("pathq", ())?,
-        headers.len().to_string().into(),
+        // A format that HAProxy has cut has not set `req.headers`.
+        txn.fetch("req_hdrs", ())?.len().to_string().into(),
     ];
     complete(txn, &facts, SHORT_FACTS, &long)
 }
