@@ -305,3 +305,12 @@ cases:
     requests:
       - {expect: 401}
       - {user: "alice:secret", expect: {saw: {headers: {authorization: Basic YWxpY2U6c2VjcmV0}}}}
+
+  - name: the-service-reads-only-credentials
+    current_edition_only: true
+    annotations: {auth-url: "http://<auth>/check", auth-response-headers: "Authorization, Cookie, X-User"}
+    requests:
+      - headers: {Authorization: Bearer alice, Cookie: a=b, X-User: root, Auth-Mock-Header: "Authorization: Bearer inner"}
+        expect:
+          auth: {headers: {authorization: Bearer alice, cookie: a=b, x-user: null}}
+          saw: {headers: {authorization: Bearer inner, cookie: null, x-user: alice}}

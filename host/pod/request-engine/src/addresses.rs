@@ -20,9 +20,13 @@ pub(crate) struct Networks(Vec<IpNet>);
 /// Returns the last address of a header such as `X-Forwarded-For`. It may have a port.
 pub(crate) fn last_address(header: &[u8]) -> Option<IpAddr> {
     let last = header.trim_ascii_end().rsplit(|byte| b", ".contains(byte)).next()?.to_str().ok()?;
-    let bare = last.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(last);
-    let address = bare.parse().or_else(|_| last.parse().map(|socket: SocketAddr| socket.ip())).ok()?;
-    Some(IpAddr::to_canonical(&address))
+    parse_address(last).as_ref().map(IpAddr::to_canonical)
+}
+
+/// Parses an entry of such a header. It may have a port, and an IPv6 address may have brackets.
+pub(crate) fn parse_address(entry: &str) -> Option<IpAddr> {
+    let bare = entry.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(entry);
+    bare.parse().or_else(|_| entry.parse().map(|socket: SocketAddr| socket.ip())).ok()
 }
 
 /// Parses a network or a single address.

@@ -63,6 +63,12 @@ pub(crate) fn split_port(authority: &[u8]) -> (&[u8], Option<u16>) {
     }
 }
 
+/// Returns whether a value of `X-Forwarded-Proto` stands for TLS. Some proxies send the scheme of a WebSocket.
+pub(crate) fn names_https(scheme: &[u8]) -> Option<bool> {
+    const SCHEMES: [(&[u8], bool); 4] = [(b"https", true), (b"http", false), (b"wss", true), (b"ws", false)];
+    SCHEMES.iter().find(|(name, _)| scheme.eq_ignore_ascii_case(name)).map(|(_, is_https)| *is_https)
+}
+
 /// Escapes control characters. Decoded paths and arguments may contain line breaks, which must not end a header.
 pub(crate) fn escape_value(value: &[u8]) -> Vec<u8> {
     paths::encode(value, |byte| byte.is_ascii_control() && byte != b'\t')

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use route_model::Policy;
 
 use super::{Evaluation, Step};
-use crate::addresses::last_address;
+use crate::{addresses::last_address, headers::names_https};
 
 /// The headers that the proxy has replaced with the address that it knows.
 const ADDRESS_HEADERS: [&str; 2] = ["x-forwarded-for", "x-real-ip"];
@@ -56,12 +56,13 @@ impl Evaluation<'_> {
     pub(super) fn take_forwarded_scheme(&mut self) -> Step {
         let Some(proxies) = &self.level.policy.trusted_proxies else { return Ok(()) };
         let sent = self.request.forwarding.sent("x-forwarded-proto").unwrap_or_default();
-        let scheme = sent.rsplit(|byte| *byte == b',').next().unwrap_or_default().trim_ascii().to_ascii_lowercase();
-        if ![&b"http"[..], b"https"].contains(&&*scheme) || !self.engine.includes(proxies, self.client)? {
+        let last = sent.rsplit(|byte| *byte == b',').next().unwrap_or_default();
+        let Some(is_https) = names_https(last.trim_ascii()) else { return Ok(()) };
+        if !self.engine.includes(proxies, self.client)? {
             return Ok(());
         }
-        self.is_https = scheme == b"https";
-        self.headers.set("x-forwarded-proto", &scheme);
+        self.is_https = is_https;
+        self.headers.set("x-forwarded-proto", self.scheme());
         if self.headers.last("host").is_some_and(|host| super::filters::without_port(host) == host) {
             self.headers.set("x-forwarded-port", if self.is_https { b"443" } else { b"80" });
         }

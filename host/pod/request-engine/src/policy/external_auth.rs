@@ -30,7 +30,8 @@ impl<'a> Evaluation<'a> {
         if auth.exempt.as_ref().is_some_and(is_under) {
             return Ok(Verdict::NotApplicable);
         }
-        let Some(response) = self.call_auth_service(auth)? else { return Ok(Verdict::deny(500)) };
+        let response = self.with_exchanged_headers(|evaluation| evaluation.call_auth_service(auth))?;
+        let Some(response) = response else { return Ok(Verdict::deny(500)) };
         let status = response.status;
         self.environment.note(format_args!("the authentication service responds with {status}"));
         // A proxy before the service may have turned its own denial into a gRPC error, which has the status 200.

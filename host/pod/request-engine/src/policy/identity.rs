@@ -6,18 +6,22 @@ use route_model::ApiKey;
 
 use super::{Evaluation, Step};
 use crate::{
-    Reply, Subresponse,
+    Field, Reply, Subresponse,
     headers::{is_hop_header, is_same_name},
 };
 
 const CERTIFICATE_HEADERS: [&str; 4] =
     ["ssl-client-verify", "ssl-client-subject-dn", "ssl-client-issuer-dn", "ssl-client-cert"];
+/// The headers that a client's credentials and an authentication service's result may share.
+const CREDENTIAL_HEADERS: [&[u8]; 3] = [b"authorization", b"proxy-authorization", b"cookie"];
 
 #[derive(Default)]
 pub(super) struct Identity<'a> {
     reservations: Vec<Reservation<'a>>,
     /// The `Authorization` header that an outer level has taken out of the request, and the number of that level.
     pub(super) hidden_password: Option<(Vec<u8>, usize)>,
+    /// The client's headers that the current level's authentication service reads, and then replaces.
+    exchanged: Vec<Field>,
     /// The API keys that levels have taken out of the request, by their header.
     keys: Vec<(&'a str, Vec<u8>)>,
     pub(super) user: Vec<u8>,
@@ -99,7 +103,45 @@ impl<'a> Evaluation<'a> {
         for name in CERTIFICATE_HEADERS.iter().filter(|_| policy.certificate.is_some()) {
             self.headers.remove_spellings(name);
         }
+        self.identity.exchanged = self.exchanged_headers();
         self.remove_forged_headers(self.copied_names());
+    }
+
+    /// Returns the client's headers that the level's authentication service gets although it may set them. nginx passes
+    /// on all of them.
+    fn exchanged_headers(&self) -> Vec<Field> {
+        let names = self.copied_names();
+        if names.is_empty() {
+            return Vec::new();
+        }
+        let requested = self.level.policy.auth.as_ref().and_then(|auth| auth.only.as_deref()).unwrap_or_default();
+        let is_read = |name: &[u8]| {
+            CREDENTIAL_HEADERS.contains(&name)
+                || requested.iter().any(|own| own.as_bytes() == name)
+                || self.target.is_nginx()
+        };
+        let is_exchanged =
+            |name: &[u8]| is_copied(names, name, || false) && !self.identity.is_reserved(name) && is_read(name);
+        let fields = self.headers.iter().filter(|(name, _)| is_exchanged(name));
+        fields.map(|(name, value)| (name.to_vec(), value.to_vec())).collect()
+    }
+
+    /// Runs a step with the headers that only the level's authentication service may read.
+    pub(super) fn with_exchanged_headers<T>(&mut self, step: impl FnOnce(&mut Self) -> T) -> T {
+        let exchanged = std::mem::take(&mut self.identity.exchanged);
+        for (name, value) in &exchanged {
+            self.headers.add(name, &**value);
+        }
+        let read_before = self.rules.read_headers.len();
+        let result = step(self);
+        // The service's own rules have not taken these for an identity.
+        let read_since = self.rules.read_headers.split_off(read_before);
+        let is_exchanged = |read: &[u8]| exchanged.iter().any(|(name, _)| is_same_name(name, read));
+        self.rules.read_headers.extend(read_since.into_iter().filter(|(name, _)| !is_exchanged(name)));
+        for (name, _) in &exchanged {
+            self.headers.remove(name);
+        }
+        result
     }
 
     /// Returns the names that the level copies from its authentication service.
@@ -126,7 +168,9 @@ impl<'a> Evaluation<'a> {
 
     pub(super) fn authorization(&self) -> Cow<'_, [u8]> {
         let hidden = self.identity.hidden_password.as_ref().map(|(header, _)| &header[..]);
-        hidden.or(self.headers.last("authorization")).unwrap_or_default().into()
+        let exchanged = self.identity.exchanged.iter().rfind(|(name, _)| name == b"authorization");
+        let exchanged = exchanged.map(|(_, header)| &header[..]);
+        hidden.or(exchanged).or(self.headers.last("authorization")).unwrap_or_default().into()
     }
 
     /// Removes the client's own headers with the names that a service may set.

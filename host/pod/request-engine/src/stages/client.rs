@@ -1,9 +1,9 @@
 //! The stages that validate a request and identify it and its client.
 
-use std::net::{IpAddr, SocketAddrV4};
+use bstr::ByteSlice as _;
 
 use super::{Protocol, StageRun, Step, Stop};
-use crate::{Action, Decision, MapName, Reply};
+use crate::{Action, Decision, MapName, Reply, addresses::parse_address, headers::names_https};
 
 /// The number of trusted proxies that a request can pass.
 const MAX_PROXIES: usize = 8;
@@ -21,7 +21,8 @@ impl StageRun<'_, '_> {
         }
         let request = &*self.request;
         let is_valid_url = request.url.iter().all(|byte| !matches!(byte, 0..=b' ' | b'#' | 0x7f));
-        let is_valid_field = |(name, value): (&[u8], &[u8])| consists_of(name, &NAME_BYTES) && !value.contains(&0);
+        let is_valid_field =
+            |(name, value): (&[u8], &[u8])| consists_of(name, &NAME_BYTES) && value.find_byte(0).is_none();
         let is_valid_message = match request.connection.protocol {
             Protocol::Http1 => matches!(request.version, "1.0" | "1.1") && request.headers.iter().all(is_valid_field),
             Protocol::Multiplexed => true,
@@ -43,18 +44,14 @@ impl StageRun<'_, '_> {
         // An earlier rule may know the scheme from the PROXY protocol.
         if variables.scheme.is_empty() {
             let forwarded = variables.is_from_trusted_proxy.then(|| headers.last_item("x-forwarded-proto")).flatten();
-            let is_https = match forwarded {
-                Some(scheme) if scheme.eq_ignore_ascii_case(b"https") => true,
-                Some(scheme) if scheme.eq_ignore_ascii_case(b"http") => false,
-                _ => self.request.connection.is_tls,
-            };
+            let is_https = forwarded.and_then(names_https).unwrap_or(self.request.connection.is_tls);
             variables.scheme = if is_https { "https" } else { "http" }.into();
         }
         if !variables.is_from_trusted_proxy {
             return Ok(());
         }
         let entries = headers.items(&self.settings.client_address_header).rev().take(MAX_PROXIES);
-        for (passed, address) in entries.map_while(parse_address).enumerate() {
+        for (passed, address) in entries.map_while(|entry| parse_address(str::from_utf8(entry).ok()?)).enumerate() {
             if passed > 0 && !is_trusted(&variables.client)? {
                 break;
             }
@@ -93,20 +90,11 @@ impl StageRun<'_, '_> {
     }
 }
 
-/// Parses an entry of `X-Forwarded-For`. An IPv4 address may have a port, and an IPv6 address brackets.
-fn parse_address(entry: &[u8]) -> Option<IpAddr> {
-    let text = str::from_utf8(entry).ok()?;
-    if let Some(bracketed) = text.strip_prefix('[') {
-        return bracketed.strip_suffix(']')?.parse().ok().map(IpAddr::V6);
-    }
-    text.parse().or_else(|_| text.parse().map(|socket: SocketAddrV4| IpAddr::V4(*socket.ip()))).ok()
-}
-
-fn consists_of(text: &[u8], allowed: &[bool; 256]) -> bool {
+pub(super) fn consists_of(text: &[u8], allowed: &[bool; 256]) -> bool {
     !text.is_empty() && text.iter().all(|byte| allowed[usize::from(*byte)])
 }
 
-const fn alphanumeric_or(others: &[u8]) -> [bool; 256] {
+pub(super) const fn alphanumeric_or(others: &[u8]) -> [bool; 256] {
     let mut table = [false; 256];
     let mut byte = 0_u8;
     while byte.is_ascii() {

@@ -4,12 +4,18 @@ use std::rc::Rc;
 
 use bstr::ByteSlice as _;
 
-use super::{IncomingRequest, StageRun, Step, Stop};
+use super::{
+    IncomingRequest, StageRun, Step, Stop,
+    client::{alphanumeric_or, consists_of},
+};
 use crate::{
     Engine, Environment, Interrupt, MapName, Reply, headers::split_port, routing::CHALLENGE_PATH, target::ParsedTarget,
 };
 
 const MAX_PORT_DIGITS: usize = 5;
+/// The bytes of the header names that nginx passes on.
+const NAME_BYTES: [bool; 256] = alphanumeric_or(b"-");
+const NAME_BYTES_WITH_UNDERSCORE: [bool; 256] = alphanumeric_or(b"-_");
 /// The forwarding headers that only the decision passes on.
 const RELAYED_HEADERS: [&str; 4] = ["x-forwarded-host", "x-forwarded-method", "x-forwarded-uri", "x-forwarded-prefix"];
 
@@ -97,10 +103,10 @@ impl StageRun<'_, '_> {
         }
         let headers = &mut self.request.headers;
         let variables = &self.request.variables;
-        let removes_underscores = !self.settings.keeps_underscores && target.follows_nginx("underscores");
-        headers.remove_where(|name| {
-            matches!(name, b"x-scheme" | b"x-forwarded-scheme") || removes_underscores && name.contains(&b'_')
-        });
+        // Some servers read `X.User` and `X_User` as `X-User`.
+        let keeps_underscores = self.settings.keeps_underscores || !target.follows_nginx("underscores");
+        let allowed = if keeps_underscores { &NAME_BYTES_WITH_UNDERSCORE } else { &NAME_BYTES };
+        headers.remove_where(|name| matches!(name, b"x-scheme" | b"x-forwarded-scheme") || !consists_of(name, allowed));
         headers.add_known("x-scheme", variables.scheme.clone());
         headers.add_known("x-forwarded-scheme", variables.scheme.clone());
         if variables.sent_forwarding.is_empty() {

@@ -90,6 +90,7 @@ fn the_client_is_the_last_entry_that_is_not_trusted() {
         ("1.1.1.1\nx-forwarded-for: 10.0.0.3,10.0.0.2", "1.1.1.1"),
         ("2.2.2.2:4711", "2.2.2.2"),
         ("[2001:db8::1]", "2001:db8::1"),
+        ("[2001:db8::1]:5555", "2001:db8::1"),
         ("1.1.1.1, unknown, 10.0.0.2", "10.0.0.2"),
         ("\"1.1.1.1, 2.2.2.2", "2.2.2.2"),
         ("", "10.0.0.1"),
@@ -112,6 +113,16 @@ fn only_a_trusted_proxy_names_the_scheme_and_keeps_its_headers() {
         for line in ["x-forwarded-proto: https", "x-forwarded-user: ann", "x-forwarded-port: 8443"] {
             assert_eq!(lines.iter().any(|own| own == line), is_trusted, "{peer}: {line}");
         }
+    }
+}
+
+#[test]
+fn the_scheme_of_a_websocket_counts_as_that_of_its_handshake() {
+    for (sent, scheme) in [("wss", "https"), ("WS", "http"), ("ftp", "http")] {
+        let headers = format!("host: shop.test\nx-forwarded-proto: {sent}");
+        let request = &mut incoming("10.0.0.1", "/", &headers);
+        run(&mut shop(), request);
+        assert_eq!(request.variables.scheme, scheme.as_bytes(), "{sent}");
     }
 }
 
