@@ -49,14 +49,17 @@ impl Drain {
     }
 }
 
-/// Returns the frontends that clients connect to, if the configuration also has internal ones.
+/// Returns the frontends that have the clients' connections, if the configuration also has internal ones. An abstract
+/// socket with TLS gets such connections from a frontend that routes by SNI.
 fn frontends_before_hops(config: &str) -> BTreeSet<String> {
     let (mut frontends, mut current, mut has_hops) = (BTreeSet::new(), "", false);
     for (_, line) in syntax::lines_in_sections(config).filter(|(section, _)| ["frontend", "listen"].contains(section)) {
         let argument = line.split_whitespace().nth(1).unwrap_or_default().trim_matches(['"', '\'']);
         match syntax::keyword(line) {
             "frontend" | "listen" => current = argument,
-            "bind" if argument.starts_with("abns") => has_hops = true,
+            "bind" if argument.starts_with("abns") && !line.split_whitespace().any(|word| word == "ssl") => {
+                has_hops = true
+            }
             "bind" => frontends.extend([current.to_owned()]),
             _ => {}
         }
