@@ -214,10 +214,7 @@ impl<'a> Reader<'a> {
         if *variant != path.target.as_ref().and_then(|target| target.variant) {
             self.lose("the canary's own settings for load balancing and affinity".to_owned());
         }
-        if canary.sticky
-            && options.has(OptionName::AffinityCookie)
-            && canary.header.as_ref().or(canary.cookie.as_ref()).is_some()
-        {
+        if options.has(OptionName::AffinityCookie) && canary.header.as_ref().or(canary.cookie.as_ref()).is_some() {
             self.lose("the precedence of the affinity cookie over the canary's header and cookie".to_owned());
         }
         if options.has(OptionName::LikeNginx) {

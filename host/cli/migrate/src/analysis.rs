@@ -92,7 +92,7 @@ fn changes_a_response(finding: &Finding, served: &Served<'_>) -> bool {
     }
     let is_same = match finding.reason() {
         _ if is_rejection(finding) => false,
-        "IgnoredAnnotation" => !has("annotations of two controllers"),
+        "IgnoredAnnotation" => !has("annotations of two controllers") && !has("defaultBackend of a canary"),
         "HostShared" | "WeakerAlternative" => true,
         // Without the Service, every controller returns 503. Without the certificate, it presents its default one.
         "UnresolvedReference" if has("does not exist") || has("has no port") => true,

@@ -34,7 +34,7 @@ pub(crate) fn differences<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<F
             by_port.entry(port).or_default().push(served);
         }
     }
-    let mut found = Vec::new();
+    let mut found = paths_without_canary(all, catalog);
     for ((_, service), sharing) in by_port.iter().filter(|(_, sharing)| sharing.len() > 1) {
         for group in by_controller(sharing) {
             let keys = match group[0].library {
@@ -58,6 +58,37 @@ pub(crate) fn differences<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<F
                     found.push((*other, catalog.named(id, &target, &[("other", &owner.name()), ("key", key)])));
                 }
             }
+        }
+    }
+    found
+}
+
+/// Finds the paths that a canary covers only in ingress-nginx, because they have the Service port of its main path.
+fn paths_without_canary<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<Found<'a>> {
+    let place = |served: &Served<'_>, host: &str, path: &Value| {
+        (served.ingress.object.namespace.to_string(), host.to_owned(), path["path"].to_string())
+    };
+    let mut canaries = BTreeMap::new();
+    for canary in all.iter().filter(|served| served.is_canary()) {
+        canaries.extend(canary.ingress.routes().map(|(host, path)| (place(canary, host, path), canary)));
+    }
+    let mut canary_by_port = BTreeMap::new();
+    let mut uncovered = Vec::new();
+    for served in all.iter().filter(|served| served.library == NGINX && !served.is_canary()) {
+        for (host, path) in served.ingress.routes() {
+            let port = (&served.ingress.object.namespace, service_of(path));
+            match canaries.get(&place(served, host, path)) {
+                Some(canary) if canary.has_controller_of(served) => {
+                    canary_by_port.insert(port, *canary);
+                }
+                _ => uncovered.push((port, served, served.target_of(host, path))),
+            }
+        }
+    }
+    let mut found = Vec::new();
+    for (port, served, target) in uncovered {
+        if let Some(canary) = canary_by_port.get(&port).filter(|canary| canary.has_controller_of(served)) {
+            found.push((served, catalog.named("canary-of-service", &target, &[("other", &canary.name())])));
         }
     }
     found

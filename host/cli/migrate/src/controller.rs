@@ -12,6 +12,8 @@ use super::input::{MigrationInput, boolean, qualified_name};
 /// The default of `--controller-class`.
 pub(crate) const DEFAULT_CONTROLLER_CLASS: &str = "k8s.io/ingress-nginx";
 
+const DEFAULT_GRACE_PERIOD_SECONDS: u64 = 30;
+
 /// The ConfigMap names of the official chart and manifests, and of common distributions.
 const CONFIG_MAP_NAMES: [&str; 4] =
     ["nginx-configuration", "ingress-nginx", "nginx-load-balancer-conf", "nginx-load-balancer-microk8s-conf"];
@@ -26,6 +28,8 @@ pub(crate) struct Controller {
     pub(crate) config_map: Option<String>,
     /// The keys of the ConfigMap, and the flags with their leading `--`.
     pub(crate) settings: BTreeMap<String, String>,
+    /// The seconds after which Kubernetes kills a terminating pod of the workload.
+    pub(crate) grace_period: Option<u64>,
     /// The minor version in the tag of the official image.
     minor_version: Option<u32>,
 }
@@ -119,7 +123,14 @@ impl Controller {
         let settings = flags(container, &workload.namespace);
         let tag = container["image"].as_str().and_then(|image| image.split_once("ingress-nginx/controller"));
         let minor_version = tag.and_then(|(_, tag)| tag.split_once(":v1.")?.1.split('.').next()?.parse().ok());
-        Some(Self { workload: Some(workload.reference().to_string()), config_map: None, settings, minor_version })
+        let grace_period = value["spec"]["template"]["spec"]["terminationGracePeriodSeconds"].as_u64();
+        Some(Self {
+            workload: Some(workload.reference().to_string()),
+            config_map: None,
+            settings,
+            grace_period: grace_period.or(Some(DEFAULT_GRACE_PERIOD_SECONDS)),
+            minor_version,
+        })
     }
 }
 

@@ -134,6 +134,7 @@ impl Selection {
                 others.join(", ")
             ));
         }
+        notes.extend(self.class_notes(input, controller, default.is_some_and(is_served)));
         if default.is_some_and(is_served) {
             extra.push("");
         } else if count(None) > 0 {
@@ -149,6 +150,47 @@ impl Selection {
             webhook["extraIngressClasses"] = json!(extra);
         }
         json!({ "ingressClass": class, "ingressStatus": { "fromService": false }, "webhook": webhook })
+    }
+
+    /// Reports the Ingresses that only one of ingress-nginx and haptic serves, as far as the flags show that.
+    fn class_notes(&self, input: &MigrationInput, controller: &Controller, serves_default: bool) -> Vec<String> {
+        if controller.workload.is_none() {
+            return Vec::new();
+        }
+        let takes_classless = controller.switch("--watch-ingress-without-class") == Some(true);
+        let annotated_class = |object: &RawObject| {
+            let value = object.value();
+            let class = value["metadata"]["annotations"]["kubernetes.io/ingress.class"].as_str();
+            class.filter(|_| value["spec"]["ingressClassName"].is_null()).map(str::to_owned)
+        };
+        let is_newly_served = |ingress: &&Ingress| match annotated_class(&ingress.object) {
+            Some(class) => {
+                class != controller.class_name()
+                    && self.controller_of(Some(&class)) == Some(controller.controller_class())
+            }
+            None => ingress.class.is_none() && serves_default && !takes_classless,
+        };
+        let added = self.ingresses.iter().filter(is_newly_served).count();
+        let is_selected = self.class_names().contains(controller.class_name());
+        let has_own_class = |object: &RawObject| annotated_class(object).as_deref() == Some(controller.class_name());
+        let lost =
+            if is_selected { 0 } else { input.of_kind("Ingress").filter(|object| has_own_class(object)).count() };
+
+        let mut notes = Vec::new();
+        if added > 0 {
+            notes.push(format!(
+                "haptic serves Ingresses that ingress-nginx ignores ({added} here): those without a class, or with a class \
+                 annotation other than --ingress-class. Delete the ones that must stay unreachable."
+            ));
+        }
+        if lost > 0 {
+            notes.push(format!(
+                "ingress-nginx also serves the Ingresses with the class annotation {} ({lost} here), which were not checked. \
+                 Give them a selected class.",
+                controller.class_name().escape_debug()
+            ));
+        }
+        notes
     }
 
     /// Returns the controller of the IngressClass with this name, or of the default one.

@@ -1,6 +1,7 @@
 //! Translates the ConfigMap and the flags of a controller into chart values, by the tables in `settings/`.
 
 mod form;
+mod shutdown;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +15,7 @@ use haptic_util::json::items;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use self::form::Form;
+use self::{form::Form, shutdown::ShutdownValue};
 use super::{
     controller::Controller,
     input::{MigrationInput, boolean, object, table},
@@ -41,6 +42,7 @@ pub(crate) struct GlobalSettings {
     /// Invalid default annotations that restrict access. Without them the routes would be open, so they stay in the
     /// chart values, which the load gate then rejects.
     blocking: BTreeMap<String, String>,
+    shutdown: Vec<ShutdownValue>,
 }
 
 struct DefaultAnnotation {
@@ -77,8 +79,13 @@ struct Row {
 impl GlobalSettings {
     pub(crate) fn translate(input: &MigrationInput, controller: &Controller, vocabularies: &Vocabularies) -> Self {
         let table = Table::nginx();
-        let mut settings =
-            Self { reports: Vec::new(), context: json!({}), annotations: BTreeMap::new(), blocking: BTreeMap::new() };
+        let mut settings = Self {
+            reports: Vec::new(),
+            context: json!({}),
+            annotations: BTreeMap::new(),
+            blocking: BTreeMap::new(),
+            shutdown: shutdown::values(controller),
+        };
         // The keys of the ConfigMap come before the flags.
         let mut keys: Vec<_> = controller.settings.iter().collect();
         keys.sort_by_key(|(key, _)| key.starts_with("--"));
@@ -89,6 +96,11 @@ impl GlobalSettings {
             }
         }
         settings.keep_identity_headers();
+        for value in &settings.shutdown {
+            if let Some(report) = settings.reports.iter_mut().find(|report| report.key == value.source) {
+                report.values.push(format!("haproxy.{}", value.name));
+            }
+        }
         settings
     }
 
@@ -249,6 +261,9 @@ impl GlobalSettings {
             } else {
                 values["config"]["extraContext"][name] = value.clone();
             }
+        }
+        for value in &self.shutdown {
+            values["haproxy"][value.name] = value.seconds.into();
         }
         for (key, text) in &self.blocking {
             values["config"]["extraContext"]["default_annotations"][key] = text.as_str().into();

@@ -227,7 +227,7 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
     let expected = json!({
         "libraries": ["base", "ssl", "ingress", "ingress-nginx"],
         "config": { "extraContext": {
-            "server_timeout": "300s", "tunnel_timeout": "300s", "trusted_proxies": ["10.0.0.0/8", "192.0.2.0/24"],
+            "trusted_proxies": ["10.0.0.0/8", "192.0.2.0/24"],
             "max_header_bytes": 65536, "compression": { "enabled": true }, "minimum_tls_version": "TLSv1.3",
             "default_certificate": { "namespace": "edge", "name": "wildcard" }, "tls_passthrough": true,
             "nginx_defaults": { "underscores_in_headers": true },
@@ -238,6 +238,7 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
             "annotation_vocabularies": { "ingress-nginx": { "prefixes": ["edge.example.com/"] } },
             "default_annotations": {
                 "edge.example.com/proxy-body-size": "20m",
+                "edge.example.com/proxy-read-timeout": "120", "edge.example.com/proxy-send-timeout": "300",
                 "edge.example.com/auth-url": "https://login.example/check",
                 "edge.example.com/denylist-source-range": "198.51.100.0/24,203.0.113.7",
                 "haptic.rs/hsts": "max-age=600; includeSubDomains; preload",
@@ -259,7 +260,7 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
         let class = match key.as_str() {
             "tpyo" => "unknown",
             "ssl-session-ticket-key" | "proxy-buffering" => "no-effect",
-            "proxy-read-timeout" | "proxy-send-timeout" | "ssl-protocols" => "approximated",
+            "proxy-read-timeout" | "proxy-send-timeout" | "ssl-protocols" | "use-gzip" => "approximated",
             "proxy-buffer-size" | "large-client-header-buffers" => "approximated",
             _ => "supported",
         };

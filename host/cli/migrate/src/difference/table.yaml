@@ -72,6 +72,14 @@
   old: the backend gets the complete body with a Content-Length
   new: the backend gets it in chunks, and may get its start before a 413
   hint: check that the backends of large uploads read chunked bodies
+- id: slow-upload
+  libraries: *nginx
+  when: {global:proxy-request-buffering: '^(on)?$'}
+  harm: change
+  request: POST <url> with a Content-Length, from a client that sends the body slowly
+  old: the backend gets the request once it is complete
+  new: it gets the request at once, and waits for the client
+  hint: give backends with few workers enough of them, or a buffering server in front
 - id: connect-error-status
   libraries: *nginx
   when: {}
@@ -154,6 +162,21 @@
   old: "200"
   new: 404, or the rule without a host
   hint: point the load balancer's health check at /haptic/healthz
+- id: forwarded-port
+  libraries: *nginx
+  when: {}
+  harm: detail
+  request: GET <url> with a port in Host, or through a port other than 80 and 443
+  old: X-Forwarded-Port is the port of the listener or of the PROXY header
+  new: it is the port in Host, or else 80 or 443
+- id: access-log-format
+  libraries: *nginx
+  when: {global:log-format-upstream: ^$}
+  harm: detail
+  request: GET <url>
+  old: the access log has a line in nginx's format
+  new: it has a line of JSON
+  hint: set access_log.log_format if a program parses the lines
 
 # The ConfigMap and the flags of ingress-nginx
 - id: full-forwarded-for
@@ -181,7 +204,7 @@
 - id: real-ip-only
   libraries: *nginx
   when: {global:enable-real-ip: *on}
-  unless: {global:use-forwarded-headers: *on}
+  unless: {global:use-forwarded-headers: *on, global:use-proxy-protocol: *on}
   harm: change
   request: "GET http://<host><path> from a trusted proxy, with X-Forwarded-Proto: https or X-Forwarded-Host"
   old: the headers are ignored
@@ -195,6 +218,15 @@
   old: the request counts as HTTPS
   new: it counts as HTTP, and may be redirected
   hint: add every load balancer to trusted_proxies
+- id: unlisted-balancer
+  libraries: *nginx
+  when: {global:use-proxy-protocol: *on, global:proxy-real-ip-cidr: .}
+  unless: {global:proxy-real-ip-cidr: '0\.0\.0\.0/0'}
+  harm: failure
+  request: GET <url> with a PROXY header, from a load balancer outside proxy-real-ip-cidr
+  old: the request is served, with the load balancer's address as the client's
+  new: 400, or a failed TLS handshake
+  hint: add every load balancer to proxy_protocol_sources
 - id: request-id
   libraries: *nginx
   when: {global:generate-request-id: &off "^(false|f|0|off|disabled)$"}
@@ -277,8 +309,183 @@
   request: GET <url> from an address in block-cidrs
   old: the request is served, because denylist-source-range replaces block-cidrs
   new: "403"
+- id: block-cidrs-without-route
+  libraries: *nginx
+  when: {global:block-cidrs: .}
+  harm: detail
+  request: GET http://ADDRESS/ without a known host such as <host>, from an address in block-cidrs
+  old: "403"
+  new: "404"
+- id: ipv6-proxy
+  libraries: *nginx
+  when: {global:use-forwarded-headers: *on}
+  unless: {global:proxy-real-ip-cidr: ":"}
+  harm: change
+  request: "GET http://<host><path> from a proxy with an IPv6 address, with X-Forwarded-Proto: https"
+  old: the request counts as HTTPS
+  new: it counts as HTTP, and may be redirected
+  hint: add the proxy's IPv6 network to trusted_proxies
+- id: several-forwarded-schemes
+  libraries: *nginx
+  when: {global:use-forwarded-headers: *on}
+  harm: detail
+  request: "GET http://<host><path> with X-Forwarded-Proto: https,http, or with an unknown scheme"
+  old: the backend gets that text, and the request is not redirected
+  new: the last scheme applies, or else the connection's
+- id: original-forwarded-for
+  libraries: *nginx
+  when: {global:forwarded-for-header: .}
+  unless: {global:forwarded-for-header: ^x-forwarded-for$}
+  harm: detail
+  request: GET <url> with the header in forwarded-for-header
+  old: the backend's X-Original-Forwarded-For is a copy of it
+  new: it is a copy of X-Forwarded-For
+- id: proxy-protocol-on-tcp
+  libraries: *nginx
+  when: {global:use-proxy-protocol: *on, global:--tcp-services-configmap: .}
+  harm: failure
+  request: GET http://<host>:PORT/ on the port of a TCP service, or any other connection there without a PROXY header
+  old: the connection is forwarded
+  new: it is closed, because proxy_protocol_sources applies to all ports
+  hint: let the load balancer send the header on those ports too
+- id: backend-tls-version
+  libraries: *nginx
+  when: {global:ssl-protocols: .}
+  unless: {global:ssl-protocols: 'TLSv1(\.[12]|\s|$)'}
+  harm: failure
+  request: GET <url>, if its backend has TLS, but not version 1.3
+  old: the request is served
+  new: 503, because minimum_tls_version also applies to backends
+  hint: add `ssl-default-server-options ssl-min-ver TLSv1.2` to the hook `global`
+- id: cipher-exclusions
+  libraries: *nginx
+  when: {global:ssl-ciphers: '!([ak]?RSA|SHA|CBC|AES|[ak]?(EC)?DH|ECDSA|SSLv3|TLSv1|CAMELLIA|CHACHA|MEDIUM)'}
+  harm: exposure
+  request: GET https://<host><path> with a cipher that ssl-ciphers lists, and then excludes with `!`
+  old: the handshake fails
+  new: it succeeds
+  hint: remove that cipher from tls_ciphers
+- id: hidden-own-header
+  libraries: *nginx
+  when: {global:hide-headers: access-control-|strict-transport-security|set-cookie|location|cache-control|content-security-policy|x-frame-options}
+  harm: failure
+  request: GET <url>, if the proxy or a snippet sets a header that hide-headers lists
+  old: only the backend's copy is removed
+  new: the response lacks the header
+  hint: remove it from haptic.rs/remove-response-headers
+- id: added-headers-without-route
+  libraries: *nginx
+  when: {global:add-headers: .}
+  harm: detail
+  request: GET http://ADDRESS/ without a known host such as <host>
+  old: the 404 has the headers of add-headers
+  new: it lacks them
+- id: backend-server-header
+  libraries: *nginx
+  when: {global:allow-backend-server-header: *on}
+  unless: {global:server-tokens: *on}
+  harm: detail
+  request: GET <url>
+  old: the response has no Server header, because server-tokens is off
+  new: it has the backend's
+- id: unknown-redirect-code
+  libraries: *nginx
+  when: {global:http-redirect-code: .}
+  unless: {global:http-redirect-code: "^30[1278]$"}
+  harm: detail
+  request: GET http://<host><path>, if it is redirected to HTTPS
+  old: 308, because ingress-nginx ignores this http-redirect-code
+  new: the status in http-redirect-code
+- id: unknown-size-unit
+  libraries: *nginx
+  when: {global:proxy-body-size: '[^0-9kmg]'}
+  harm: change
+  request: POST <url> with a body of more than 1 MiB
+  old: 413, because ingress-nginx ignores this proxy-body-size
+  new: that limit applies
 
 # The annotations of ingress-nginx
+- id: keys-too-risky
+  libraries: *nginx
+  when:
+    global:annotations-risk-level: ^(low|medium)$
+    ? "own:auth-url|own:auth-signin|own:auth-tls-match-cn|own:auth-tls-error-page|own:server-alias|own:upstream-hash-by\
+      |own:proxy-ssl-name|own:mirror-target|own:mirror-host|own:modsecurity-transaction-id"
+    : .
+  harm: exposure
+  request: GET <url>
+  old: the Ingress is not served, because a key is above annotations-risk-level
+  new: the Ingress is served
+- id: snippet-edits-added-header
+  libraries: *nginx
+  when: {global:add-headers: ., own:configuration-snippet: 'more_(set|clear)_headers'}
+  harm: change
+  request: GET <url>, if the snippet sets or clears a header of add-headers
+  old: the snippet's edit applies
+  new: the header has the value of add-headers
+  hint: set haptic.rs/response-headers on the Ingress instead
+- id: backend-scheme-of-client
+  libraries: *nginx
+  when: {backend-protocol: ^auto_http$}
+  harm: failure
+  request: GET https://<host><path>
+  old: the backend gets the request over TLS
+  new: it gets plain HTTP, so a backend that expects TLS causes 502
+  hint: set backend-protocol to HTTPS or HTTP
+- id: www-redirect-location
+  libraries: *nginx
+  when: {own:from-to-www-redirect: *on}
+  harm: detail
+  request: GET /docs/ for the counterpart of <host> with or without www.
+  old: Location has the port, and lacks the final slash
+  new: it lacks a default port, and has the slash
+- id: cors-any-header
+  libraries: *nginx
+  when: {enable-cors: *on, cors-allow-headers: '\*'}
+  harm: change
+  request: "OPTIONS <url> with Access-Control-Request-Headers: X-Own"
+  old: only the default headers are allowed
+  new: every requested header is allowed
+- id: cors-of-backend
+  libraries: *nginx
+  when: {enable-cors: *on, cors-allow-origin: '^[^*]|.{2}'}
+  harm: detail
+  request: GET <url> from an origin that only the backend allows
+  old: the response has the backend's CORS headers
+  new: it has none, so a browser blocks it
+  hint: add the origin to cors-allow-origin
+- id: mirror-host-port
+  libraries: *nginx
+  when: {own:mirror-target: '^\w+://[^/$]*:\d'}
+  unless: {own:mirror-host: .}
+  harm: detail
+  request: GET <url>
+  old: the copy's Host lacks the port
+  new: it has the port
+  hint: set mirror-host
+- id: auth-host-with-empty-label
+  libraries: *nginx
+  when: {own:auth-url: '^\w+://[^/]*\.\.'}
+  harm: detail
+  request: GET <url>
+  old: "503"
+  new: "500"
+  hint: correct the host in auth-url
+- id: legacy-canary-cookie
+  libraries: *nginx
+  when: {own:canary: *on, own:affinity-canary-behavior: ^legacy$}
+  harm: detail
+  request: GET <url>, if it selects the canary and the main Ingress has affinity
+  old: the response has no affinity cookie
+  new: it has one, which selects the same pod of the canary again
+- id: cookie-path-of-pattern
+  libraries: *nginx
+  when: {affinity: ^cookie$, use-regex: *on, session-cookie-path: ^$, "@paths": .}
+  harm: change
+  request: GET <url> without an affinity cookie
+  old: the cookie's Path is the pattern, so browsers may never return it
+  new: its Path is /, so it applies to the whole host
+  hint: set session-cookie-path
 - id: snippets-disabled
   libraries: *nginx
   when: {global:allow-snippet-annotations: *off, "own:configuration-snippet|own:server-snippet|own:auth-snippet": .}
@@ -829,6 +1036,13 @@
   new: the main Service responds, because the canary is in another namespace
   hint: move the canary into the namespace of the main Ingress
   reason: SharedHost
+- id: canary-of-service
+  harm: failure
+  request: GET <url>, if it selects the canary
+  old: the Service of Ingress <other> responds, because a canary covers every rule with the main Service port
+  new: the main Service responds
+  hint: add this host and path to the canary
+  reason: SharedBackend
 - id: same-age
   harm: failure
   request: GET <url>, which two Ingresses of the same age have

@@ -20,6 +20,8 @@ pub(super) enum Form {
     Boolean,
     Negated,
     Seconds,
+    /// A number with a unit, or of seconds.
+    NginxTime,
     /// A number with a unit, or of milliseconds.
     HaproxyTime,
     /// A number, or `auto`.
@@ -30,12 +32,14 @@ pub(super) enum Form {
     Reference,
     /// `SIZE` or `COUNT SIZE`, as a number of bytes if that is above haptic's default.
     HeaderBytes,
-    /// `proxy-read-timeout`, or `proxy-send-timeout` if that is set and larger.
-    BackendTimeout,
     /// The header that the four `hsts` keys describe.
     Hsts,
     /// A switch that trusts the networks in `proxy-real-ip-cidr`.
     Proxies,
+    /// The same for `enable-real-ip`, which reads no header if `use-proxy-protocol` is on.
+    RealIp,
+    /// Seconds, but at least nginx's timeout for sending a response.
+    ClientTimeout,
     OldestProtocol,
     Ciphers,
     /// The ALPN list for `use-http2`.
@@ -52,6 +56,7 @@ pub(super) enum Form {
     UdpServices,
 }
 
+const SEND_TIMEOUT_SECONDS: u32 = 60;
 const DEFAULT_HEADER_BYTES: u64 = 32 << 10;
 const MAX_HEADER_BYTES: u64 = 256 << 10;
 /// The ports on which the chart's HAProxy pods already listen.
@@ -70,6 +75,11 @@ impl Form {
             Self::Boolean => switch()?.into(),
             Self::Negated => (!switch()?).into(),
             Self::Seconds => format!("{}s", seconds(text)?).into(),
+            Self::NginxTime => match nginx_seconds(text).ok_or_else(|| expected("a time such as 240s"))? {
+                // nginx then has no limit.
+                0 => Value::Null,
+                seconds => format!("{seconds}s").into(),
+            },
             Self::HaproxyTime => text.parse::<u64>().map_or_else(|_| text.to_owned(), |it| format!("{it}ms")).into(),
             Self::List if text.starts_with("TLS_") => text.split(':').collect(),
             Self::List => words().collect(),
@@ -84,17 +94,15 @@ impl Form {
                 let total = product.ok_or_else(|| expected("a size such as 16k"))?;
                 (total > DEFAULT_HEADER_BYTES).then_some(total.min(MAX_HEADER_BYTES)).into()
             }
-            Self::BackendTimeout => {
-                let of = |key| controller.get(key).and_then(|text| seconds(text).ok());
-                let (read, send) = (of("proxy-read-timeout").unwrap_or(60), of("proxy-send-timeout").unwrap_or(0));
-                format!("{}s", seconds(text)?.max(read).max(send)).into()
-            }
             Self::Hsts => hsts(controller)?.into(),
             Self::Proxies if switch()? => match controller.get("proxy-real-ip-cidr") {
                 Some(networks) => networks.split(',').map(str::trim).filter(|it| !it.is_empty()).collect(),
                 None => json!(["0.0.0.0/0"]),
             },
             Self::Proxies => Value::Null,
+            Self::RealIp if controller.switch("use-proxy-protocol") == Some(true) => Value::Null,
+            Self::RealIp => Self::Proxies.convert(text, controller, input)?,
+            Self::ClientTimeout => format!("{}s", seconds(text)?.max(SEND_TIMEOUT_SECONDS)).into(),
             Self::OldestProtocol => {
                 let oldest = words().min().ok_or_else(|| expected("TLS versions"))?;
                 (if oldest == "TLSv1" { "TLSv1.0" } else { oldest }).into()
@@ -174,6 +182,11 @@ fn hsts(controller: &Controller) -> Result<String, String> {
     let subdomains = if switch("hsts-include-subdomains", true)? { "; includeSubDomains" } else { "" };
     let preload = if switch("hsts-preload", false)? { "; preload" } else { "" };
     Ok(format!("max-age={age}{subdomains}{preload}"))
+}
+
+/// Parses a time of nginx, and rounds it up.
+pub(super) fn nginx_seconds(text: &str) -> Option<u64> {
+    text.parse().ok().or_else(|| Some(values::milliseconds(text)?.div_ceil(1000)))
 }
 
 fn seconds(text: &str) -> Result<u32, String> {

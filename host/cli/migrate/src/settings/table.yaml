@@ -9,17 +9,18 @@
 #   same        The texts with which haptic already behaves like ingress-nginx.
 
 # Defaults for Ingresses
-- keys: [proxy-body-size, ssl-redirect, force-ssl-redirect, whitelist-source-range, allowlist-source-range,
+- keys: [proxy-body-size, ssl-redirect, force-ssl-redirect, whitelist-source-range,
     denylist-source-range, custom-http-errors, load-balance, service-upstream, limit-rate, limit-rate-after,
     proxy-cookie-path, proxy-cookie-domain, proxy-redirect-from, proxy-redirect-to, proxy-next-upstream,
     proxy-next-upstream-tries, proxy-next-upstream-timeout, proxy-buffering, proxy-request-buffering, proxy-buffers-number,
     proxy-busy-buffers-size, proxy-max-temp-file-size, client-body-buffer-size, proxy-http-version, preserve-trailing-slash,
-    disable-proxy-intercept-errors, upstream-hash-by, enable-modsecurity, modsecurity-snippet, enable-opentelemetry,
-    relative-redirects,
+    disable-proxy-intercept-errors, enable-modsecurity, modsecurity-snippet, enable-opentelemetry,
+    relative-redirects, proxy-read-timeout, proxy-send-timeout,
     global-auth-url, global-auth-method, global-auth-signin, global-auth-signin-redirect-param, global-auth-response-headers,
     global-auth-request-redirect, global-auth-snippet, global-auth-cache-key, global-auth-cache-duration,
     global-auth-always-set-cookie]
   annotation: same
+- {keys: [allowlist-source-range, upstream-hash-by], class: no-effect, note: ingress-nginx ignores this key in its ConfigMap.}
 - {keys: [enable-owasp-modsecurity-crs], annotation: enable-owasp-core-rules}
 - {keys: [hsts, hsts-max-age, hsts-include-subdomains, hsts-preload], annotation: haptic.rs/hsts, form: hsts}
 - {keys: [add-headers], annotation: haptic.rs/response-headers, form: headers}
@@ -45,7 +46,8 @@
     that has only a defaultBackend.
 
 # Clients and proxies
-- {keys: [use-forwarded-headers, enable-real-ip], settings: [trusted_proxies], form: proxies, same: ["false"]}
+- {keys: [use-forwarded-headers], settings: [trusted_proxies], form: proxies, same: ["false"]}
+- {keys: [enable-real-ip], settings: [trusted_proxies], form: real-ip, same: ["false"]}
 - {keys: [use-proxy-protocol], settings: [proxy_protocol_sources], form: proxies, same: ["false"]}
 - {keys: [forwarded-for-header], settings: [client_address_header]}
 - keys: [proxy-real-ip-cidr]
@@ -62,19 +64,29 @@
 - {keys: [allow-backend-server-header], settings: [nginx_defaults.backend_server_header], form: boolean, same: ["false"]}
 - {keys: [use-port-in-redirects], same: ["false"], class: approximated, note: Redirects use the setting public_https_port.}
 - {keys: [bind-address], class: approximated, note: "HAProxy listens on all addresses, or on the one in bind_address."}
-- {keys: [disable-ipv6, disable-ipv6-dns], class: no-effect, note: HAProxy listens on IPv6 if the kernel has it.}
+- {keys: [disable-ipv6, disable-ipv6-dns], same: ["false"], class: approximated, note: HAProxy listens on IPv6 if the kernel has it.}
 
 # Timeouts and sizes
 - {keys: [proxy-connect-timeout], settings: [connect_timeout], form: seconds}
-- keys: [proxy-read-timeout, proxy-send-timeout]
-  settings: [server_timeout, tunnel_timeout]
-  form: backend-timeout
-  class: approximated
-  note: HAProxy has one timeout for reading and sending, and uses the larger value.
 - {keys: [keep-alive], settings: [keep_alive_timeout], form: seconds}
 - {keys: [client-header-timeout], settings: [request_timeout], form: seconds}
-- {keys: [client-body-timeout], settings: [client_timeout], form: seconds}
-- {keys: [worker-shutdown-timeout], settings: [hard_stop_after]}
+- keys: [client-body-timeout]
+  settings: [client_timeout]
+  form: client-timeout
+  class: approximated
+  note: The timeout also applies to a client that reads a response, so it is at least 60 s.
+- {keys: [keep-alive-requests], class: approximated, note: A client's connection serves any number of requests.}
+- {keys: [upstream-keepalive-*], class: approximated, note: HAProxy reuses backend connections without these limits.}
+- keys: [ignore-invalid-headers]
+  same: ["true"]
+  class: approximated
+  note: Headers whose names have a dot or a similar character are dropped.
+- keys: [client-header-buffer-size, grpc-buffer-size-kb]
+  class: approximated
+  note: The setting max_header_bytes limits headers, to 32 KiB by default.
+# These two also determine the chart values for a pod's shutdown.
+- {keys: [worker-shutdown-timeout], settings: [hard_stop_after], form: nginx-time}
+- {keys: [--shutdown-grace-period], form: count}
 - keys: [proxy-buffer-size, large-client-header-buffers]
   settings: [max_header_bytes]
   form: header-bytes
@@ -107,13 +119,23 @@
 - {keys: [use-http2], settings: [alpn], form: alpn}
 - {keys: [enable-ocsp], same: ["false"], class: unsupported, note: HAProxy staples no OCSP responses.}
 - {keys: [ssl-early-data], same: ["false"], class: no-effect, note: Early data is not accepted.}
-- keys: [ssl-ecdh-curve, ssl-dh-param, ssl-session-*, ssl-buffer-size, enable-dynamic-tls-records]
+- keys: [ssl-ecdh-curve, ssl-session-cache, ssl-session-tickets, ssl-session-timeout]
+  same: [auto]
+  class: approximated
+  note: HAProxy accepts its default curves, and resumes sessions from its cache for 5 minutes, without tickets.
+- keys: [ssl-dh-param, ssl-session-*, ssl-buffer-size, enable-dynamic-tls-records]
   class: no-effect
-  note: HAProxy uses its own curves, DH parameters, session cache and record sizes.
+  note: HAProxy uses its own DH parameters, session cache and record sizes.
 - {keys: [proxy-ssl-location-only], class: no-effect, note: Backend TLS settings always apply only to their own Ingress.}
 
 # Compression and logs
-- {keys: [use-gzip], settings: [compression.enabled], form: boolean, same: ["false"]}
+- keys: [use-gzip]
+  settings: [compression.enabled]
+  form: boolean
+  same: ["false"]
+  class: approximated
+  note: HAProxy compresses only responses with the statuses 200 to 203, of any length. Without gzip-types, the types are those of
+    the setting compression.types.
 - {keys: [gzip-types], settings: [compression.types], form: media-types}
 - keys: [enable-brotli]
   settings: [compression.enabled]
@@ -121,8 +143,17 @@
   same: ["false"]
   class: approximated
   note: HAProxy compresses with gzip.
+- keys: [gzip-min-length, gzip-disable, brotli-min-length, brotli-types]
+  class: approximated
+  note: HAProxy compresses the types in compression.types at any length, for every client that accepts gzip.
 - {keys: [gzip-*, brotli-*], class: no-effect, note: HAProxy's gzip compression has no such setting.}
-- {keys: [disable-access-log, disable-http-access-log], settings: [access_log.enabled], form: negated, same: ["false"]}
+- {keys: [disable-access-log], settings: [access_log.enabled], form: negated, same: ["false"]}
+- keys: [disable-http-access-log]
+  settings: [access_log.enabled]
+  form: negated
+  same: ["false"]
+  class: approximated
+  note: TCP connections are not logged either.
 - keys: [log-format-*, access-log-params, skip-access-log-urls, enable-access-log-for-default-backend, disable-stream-access-log]
   class: approximated
   note: The access log is JSON. The setting access_log selects its fields or another format.
@@ -161,16 +192,19 @@
   same: ["false"]
   class: approximated
   note: Other namespaces may use only the Secrets in shared_secrets.
-- keys: [annotations-risk-level, annotation-value-word-blocklist, strict-validate-path-type, global-allowed-response-headers,
+- keys: [annotation-value-word-blocklist]
+  class: unsupported
+  note: haptic would serve the Ingresses whose annotations have these words. Deny them with an admission policy.
+- keys: [annotations-risk-level, strict-validate-path-type, global-allowed-response-headers,
     --enable-annotation-validation]
   class: no-effect
   note: haptic validates every value by its form.
 
 # Internals of nginx
-- keys: [server-tokens, default-type, ignore-invalid-headers, client-header-buffer-size, keep-alive-requests, http2-*,
-    upstream-keepalive-*, map-hash-*, server-name-hash-*, proxy-headers-hash-*, variables-hash-*, lua-shared-dicts, reuse-port,
+- {keys: [default-type], same: [text/html], class: approximated, note: haptic's own responses have their own content types.}
+- keys: [server-tokens, http2-*, map-hash-*, server-name-hash-*, proxy-headers-hash-*, variables-hash-*, lua-shared-dicts, reuse-port,
     enable-multi-accept, enable-aio-write, enable-serial-reloads, worker-cpu-affinity, nginx-status-*, debug-connections,
-    proxy-protocol-header-timeout, grpc-buffer-size-kb, geoip2-*, enable-vts-status, metrics-per-undefined-host]
+    proxy-protocol-header-timeout, geoip2-*, enable-vts-status, metrics-per-undefined-host]
   class: no-effect
   note: It tunes nginx itself.
 
@@ -202,13 +236,14 @@
   same: ["80", "443"]
   class: approximated
   note: Set the ports in haproxy.ports and haproxy.service.ports.
+- {keys: [--health-check-path], same: [/healthz], class: approximated, note: Load balancers must check the path in the setting health_path.}
 - keys: [--publish-*, --update-status*, --report-node-internal-ip-address, --status-update-interval]
   class: no-effect
   note: The value ingressStatus configures the addresses of Ingresses.
 - keys: [--election-*, --disable-leader-election, --validating-webhook*, --disable-full-test, --enable-metrics, --metrics-*,
     --report-status-classes, --monitor-*, --exclude-socket-metrics, --time-buckets, --length-buckets, --size-buckets,
     --bucket-factor, --max-buckets, --health*, --profil*, --status-port, --stream-port, --default-server-port, --sync-*,
-    --disable-sync-events, --shutdown-grace-period, --post-shutdown-grace-period, --ssl-passthrough-proxy-port,
+    --disable-sync-events, --post-shutdown-grace-period, --ssl-passthrough-proxy-port,
     --dynamic-configuration-retries, --deep-inspect, --internal-logger-address, --maxmind-*, --apiserver-host,
     --certificate-authority, --kubeconfig, --v, --logtostderr]
   class: no-effect

@@ -165,3 +165,53 @@ fn a_snippet_differs_if_the_installed_version_ignores_it_by_default() -> Result<
     }
     Ok(())
 }
+
+#[test]
+#[ignore = "make test-proxy"]
+fn a_canary_differs_on_the_other_paths_of_its_main_service() -> Result<()> {
+    let mut objects = [
+        tenant("cart", 0, "shop.example/cart", &[]),
+        tenant("account", 1, "shop.example/account", &[]),
+        tenant("blog", 2, "shop.example/blog", &[]),
+        tenant("next", 3, "shop.example/cart", &[("canary", "true"), ("canary-weight", "10")]),
+    ];
+    objects[1]["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["name"] = "cart".into();
+    let report = report(&objects, &[], 0)?;
+    assert_eq!(["cart", "account", "blog"].map(|name| ids(&report, name)), ["", "canary-of-service", ""]);
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test-proxy"]
+fn global_keys_have_no_further_effect() -> Result<()> {
+    let data = json!({
+        "enable-real-ip": "true", "use-proxy-protocol": "true", "proxy-real-ip-cidr": "10.0.0.0/8", "client-body-timeout": "5",
+        "proxy-read-timeout": "3", "worker-shutdown-timeout": "600", "allowlist-source-range": "192.0.2.1",
+    });
+    let objects = [tenant("web", 0, "shop.example/", &[]), config_map("edge", "ingress-nginx-controller", data)];
+    let report = report(&objects, &[], 0)?;
+    let expected = json!({
+        "proxy_protocol_sources": ["10.0.0.0/8"], "client_timeout": "60s", "hard_stop_after": "600s",
+        "default_annotations": { "nginx.ingress.kubernetes.io/proxy-read-timeout": "3" },
+    });
+    assert_eq!(report["values"]["config"]["extraContext"], expected);
+    assert_eq!(report["values"]["haproxy"]["drainSeconds"], 600);
+    assert_eq!(find(&report["differences"], "id", "unlisted-balancer")["harm"], "failure");
+    Ok(())
+}
+
+#[test]
+#[ignore = "make test-proxy"]
+fn a_note_names_the_ingresses_that_only_one_controller_serves() -> Result<()> {
+    let annotated = |name: &str, class: &str| {
+        let mut object = tenant(name, 0, &format!("{name}.example/"), &[]);
+        object["spec"]["ingressClassName"] = Value::Null;
+        object["metadata"]["annotations"]["kubernetes.io/ingress.class"] = class.into();
+        object
+    };
+    let objects =
+        [annotated("old", "legacy"), annotated("new", "nginx"), workload("edge", &["--ingress-class=legacy"])];
+    let notes = report(&objects, &["--class", "nginx"], 0)?["notes"].to_string();
+    assert!(notes.contains("ingress-nginx ignores (1 here)") && notes.contains("legacy (1 here)"), "{notes}");
+    Ok(())
+}
