@@ -112,7 +112,7 @@ spec:
       x-kubernetes-int-or-string: true
       format: haproxy-duration
     connect_timeout:
-      description: The timeout for connecting to a backend.
+      description: The timeout for each attempt to connect to a backend, including its TLS handshake.
       x-kubernetes-int-or-string: true
       format: haproxy-duration
     lost_backend_seconds:
@@ -368,6 +368,8 @@ spec:
         mode http
         # Clients that keep their connection see no reset when a worker is replaced.
         option idle-close-on-response
+        # A connection without a request closes silently. A client would take a 408 for the response to its next request.
+        option http-ignore-probes
         # Each part of a stream leaves at once, and a backend learns that its client has left.
         option http-no-delay
         option abortonclose
@@ -729,9 +731,11 @@ spec:
         {% if trusted_proxies %}
         {% set trusted = file("trusted-proxies.list", trusted_proxies | join("\n") ~ "\n") %}
         http-request set-var(req.hop) int(1) if { src -f {{ trusted }} }
-        http-request set-var(txn.scheme) req.hdr(x-forwarded-proto,-1),lower if { var(req.hop) -m found } { req.hdr(x-forwarded-proto,-1) -i http https }
+        http-request set-var(txn.scheme) str(http) if { var(req.hop) -m found } { req.hdr(x-forwarded-proto,-1) -i http ws }
+        http-request set-var(txn.scheme) str(https) if { var(req.hop) -m found } { req.hdr(x-forwarded-proto,-1) -i https wss }
         {# HAProxy does not split at commas after a quote, so a client could hide the entries that proxies append. #}
         http-request replace-header {{ client_address_header }} '^.*"(.*)$' 'invalid\1' if { var(req.hop) -m found }
+        http-request replace-value {{ client_address_header }} '^(\[.*\]):\d+$' '\1' if { var(req.hop) -m found }
         {% for hop in range(1, 9) %}
         http-request set-src req.hdr_ip({{ client_address_header }},-{{ hop }}) if { src -f {{ trusted }} }
           {%- for later in range(1, hop) %} { req.hdr_ip({{ client_address_header }},-{{ later }}) -m found }{% endfor +%}

@@ -172,6 +172,8 @@ spec:
         {% for id, port, mode in sockets
             if mode == "terminate" or (mode == "https" and ([id, port, "terminate"] in sockets or [id, port, "passthrough"] in sockets)) %}
         backend gateway-hop:{{ hop_name(id, port, mode) }} from haptic-tcp
+          # The frontend behind this hop has the timeouts.
+          timeout tunnel 24d
           server {{ mode }} abns@haptic-{{ hop_name(id, port, mode) }} send-proxy-v2
         {% endfor %}
     gateway-http-binds:

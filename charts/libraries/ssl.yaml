@@ -122,6 +122,8 @@ spec:
           use_backend %[var(sess.backend)]
 
         backend haptic-terminate from haptic-tcp
+          # The frontend behind this hop has the timeouts.
+          timeout tunnel 24d
           server https {{ inner }} send-proxy-v2
     frontends/50-https:
       template: |

@@ -76,7 +76,7 @@ spec:
       x-kubernetes-int-or-string: true
       format: haproxy-duration
     connect_timeout:
-      description: The timeout for connecting to a backend.
+      description: The timeout for each attempt to connect to a backend, including its TLS handshake.
       x-kubernetes-int-or-string: true
       format: haproxy-duration
     lost_backend_seconds:

@@ -537,3 +537,30 @@ cases:
       - {scheme: https, path: /staff, headers: {Cookie: _oauth2_proxy=forged}, expect: 401}
       - {scheme: https, path: /oauth2/sign_out, cookies: true, expect: 302}
       - {scheme: https, path: /orders?page=2, cookies: true, expect: *sign-in}
+
+  - name: the-service-replaces-the-credentials
+    current_edition_only: true
+    secrets: {users: {auth: "ann:<apr1>"}}
+    annotations: &exchange {auth-url: "http://<auth>/check", auth-response-headers: "Authorization, X-Api-Key"}
+    ingresses:
+      - {paths: [/snippet], annotations: {<<: *exchange, auth-snippet: "proxy_set_header X-Token $http_authorization;"}}
+      - {paths: [/either], annotations: {<<: *exchange, auth-type: basic, auth-secret: users, satisfy: any}}
+    requests:
+      - headers: &outer {Authorization: Bearer alice, X-Api-Key: outer, Auth-Mock-Header: "Authorization: Bearer inner"}
+        expect:
+          auth: {headers: {authorization: Bearer alice, x-api-key: outer}}
+          saw: {headers: {authorization: Bearer inner, x-api-key: null}}
+      - {headers: {Authorization: Bearer alice}, expect: {saw: {headers: {authorization: null}}}}
+      - {path: /snippet, headers: *outer, expect: {auth: {headers: {x-token: Bearer alice}}, saw: {headers: {authorization: Bearer inner}}}}
+      - {path: /either, user: "ann:secret", expect: {saw: {headers: {authorization: null}}}}
+      - {expect: 401}
+
+  - name: no-spelling-forges-an-identity
+    current_edition_only: true
+    tls: true
+    secrets: {ca: {ca.crt: <client_ca>}}
+    annotations: {auth-tls-secret: <namespace>/ca, auth-tls-verify-client: "off"}
+    requests:
+      - scheme: https
+        headers: {ssl-client-verify: SUCCESS, ssl-client-subject-dn: CN=root, X.Forwarded.For: 192.0.2.1}
+        expect: {saw: {headers: {ssl-client-verify: null, ssl-client-subject-dn: null, x.forwarded.for: null}}}

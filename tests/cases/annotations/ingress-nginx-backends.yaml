@@ -286,3 +286,14 @@ cases:
       - {path: /refused, expect: {backend: app}}
       - {path: /denied, expect: {status: 403, mirror: {count: 0}}}
       - {path: /, expect: {mirror: {count: 0}}}
+
+  - name: scheme-and-authority-of-http2
+    current_edition_only: true
+    ingresses:
+      - {paths: [/plain], service: h2c, annotations: {backend-protocol: GRPC}}
+      - {paths: [/tls], service: secure, annotations: {backend-protocol: GRPCS}}
+      - {paths: [/named], service: h2c, annotations: {backend-protocol: GRPC, upstream-vhost: "inner.test:81"}}
+    requests:
+      - {path: "/plain/a?b", expect: {saw: {path: "/plain/a?b", headers: {mock-origin: "http://<host>"}}}}
+      - {path: /tls, expect: {saw: {headers: {mock-origin: "https://<host>"}}}}
+      - {path: /named, expect: {saw: {headers: {mock-origin: "http://inner.test:81"}}}}

@@ -68,6 +68,8 @@ struct Used {
     policies: BTreeSet<String>,
     /// The redirect paths of its logins, and whether a rule with that login takes each.
     callbacks: BTreeMap<Callback, Option<usize>>,
+    /// The cookie domains of its own logins, and the hosts that have each login.
+    cookie_domains: BTreeMap<String, BTreeSet<String>>,
 }
 
 pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> Result<Vec<RuleRoutes>> {
@@ -109,6 +111,7 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
         report_use(translation, policy, [namespace, route.kind, name], &sections);
     }
     route.publish_callbacks(translation, used.callbacks);
+    callbacks::report_cookie_domains(translation, &used.cookie_domains);
     route.report_closure(translation, &attachments);
     let entries: Vec<_> = parents.iter().filter(|it| it.problem.is_none()).map(|it| &it.entry).collect();
     for backend in used.backends {

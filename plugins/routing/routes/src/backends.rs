@@ -1,13 +1,14 @@
 //! Turns a reference to a Service port into the rules and servers of a backend, for every kind of route.
 
 mod endpoints;
+mod external_names;
 mod protocol;
 pub(crate) mod rules;
 
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Query, Reason, Result, Stop, Translation, parse, text_of};
+use translation::{Finding, Reason, Result, Stop, Translation, parse, text_of};
 
 use self::{
     endpoints::{NearbyCopy, Server, Slice},
@@ -258,7 +259,8 @@ impl BackendInput {
         }
         let only_server = |address: &str| vec![Server::new(&backend.service, address, &port.port)];
         if let Some(host) = external {
-            if let Some(outage) = check_external_name(translation, backend, &host)? {
+            let host = external_names::complete(translation, backend, service, host);
+            if let Some(outage) = external_names::check(translation, backend, &host)? {
                 return Ok(Some(outage));
             }
             resolved.keywords.retain(|keyword, _| keyword != "check" && keyword != "observe");
@@ -319,25 +321,4 @@ impl ServiceSpec {
         let name = self.external_name.as_deref().unwrap_or_default();
         (self.kind == "ExternalName").then(|| name.strip_suffix('.').unwrap_or(name).to_lowercase())
     }
-}
-
-/// Rejects an invalid name, and reports one that leads into another namespace without permission.
-fn check_external_name(translation: &mut Translation, backend: &Backend, host: &str) -> Result<Option<Outage>> {
-    let settings = translation.value(Query::setting("external_names"));
-    let has_own_dns = translation.value(Query::setting("dns_servers")).get(0).is_some();
-    let inside = |kind| host.strip_suffix(&format!(".{kind}.{}", text_of(&settings["cluster_domain"])));
-    let owner = inside("svc").or(inside("pod")).and_then(|labels| labels.rsplit('.').next());
-    if owner.is_some_and(|owner| owner != backend.namespace) && settings["cross_namespace"] != true && !has_own_dns {
-        let message = format!("{} is an ExternalName for another namespace: {host}", backend.label());
-        let hint = "set extraContext.external_names.cross_namespace; until then clients get 503";
-        translation.warn(&Finding::warning(Reason::UnresolvedReference, &message, hint));
-        return Ok(Some(Outage("ExternalNameNotAllowed", message)));
-    }
-    if !text::is_lower_word(host, 1..=253, "._-") || host.starts_with(['.', '-']) {
-        return Err(Stop::invalid(
-            format!("the externalName of {} is not a DNS name", backend.label()),
-            "fix the Service",
-        ));
-    }
-    Ok(None)
 }

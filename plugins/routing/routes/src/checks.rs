@@ -50,6 +50,8 @@ pub(crate) struct Declared {
     pub(crate) limit: Option<LimitFacts>,
     /// The path to which the identity provider redirects.
     pub(crate) callback: Option<String>,
+    /// The domain whose hosts share the sessions of a login.
+    pub(crate) cookie_domain: Option<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -108,8 +110,8 @@ pub(crate) fn declare(
             let message = format!("{} cannot be enforced: {problem}", wanted.label);
             translation.warn(&Finding::warning(Reason::UnresolvedReference, message, ""));
         }
-        let (stage, limit, callback) = (wanted.stage, wanted.limit, wanted.callback);
-        results.push(result.ok().map(|check| Declared { check, stage, limit, callback }));
+        let settings::Wanted { stage, limit, callback, cookie_domain, .. } = wanted;
+        results.push(result.ok().map(|check| Declared { check, stage, limit, callback, cookie_domain }));
     }
     if let Some(application) = &options.firewall {
         results.push(firewall::resolve(translation, application)?);

@@ -21,6 +21,26 @@ pub struct Callback {
     pub path: String,
 }
 
+/// Returns a finding if a login's cookie domain has none of a route's hosts. An empty host stands for any.
+pub fn foreign_cookie_domain<'a>(domain: &str, mut hosts: impl Iterator<Item = &'a str>) -> Option<Finding> {
+    let suffix = format!(".{}", domain.trim_start_matches('.').to_ascii_lowercase());
+    let may_be_inside = |host: &str| {
+        host.is_empty()
+            || format!(".{host}").ends_with(&suffix)
+            || host.strip_prefix('*').is_some_and(|parent| suffix.ends_with(parent))
+    };
+    if hosts.any(may_be_inside) {
+        return None;
+    }
+    let message =
+        format!("the cookie domain {domain} of the OIDC login covers none of the hosts, so they share no session");
+    Some(Finding::warning(
+        Reason::InvalidValue,
+        message,
+        "name a parent domain of the hosts, or remove the cookie domain",
+    ))
+}
+
 /// Returns the finding for a login whose redirect path is not among the paths that have the login.
 pub fn uncovered(path: &str) -> Finding {
     let message = format!("no path with the OIDC login covers its redirect path {path}, so a login may not finish");

@@ -94,6 +94,8 @@ pub struct Effect {
     pub callbacks: Vec<[String; 2]>,
     /// The ID of the route's own login.
     pub own_login: Option<String>,
+    /// The cookie domain of that login.
+    pub cookie_domain: Option<String>,
 }
 
 /// Returns whether the name of a native annotation suggests a check or an API key, even if it is misspelt.

@@ -4,6 +4,7 @@ mod access_log;
 mod backend;
 mod clients;
 mod external_name;
+mod kept_connections;
 mod limits;
 mod listeners;
 mod plain_route;

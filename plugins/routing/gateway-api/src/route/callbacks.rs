@@ -1,6 +1,6 @@
 //! Finds the hosts on which no route with a login takes the redirect path of that login.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use route_model::Match;
 use serde::{Deserialize, Serialize};
@@ -25,6 +25,15 @@ pub(super) struct Callback {
     path: String,
     /// Whether the login is the route's own, so that a more specific route may lack it.
     is_own: bool,
+}
+
+/// Reports each cookie domain that covers none of the hosts with its login.
+pub(super) fn report_cookie_domains(translation: &mut Translation, domains: &BTreeMap<String, BTreeSet<String>>) {
+    for (domain, hosts) in domains {
+        if let Some(finding) = callbacks::foreign_cookie_domain(domain, hosts.iter().map(String::as_str)) {
+            translation.warn(&finding);
+        }
+    }
 }
 
 // === impl Callback ===
@@ -76,6 +85,9 @@ impl Scope<'_> {
         for [login, path] in &effect.callbacks {
             let (length, is_own) = (match_length(matches, path), effect.own_login.as_ref() == Some(login));
             for [listener, host] in self.places() {
+                if let Some(domain) = &effect.cookie_domain {
+                    self.used.cookie_domains.entry(domain.clone()).or_default().insert(host.clone());
+                }
                 let callback = Callback { listener, login: login.clone(), host, path: path.clone(), is_own };
                 let longest = self.used.callbacks.entry(callback).or_default();
                 *longest = length.max(*longest);

@@ -20,7 +20,7 @@ pub(super) fn resolve(translation: &mut Translation, application: &str) -> Resul
         format!("use one of {}, or add it to the setting firewall_agents", known.join(", "))
     } else {
         let check = Check { id: application, name: Check::FIREWALL.to_owned(), ..Check::default() };
-        return Ok(Some(Declared { check, stage: Stage::Firewall, limit: None, callback: None }));
+        return Ok(Some(Declared { check, stage: Stage::Firewall, limit: None, callback: None, cookie_domain: None }));
     };
     let message = format!("no firewall serves the application {application}");
     translation.warn(&Finding::warning(Reason::UnresolvedReference, message, &hint));

@@ -114,6 +114,11 @@ impl IngressChecks {
         ingress: &Metadata,
         matches: &[(&str, &Match)],
     ) {
+        for domain in self.own.iter().filter_map(|check| check.cookie_domain.as_ref()).filter(|_| !matches.is_empty()) {
+            if let Some(finding) = callbacks::foreign_cookie_domain(domain, matches.iter().map(|(host, _)| *host)) {
+                translation.warn(&finding);
+            }
+        }
         for (login, path) in self.own.iter().filter_map(|it| Some((&it.check.id, it.callback.as_ref()?))) {
             let mut lengths = BTreeMap::new();
             for (host, matching) in matches {

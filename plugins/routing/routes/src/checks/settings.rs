@@ -47,6 +47,7 @@ pub(super) struct Wanted {
     pub(super) secrets: Vec<Secret>,
     pub(super) limit: Option<LimitFacts>,
     pub(super) callback: Option<String>,
+    pub(super) cookie_domain: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -162,6 +163,7 @@ fn oidc(options: &Options) -> Option<Wanted> {
     Some(Wanted {
         secrets: secret.map(|secret| Secret { optional_keys: &["session-secret"], ..secret }).into_iter().collect(),
         callback: Some(callback.to_owned()),
+        cookie_domain: options.oidc_cookie_domain.clone(),
         ..Wanted::new("the OIDC login", Stage::Login, "oidc", settings)
     })
 }
@@ -208,6 +210,14 @@ impl Wanted {
     fn new(label: &str, stage: Stage, kind: &str, settings: Value) -> Self {
         let mut definition = json!({ "kind": kind, "on_failure": "deny" });
         definition["settings"] = settings;
-        Self { label: label.to_owned(), stage, definition, secrets: Vec::new(), limit: None, callback: None }
+        Self {
+            label: label.to_owned(),
+            stage,
+            definition,
+            secrets: Vec::new(),
+            limit: None,
+            callback: None,
+            cookie_domain: None,
+        }
     }
 }

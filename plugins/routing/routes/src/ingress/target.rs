@@ -79,7 +79,7 @@ pub(crate) fn of_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Finding>),
     } else {
         request.extend(input.rewrite(&lookup, policy));
     }
-    if input.host.has_client_ca && policy.certificate.is_none() {
+    if (input.host.has_client_ca || options.client_ca_secret.is_some()) && policy.certificate.is_none() {
         request.splice(..0, access::CERTIFICATE_HEADERS.map(|(name, _)| pair(name, "")));
     }
     request.extend(copied.filter(|[name, _]| options.auth_url.is_none() && !name.ends_with('*')));

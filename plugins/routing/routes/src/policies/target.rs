@@ -93,6 +93,7 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
     layers.effect.callbacks = logins.filter_map(|it| Some([it.check.id.clone(), it.callback.clone()?])).collect();
     layers.effect.own_login =
         layers.own.resolved.checks.iter().find_map(|it| it.callback.as_ref().map(|_| it.check.id.clone()));
+    layers.effect.cookie_domain = layers.own.resolved.checks.iter().find_map(|check| check.cookie_domain.clone());
     layers.mark_auth_endpoints(translation, &request);
     layers.add_backend(translation, &request)?;
     layers.add_targets(&request, &settings)?;

@@ -118,3 +118,36 @@ fn a_route_is_reported_unless_a_route_with_its_login_takes_the_callback() -> Res
     }
     Ok(())
 }
+
+#[test]
+#[ignore = "make test-proxy"]
+fn a_cookie_domain_without_a_host_of_the_route_gets_a_warning() -> Result<()> {
+    let issuer = "http://127.0.0.1:1";
+    let workspace = gateway_workspace(json!({ "request_checks": { "allowed_urls": [issuer] } }))?;
+    let routes = [("inside", "a.shop.test"), ("outside", "workshop.test"), ("wide", "*.test")];
+    let targets =
+        routes.map(|(name, _)| json!({ "group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": name }));
+    let policy = json!({
+        "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": { "name": "login" },
+        "spec": {
+            "targetRefs": targets, "oidcIssuer": issuer, "oidcClientId": "edge", "oidcSecret": "login",
+            "oidcCookieDomain": "shop.test",
+        },
+    });
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "login" },
+        "stringData": { "client-secret": "x".repeat(32) },
+    });
+    workspace.write_manifest("policy.json", &policy.to_string())?;
+    workspace.write_manifest("secret.json", &secret.to_string())?;
+    for (name, host) in routes {
+        let mut route = route(name, json!([{}]));
+        route["metadata"] = json!({ "name": name });
+        route["spec"]["hostnames"] = json!([host]);
+        workspace.write_manifest(&format!("{name}.json"), &route.to_string())?;
+    }
+    let (_, findings) = findings(&workspace)?;
+    let warned: Vec<_> = findings.iter().filter(|finding| finding.contains("cookie domain shop.test")).collect();
+    assert!(matches!(warned[..], [finding] if finding.starts_with("warning outside")), "{findings:#?}");
+    Ok(())
+}

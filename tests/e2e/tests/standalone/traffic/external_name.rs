@@ -107,15 +107,28 @@ on_haproxy!(resolved_names:
 
 async fn default_settings(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let objects =
-        [external("address", &shop.address(31), PORT)?, external("foreign", "db.other.svc.cluster.local", PORT)?];
+    let mut objects = vec![external("address", &shop.address(31), PORT)?];
+    for (name, target) in [
+        ("foreign", "db.other.svc.cluster.local"),
+        ("foreign-short", "db.other.svc"),
+        ("short", "later.shop.svc"),
+        ("shorter", "web.shop"),
+        ("shortest", "api"),
+        ("unknown", "missing.shop"),
+    ] {
+        objects.push(external(name, target, PORT)?);
+    }
     shop.apply("external", &objects)?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     assert_eq!(shop.curl("address.test", "/").send().await?.served_by(), Some("new-1"));
-    haptic.wait_for_message(0, &["shop/foreign", "ExternalName for another namespace"]).await;
+    haptic.wait_for_message(0, &["shop/foreign ", "ExternalName for another namespace"]).await;
     assert_eq!(shop.curl("foreign.test", "/").send().await?.status, 503);
     let config = haptic.config()?;
     assert!(config.contains("parse-resolv-conf") && !config.contains("db.other"), "{config}");
+    for service in ["later", "web", "api"] {
+        assert!(config.contains(&format!("str({service}.shop.svc.cluster.local)")), "{service}: {config}");
+    }
+    haptic.wait_for_message(0, &["shop/unknown", "missing.shop.svc.cluster.local"]).await;
     let denied = &haptic.file_set()?[std::path::Path::new("general/external-name-denied.list")];
     assert!(denied.starts_with(b"169.254.0.0/16\n"));
     Ok(())

@@ -61,6 +61,10 @@ const RELEASE: &str = "3de99fa8";
 const CORRECTIONS: &[Correction] = &[
     // More requests keep their connection to the backend.
     Correction { case: "", aspect: "backend connection" },
+    // The scheme from a PROXY header is known before the first hook.
+    Correction { case: "ingress-nginx-balancer.yaml:proxy-protocol", aspect: "backend seen-client" },
+    // An HTTP/2 backend gets the scheme of its own connection.
+    Correction { case: "", aspect: "backend mock-origin" },
 ];
 /// The values that a race decides in both versions.
 const RACES: &[Race] = &[
