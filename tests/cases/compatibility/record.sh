@@ -85,7 +85,7 @@ record_names() {
   mkdir "$scratch/names"
   (cd "$fixtures" && HAPTIC_RECORD_TO=$scratch/names HAPTIC_RECORD_FROM=$checkout HAPTIC_BIN=$binary \
     "${CARGO:-cargo}" test --workspace --test standalone -- --ignored compatibility::names::recorded::)
-  for list in "$scratch"/names/*; do add_names "$(basename "$list")" <"$list"; done
+  for list in "$scratch"/names/*; do add_names "${list##*/}" <"$list"; done
 }
 
 copy_manifests() {

@@ -15,7 +15,7 @@ end
 
 core.register_action("haptic_send_502", { "tcp-res" }, function(txn)
   local reply = txn:reply({ status = 502, headers = headers, body = body })
-  -- Only `done` without a reply ends the analysis of the request, for which a filter would wait forever. It leaves through an error.
+  -- Only `done` without a reply ends the request's analysis, for which a filter would wait forever. It raises an error.
   pcall(txn.done, txn)
   txn:done(reply)
 end)

@@ -48,7 +48,7 @@ pub(crate) struct Edits<'a> {
     /// The edits of the request, if the rules cannot make them.
     pub(crate) remaining: Option<&'a HeaderEdits>,
     /// Whether the action `edit_response` must run.
-    pub(crate) edits_response: bool,
+    pub(crate) needs_response_action: bool,
 }
 
 /// Returns the converter's result: the edits, a line feed and the fields. Returns `None` if the call needs an action.
@@ -63,7 +63,7 @@ pub(crate) fn for_converter(
     }
     let request_edits = if let Action::Forward(forward) = &decision.action { Some(&forward.headers) } else { None };
     let edits = Edits::new(call, decision, request_edits, settings);
-    if edits.remaining.is_some() || edits.edits_response {
+    if edits.remaining.is_some() || edits.needs_response_action {
         return None;
     }
     let mut fields = Vec::with_capacity(USUAL_FIELD_BYTES);
@@ -181,7 +181,7 @@ pub(crate) fn named_variables(variables: &Variables) -> impl Iterator<Item = (&'
 pub(crate) fn action_variables(call: &Call<'_>, decision: &Decision, edits: Edits<'_>) -> Vec<Variable> {
     let mut variables = effects::variables(decision, &call.request.target);
     variables.extend(chosen_backend(decision).map(|backend| ("txn.backend", backend.into())));
-    variables.extend(edits.edits_response.then(|| effects::flag(effects::EDITS_RESPONSE)));
+    variables.extend(edits.needs_response_action.then(|| effects::flag(effects::EDITS_RESPONSE)));
     variables.push(("txn.edits", edits.encoded));
     variables
 }
@@ -223,19 +223,19 @@ impl<'a> Edits<'a> {
             if encoded.is_empty() {
                 encoded.resize(NAMED_HEADERS.len(), b'\n');
             }
-            return Self { encoded, remaining, edits_response: response.is_none_or(|edits| !edits.is_empty()) };
+            return Self { encoded, remaining, needs_response_action: response.is_none_or(|edits| !edits.is_empty()) };
         }
         let remaining = request.filter(|edits| !write_blocks(&mut encoded, edits, REQUEST_FIELDS, RESPONSE_NAMES));
         if encoded.is_empty() {
             encoded.resize(REQUEST_FIELDS + EMPTY_FIELDS.len(), 0);
         }
-        let Some(response) = response else { return Self { encoded, remaining, edits_response: true } };
+        let Some(response) = response else { return Self { encoded, remaining, needs_response_action: true } };
         if response.is_empty() {
-            return Self { encoded, remaining, edits_response: false };
+            return Self { encoded, remaining, needs_response_action: false };
         }
         encoded.resize(RESPONSE_NAMES, 0);
         let is_written = write_blocks(&mut encoded, &response, RESPONSE_FIELDS, SHORT_TEXT_BYTES);
-        Self { encoded, remaining, edits_response: !is_written }
+        Self { encoded, remaining, needs_response_action: !is_written }
     }
 }
 

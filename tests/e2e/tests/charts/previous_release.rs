@@ -203,7 +203,9 @@ impl Verdict {
         match self {
             Self::CurrentRules => summary.starts_with("True ") && !summary.contains("in use"),
             Self::RulesForInterface2 => summary.starts_with("True ") && summary.contains("rules for interface 2"),
-            Self::PreviousStaysActive => summary.starts_with("False ") && summary.contains("stays active"),
+            Self::PreviousStaysActive => {
+                summary.starts_with("False ") && summary.contains("their previous versions stay active")
+            }
         }
     }
 }

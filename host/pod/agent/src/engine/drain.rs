@@ -58,7 +58,7 @@ fn frontends_before_hops(config: &str) -> BTreeSet<String> {
         match syntax::keyword(line) {
             "frontend" | "listen" => current = argument,
             "bind" if argument.starts_with("abns") && !line.split_whitespace().any(|word| word == "ssl") => {
-                has_hops = true
+                has_hops = true;
             }
             "bind" => frontends.extend([current.to_owned()]),
             _ => {}

@@ -209,8 +209,12 @@ fn a_note_names_the_ingresses_that_only_one_controller_serves() -> Result<()> {
         object["metadata"]["annotations"]["kubernetes.io/ingress.class"] = class.into();
         object
     };
-    let objects =
-        [annotated("old", "legacy"), annotated("new", "nginx"), workload("edge", &["--ingress-class=legacy"])];
+    let class = json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": { "name": "nginx" },
+        "spec": { "controller": "k8s.io/ingress-nginx" },
+    });
+    let controller = workload("edge", &["--ingress-class=legacy"]);
+    let objects = [annotated("old", "legacy"), annotated("new", "nginx"), class, controller];
     let notes = report(&objects, &["--class", "nginx"], 0)?["notes"].to_string();
     assert!(notes.contains("ingress-nginx ignores (1 here)") && notes.contains("legacy (1 here)"), "{notes}");
     Ok(())

@@ -179,7 +179,8 @@ fn edits_of_templates_from_0_4_select_the_second_interface() {
 #[test]
 fn an_edited_copy_of_the_current_rules_is_never_mixed_with_older_ones() {
     let copy = edited(current("routing").object().value());
-    let candidate = load_for(&EngineFailure::new(EnginePart::Interface(3), "the reason"), &[copy.clone()], json!({}));
+    let candidate =
+        load_for(&EngineFailure::new(EnginePart::Interface(3), "the reason"), std::slice::from_ref(&copy), json!({}));
     assert!(has_templates(&candidate, current("base")) && only_warning(&candidate).contains("edited copy"));
     let findings = load(LOADED, &[copy, edited(exported("3de99fa8", "base"))], json!({})).unwrap_err();
     assert!(["interface 3", "0.4.0"].iter().all(|text| findings[0].message.contains(text)), "{findings:?}");

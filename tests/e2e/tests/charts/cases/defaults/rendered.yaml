@@ -594,7 +594,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -611,7 +611,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -628,7 +628,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -645,7 +645,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -662,7 +662,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -679,7 +679,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -696,7 +696,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -713,7 +713,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -730,7 +730,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
@@ -747,7 +747,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   annotations:
-    haptic.rs/engine-interface: '2'
+    haptic.rs/engine-interface: '3'
     haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
