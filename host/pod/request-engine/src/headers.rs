@@ -78,7 +78,7 @@ impl<'a> Headers<'a> {
     /// Parses lines of the form `name: value`, with names in lower case.
     pub fn parse(text: &'a [u8]) -> Self {
         let field = |line: &'a [u8]| {
-            let (name, value) = line.split_at(line.iter().position(|byte| *byte == b':')?);
+            let (name, value) = line.split_at(line.find_byte(b':')?);
             Some(HeaderField { name: name.into(), value: value[1..].trim_ascii_start().into(), is_added: false })
         };
         let mut fields = Vec::with_capacity(USUAL_FIELDS);

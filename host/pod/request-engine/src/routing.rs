@@ -190,8 +190,12 @@ impl<'a> Router<'a> {
 
 impl<'a> TargetText<'a> {
     pub fn split(text: &'a str) -> Self {
-        let mut parts = text.splitn(3, '|');
-        let [backend, route, parameters] = [(); 3].map(|()| parts.next().unwrap_or_default());
+        let split_first = |text: &'a str| match text.as_bytes().find_byte(b'|') {
+            Some(end) => (&text[..end], &text[end + 1..]),
+            None => (text, ""),
+        };
+        let (backend, rest) = split_first(text);
+        let (route, parameters) = split_first(rest);
         Self { backend, route, parameters }
     }
 

@@ -2,6 +2,7 @@
 
 use std::{cell::OnceCell, cmp::Reverse, rc::Rc};
 
+use bstr::ByteSlice as _;
 use route_model::{CLOSED_BACKEND, text};
 
 use super::{DEFAULT_BACKEND, FoundRoute, Router, TargetText};
@@ -56,7 +57,10 @@ impl Router<'_> {
         let (mut route, hosts) = self.search_hosts(path, |path| paths::normalize(&paths::decode(path)), found)?;
         if route.pattern.is_none() {
             // A rule of the user's may have chosen the backend. Otherwise the first claim of a line wins.
-            let first_claim = |line: Rc<str>| line.split_once('^').map_or(Rc::clone(&line), |(first, _)| first.into());
+            let first_claim = |line: Rc<str>| match line.as_bytes().find_byte(b'^') {
+                Some(end) => line[..end].into(),
+                None => line,
+            };
             route.target = found.map(Rc::from).or(route.target.map(first_claim));
         }
         if let Some(line) = route.target.clone().filter(|target| target.starts_with('?')) {

@@ -91,7 +91,8 @@ impl StageRun<'_, '_> {
 }
 
 pub(super) fn consists_of(text: &[u8], allowed: &[bool; 256]) -> bool {
-    !text.is_empty() && text.iter().all(|byte| allowed[usize::from(*byte)])
+    // Without an early exit, the loop has fewer branches.
+    text.iter().fold(!text.is_empty(), |is_allowed, byte| is_allowed & allowed[usize::from(*byte)])
 }
 
 pub(super) const fn alphanumeric_or(others: &[u8]) -> [bool; 256] {
