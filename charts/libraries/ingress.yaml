@@ -345,7 +345,7 @@ spec:
             {% if resolved.profile.mode == "http" %}{% include "_last-rules" %}{% endif %}
           {% endcall %}
           {% if resolved.keywords | dig("proto") == "h2" %}
-            {{ map_entry("http2-schemes.map", key=name, value="https" if resolved.keywords | dig("ssl") else "http", backends=[name]) }}
+            {{ map_entry("haptic-schemes.map", key=name, value="https" if resolved.keywords | dig("ssl") else "http", backends=[name]) }}
           {% endif %}
         {% endmacro %}
 
@@ -560,7 +560,7 @@ spec:
         http-request set-pathq %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }
         {% endif %}
         {# With a map, these backends need no profile of their own. HAProxy would send the client's scheme, or else `https`. #}
-        {% set scheme = "be_name,map_str(" ~ map_file("http2-schemes.map") ~ ")" %}
+        {% set scheme = "be_name,map_str(" ~ map_file("haptic-schemes.map") ~ ")" %}
         # An HTTP/2 backend gets the scheme of its own connection, and an authority.
         http-request set-uri %[{{ scheme }}]://%[req.fhdr(host)]%[pathq] if { {{ scheme }} -m found } { path_beg / } { req.fhdr(host) -m reg ^[^/@]+$ }
     _lookup-authority:

@@ -82,7 +82,7 @@ spec:
         --[[ The engine loads these maps. They are named here, because a scoped check has only the files that a text names.
         {% for name in ["path-exact", "path-prefix-exact", "path-prefix", "host-default", "path-regex", "path-regex-targets",
             "decoded-hosts", "closed-namespaces", "closed-paths", "listeners", "routes", "shared-domains", "shared-hosts",
-            "shared-parents", "retried-backends", "https-redirect", "hsts", "trusted-proxies", "auth-endpoints"] %}
+            "shared-parents", "retried-backends", "https-redirect", "hsts", "haptic-trusted-proxies", "auth-endpoints"] %}
         {{- map_file(name ~ ".map") }} {% endfor %}and, with `has_credentials`, maps/credentials.map ]]
         local has_started, engine = pcall(module.start_interface_3, SETTINGS, MAX_HEADERS)
         -- HAProxy prints only errors that are strings.
@@ -321,7 +321,7 @@ spec:
         {% set continues = (["forward", "upload"] if _has_uploads else ["forward"]) if decides else ["after-" ~ _stages | last] %}
         # The request engine runs the stages from `{{ _stages | first }}` to `{{ _stages | last }}`. The action replaces the converter if it must wait.
         {% include "_engine-facts" %}
-        http-request set-var(txn.decision) var(req.facts),concat(,req.headers),lua.try_decision,set-var(txn.edits),field(-1,\n)
+        http-request set-var(txn.decision) var(req.facts),concat(,req.haptic_headers),lua.try_decision,set-var(txn.edits),field(-1,\n)
         http-request lua.decide unless { var(txn.decision) -m beg {{ continues | words }} reply= page= }
         # The fields of the result.
         {% if trusted_proxies and "client" in _stages %}
@@ -388,7 +388,7 @@ spec:
           {{- lines(["method", "internal.htx.has_eom", "req.body_size", "req.body_len", "cur_client_timeout", "url,length"] + variables) }}
           {{- counted(([none, none] if is_first else ["var(txn.host)", "var(txn.path)"]) + [none if _lacks_listeners else "ssl_fc_sni,lower"]) }}
           {#- A format copies its text byte by byte, so the call appends the headers. #}
-          {{- lines(["url", "pathq", "req.hdrs,set-var(req.headers),length"]) }}"
+          {{- lines(["url", "pathq", "req.hdrs,set-var(req.haptic_headers),length"]) }}"
     _engine-settings:
       template: |
         {% set has_nginx = nginx_defaults is defined %}
@@ -407,7 +407,7 @@ spec:
             "forwards_trailers": annotation_vocabularies is defined and not haproxy.at_least(3, 2),
             "has_header_blocks": haproxy.at_least(3, 4), "stages": stages} | tojson | replace("]=", "]\\u003d") -}}
         {# The networks are in a map, so that changing them needs no reload. #}
-        {% for network in trusted_proxies | unique %}{{ map_entry("trusted-proxies.map", key=network, value="1") }}{% endfor %}
+        {% for network in trusted_proxies | unique %}{{ map_entry("haptic-trusted-proxies.map", key=network, value="1") }}{% endfor %}
     _engine-stage:
       template: |
         {# The place of `_stage`. Stages without request rules between them share one call, which the last of them prints. #}

@@ -17,7 +17,7 @@ assert(module.start_interface_3, "the request engine belongs to an earlier relea
 --[[ The engine loads these maps. They are named here, because a scoped check has only the files that a text names.
 {% for name in ["path-exact", "path-prefix-exact", "path-prefix", "host-default", "path-regex", "path-regex-targets",
     "decoded-hosts", "closed-namespaces", "closed-paths", "listeners", "routes", "shared-domains", "shared-hosts",
-    "shared-parents", "retried-backends", "https-redirect", "hsts", "trusted-proxies", "auth-endpoints"] %}
+    "shared-parents", "retried-backends", "https-redirect", "hsts", "haptic-trusted-proxies", "auth-endpoints"] %}
 {{- map_file(name ~ ".map") }} {% endfor %}and, with `has_credentials`, maps/credentials.map ]]
 local has_started, engine = pcall(module.start_interface_3, SETTINGS, MAX_HEADERS)
 -- HAProxy prints only errors that are strings.

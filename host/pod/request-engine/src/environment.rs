@@ -294,7 +294,7 @@ impl MapName {
             Self::HttpsRedirect => "maps/https-redirect.map",
             Self::Hsts => "maps/hsts.map",
             Self::RetriedBackends => "maps/retried-backends.map",
-            Self::TrustedProxies => "maps/trusted-proxies.map",
+            Self::TrustedProxies => "maps/haptic-trusted-proxies.map",
         }
     }
 

@@ -86,7 +86,7 @@ pub(crate) fn read(text: &[u8]) -> Option<Call<'_>> {
 /// Returns the whole text for [`read`].
 pub(crate) fn fetch(txn: &Txn) -> mlua::Result<Vec<u8>> {
     let facts = txn.text("req.facts")?;
-    let text = [&facts[..], &txn.text("req.headers")?].concat();
+    let text = [&facts[..], &txn.text("req.haptic_headers")?].concat();
     if read(&text).is_some() {
         return Ok(text);
     }
@@ -102,7 +102,7 @@ pub(crate) fn fetch(txn: &Txn) -> mlua::Result<Vec<u8>> {
         counted(txn.fetch("ssl_fc_sni", ())?.to_ascii_lowercase()),
         txn.fetch("url", ())?,
         txn.fetch("pathq", ())?,
-        // A format that HAProxy has cut has not set `req.headers`.
+        // A format that HAProxy has cut has not set `req.haptic_headers`.
         txn.fetch("req_hdrs", ())?.len().to_string().into(),
     ];
     complete(txn, &facts, SHORT_FACTS, &long)
