@@ -266,6 +266,32 @@ spec:
                       type: object
                     maxItems: 1024
                     type: array
+                  ports:
+                    description: |-
+                      The ports that the pods declare. A `bind` line on another port gets a warning. The Helm chart sets this. Default:
+                      not checked.
+                    items:
+                      description: A port of the HAProxy pods.
+                      properties:
+                        port:
+                          description: The port number.
+                          format: int32
+                          maximum: 65535.0
+                          minimum: 1.0
+                          type: integer
+                        protocol:
+                          default: TCP
+                          description: 'The protocol. Default: TCP.'
+                          enum:
+                          - TCP
+                          - UDP
+                          type: string
+                      required:
+                      - port
+                      type: object
+                    maxItems: 1024
+                    nullable: true
+                    type: array
                   variables:
                     additionalProperties:
                       type: string

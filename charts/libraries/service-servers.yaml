@@ -29,16 +29,16 @@ spec:
     service-servers:
       template: |
         {# Writes a server for each endpoint of the Service NAMESPACE/NAME. `port` is the name or the number of one of its ports, and
-           `options` has the rest of a `server` line. The servers share one line, so that a `#` before the call comments out all. #}
-        {% macro service_servers(service, port, options="") %}
+           `options` has the rest of a `server` line. The pods in `drained` keep their sessions and get no new ones.
+           The servers share one line, so that a `#` before the call comments out all. #}
+        {% macro service_servers(service, port, options="", drained=[]) %}
           {% set namespace, name = service | split("/", 1) if "/" in service else [installation.namespace, service] %}
           {% set found = resources.services.get_single(namespace, name) %}
-          {% set resolved = translate("haptic_backend", {
-              "backend": {"name": name, "namespace": namespace, "service": name, "port": port, "kind": "tcp"},
+          {% set pods = translate("haptic_service_servers", {
+              "namespace": namespace, "name": name, "port": port, "options": options or "", "drained": drained,
               "service": select_keys(found.spec or {}, ["type", "ports", "ipFamilies"]) if found else none,
-              "slices": resources.endpointslices.fetch(namespace, name),
-              "topology_mode": none, "own_rules": "", "haproxy": haproxy.version, "use_app_protocol": false}) %}
-          {% for pod, address, target, is_draining, _ in resolved.servers %}
-            {{- server(pod, address, target, disabled=is_draining, merge=true, options=options) }}
+              "slices": resources.endpointslices.fetch(namespace, name), "haproxy": haproxy.version}) %}
+          {% for pod in pods %}
+            {{- server(pod.name, pod.address, pod.port, disabled=pod.is_disabled, merge="rename", options=pod.options) }}
           {%- endfor +%}
         {% endmacro %}

@@ -230,8 +230,25 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- $_ := set $controller "ingressStatus" (dict "publishNodes" true) -}}
 {{- end -}}
 {{- $_ := set $spec "controller" $controller -}}
+{{- include "haptic.addPodPorts" (list . $spec) -}}
 {{- include "haptic.addSpoe" (list . $spec) -}}
 {{- toYaml $spec -}}
+{{- end -}}
+
+{{- /* (list . SPEC): declares the pods' ports, so that an operator's `bind` line on another port gets a warning. */ -}}
+{{- define "haptic.addPodPorts" -}}
+{{- $root := first . -}}
+{{- $given := $root.Values.config -}}
+{{- if and (or $given.haproxyConfig $given.templateSnippets $given.libraryRefs) (not $root.Values.haproxy.hostNetwork) -}}
+{{- $ports := list -}}
+{{- range include "haptic.trafficPorts" $root | fromYamlArray -}}
+{{- $ports = append $ports (pick . "port" "protocol") -}}
+{{- end -}}
+{{- if $root.Values.metrics.haproxy.enabled -}}
+{{- $ports = append $ports (dict "port" $root.Values.metrics.haproxy.port "protocol" "TCP") -}}
+{{- end -}}
+{{- $_ := set (last .) "haproxyPod" (merge ((last .).haproxyPod | default dict) (dict "ports" $ports)) -}}
+{{- end -}}
 {{- end -}}
 
 {{- /* Renders "true" if a scrape has series for each server. Unless the value is set, an upgrade changes nothing. */ -}}

@@ -1,8 +1,8 @@
 {{- /* The ports of the HAProxy pods. The container, the Service and the NetworkPolicy are built from the same list. */ -}}
 
 {{- /*
-The ports that carry traffic, as a list. Each entry has name, protocol, port, servicePort, an optional nodePort and
-hostPort, and `paths`, which names the value that each field comes from.
+The ports that carry traffic, as a list. Each entry has name, protocol, port, servicePort, an optional nodePort,
+hostPort and internal, and `paths`, which names the value that each field comes from.
 */ -}}
 {{- define "haptic.trafficPorts" -}}
 {{- $haproxy := .Values.haproxy -}}
@@ -25,6 +25,7 @@ hostPort, and `paths`, which names the value that each field comes from.
 {{- range $name, $given := get $haproxy $group | default dict -}}
 {{- $path := printf "haproxy.%s.%s" $group $name -}}
 {{- $port := dict "name" $name "protocol" ($given.protocol | default "TCP") "servicePort" $given.port -}}
+{{- if $given.internal -}}{{- $_ := set $port "internal" true -}}{{- end -}}
 {{- $paths := dict "name" $path -}}
 {{- range $field := list "port" "servicePort" "nodePort" "hostPort" -}}
 {{- $_ := set $paths $field (printf "%s.%s" $path $field) -}}
@@ -164,7 +165,12 @@ spec:
   type: {{ $service.type | default "ClusterIP" }}
   selector:
     {{- include "haptic.selector" (list $root "haproxy") | nindent 4 }}
-  {{- with $service.spec }}
+  {{- $spec := $service.spec | default dict }}
+  {{- /* The API server rejects this field for a Service that has no external address. */}}
+  {{- if and (eq ($service.type | default "ClusterIP") "ClusterIP") (not $spec.externalIPs) }}
+  {{- $spec = omit $spec "externalTrafficPolicy" }}
+  {{- end }}
+  {{- with $spec }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
   ports:

@@ -194,9 +194,13 @@ spec:
         {{- with $haproxy.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-{{- if $haproxy.service.enabled }}
+{{- $public := list }}
+{{- range $ports }}
+{{- if not .internal }}{{- $public = append $public . }}{{- end }}
+{{- end }}
+{{- if and $haproxy.service.enabled $public }}
 ---
-{{ include "haptic.haproxyService" (list . (printf "%s-haproxy" $fullname) $haproxy.service $ports) }}
+{{ include "haptic.haproxyService" (list . (printf "%s-haproxy" $fullname) $haproxy.service $public) }}
 {{- end }}
 {{- range $suffix, $service := $haproxy.extraServices }}
 {{- $name := printf "%s-haproxy-%s" $fullname $suffix }}
@@ -205,7 +209,7 @@ spec:
 {{- end }}
 {{- $exposed := list }}
 {{- range $ports }}
-{{- if or (not $service.ports) (has .name $service.ports) }}
+{{- if or (not (or $service.ports .internal)) (has .name $service.ports) }}
 {{- /* A node port belongs to one Service. */}}
 {{- $exposed = append $exposed (omit . "nodePort") }}
 {{- end }}

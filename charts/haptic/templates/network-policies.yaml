@@ -80,12 +80,18 @@ spec:
   # collector of haproxy.tracing.
   policyTypes: [Ingress]
   ingress:
+    {{- $ports := list }}
+    {{- $internal := list }}
+    {{- range include "haptic.trafficPorts" . | fromYamlArray }}
+    {{- if .internal }}{{- $internal = append $internal . }}{{- else }}{{- $ports = append $ports . }}{{- end }}
+    {{- end }}
+    {{- $range := include "haptic.gatewayPorts" . | fromYaml }}
+    {{- /* A rule without ports would admit all of them. */}}
+    {{- if or $ports $range.protocols }}
     - ports:
-        {{- $ports := include "haptic.trafficPorts" . | fromYamlArray }}
         {{- range concat $ports (include "haptic.previousPorts" (list . .Values.haproxy.kind "haproxy" $ports) | fromYamlArray) }}
         - {port: {{ .port }}, protocol: {{ .protocol }}}
         {{- end }}
-        {{- $range := include "haptic.gatewayPorts" . | fromYaml }}
         {{- range $range.protocols }}
         - {port: {{ $range.first }}, endPort: {{ $range.last }}, protocol: {{ . }}}
         {{- end }}
@@ -93,6 +99,14 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- end }}
+    {{- range $internal }}
+    - ports: [{port: {{ .port }}, protocol: {{ .protocol }}}]
+      {{- with $monitoring }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     - ports: [{port: 5555, protocol: TCP}]
       from:
         - podSelector:

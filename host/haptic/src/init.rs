@@ -1,8 +1,12 @@
 //! `haptic init`.
 
+mod exposure;
 mod files;
 mod import;
-mod manifests;
+mod logs;
+mod next_steps;
+mod secrets;
+mod values;
 
 use std::{
     fs::{self, File},
@@ -15,6 +19,7 @@ use std::{
 use anyhow::{Context as _, bail};
 use clap::Args;
 use haptic_command::output::OutputOption;
+use haptic_store::VALUES_FILE;
 use serde_json::json;
 
 const FILES: [(&str, &str); 2] =
@@ -25,11 +30,12 @@ pub(crate) struct InitOptions {
     /// Directory for the manifests; existing files are never replaced
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// Wrap this haproxy.cfg and the files that it names; run the command where HAProxy runs, with its environment
-    #[arg(long, value_name = "FILE")]
-    from: Option<PathBuf>,
-    /// Namespace of the Helm release for which --from writes values
-    #[arg(long, value_name = "NAME", default_value = "haptic", requires = "from")]
+    /// Import this haproxy.cfg, or the `.cfg` files of a directory, with the files that they name; repeat it like
+    /// `haproxy -f`, and run the command where HAProxy runs, with its environment
+    #[arg(long, value_name = "PATH")]
+    from: Vec<PathBuf>,
+    /// Namespace of the Helm release for which --from writes values and Secrets
+    #[arg(long, value_name = "NAME", default_value = "haproxy", requires = "from")]
     namespace: String,
     #[command(flatten)]
     output: OutputOption,
@@ -39,8 +45,8 @@ pub(crate) struct InitOptions {
 
 impl InitOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        if let Some(config) = &self.from {
-            return self.wrap(config);
+        if !self.from.is_empty() {
+            return self.import();
         }
         let written = create_files(&self.directory, &FILES)?;
         let next_steps = format!(
@@ -53,15 +59,23 @@ impl InitOptions {
         Ok(ExitCode::SUCCESS)
     }
 
-    fn wrap(&self, config: &Path) -> anyhow::Result<ExitCode> {
-        let import = import::Import::read(config)?;
-        let files = manifests::files(&import, &self.namespace)?;
-        let files: Vec<_> = files.iter().map(|(name, text)| (name, text.as_str())).collect();
+    fn import(&self) -> anyhow::Result<ExitCode> {
+        let mut import = import::Import::read(&self.from)?;
+        let values = values::write(&import, &self.namespace)?;
+        if values.len() > values::MAX_BYTES {
+            let remedy = "for a cluster, mount the largest files, or fetch them (`haptic docs external-content`)";
+            import.notes.push(format!("{VALUES_FILE} is larger than a Helm release can be, 1 MiB; {remedy}"));
+        }
+        let secrets = secrets::write(&import, &self.namespace)?;
+        let ignored = format!("/{}\n", secrets::FILE);
+        let mut files = vec![(VALUES_FILE, values.as_str())];
+        if !secrets.is_empty() {
+            files.extend([(secrets::FILE, secrets.as_str()), (".gitignore", ignored.as_str())]);
+        }
         let written = create_files(&self.directory, &files)?;
-        let next_steps =
-            manifests::next_steps(&import, &shell_word(&self.directory.to_string_lossy()), &self.namespace);
+        let next_steps = next_steps::describe(&import, &shell_word(&self.directory.to_string_lossy()), &self.namespace);
         let notes: String = import.notes.iter().flat_map(|note| [note, "\n"]).collect();
-        let result = json!({ "written": written, "notes": import.notes });
+        let result = json!({ "written": written, "notes": import.notes, "ports": import.ports });
         self.output.print(&result, || list_written(&written) + &notes + &next_steps)?;
         Ok(ExitCode::SUCCESS)
     }
@@ -75,7 +89,7 @@ pub(crate) fn create_files(directory: &Path, files: &[(impl AsRef<Path>, &str)])
     }
     fs::create_dir_all(directory).with_context(|| format!("creating {}", directory.display()))?;
     for (path, (_, text)) in paths.iter().zip(files) {
-        let mode = if path.ends_with(manifests::SECRETS_FILE) { 0o600 } else { 0o666 };
+        let mode = if path.ends_with(secrets::FILE) { 0o600 } else { 0o666 };
         let create = || File::options().write(true).create_new(true).mode(mode).open(path);
         let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| create());
         let written = written.and_then(|mut file| file.write_all(text.as_bytes()));

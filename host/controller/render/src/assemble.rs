@@ -3,11 +3,13 @@
 
 mod conditional;
 mod config;
+mod cookies;
 mod core;
 mod fallbacks;
 mod inheritance;
 mod layout;
 mod merge;
+pub(crate) mod missing_pods;
 mod owners;
 mod ports;
 mod selection;
@@ -114,7 +116,7 @@ pub(crate) fn assemble(
     findings.extend(layout.with_findings.values().flat_map(|unit| unit.findings.iter().cloned()));
     let failed = layout.with_findings.iter().filter(|(_, unit)| unit.failed);
     let failed_units = failed.map(|(key, _)| Arc::clone(key)).collect();
-    findings.extend(layout.conflicts.iter().chain(&shared.findings).cloned());
+    findings.extend(layout.findings.iter().chain(&shared.findings).cloned());
     findings.extend(shared.rejected_claims().chain(shared.shadowed_claims()).map(|(_, finding)| finding.clone()));
     findings.extend(declared.findings().chain(active.iter().map(|(_, finding)| finding)).cloned());
     sensitive.mask(&mut findings);

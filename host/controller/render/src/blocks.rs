@@ -13,6 +13,7 @@ use minijinja::{
 };
 
 use crate::{
+    assemble::missing_pods,
     failure::Cause,
     records::{BackendSection, ProfileSection},
     session::{safe, try_with, with},
@@ -58,6 +59,11 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
     let hoistable = lines.iter().all(|line| is_hoistable(line));
     let (profile_lines, own_lines): (&[&str], &[&str]) = if hoistable { (&lines, &[]) } else { (&[], &lines) };
     let profile = profile_section(&options, profile_lines)?;
+    if !open.is_ordered {
+        for finding in missing_pods::add_to_records(name, own_lines, &mut open.servers) {
+            with(|session| session.report(finding))?;
+        }
+    }
     let record = BackendRecord {
         name: strings::shared(name),
         profile: Arc::clone(&profile.record.name),

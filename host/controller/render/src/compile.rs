@@ -148,7 +148,7 @@ fn add_templates(env: &mut Environment<'static>, names: &Names) -> Vec<Finding> 
     let mut findings = Vec::new();
     for (name, template) in &names.0 {
         if template.source.contains(sink::MARKS) {
-            let message = "a template must not contain the characters U+0001 to U+0004";
+            let message = "a template must not contain the characters U+0001 to U+0005";
             findings.push(Finding::error(FindingCode::ConfigInvalid, message).at(Arc::clone(&template.name), 0, 0));
             continue;
         }

@@ -124,7 +124,8 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     (
         "server",
         "server(name, address, port, weight=1, disabled=false, merge=false, options=\"\", keyword=value …): declares a server \
-         of the enclosing `backend()`, or writes one into a section",
+         of the enclosing `backend()`, or writes one into a section; if the name is taken, `merge=true` keeps one server, and \
+         `merge=\"rename\"` keeps both",
     ),
     (
         "status",

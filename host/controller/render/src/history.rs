@@ -49,6 +49,10 @@ impl History {
         self.certificates.get(path)?.iter().find(|file| quarantined.file(path, file.digest).is_none())
     }
 
+    pub(crate) fn certificate_versions(&self, path: &FilePath) -> usize {
+        self.certificates.get(path).map_or(0, Vec::len)
+    }
+
     /// Records the certificates of a complete file set, and drops those that are no longer in it.
     pub(crate) fn record_certificates(&mut self, files: &FileSet) {
         for difference in self.files.diff(files) {

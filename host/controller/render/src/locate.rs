@@ -6,10 +6,14 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use haptic_model::{CONFIG_PATH, Rendered, host_names};
+use haptic_model::{CONFIG_PATH, Rendered, host_names, syntax};
 use regex::Regex;
 
-use crate::{Renderer, compile::Compiled};
+use crate::{
+    Renderer,
+    call_sites::{SERVERS_CALL, trailing_words},
+    compile::Compiled,
+};
 
 /// The number of neighbouring lines to compare in each direction to choose between equal template lines.
 const CONTEXT_LINES: usize = 8;
@@ -54,9 +58,39 @@ impl Renderer {
                 candidates.push(((is_writer, covered, before + after), &template.name, position + 1));
             }
         }
-        let (_, name, line) = candidates.into_iter().min_by_key(|(rank, ..)| Reverse(*rank))?;
-        Some((Arc::clone(name), u32::try_from(line).unwrap_or(0)))
+        let best = candidates.into_iter().min_by_key(|(rank, ..)| Reverse(*rank));
+        let literal = best.map(|(_, name, line)| (Arc::clone(name), u32::try_from(line).unwrap_or(0)));
+        let is_of_other_unit = unit.is_some() && !writers.iter().any(|writer| writer.source.contains(SERVERS_CALL));
+        if file != CONFIG_PATH || is_of_other_unit {
+            return literal;
+        }
+        literal.or_else(|| servers_call(&self.compiled, &output[..index], text))
     }
+}
+
+/// Finds the call of `service_servers` that wrote `text`, which follows the lines `before` in haproxy.cfg.
+///
+/// Calls are ranked by whether they are in the same section, and then by the options that they share with the line.
+fn servers_call(compiled: &Compiled, before: &[&str], text: &str) -> Option<(Arc<str>, u32)> {
+    let is_header = |line: &str| syntax::is_section(syntax::keyword(line));
+    let section = before.iter().rfind(|line| is_header(line))?.split_whitespace().nth(1)?;
+    let is_server = syntax::keyword(text) == "server";
+    let mut candidates = Vec::new();
+    for template in compiled.names.templates() {
+        let mut is_in_section = false;
+        for (number, line) in (1..).zip(template.source.lines()) {
+            if is_header(line) || line.contains("backend(") {
+                is_in_section = line.split([' ', '\t', '"', '\'']).any(|word| word == section);
+            }
+            let is_call = line.contains(SERVERS_CALL) && !line.contains("macro ");
+            if is_call && (is_server || trailing_words(line) == Some(text)) {
+                let shared_options = text.split_whitespace().skip(3).filter(|word| line.contains(word)).count();
+                candidates.push(((is_in_section, shared_options), &template.name, number));
+            }
+        }
+    }
+    let (_, name, line) = candidates.into_iter().min_by_key(|(rank, ..)| Reverse(*rank))?;
+    Some((Arc::clone(name), line))
 }
 
 /// Counts the leading template lines that match the rendered lines one by one. Lines without literal text are skipped.

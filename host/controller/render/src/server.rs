@@ -9,22 +9,33 @@ use crate::{
     blocks::{self, OpenBackend},
     failure::Cause,
     session::{safe, try_with},
-    sink::{self, POD_MARK, SERVER_MARK},
+    sink::{self, POD_MARK, RENAMED_POD_MARK, SERVER_MARK},
 };
 
 /// The arguments of one call.
 struct Declaration {
     record: ServerRecord,
     has_weight: bool,
-    merge: bool,
+    on_conflict: NameConflict,
     resolvers: Option<String>,
+}
+
+/// The result of declaring a different server under a name that the backend already has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NameConflict {
+    Fail,
+    /// The first declaration that is not disabled wins.
+    Merge,
+    /// The later server gets a numbered suffix.
+    Rename,
 }
 
 /// `server(name, address, port, weight=1, disabled=false, merge=false, resolvers="haptic", options="", keyword=value …)`
 ///
 /// Declares a server of the enclosing `backend`, or prints its line. In a keyword, `_` is written as `-`. `true` writes
 /// the bare keyword, and `none` or `false` omits it. `options` has further keywords in HAProxy's syntax. Declaring a name
-/// again with different settings is an error, unless `merge` is set. Then the first declaration that is not disabled wins.
+/// again with different settings is an error, unless `merge` is set. Then the first declaration that is not disabled wins,
+/// or with `merge="rename"` the later one gets another name.
 pub(crate) fn server(state: &State, name: &str, address: &str, port: &Value, kwargs: Kwargs) -> Result<Value, Error> {
     let declaration = Declaration::new(name, address, port, &kwargs)?;
     try_with(|session| {
@@ -33,6 +44,15 @@ pub(crate) fn server(state: &State, name: &str, address: &str, port: &Value, kwa
         open.server_writer = writer;
         declaration.add_to(open).map(|()| safe(""))
     })
+}
+
+/// Returns `NAME_2`, or the first name with a higher number that is free.
+pub(crate) fn numbered_name(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let mut number = 2;
+    while is_taken(&format!("{name}_{number}")) {
+        number += 1;
+    }
+    format!("{name}_{number}")
 }
 
 /// Parses the argument `options`. The values are escaped again when they are written.
@@ -72,7 +92,11 @@ impl Declaration {
         sink::name(name).map_err(Cause::unsafe_value)?;
         let mut weight: Option<u16> = kwargs.get("weight")?;
         let mut disabled = kwargs.get::<Option<bool>>("disabled")?.unwrap_or(false);
-        let merge = kwargs.get::<Option<bool>>("merge")?.unwrap_or(false);
+        let on_conflict = match kwargs.get::<Option<Value>>("merge")? {
+            Some(merge) if merge.as_str() == Some("rename") => NameConflict::Rename,
+            _ if kwargs.get::<Option<bool>>("merge")? == Some(true) => NameConflict::Merge,
+            _ => NameConflict::Fail,
+        };
         let resolvers = kwargs.get("resolvers")?;
         let options = kwargs.get::<Option<&str>>("options")?.map(parse_options).transpose()?;
         let mut keywords = blocks::keywords(kwargs, &["weight", "disabled", "merge", "resolvers", "options"])?;
@@ -88,17 +112,22 @@ impl Declaration {
             Err(_) => host_name(address).map(|()| ServerAddress::Host(address.into()))?,
         };
         if let Some(weight @ 257..) = weight {
-            return Err(Cause::data(FindingCode::InvalidValue, format!("server weight {weight} is over 256")).into());
+            let cause = Cause::data(FindingCode::InvalidValue, format!("server weight {weight} is over 256"));
+            return Err(cause.hint("use a weight from 0 to 256").into());
         }
         let port = blocks::port_number(port)?;
         let record = ServerRecord { name: name.into(), address, port, weight: weight.unwrap_or(1), disabled, keywords };
-        Ok(Self { record, has_weight: weight.is_some(), merge, resolvers })
+        Ok(Self { record, has_weight: weight.is_some(), on_conflict, resolvers })
     }
 
     /// Returns the marked line for a written section. It has only what the call gives, and inherits the rest.
     fn line(self) -> Result<String, Cause> {
         let ServerRecord { name, address, port, weight, disabled, keywords } = self.record;
-        let mark = if self.merge { POD_MARK } else { SERVER_MARK };
+        let mark = match self.on_conflict {
+            NameConflict::Fail => SERVER_MARK,
+            NameConflict::Merge => POD_MARK,
+            NameConflict::Rename => RENAMED_POD_MARK,
+        };
         let mut line = format!("{mark}server {name} {address}:{port}");
         let fields = [
             self.has_weight.then(|| Keyword::with("weight", &weight.to_string())),
@@ -110,18 +139,23 @@ impl Declaration {
     }
 
     fn add_to(self, open: &mut OpenBackend) -> Result<(), Cause> {
-        let Self { mut record, merge, resolvers, .. } = self;
+        let Self { mut record, on_conflict, resolvers, .. } = self;
         if matches!(record.address, ServerAddress::Host(_)) {
             // A name that does not resolve must not delay HAProxy's start.
             record.keywords.push(Keyword::with("resolvers", resolvers.as_deref().unwrap_or("haptic")));
             record.keywords.push(Keyword::with("init-addr", "none"));
         }
         record.keywords.shrink_to_fit();
-        open.is_ordered |= !merge;
+        open.is_ordered |= on_conflict == NameConflict::Fail;
         match open.servers.iter_mut().find(|known| known.name == record.name) {
             // Two EndpointSlices may list the same endpoint while it moves between them.
             Some(known) if *known == record => {}
-            Some(known) if merge => {
+            Some(_) if on_conflict == NameConflict::Rename => {
+                let is_taken = |name: &str| open.servers.iter().any(|server| *server.name == *name);
+                record.name = numbered_name(&record.name, is_taken).into();
+                open.servers.push(record);
+            }
+            Some(known) if on_conflict == NameConflict::Merge => {
                 if known.disabled && !record.disabled {
                     *known = record;
                 }

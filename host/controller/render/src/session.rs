@@ -4,7 +4,7 @@
 use std::{cell::RefCell, collections::VecDeque, sync::Arc};
 
 use haptic_model::{
-    FilePath, Finding, FindingCode, ObjectRef, SharedList,
+    FileKind, FilePath, Finding, FindingCode, ObjectRef, SharedList,
     traits::{FilterCall, FilterError, FilterSession, PluginFailureKind},
 };
 use haptic_store::{Read, Snapshot, Stamp};
@@ -17,7 +17,8 @@ use crate::{
     failure::{self, Cause, Fault},
     filter_cache::FilterCache,
     records::{MapDeclaration, Records, UnitOutput},
-    sink::{BACKEND_MARK, POD_MARK, SERVER_MARK},
+    sink::{BACKEND_MARK, SERVER_MARKS},
+    tls,
     unit_list::UnitList,
     values::ValueUse,
 };
@@ -141,17 +142,17 @@ fn run_once(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<Ses
 type Texts = (String, Vec<(FileSource, String)>);
 
 fn render_templates(compiled: &Compiled) -> Result<Texts, RenderError> {
-    let render = |name: &str| {
-        let template = compiled.env.get_template(name);
-        template
-            .and_then(|template| template.render(()))
-            .map_err(|error| RenderError { findings: vec![failure::finding(&compiled.names, &error, None)] })
-    };
-    let core = render(&compiled.main)?;
+    let render = |name: &str| compiled.env.get_template(name).and_then(|template| template.render(()));
+    let failed = |error| RenderError { findings: vec![failure::finding(&compiled.names, &error, None)] };
+    let core = render(&compiled.main).map_err(failed)?;
     let mut files = Vec::new();
     for source in &compiled.files {
-        let mut text = render(&source.template)?;
-        if text.contains([SERVER_MARK, POD_MARK]) {
+        let mut rendered = render(&source.template);
+        if source.kind == FileKind::Cert {
+            rendered = tls::or_previous(source, rendered);
+        }
+        let mut text = rendered.map_err(failed)?;
+        if text.contains(SERVER_MARKS) {
             let finding = Finding::error(FindingCode::TemplateFailed, "`server` cannot write into this file")
                 .at(compiled.names.display(&source.template), 0, 0)
                 .hint("call it in a section of haproxy.cfg, or inside `{% call backend(…) %}`");

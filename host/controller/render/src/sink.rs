@@ -15,7 +15,10 @@ pub(crate) const SERVER_MARK: char = '\u{2}';
 pub(crate) const POD_MARK: char = '\u{3}';
 /// The marker around the name that `backend()` prints, if its position selects its `defaults` section.
 pub(crate) const BACKEND_MARK: char = '\u{4}';
-pub(crate) const MARKS: [char; 4] = [MARK, SERVER_MARK, POD_MARK, BACKEND_MARK];
+/// Starts a server from `server(merge="rename")`.
+pub(crate) const RENAMED_POD_MARK: char = '\u{5}';
+pub(crate) const SERVER_MARKS: [char; 3] = [SERVER_MARK, POD_MARK, RENAMED_POD_MARK];
+pub(crate) const MARKS: [char; 5] = [MARK, SERVER_MARK, POD_MARK, BACKEND_MARK, RENAMED_POD_MARK];
 
 /// The maximum length of a map line with the default `tune.bufsize`, excluding the newline. HAProxy reads the rest of a
 /// longer line as another entry, which would let its author inject an arbitrary key.
@@ -119,7 +122,7 @@ pub(crate) fn map_line(key: &str, value: &str, limit: usize) -> Result<(), Strin
 /// Checks that no configuration line exceeds HAProxy's word limit.
 pub(crate) fn config_lines(text: &str) -> Result<(), String> {
     // A word and its separator take at least two bytes, so shorter lines need no counting.
-    let mut lines = text.split(['\n', SERVER_MARK, POD_MARK]);
+    let mut lines = text.split(['\n', SERVER_MARK, POD_MARK, RENAMED_POD_MARK]);
     match lines.find(|line| line.len() > 2 * MAX_CONFIG_WORDS && count_words(line) > MAX_CONFIG_WORDS) {
         Some(line) => Err(format!(
             "a `{}` line has {} words, and HAProxy's limit is {MAX_CONFIG_WORDS}",

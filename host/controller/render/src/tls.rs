@@ -2,20 +2,23 @@
 
 use std::{fmt::Display, sync::Arc};
 
-use haptic_model::{File, FileKind, FilePath, FindingCode};
+use haptic_model::{Digest, File, FileKind, FilePath, FindingCode};
 use minijinja::{Error, State, Value, value::Kwargs};
 
 use crate::{
     certificates::{self, CertificateError},
-    failure::Cause,
+    compile::FileSource,
+    failure::{self, Cause},
     functions::{declare, path, words},
     records::CrtListClaim,
-    session::{safe, try_with, with},
+    session::{fails_render, safe, try_with, with},
     sink,
 };
 
 const KEY_PAIR_HINT: &str =
     "store a certificate and its matching private key, as PEM and without a passphrase, under tls.crt and tls.key";
+
+const MISSING_SOURCE_HINT: &str = "restore the Secret or other object that this template reads, with all its keys";
 
 pub(crate) fn crt_list_file(name: &str) -> Result<Value, Error> {
     let path = path("ssl", name)?;
@@ -120,6 +123,45 @@ pub(crate) fn certificate(name: &str, certificate: &str, key: &str, kwargs: Kwar
         Ok(previous)
     })?;
     declare(&file)
+}
+
+/// Returns the text of a template in `sslCertificates`. If a change of its objects has made the key pair unusable, reports
+/// that and returns the previous one, so that other changes still take effect.
+pub(crate) fn or_previous(source: &FileSource, rendered: Result<String, Error>) -> Result<String, Error> {
+    let path = &source.path;
+    if rendered.as_ref().is_err_and(fails_render) {
+        return rendered;
+    }
+    with(|session| {
+        let digest = rendered.as_ref().ok().map(|text| Digest::of(text.as_bytes()));
+        let quarantined = &session.inputs.quarantined;
+        let Some(previous) = session.memo.history.certificate(path, quarantined) else { return rendered };
+        if Some(previous.digest) == digest {
+            // HAProxy checks a render in the background, and may still reject this version.
+            if session.memo.history.certificate_versions(path) > 1 {
+                session.records().optional_files.push(path.clone());
+            }
+            return rendered;
+        }
+        let previous = String::from_utf8_lossy(&previous.content).into_owned();
+        let error = match &rendered {
+            Err(error) => Some(failure::finding(&session.names, error, None).hint(MISSING_SOURCE_HINT)),
+            Ok(text) => {
+                let rejection = digest.and_then(|digest| quarantined.file(path, digest)).cloned();
+                // A file may also have only a certificate or only a key.
+                let was_pair = check_pair(path, &previous, &previous).is_ok();
+                let invalid = check_pair(path, text, text).err().filter(|_| was_pair);
+                rejection.or_else(|| Some(invalid?.finding().at(session.names.display(&source.template), 0, 0)))
+            }
+        };
+        let Some(mut finding) = error else {
+            session.records().optional_files.push(path.clone());
+            return rendered;
+        };
+        finding.message.push_str("; the previous certificate stays in use");
+        session.report(finding);
+        Ok(previous)
+    })?
 }
 
 pub(crate) fn ca_file(name: &str, pem: &str) -> Result<Value, Error> {

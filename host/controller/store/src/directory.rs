@@ -21,6 +21,7 @@ use thiserror::Error;
 
 use crate::{RawChange, RawKey, RawObject};
 
+mod chart_values;
 mod documents;
 mod encoding;
 mod last_good;
@@ -30,6 +31,7 @@ mod streams;
 mod tree;
 mod watch;
 
+pub use chart_values::VALUES_FILE;
 pub use library::template_file;
 pub use tree::{LIBRARY_MANIFEST, library_manifest};
 pub use watch::{Notified, WatchDirectoryError, Watcher};

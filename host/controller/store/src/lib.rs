@@ -26,7 +26,7 @@ mod yaml;
 
 pub use bodies::{BodyReader, UnreadableBody};
 pub use directory::{
-    DirectorySource, LIBRARY_MANIFEST, Notified, OpenDirectoryError, RawObjects, SKIP_MARKER, Scan,
+    DirectorySource, LIBRARY_MANIFEST, Notified, OpenDirectoryError, RawObjects, SKIP_MARKER, Scan, VALUES_FILE,
     WatchDirectoryError, Watcher, library_manifest, manifest_text, parse_manifest, template_file,
 };
 pub(crate) use field_lines::FieldLines;

@@ -1,4 +1,4 @@
-//! Copies the files that a haproxy.cfg names into templates, and private keys into a Secret.
+//! Copies the files that a haproxy.cfg names into templates, and private keys into Secrets.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,14 +12,16 @@ use haptic_haproxy::file_uses::{FileRole, FileUse, file_uses};
 use haptic_model::syntax::{self, Word};
 use haptic_pipeline::redact::has_private_key;
 
-use super::manifests::NAME;
+use super::secrets::Secrets;
 
-/// A library may have 8 MiB of templates.
+/// A manifest may have 8 MiB.
 const MAX_FILE_BYTES: u64 = 4 << 20;
 /// The distribution's CA bundle, which the images and the check have too.
 const SYSTEM_CAS: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/certs"];
 /// The files that HAProxy loads together with a certificate.
 const COMPANIONS: [&str; 4] = ["key", "issuer", "ocsp", "sctl"];
+/// The key types of a bundle, whose files HAProxy loads in place of a missing certificate.
+const BUNDLE_TYPES: [&str; 3] = ["rsa", "ecdsa", "dsa"];
 
 /// Where Lua looks for modules by default.
 const LUA_PATHS: [&str; 4] =
@@ -30,24 +32,33 @@ const FIND_COPIES: &str = "package.path = 'general/?.lua;' .. package.path; ";
 
 #[derive(Default)]
 pub(super) struct ImportedFiles {
-    /// The templates by their path in the library's directory.
+    /// The templates by their path, which starts with the field of the configuration.
     pub(super) templates: BTreeMap<String, String>,
-    /// The data of the Secret.
-    pub(super) secrets: BTreeMap<String, String>,
+    pub(super) secrets: Secrets,
     /// The names of the general files whose content is in the Secret.
     pub(super) sensitive: Vec<String>,
     /// The paths that were not copied, and that the pods therefore need.
     pub(super) in_pod: BTreeSet<String>,
     pub(super) notes: Vec<String>,
-    pub(super) config_directory: PathBuf,
+    config_directory: PathBuf,
     /// The values of `default-path`, `crt-base` and the like.
     bases: BTreeMap<String, PathBuf>,
+    /// The `crt-store` section that is being read.
+    store: Option<CertificateStore>,
     /// The patterns of `lua-prepend-path`, the last one first.
     lua_paths: Vec<String>,
     /// The rendered path of each copied file.
     copies: BTreeMap<PathBuf, String>,
-    /// The same by the path as it was written.
-    renamed: BTreeMap<String, String>,
+    /// The rendered path of each certificate of a store, by its former name `@STORE/PATH`.
+    store_entries: BTreeMap<String, String>,
+}
+
+struct CertificateStore {
+    name: String,
+    /// Its own `crt-base` and `key-base`.
+    bases: BTreeMap<String, PathBuf>,
+    /// The key that the current `load` line names.
+    key: Option<PathBuf>,
 }
 
 /// Returns a template that renders to exactly this text.
@@ -72,9 +83,22 @@ pub(super) fn read_limited(path: &Path) -> anyhow::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn read_text(path: &Path) -> anyhow::Result<String> {
-    let text = String::from_utf8(read_limited(path)?).ok();
-    text.filter(|text| text.bytes().all(|byte| byte >= b'\t')).context("it is not UTF-8 text")
+/// Reads a text file. In a list, a comment may have another encoding.
+fn read_text(path: &Path, role: FileRole) -> anyhow::Result<String> {
+    let bytes = read_limited(path)?;
+    ensure!(bytes.iter().all(|byte| *byte >= b'\t'), "it is binary");
+    let has_comments = matches!(role, FileRole::Map | FileRole::Patterns | FileRole::CrtList | FileRole::Spoe);
+    for (number, line) in (1..).zip(bytes.split(|byte| *byte == b'\n')) {
+        let is_usable = str::from_utf8(line).is_ok() || (has_comments && line.starts_with(b"#"));
+        ensure!(is_usable, "line {number} is not UTF-8 text, so save it as UTF-8 and import it again");
+    }
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Returns the files that HAProxy loads if a certificate's own file does not exist.
+fn bundle_members(source: &Path) -> Vec<(&'static str, PathBuf)> {
+    let members = BUNDLE_TYPES.into_iter().map(|key_type| (key_type, source.with_added_extension(key_type)));
+    members.filter(|(_, path)| path.is_file()).collect()
 }
 
 /// Returns the last part of a path, with the characters that a rendered file may have.
@@ -95,6 +119,18 @@ fn has_distinct_entries(text: &str) -> bool {
 // === impl ImportedFiles ===
 
 impl ImportedFiles {
+    pub(super) fn start_config(&mut self, directory: PathBuf) {
+        if self.bases.get("default-path") == Some(&self.config_directory) {
+            self.bases.insert("default-path".to_owned(), directory.clone());
+        }
+        self.config_directory = directory;
+    }
+
+    pub(super) fn start_section(&mut self, header: &[&str]) {
+        let name = header.get(1).copied().unwrap_or_default().to_owned();
+        self.store = (header[0] == "crt-store").then(|| CertificateStore { name, bases: BTreeMap::new(), key: None });
+    }
+
     pub(super) fn set_base(&mut self, setting: &str, arguments: &[&str]) {
         let path = match (setting, arguments) {
             ("default-path", ["config"]) => self.config_directory.clone(),
@@ -102,7 +138,8 @@ impl ImportedFiles {
             ("default-path", ["current"]) | (_, []) => PathBuf::new(),
             (_, [.., path]) => path.into(),
         };
-        self.bases.insert(setting.to_owned(), path);
+        let bases = self.store.as_mut().map_or(&mut self.bases, |store| &mut store.bases);
+        bases.insert(setting.to_owned(), path);
     }
 
     /// Records a pattern of `lua-prepend-path`, and returns the one that finds the copied modules.
@@ -111,33 +148,77 @@ impl ImportedFiles {
         "general/?.lua"
     }
 
+    /// Copies the files that a line names, and returns the words that change.
+    pub(super) fn copy_uses(&mut self, words: &[Word], uses: &[FileUse]) -> Vec<Word> {
+        let mut replacements: Vec<_> = words.iter().filter_map(|word| self.store_reference(word)).collect();
+        // The key of a store's entry joins its certificate, so that both are renewed together.
+        let key = uses.iter().find(|used| used.role == FileRole::PrivateKey && words[0].text == "load");
+        let key_path = key.map(|key| self.locate(&key.path.text, key.role));
+        let key = key.filter(|_| key_path.as_ref().is_some_and(|path| read_text(path, FileRole::Other).is_ok()));
+        if let Some(store) = &mut self.store {
+            store.key = key.and(key_path);
+        }
+        for used in uses {
+            if Some(used) == key {
+                let pair = words.windows(2).filter(|pair| pair[1].span == used.path.span);
+                replacements.extend(pair.flatten().map(|word| word.with_text("")));
+            } else {
+                replacements.push(self.copy(used));
+            }
+        }
+        replacements
+    }
+
+    /// Reports the paths of a line that remain as they are, and that a pod therefore lacks.
+    pub(super) fn report_uncopied(&mut self, section: &str, words: &[Word], replaced: &[Word]) {
+        for pair in words.windows(2) {
+            let [keyword, path] = pair else { continue };
+            let takes_path = ["file", "config", "-base", "-dir"].iter().any(|end| keyword.text.ends_with(end));
+            let is_file = section == "global" && path.text.starts_with('/') && Path::new(&path.text).is_file();
+            let is_known = replaced.iter().any(|word| word.span == path.span) || keyword.text == "errorfile";
+            if !is_known && (is_file || (takes_path && path.text.contains(['/', '.']))) {
+                let remedy = "in a cluster, mount it with haproxy.extraVolumes";
+                self.notes.push(format!("{} is not copied; {remedy}", path.text));
+            }
+        }
+    }
+
     /// Copies a file, and returns the word that names the copy.
-    pub(super) fn copy(&mut self, FileUse { path, role }: &FileUse) -> Word {
+    fn copy(&mut self, FileUse { path, role, is_optional }: &FileUse) -> Word {
         let source = self.locate(&path.text, *role);
         let original = source.to_string_lossy().into_owned();
         let rendered = match self.copies.get(&source) {
             Some(rendered) => rendered.clone(),
             None if *role == FileRole::Ca && SYSTEM_CAS.iter().any(|it| source == Path::new(it)) => original,
+            None if *is_optional && !source.exists() => {
+                self.notes.push(format!("the optional file {original} does not exist, so its copy is empty"));
+                let name = self.unused_name(&source);
+                self.add_text(&name, String::new(), *role)
+            }
             None => {
                 // A file may name itself.
                 self.copies.insert(source.clone(), original.clone());
                 self.add(&source, *role).unwrap_or_else(|error| {
-                    let remedy = "HAProxy reads it in place, so mount it with haproxy.extraVolumes in a cluster";
+                    let remedy =
+                        "until then HAProxy reads it in place, so mount it with haproxy.extraVolumes in a cluster";
                     self.notes.push(format!("cannot copy {original}: {error:#}; {remedy}"));
                     self.in_pod.insert(original.clone());
-                    original.replace(' ', "\\ ")
+                    let prefix = if *is_optional { "opt@" } else { "" };
+                    format!("{prefix}{}", original.replace(' ', "\\ "))
                 })
             }
         };
         self.copies.insert(source, rendered.clone());
-        self.renamed.insert(path.text.clone(), rendered.clone());
+        if let Some(store) = self.store.as_ref().filter(|_| *role == FileRole::Certificate) {
+            self.store_entries.insert(format!("@{}/{}", store.name, path.text), rendered.clone());
+        }
         path.with_text(rendered)
     }
 
     /// Returns the new form of `@STORE/FILE`, which names a certificate of a `crt-store` by its path.
-    pub(super) fn store_reference(&self, word: &Word) -> Option<Word> {
-        let (store, file) = word.text.strip_prefix('@')?.split_once('/')?;
-        Some(word.with_text(format!("@{store}/{}", self.renamed.get(file)?)))
+    fn store_reference(&self, word: &Word) -> Option<Word> {
+        let (store, _) = word.text.strip_prefix('@')?.split_once('/')?;
+        Some(word.with_text(format!("@{store}/{}", self.store_entries.get(&word.text)?)))
     }
 
     /// Returns the absolute path of a file. HAProxy's working directory is unknown, so two are tried.
@@ -148,13 +229,23 @@ impl ImportedFiles {
             FileRole::PrivateKey => "key-base",
             _ => "",
         };
-        let directory: PathBuf = ["default-path", base].iter().filter_map(|name| self.bases.get(*name)).collect();
+        let own_base = self.store.as_ref().and_then(|store| store.bases.get(base));
+        let directory: PathBuf =
+            self.bases.get("default-path").into_iter().chain(own_base.or(self.bases.get(base))).collect();
         let path = directory.join(path);
-        std::path::absolute(&path).ok().filter(|path| path.exists()).unwrap_or_else(|| self.config_directory.join(path))
+        let exists = |path: &PathBuf| path.exists() || !bundle_members(path).is_empty();
+        std::path::absolute(&path).ok().filter(exists).unwrap_or_else(|| self.config_directory.join(path))
     }
 
     fn add(&mut self, source: &Path, role: FileRole) -> anyhow::Result<String> {
         let name = self.unused_name(source);
+        let members = bundle_members(source);
+        if role == FileRole::Certificate && !source.exists() && !members.is_empty() {
+            for (key_type, member) in members {
+                self.add_file(&member, &format!("{name}.{key_type}"), role)?;
+            }
+            return Ok(format!("ssl/{name}"));
+        }
         if !source.is_dir() {
             return self.add_file(source, &name, role);
         }
@@ -172,7 +263,7 @@ impl ImportedFiles {
     }
 
     fn add_file(&mut self, source: &Path, name: &str, role: FileRole) -> anyhow::Result<String> {
-        let original = read_text(source)?;
+        let original = read_text(source, role)?;
         let text = original.replace("\r\n", "\n");
         let text = match role {
             FileRole::Certificate => self.with_key(source, text)?,
@@ -190,25 +281,24 @@ impl ImportedFiles {
             }
             _ => text,
         };
+        Ok(self.add_text(name, text, role))
+    }
+
+    /// Adds the template of a file, and returns its rendered path.
+    fn add_text(&mut self, name: &str, text: String, role: FileRole) -> String {
         let is_secret = has_private_key(&text) || role == FileRole::TicketKeys;
-        let (directory, rendered) = match role {
-            FileRole::Certificate if is_secret => ("certificates", "ssl"),
-            FileRole::CrtList => ("crt-lists", "ssl"),
-            FileRole::Map if !is_secret && has_distinct_entries(&text) => ("maps", "maps"),
-            _ => ("files", "general"),
+        let (field, directory, template) = match role {
+            FileRole::Certificate if is_secret => ("sslCertificates", "ssl", self.secrets.add_key_pair(name, &text)),
+            _ if is_secret => {
+                self.sensitive.push(name.to_owned());
+                ("files", "general", self.secrets.add_file(name, text))
+            }
+            FileRole::CrtList => ("crtLists", "ssl", as_template(&text)),
+            FileRole::Map if has_distinct_entries(&text) => ("maps", "maps", as_template(&text)),
+            _ => ("files", "general", as_template(&text)),
         };
-        let template = if is_secret {
-            let key = name.replace('/', "__");
-            self.sensitive.extend((directory == "files").then(|| name.to_owned()));
-            self.secrets.insert(key.clone(), text);
-            format!(
-                "{{{{ resources.haproxy_secrets.get_single(installation.namespace, \"{NAME}\").data[\"{key}\"] | b64decode -}}}}\n"
-            )
-        } else {
-            as_template(&text)
-        };
-        self.templates.insert(format!("{directory}/{name}"), template);
-        Ok(format!("{rendered}/{name}"))
+        self.templates.insert(format!("{field}/{name}"), template);
+        format!("{directory}/{name}")
     }
 
     /// Appends the key that HAProxy would load from a file beside a certificate.
@@ -221,8 +311,9 @@ impl ImportedFiles {
         for path in ["issuer", "ocsp", "sctl"].into_iter().filter_map(companion) {
             self.notes.push(format!("{} is not copied; for OCSP stapling, use `ocsp-update on`", path.display()));
         }
-        match companion("key").filter(|_| !has_private_key(&certificate)) {
-            Some(key) => Ok(format!("{}\n{}", certificate.trim_end(), read_text(&key)?)),
+        let named_key = self.store.as_mut().and_then(|store| store.key.take());
+        match named_key.or_else(|| companion("key")).filter(|_| !has_private_key(&certificate)) {
+            Some(key) => Ok(format!("{}\n{}", certificate.trim_end(), read_text(&key, FileRole::PrivateKey)?)),
             None => Ok(certificate),
         }
     }
@@ -233,8 +324,7 @@ impl ImportedFiles {
         let prefix = if role == FileRole::CrtList { "bind - crt " } else { "" };
         let line = format!("{prefix}{line}");
         let words = syntax::words(&line.replace(['[', ']'], " "));
-        let mut copies: Vec<_> = file_uses(&line, &words).iter().map(|used| self.copy(used)).collect();
-        copies.extend(words.iter().filter_map(|word| self.store_reference(word)));
+        let copies = self.copy_uses(&words, &file_uses(&line, &words));
         syntax::replace_words(&line, copies).split_off(prefix.len())
     }
 
@@ -251,7 +341,7 @@ impl ImportedFiles {
             let patterns = self.lua_paths.iter().map(String::as_str).chain(LUA_PATHS);
             let found = patterns.map(|it| self.locate(&it.replace('?', &path), FileRole::Lua)).find(|it| it.is_file());
             let Some(found) = found else {
-                let remedy = "install it in the HAProxy image, and list the script in spec.haproxyPod.files";
+                let remedy = "install it in the HAProxy image, and list the script in config.haproxyPod.files";
                 self.notes.push(format!("{} requires `{module}`, which is no Lua file; {remedy}", source.display()));
                 continue;
             };
@@ -267,7 +357,7 @@ impl ImportedFiles {
             .any(|line| ["io.open", "io.lines", "dofile", "loadfile", "Map.new"].iter().any(|it| line.contains(it)))
         {
             self.notes.push(format!(
-                "{} opens files; put them into files/ and open general/NAME, or mount them",
+                "{} opens files; add them to config.files and open general/NAME, or mount them",
                 source.display()
             ));
         }
@@ -275,7 +365,12 @@ impl ImportedFiles {
     }
 
     fn unused_name(&self, source: &Path) -> String {
-        let is_taken = |name: &str| self.templates.keys().any(|path| path.split('/').nth(1) == Some(name));
+        let used_names = || self.templates.keys().filter_map(|path| path.split('/').nth(1));
+        // The name of a bundle is that of its members without their key type.
+        let bundle_name = |used: &'_ str| {
+            used.rsplit_once('.').filter(|(_, end)| BUNDLE_TYPES.contains(end)).map(|(start, _)| start.to_owned())
+        };
+        let is_taken = |name: &str| used_names().any(|used| used == name || bundle_name(used).as_deref() == Some(name));
         let (mut name, mut number) = (file_name(source), 1);
         while name.is_empty() || is_taken(&name) {
             number += 1;

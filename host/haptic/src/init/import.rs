@@ -1,4 +1,4 @@
-//! Turns a haproxy.cfg into a template. Every line keeps its number.
+//! Turns the files of `haproxy -f` into one template.
 
 use std::{
     cell::RefCell,
@@ -8,16 +8,27 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use haptic_haproxy::file_uses::{file_uses, loaded_words};
+use haptic_haproxy::{
+    file_uses::{file_uses, loaded_words},
+    process::USER_SWITCH_VARIABLE,
+};
 use haptic_model::{
     host_names,
-    syntax::{self, ListenAddress, Word},
+    servers::ServerDefaults,
+    syntax::{self, Word},
 };
 
-use super::files::{ImportedFiles, as_template, read_limited};
+use super::{
+    exposure::{Port, Sections},
+    files::{ImportedFiles, as_template, read_limited},
+    logs::{LogChange, SectionLogs},
+};
 
-/// The longest range of ports that is added to the Service.
-const MAX_PORT_RANGE: usize = 100;
+/// The variable with the path of `chroot`, while HAProxy runs outside of it.
+const CHROOT_VARIABLE: &str = "UNUSED_CHROOT";
+/// The variables that HAProxy sets itself, after the prefix `HAPROXY_`, besides the log formats.
+const HAPROXY_VARIABLES: [&str; 7] =
+    ["BRANCH", "CFGFILES", "CLI", "LOCALPEER", "MASTER_CLI", "MWORKER", "STARTUP_VERSION"];
 
 #[derive(Default)]
 pub(super) struct Import {
@@ -25,9 +36,8 @@ pub(super) struct Import {
     pub(super) files: ImportedFiles,
     /// The variables of this process that the configuration reads.
     pub(super) variables: BTreeMap<String, String>,
-    /// The ports that other machines can reach, each with its protocol.
-    pub(super) ports: BTreeSet<(u16, &'static str)>,
-    pub(super) has_privileged_port: bool,
+    pub(super) ports: Vec<Port>,
+    pub(super) sections: Sections,
     /// Whether a server has a host name that HAProxy resolves only when it loads.
     pub(super) has_fixed_names: bool,
     /// What was changed, or is left to do, each with its file and line.
@@ -35,79 +45,202 @@ pub(super) struct Import {
     /// The variables that the configuration sets itself.
     assigned: BTreeMap<String, String>,
     unset: BTreeSet<String>,
-    chroot: Option<PathBuf>,
+    has_chroot: bool,
+    logs: SectionLogs,
+    has_consistent_hash: bool,
+    has_peers: bool,
+}
+
+/// Returns the files that `haproxy -f` reads for a path: of a directory, those named `*.cfg` in lexical order.
+fn config_files(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let mut files = Vec::new();
+    for entry in fs::read_dir(path).with_context(|| format!("reading {}", path.display()))? {
+        let entry = entry?;
+        let file = entry.path();
+        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
+        if file.is_file() && file.extension().is_some_and(|extension| extension == "cfg") && !is_hidden {
+            files.push(file);
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+fn read_config(path: &Path) -> anyhow::Result<String> {
+    let bytes = read_limited(path).with_context(|| format!("reading {}", path.display()))?;
+    ensure!(!bytes.contains(&0), "{} is not UTF-8 text; save it as UTF-8", path.display());
+    Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// Returns a block that has `line` where HAProxy starts as root, and `fallback` elsewhere.
+fn if_root(line: &str, fallback: Option<&str>) -> String {
+    let indentation = &line[..line.len() - line.trim_start().len()];
+    let fallback = fallback.map(|text| format!("{indentation}.else\n{indentation}{}\n", text.trim_start()));
+    format!(
+        "{indentation}.if defined({USER_SWITCH_VARIABLE})\n{line}\n{}{indentation}.endif",
+        fallback.unwrap_or_default()
+    )
+}
+
+fn commented_out(line: &str) -> String {
+    let text = line.trim_start();
+    format!("{}# {text}", &line[..line.len() - text.len()])
+}
+
+fn is_set_by_haproxy(variable: &str) -> bool {
+    variable.strip_prefix("HAPROXY_").is_some_and(|name| name.ends_with("LOG_FMT") || HAPROXY_VARIABLES.contains(&name))
 }
 
 impl Import {
-    pub(super) fn read(path: &Path) -> anyhow::Result<Self> {
-        let bytes = read_limited(path).with_context(|| format!("reading {}", path.display()))?;
-        ensure!(!bytes.contains(&0), "{} is not UTF-8 text; save it as UTF-8", path.display());
-        let config =
-            String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
-        let has_sections = syntax::lines_in_sections(&config).any(|(section, _)| !section.is_empty());
-        ensure!(has_sections, "{} has no section such as `frontend` or `listen`; pass a haproxy.cfg", path.display());
-        let mut import = Self::default();
-        import.files.config_directory = fs::canonicalize(path).unwrap_or_default().with_file_name("");
-        for (number, (section, line)) in (1..).zip(syntax::lines_in_sections(&config)) {
-            let place = format!("{}:{number}", path.display());
-            let is_text = syntax::words(line).iter().all(|word| !word.text.contains(char::REPLACEMENT_CHARACTER));
-            ensure!(is_text, "{place}: the line is not UTF-8 text; save the file as UTF-8");
-            let mut notes = Vec::new();
-            let line = import.convert(section, line.trim_end_matches('\n'), &mut notes);
-            import.template.extend([&as_template(&line), "\n"]);
-            notes.append(&mut import.files.notes);
-            import.notes.extend(notes.iter().map(|note| format!("{place}: {note}")));
+    pub(super) fn read(sources: &[PathBuf]) -> anyhow::Result<Self> {
+        let mut configs = Vec::new();
+        for source in sources {
+            for path in config_files(source)? {
+                configs.push((read_config(&path)?, path));
+            }
+        }
+        let sources = haptic_util::join(sources.iter().map(|path| path.display()), ", ");
+        let has_keyword = |is_wanted: fn(&str) -> bool| {
+            configs.iter().flat_map(|(text, _)| text.lines()).map(syntax::keyword).any(is_wanted)
+        };
+        ensure!(
+            has_keyword(syntax::is_section),
+            "{sources} has no section such as `frontend` or `listen`; pass a haproxy.cfg, or a directory of .cfg files"
+        );
+        let mut import = Self {
+            has_consistent_hash: has_keyword(|keyword| keyword == "hash-type"),
+            has_peers: has_keyword(|keyword| keyword == "peers"),
+            ..Self::default()
+        };
+        for (text, path) in &configs {
+            if configs.len() > 1 {
+                import.template += &as_template(&format!("# From {}\n", path.display().to_string().escape_debug()));
+            }
+            import.add_file(path, text)?;
         }
         if !import.unset.is_empty() {
-            let (path, names) = (path.display(), haptic_util::join(&import.unset, ", "));
-            let remedy = "add those that HAProxy gets to spec.haproxyPod.variables";
-            import.notes.push(format!("{path}: these variables are not set here: {names}; {remedy}"));
+            let names = haptic_util::join(&import.unset, ", ");
+            let remedy = "add those that HAProxy gets to config.haproxyPod.variables and haproxy.extraEnv";
+            import.notes.push(format!("{sources}: these variables are not set here: {names}; {remedy}"));
         }
-        import.has_fixed_names &= !config.contains("resolvers");
+        import.has_fixed_names &= !has_keyword(|keyword| keyword == "resolvers");
+        import.ports = import.sections.ports();
         Ok(import)
+    }
+
+    fn add_file(&mut self, path: &Path, config: &str) -> anyhow::Result<()> {
+        self.files.start_config(fs::canonicalize(path).unwrap_or_default().with_file_name(""));
+        for (number, (section, line)) in (1..).zip(syntax::lines_in_sections(config)) {
+            let location = format!("{}:{number}", path.display());
+            let is_text = syntax::words(line).iter().all(|word| !word.text.contains(char::REPLACEMENT_CHARACTER));
+            ensure!(is_text, "{location}: the line is not UTF-8 text; save the file as UTF-8");
+            let mut notes = Vec::new();
+            let line = self.convert(section, line.trim_end_matches('\n'), &mut notes);
+            self.template.extend([&as_template(&line), "\n"]);
+            notes.append(&mut self.files.notes);
+            self.notes.extend(notes.iter().map(|note| format!("{location}: {note}")));
+        }
+        Ok(())
     }
 
     fn convert(&mut self, section: &str, line: &str, notes: &mut Vec<String>) -> String {
         let words = self.expand(line);
         let texts = syntax::texts(&words);
+        if syntax::is_section(syntax::keyword(line)) {
+            self.logs = SectionLogs::default();
+            self.files.start_section(&texts);
+        }
+        self.sections.read_line(&texts, notes);
+        notes.extend(self.advice(line, &texts).map(str::to_owned));
         if let Some(reason) = self.read_setting(section, &texts) {
             notes.push(format!("commented out `{}`: {reason}", texts[0]));
-            return line.replacen(texts[0], &format!("# {}", texts[0]), 1);
+            return commented_out(line);
+        }
+        if let ("global", [keyword @ ("chroot" | "user" | "group" | "uid" | "gid" | "setcap"), _]) = (section, &*texts)
+        {
+            notes.push(format!("`{keyword}` now applies only where haptic runs as root; a pod is unprivileged anyway"));
+            self.has_chroot |= *keyword == "chroot";
+            let fallback = format!("setenv {CHROOT_VARIABLE} {}", &line[words[1].span.clone()]);
+            return if_root(line, (*keyword == "chroot").then_some(&fallback));
         }
         let mut replacements = Vec::new();
-        match texts[..] {
-            ["log", "/dev/log" | "unix@/dev/log", ..] => {
-                notes.push("the log now goes to standard output, because a pod has no /dev/log".to_owned());
-                replacements.push(words[1].with_text("stdout"));
+        match self.logs.convert(&words) {
+            LogChange::Keep => {}
+            LogChange::KeepWithNote => {
+                notes.push("a pod has no log server at this address; write `log stdout format raw local0`".to_owned());
             }
-            ["bind" | "dgram-bind", addresses, ..] if section != "peers" => self.add_ports(texts[0], addresses, notes),
+            LogChange::Redirect(words) => {
+                notes.push("the log now goes to standard output, because a pod has no syslog".to_owned());
+                replacements.extend(words);
+            }
+            LogChange::Remove => {
+                notes.push("commented out `log`: standard output already gets these events".to_owned());
+                return commented_out(line);
+            }
+        }
+        match texts[..] {
             ["server", _, address, ..] => {
                 self.has_fixed_names |= host_names::find(address).is_some() && !address.starts_with("localhost");
-                if let (Some(root), Some(path)) = (&self.chroot, address.trim_start_matches("unix@").strip_prefix('/'))
-                {
-                    replacements.push(words[2].with_text(root.join(path).to_string_lossy()));
+                let path = address.trim_start_matches("unix@");
+                if self.has_chroot && path.starts_with('/') {
+                    replacements.push(words[2].with_text(format!("\"${{{CHROOT_VARIABLE}}}{path}\"")));
                 }
             }
             ["lua-prepend-path", pattern] | ["lua-prepend-path", pattern, "path"] => {
                 replacements.push(words[1].with_text(self.files.add_lua_path(pattern)));
             }
-            ["lua-prepend-path" | "command", ..] | ["external-check", "command", ..] => {
-                notes.push("programs and native modules are not copied; add them to the HAProxy image".to_owned());
-            }
-            ["user", _, .., "insecure-password", _] | ["stats", "auth", ..] if !line.contains("\"$") => {
-                notes.push("this password is now in the template; consider reading it from a Secret".to_owned());
-            }
             _ => {}
         }
-        if matches!(texts[..], ["bind" | "unix-bind", ..] | ["stats", "socket", ..]) {
-            for pair in words.windows(2).filter(|pair| matches!(&*pair[0].text, "user" | "group" | "uid" | "gid")) {
-                notes.push(format!("removed the socket's `{}`, which needs root", pair[0].text));
-                replacements.extend(pair.iter().map(|word| word.with_text("")));
-            }
+        replacements.extend(self.files.copy_uses(&words, &file_uses(line, &words)));
+        self.files.report_uncopied(section, &words, &replacements);
+        let converted = syntax::replace_words(line, replacements.clone());
+        if !matches!(texts[..], ["bind" | "unix-bind", ..] | ["stats", "socket", ..]) {
+            return converted;
         }
-        replacements.extend(file_uses(line, &words).iter().map(|used| self.files.copy(used)));
-        replacements.extend(words.iter().filter_map(|word| self.files.store_reference(word)));
-        syntax::replace_words(line, replacements)
+        let is_owner = |pair: &&[Word]| matches!(&*pair[0].text, "user" | "group" | "uid" | "gid");
+        let owners: Vec<_> = words.windows(2).filter(is_owner).flatten().map(|word| word.with_text("")).collect();
+        if owners.is_empty() {
+            return converted;
+        }
+        notes.push("the socket's owner now applies only where haptic runs as root".to_owned());
+        replacements.extend(owners);
+        if_root(&converted, Some(&syntax::replace_words(line, replacements)))
+    }
+
+    /// Returns a note about a line that stays as it is, but behaves differently under haptic or in a cluster.
+    fn advice(&self, line: &str, words: &[&str]) -> Option<&'static str> {
+        Some(match words {
+            ["lua-prepend-path", _, "cpath"] | ["command", ..] | ["external-check", "command", ..] => {
+                "programs and native modules are not copied; add them to the HAProxy image"
+            }
+            ["user", _, .., "insecure-password", _] | ["stats", "auth", ..] if !line.contains("\"$") => {
+                "this password is now in the template; consider reading it from a Secret"
+            }
+            ["stats", "admin", ..] => {
+                "a change on the stats page reaches one pod, and is undone within a minute; \
+                 see `haptic docs own-configuration#changes-by-hand`"
+            }
+            ["stats", "socket", address, ..] if !address.contains('/') => {
+                "this socket stays off the Service; changes through it are undone within a minute"
+            }
+            ["stick-table", ..] if !self.has_peers => {
+                "each HAProxy pod has its own table, which a reload empties; for sessions, prefer a cookie or a hash"
+            }
+            ["balance", algorithm, ..]
+                if !self.has_consistent_hash
+                    && *algorithm != "static-rr"
+                    && !ServerDefaults::from_lines([line]).is_dynamic() =>
+            {
+                "add `hash-type consistent`, or each change of a Service's pods reloads and moves most clients"
+            }
+            ["load", ..] if words.contains(&"acme") => {
+                "haptic undoes HAProxy's own renewals; remove `acme`, and renew the certificate's Secret instead"
+            }
+            _ => return None,
+        })
     }
 
     /// Splits a line with this process's environment, and records the variables that it reads.
@@ -121,7 +254,10 @@ impl Import {
             .into_iter()
             .flat_map(|call| words.iter().flat_map(move |word| word.text.split(call).skip(1)));
         let tested = tested.filter_map(|rest| Some(rest.split_once(')')?.0.to_owned()));
-        for name in names.take().into_iter().chain(tested).filter(|name| !self.assigned.contains_key(name)) {
+        for name in names.take().into_iter().chain(tested) {
+            if self.assigned.contains_key(&name) || is_set_by_haproxy(&name) {
+                continue;
+            }
             if let Ok(value) = std::env::var(&name) {
                 self.variables.insert(name, value);
             } else if !name.starts_with('.') && !line.contains(&format!("{{{name}-")) {
@@ -133,17 +269,12 @@ impl Import {
 
     /// Records a setting on which later lines depend. Returns why the line must not stay, if so.
     fn read_setting(&mut self, section: &str, words: &[&str]) -> Option<&'static str> {
-        const UNPRIVILEGED: &str = "HAProxy runs as haptic's user, which is unprivileged in a pod";
         match (section, words) {
-            ("global", ["chroot", path]) => {
-                self.chroot = Some(path.into());
-                Some(UNPRIVILEGED)
-            }
-            ("global", ["user" | "group" | "uid" | "gid" | "setcap", ..]) => Some(UNPRIVILEGED),
             ("global", ["pidfile" | "master-worker", ..]) => Some("the agent manages the process"),
-            ("global", ["stats", "socket", path, ..]) if path.contains('/') => {
-                Some("`haptic show` replaces this socket")
-            }
+            ("global", ["stats", "socket", path, ..]) if path.contains('/') => Some(
+                "`haptic show` runs the `show` commands; other changes are declared, \
+                 see `haptic docs own-configuration#changes-by-hand`",
+            ),
             (_, [name @ ("crt-base" | "ca-base" | "key-base" | "default-path"), arguments @ ..]) => {
                 self.files.set_base(name, arguments);
                 Some("the files are now beside the configuration")
@@ -155,26 +286,6 @@ impl Import {
                 None
             }
             _ => None,
-        }
-    }
-
-    fn add_ports(&mut self, keyword: &str, addresses: &str, notes: &mut Vec<String>) {
-        for address in addresses.split(',') {
-            let Some(ListenAddress { is_tcp, ip, ports }) = ListenAddress::parse(address) else { continue };
-            self.has_privileged_port |= *ports.start() < 1024;
-            if ip.is_some_and(|ip| ip.is_loopback()) || address.starts_with("localhost:") {
-                continue;
-            }
-            if !ip.is_some_and(|ip| ip.is_unspecified()) {
-                notes.push(format!("a pod cannot bind {address}; for a cluster, write `:{}`", ports.start()));
-            }
-            if ports.len() > MAX_PORT_RANGE {
-                notes.push(format!(
-                    "the Service gets no range of more than {MAX_PORT_RANGE} ports; use haproxy.hostNetwork"
-                ));
-            } else {
-                self.ports.extend(ports.map(|port| (port, if is_tcp && keyword == "bind" { "TCP" } else { "UDP" })));
-            }
         }
     }
 }

@@ -28,6 +28,8 @@ pub struct ManifestSource {
     pub text: Arc<str>,
     /// The path of the object within its document. Empty unless the object is an item of a `List`.
     pub path: Vec<Step>,
+    /// The key under which the file has the object's `spec`, which is `config` in a chart's values.
+    pub spec_key: &'static str,
 }
 
 /// A custom resource kind that [`decode`] accepts.
@@ -97,14 +99,19 @@ impl<T: Resource<DynamicType = ()> + DeserializeOwned> Kind for T {}
 impl ManifestSource {
     /// Creates a source with a file name but no text.
     pub fn named(file: impl Into<Arc<str>>) -> Self {
-        Self { file: file.into(), line: 0, text: "".into(), path: Vec::new() }
+        Self { file: file.into(), line: 0, text: "".into(), path: Vec::new(), spec_key: "spec" }
     }
 
     /// Returns the position of the value at `path`, if the source text is known.
     pub fn position(&self, path: &[Step]) -> Option<Position> {
         let documents = yaml::read(&self.text).ok()?;
         let document = documents.iter().rfind(|document| document.start().line <= self.line.max(1))?;
-        let full_path: Vec<Step> = self.path.iter().chain(path).cloned().collect();
+        let mut full_path: Vec<Step> = self.path.iter().chain(path).cloned().collect();
+        if let Some(Step::Field(name)) = full_path.get_mut(self.path.len())
+            && name == "spec"
+        {
+            self.spec_key.clone_into(name);
+        }
         Some(document.position(&full_path))
     }
 

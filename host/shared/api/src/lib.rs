@@ -47,7 +47,7 @@ pub use plugin::{
     HAProxyPluginStatus, HttpModule, OciModule, PartialBody, PluginConditionType, PluginDataFile, PluginGrants,
     PluginLimits, PluginModule, PluginReason, PluginRequest,
 };
-pub use pod::{HAProxyPod, PodFile};
+pub use pod::{HAProxyPod, PodFile, PodPort, PortProtocol};
 pub use published::{
     AuxiliaryFiles, HAProxyCRTListFile, HAProxyCRTListFileSpec, HAProxyCRTListFileStatus, HAProxyCfg, HAProxyCfgSpec,
     HAProxyCfgStatus, HAProxyGeneralFile, HAProxyGeneralFileSpec, HAProxyGeneralFileStatus, HAProxyMapFile,

@@ -34,7 +34,7 @@ pub use crate::config_check::{
     cancellation::Cancellation,
     jail::{Enforcement, JailReport},
     output::{ConfigCheckMessage, ConfigCheckSeverity, NamedFile, load_messages},
-    pod::PodContents,
+    pod::{PodContents, PodPorts},
     sandbox::{Sandbox, SandboxSpec},
     starter::{Starter, start_for_parent},
 };

@@ -5,8 +5,11 @@ use haptic_model::syntax::{self, Word};
 /// A path in a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileUse {
+    /// The text lacks the prefix `opt@` or `file@`, which the span includes.
     pub path: Word,
     pub role: FileRole,
+    /// Whether HAProxy treats the file as empty if it is missing.
+    pub is_optional: bool,
 }
 
 /// The content that HAProxy expects.
@@ -50,12 +53,12 @@ pub fn file_uses(line: &str, words: &[Word]) -> Vec<FileUse> {
     let mut uses = Vec::new();
     for (index, word) in words.iter().enumerate().skip(1) {
         match role_after(&texts[..index]) {
-            Some(role) => uses.push(FileUse { path: word.clone(), role }),
+            Some(role) => uses.push(FileUse::new(word.clone(), role)),
             None => uses.extend(in_expressions(line, word)),
         }
     }
-    // `@system-ca`, a `crt-store` and `virt@NAME` are no files, and `opt@PATH` need not exist.
-    uses.retain(|it| !["@", "virt@", "opt@"].iter().any(|prefix| it.path.text.starts_with(prefix)));
+    // `@system-ca`, a `crt-store` and `virt@NAME` are no files.
+    uses.retain(|used| !["@", "virt@"].iter().any(|prefix| used.path.text.starts_with(prefix)));
     uses
 }
 
@@ -69,6 +72,8 @@ fn role_after(words: &[&str]) -> Option<FileRole> {
         ["httpclient.ssl.ca-file" | "issuers-chain-path"] => FileRole::Ca,
         ["h1-case-adjust-file"] => FileRole::Patterns,
         ["load", .., "key"] | ["account-key"] => FileRole::PrivateKey,
+        ["load", .., "issuer"] => FileRole::Ca,
+        ["load", .., "ocsp" | "sctl"] => FileRole::Other,
         ["server"] | ["server", _] | ["command", ..] => return None,
         ["bind" | "server" | "server-template" | "default-server" | "load" | "ssl-f-use", .., keyword] => {
             match *keyword {
@@ -111,7 +116,15 @@ fn in_expressions(line: &str, word: &Word) -> Vec<FileUse> {
         let start = word.span.start + start + argument.find(path)?;
         // The key of `jwt_verify` may be a secret instead of a path.
         let is_file = role != FileRole::Other || path.starts_with('/');
-        is_file.then(|| FileUse { path: Word { text: path.to_owned(), span: start..start + path.len() }, role })
+        is_file.then(|| FileUse::new(Word { text: path.to_owned(), span: start..start + path.len() }, role))
     };
     text.match_indices('(').filter_map(|(open, _)| file_at(open)).collect()
+}
+
+impl FileUse {
+    fn new(word: Word, role: FileRole) -> Self {
+        let is_optional = word.text.starts_with("opt@");
+        let path = word.text.strip_prefix("opt@").or_else(|| word.text.strip_prefix("file@"));
+        Self { path: path.map(|path| word.with_text(path)).unwrap_or(word), role, is_optional }
+    }
 }

@@ -39,7 +39,7 @@ pub use ports::listening_addresses;
 pub use scan::{Memory, start_ticks};
 pub use settings::{
     DRAINING_VARIABLE, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, ProcessSettings, REQUEST_SOCKET_VARIABLE,
-    UPLOAD_SOCKET_NAME,
+    UPLOAD_SOCKET_NAME, USER_SWITCH_VARIABLE,
 };
 
 /// Maximum length of a Unix socket path that HAProxy can bind, allowing for the `.PID.tmp` suffix that it appends.

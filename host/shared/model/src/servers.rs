@@ -30,6 +30,9 @@ const FLAGS: &[&str] = &[
     "tls-tickets",
 ];
 
+/// The sample fetches whose argument is a server, without the prefix `srv_`.
+const SERVER_FETCHES: &[&str] = &["conn", "conn_free", "is_up", "iweight", "queue", "sess_rate", "uweight", "weight"];
+
 /// The server settings of a backend and of the sections that it inherits from.
 #[derive(Clone, Debug)]
 pub struct ServerDefaults {
@@ -52,6 +55,41 @@ pub enum Selection {
     ConsistentHash,
     /// A table that HAProxy builds when it starts.
     Static,
+}
+
+/// A server that a line names. HAProxy rejects the line unless the server exists.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ServerReference {
+    /// `None` stands for the line's own section.
+    pub backend: Option<String>,
+    pub server: String,
+}
+
+/// Returns the servers that a line names in `use-server`, in `track`, or as the argument of a fetch such as `srv_is_up`.
+pub fn server_references(line: &str) -> Vec<ServerReference> {
+    if !["use-server", "track", "srv_"].iter().any(|text| line.contains(text)) {
+        return Vec::new();
+    }
+    let words = syntax::words(line);
+    let words = syntax::texts(&words);
+    let mut names = Vec::new();
+    match words[..] {
+        ["use-server", name, ..] => names.push(name),
+        ["server" | "default-server", ..] => {
+            names.extend(words.windows(2).skip(1).filter(|pair| pair[0] == "track").map(|pair| pair[1]));
+        }
+        _ => {}
+    }
+    for fetch in words.iter().flat_map(|word| word.split("srv_").skip(1)) {
+        let call = fetch.split_once('(').filter(|(name, _)| SERVER_FETCHES.contains(name));
+        names.extend(call.and_then(|(_, arguments)| arguments.split(')').next()));
+    }
+    let is_constant = |name: &&str| !name.is_empty() && !name.contains(['%', '$', ' ']);
+    let reference = |name: &str| match name.split_once('/') {
+        Some((backend, server)) => ServerReference { backend: Some(backend.to_owned()), server: server.to_owned() },
+        None => ServerReference { backend: None, server: name.to_owned() },
+    };
+    names.into_iter().filter(is_constant).map(reference).collect()
 }
 
 /// Returns whether [`ServerDefaults`] depends on a line.

@@ -4,6 +4,7 @@ mod endpoints;
 mod external_names;
 mod protocol;
 pub(crate) mod rules;
+pub(crate) mod service_servers;
 
 use route_model::text;
 use serde::{Deserialize, Serialize};

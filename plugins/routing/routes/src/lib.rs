@@ -24,6 +24,7 @@ impl TemplateFilters for Routes {
     const FILTERS: &'static [Filter<Self>] = translation::filters! {
         "haptic_route" => translating(entries::declare): "Validates a route, and returns its map entries.",
         "haptic_backend" => translating(backends::resolve): "Returns the rules and servers for a Service port.",
+        "haptic_service_servers" => translating(backends::service_servers::list): "Returns a Service port's servers.",
         "haptic_ingress" => translating(ingress::declarations::translate): "Returns all that an Ingress declares.",
         "haptic_default_annotations" => translating(annotations::defaults::read): "Reads the operator's defaults.",
         "haptic_default_access" => translating(annotations::defaults::access): "Emits their access control.",

@@ -1,63 +1,76 @@
-//! The result of `haptic init --from`, installed with Helm.
+//! The result of `haptic init --from`, from the manual's first command to a rollback.
 
-use std::{fs, process::Command, time::Duration};
+use std::{fs, os::unix::fs::symlink, path::Path};
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
-    CommandOutput, binary,
-    cluster::SERVICE,
-    tls::{self, Sni},
-    within,
+    Guide, binary,
+    cluster::{Cluster, images_of, tool},
 };
-use serde_json::json;
+use haptic_test_support::tools;
+use serde_json::{Map, json};
+use tempfile::NamedTempFile;
 
 use crate::{
-    helm::{Helm, chart, documents},
-    release::Release,
+    helm::{Helm, chart, documents, root},
+    quickstart::section,
 };
 
-const CONFIG: &str = "global\n  user haproxy\n  chroot /var/lib/haproxy\n  stats socket /run/haproxy/admin.sock\n\
-    defaults\n  mode http\n  timeout connect 5s\n  timeout client 30s\n  timeout server 30s\n\
-    listen web\n  bind :80\n  bind :443 ssl crt site.pem\n  http-response set-header X-Token \"$SITE_TOKEN\"\n  SERVERS\n";
+const PAGE: &str = include_str!("../../../../docs/haproxy/own-configuration.md");
+const STEPS: &str = "tests/cases/own-configuration.md";
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const REGISTRY: &str = "registry.example/team";
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[test]
 #[ignore = "make test-cluster"]
-async fn an_imported_file_serves_a_service_on_its_own_ports() -> Result<()> {
-    let release = Release::prepare(Helm::four()?, "own").await?;
-    let (env, directory) = (&release.env, tempfile::tempdir()?);
-    let path = |name: &str| directory.path().join(name);
-    let haptic = |arguments: &[&str]| -> Result<String> {
-        let output = CommandOutput::of(
-            Command::new(binary()).args(arguments).env("SITE_TOKEN", "hidden").current_dir(&directory),
-        )?;
-        assert_eq!(output.code, 0, "{}", output.err);
-        Ok(output.out)
-    };
-    let issued = rcgen::generate_simple_self_signed(["a.test".to_owned()])?;
-    fs::write(path("site.pem"), issued.cert.pem() + &issued.signing_key.serialize_pem())?;
-    fs::write(path("haproxy.cfg"), CONFIG)?;
-    haptic(&["init", ".", "--from", "haproxy.cfg", "--namespace", env.system()])?;
-    let (template, call) =
-        (path("haproxy/haproxy.cfg.j2"), format!("{{{{ service_servers('{}/web', 80) }}}}", env.shop()));
-    fs::write(&template, fs::read_to_string(&template)?.replace("SERVERS", &call))?;
-    for text in [fs::read_to_string(path("secrets.yaml"))?, haptic(&["library", "pack", "haproxy"])?] {
-        let mut object = documents(&text)?.remove(0);
-        object["metadata"]["namespace"] = env.system().into();
-        env.objects.apply(&object).await?;
-    }
-    release.deploy(&chart("haptic"), &documents(&fs::read_to_string(path("helm/values.yaml"))?)?[0])?;
+fn an_imported_site_keeps_its_sessions_through_every_change() -> Result<()> {
+    let built = images_of(&fs::canonicalize(binary())?)?;
+    let cluster = Cluster::start_with_load_balancers(Map::from_iter([
+        (format!("{REGISTRY}/haptic:{VERSION}"), built["haptic"].clone()),
+        (format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"), built["haptic-haproxy:3.4"].clone()),
+    ]))?;
+    let directory = tempfile::tempdir()?;
+    let home = directory.path();
+    fs::create_dir(home.join("bin"))?;
+    symlink(tool("kubectl"), home.join("bin/kubectl"))?;
+    symlink(tool("helm4"), home.join("bin/helm"))?;
+    symlink(fs::canonicalize(binary())?, home.join("bin/haptic"))?;
+    symlink(root().join("charts"), home.join("charts"))?;
+    fs::write(home.join(".curlrc"), format!("proxy = {}\n", cluster.proxy()))?;
+    fs::write(home.join("manual.md"), PAGE)?;
 
-    let services = env.objects.list(SERVICE, env.system(), "").await?;
-    let service = services.iter().find(|it| it["metadata"]["name"] == "haptic-haproxy").context("no Service")?;
-    let ports: Vec<_> = service["spec"]["ports"].as_array().into_iter().flatten().map(|port| &port["port"]).collect();
-    assert_eq!(json!(ports), json!([443, 80]));
-    for (_, forward) in release.port_forwards(443).await? {
-        let ((response, certificate), _) = within(Duration::from_mins(2), "a pod of the Service", async || {
-            tls::get(forward.address(), Sni::Name("a.test"), "a.test").await.ok().filter(|(it, _)| it.pod().is_some())
-        })
-        .await;
-        assert_eq!((response.header("x-token"), &certificate), (Some("hidden"), issued.cert.der()));
+    let mut steps = fs::read_to_string(root().join(STEPS))?;
+    for title in ["Run it in a cluster", "Renew a certificate", "Undo a change"] {
+        steps = steps.replace(&format!("Manual: {title}"), section(PAGE, title)?);
     }
-    release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
-    release.env.close().await
+    let result = Guide::parse(Path::new(STEPS), &steps)?.run(|shell| {
+        shell.current_dir(home).env_clear().env("HOME", home).env("REGISTRY", REGISTRY);
+        shell.env("PATH", format!("{}/bin:{}", home.display(), tools::search_path()));
+        shell.env("KUBECONFIG", cluster.kubeconfig());
+    });
+    result.with_context(|| {
+        let arguments = "logs --namespace haproxy --selector app.kubernetes.io/instance=haptic --prefix --tail 20";
+        let output = cluster.kubectl_command().args(arguments.split(' ')).output();
+        output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()
+    })
+}
+
+#[test]
+#[ignore = "make test-cluster"]
+fn a_library_among_the_extra_objects_keeps_its_jinja() -> Result<()> {
+    let call = "{{ service_servers(\"shop/web\", 80) }}";
+    let escaped = ["{{ `CALL` }}".replace("CALL", call), call.replace("{{", "{{ \"{{\" }}")];
+    for template in [call, &escaped[0], &escaped[1]] {
+        let library = json!({
+            "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyTemplateLibrary", "metadata": { "name": "{{ .Release.Name }}-own" },
+            "spec": { "revision": "1", "haproxyConfig": { "template": format!("backend app\n  {template}\n") } },
+        });
+        let values = NamedTempFile::new()?;
+        fs::write(&values, json!({ "extraObjects": [library] }).to_string())?;
+        let path = values.path().to_string_lossy();
+        let objects = documents(&Helm::four()?.run(&["template", "haptic", &chart("haptic"), "--values", &path])?)?;
+        let library = objects.iter().find(|object| object["metadata"]["name"] == "haptic-own").context("no library")?;
+        assert_eq!(library["spec"]["haproxyConfig"]["template"], format!("backend app\n  {call}\n"));
+    }
+    Ok(())
 }

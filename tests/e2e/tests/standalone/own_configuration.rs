@@ -4,6 +4,7 @@ mod findings;
 mod import;
 mod patterns;
 mod servers;
+mod sites;
 
 use std::net::SocketAddr;
 

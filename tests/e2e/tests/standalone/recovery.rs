@@ -76,19 +76,25 @@ async fn tampered_worker(haproxy: HaproxyBuild) -> Result<()> {
     let servers = haptic.worker("show servers state")?;
     let row = servers.lines().find(|row| row.contains(" web-1 ")).context("server web-1 not found")?;
     let backend = row.split(' ').nth(1).context("the row has no backend")?;
-    for (command, named) in [
-        ("clear map maps/path-prefix.map".to_owned(), "maps/path-prefix.map"),
-        ("add ssl crt-list ssl/https.crtlist ssl/default.pem".to_owned(), "https.crtlist"),
-        (format!("set server {backend}/web-1 state maint"), "web-1"),
-        (format!("set server {backend}/web-1 addr {}", shop.address(31)), "web-1"),
-        (format!("add server {backend}/stray {}:9003;enable server {backend}/stray", shop.address(31)), "stray"),
+    for (command, named, reloads) in [
+        ("clear map maps/path-prefix.map".to_owned(), "maps/path-prefix.map", false),
+        ("add ssl crt-list ssl/https.crtlist ssl/default.pem".to_owned(), "https.crtlist", true),
+        (format!("set server {backend}/web-1 state maint"), "web-1", false),
+        (format!("set server {backend}/web-1 addr {}", shop.address(31)), "web-1", false),
+        (format!("add server {backend}/stray {}:9003;enable server {backend}/stray", shop.address(31)), "stray", true),
     ] {
         // The previous repair must be complete, or its reload could undo this change before a check sees it.
         wait_for_drift_checks(&haptic).await;
         let (printed, worker) = (haptic.lines().len(), haptic.processes()?.worker);
         haptic.worker(&command)?;
         haptic.wait_for_message(printed, &["differs from its plan", named]).await;
-        eventually(&format!("the repair of `{command}`"), async || (!is_alive(worker)).then_some(())).await;
+        if reloads {
+            eventually(&format!("the repair of `{command}`"), async || (!is_alive(worker)).then_some(())).await;
+        } else {
+            wait_for_drift_checks(&haptic).await;
+            assert_eq!(haptic.processes()?.worker, worker, "{command}");
+            assert!(!haptic.worker("show stat")?.contains(",MAINT,"), "{command}");
+        }
         for _ in 0..4 {
             let response = get(shop.http(), "added.localhost", "/").await?;
             assert!(response.served_by().is_some_and(|name| name.starts_with("web-")), "{command}: {response:?}");

@@ -1,9 +1,16 @@
 //! Finds the user's lines that `haproxy -c` accepts, but that have no effect, disturb the request engine, or fail in an
 //! unprivileged pod.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, path::Path};
 
-use haptic_model::{CONFIG_PATH, Finding, FindingCode, Rendered, syntax};
+use haptic_haproxy::{
+    config_check::PodContents,
+    file_uses::{file_uses, loaded_words},
+};
+use haptic_model::{
+    CONFIG_PATH, Finding, FindingCode, Rendered,
+    syntax::{self, ListenAddress},
+};
 use haptic_render::Renderer;
 
 use super::{LineSource, causes::remove_repeats};
@@ -14,6 +21,7 @@ const FINAL_ACTIONS: [&str; 7] = ["allow", "deny", "reject", "return", "silent-d
 struct Linter<'a> {
     rendered: &'a Rendered,
     renderer: &'a Renderer,
+    pod: PodContents,
     findings: Vec<Finding>,
     /// For each kind of rule in the current section, the line after which no such rule applies.
     final_rules: HashMap<&'a str, u32>,
@@ -30,6 +38,7 @@ pub(crate) fn lint(rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
     let mut linter = Linter {
         rendered,
         renderer,
+        pod: PodContents::of(&rendered.files),
         findings: Vec::new(),
         final_rules: HashMap::new(),
         routing: None,
@@ -38,6 +47,12 @@ pub(crate) fn lint(rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
     };
     let mut conditions = 0;
     for (number, (section, line)) in (1..).zip(syntax::lines_in_sections(&config)) {
+        if line.contains("opt@") {
+            linter.optional_files(number, line);
+        }
+        if conditions == 0 && section != "peers" && matches!(syntax::keyword(line), "bind" | "dgram-bind") {
+            linter.bound_ports(number, line);
+        }
         match syntax::keyword(line) {
             ".if" => conditions += 1,
             ".endif" => conditions -= 1,
@@ -134,6 +149,36 @@ impl<'a> Linter<'a> {
                 );
             }
             _ => {}
+        }
+    }
+
+    /// HAProxy treats a missing `opt@` file as empty, which opens a block list.
+    fn optional_files(&mut self, number: u32, line: &str) {
+        for used in file_uses(line, &syntax::words(line)).into_iter().filter(|used| used.is_optional) {
+            let path = used.path.text.as_str();
+            if !self.rendered.files.contains_key(path) && self.pod.declaration(Path::new(path)).is_none() {
+                let message = format!("no template renders the optional file {path}, so it counts as empty");
+                let hint = "render it from `files` or `maps`, or list it in `haproxyPod.files` if the pods have it";
+                self.warn(number, &message, hint);
+            }
+        }
+    }
+
+    fn bound_ports(&mut self, number: u32, line: &str) {
+        let Some(declared) = &self.pod.ports else { return };
+        let words = loaded_words(line, &|name| self.pod.variables.get(name).cloned());
+        let [keyword, addresses, ..] = syntax::texts(&words)[..] else { return };
+        let unreachable = addresses.split(',').find_map(|address| {
+            let ListenAddress { is_tcp, ip, mut ports } = ListenAddress::parse(address)?;
+            let is_local = ip.is_some_and(|ip| ip.is_loopback()) || address.starts_with("localhost:");
+            let (protocol, open) =
+                if is_tcp && keyword == "bind" { ("TCP", &declared.tcp) } else { ("UDP", &declared.udp) };
+            Some((ports.find(|port| !is_local && !open.contains(port))?, protocol))
+        });
+        if let Some((port, protocol)) = unreachable {
+            let message = format!("no port of the pods or of their Service leads to {protocol} port {port}");
+            let hint = "add it to the chart's haproxy.extraPorts, with `internal: true` to keep it off the Service";
+            self.warn(number, &message, hint);
         }
     }
 

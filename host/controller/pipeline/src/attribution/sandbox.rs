@@ -65,7 +65,7 @@ fn missing_input(line: &str, error: &str, pod: &PodContents, rendered: &Rendered
              spec.haproxyPod.variables"
         ));
     }
-    for used in file_uses(line, &words) {
+    for used in file_uses(line, &words).into_iter().filter(|used| !used.is_optional) {
         let path = used.path.text.as_str();
         if pod.declaration(Path::new(path)).is_some() {
             if error.contains(".stand-in-") {

@@ -11,8 +11,9 @@ use crate::{
     RenderError,
     compile::Compiled,
     locate,
+    server::NameConflict,
     session::SessionOutput,
-    sink::{BACKEND_MARK, MARK, POD_MARK, SERVER_MARK},
+    sink::{BACKEND_MARK, MARK, POD_MARK, RENAMED_POD_MARK, SERVER_MARKS},
 };
 
 #[derive(Default)]
@@ -39,6 +40,7 @@ pub(super) struct Section {
     pub(super) lines: Vec<Line>,
 }
 
+#[derive(Clone)]
 pub(super) struct Line {
     /// The text without indentation.
     pub(super) text: String,
@@ -52,9 +54,7 @@ pub(super) struct Line {
 pub(super) enum LineKind {
     Text,
     /// The result of `server()`.
-    Server,
-    /// The result of `server(merge=true)`.
-    Pod,
+    Server(NameConflict),
 }
 
 // === impl Core ===
@@ -96,7 +96,7 @@ impl Core {
                 self.preceding_defaults.extend(names.map(|name| (name.into(), defaults)));
             }
             let line: String = marked.trim_end_matches('\n').split(BACKEND_MARK).step_by(2).collect();
-            let mut parts = line.split([SERVER_MARK, POD_MARK]);
+            let mut parts = line.split(SERVER_MARKS);
             let start = parts.next().unwrap_or_default();
             let is_blank_line = marked.ends_with('\n') && line.trim().is_empty();
             if is_blank_line || !start.trim().is_empty() {
@@ -104,8 +104,14 @@ impl Core {
             }
             // A call in a comment has no effect.
             if !start.trim_start().starts_with('#') {
-                for (mark, server) in line.matches([SERVER_MARK, POD_MARK]).zip(parts) {
-                    self.push(server, unit, if mark.starts_with(POD_MARK) { LineKind::Pod } else { LineKind::Server });
+                let marks = line.chars().filter(|character| SERVER_MARKS.contains(character));
+                for (mark, server) in marks.zip(parts) {
+                    let on_conflict = match mark {
+                        POD_MARK => NameConflict::Merge,
+                        RENAMED_POD_MARK => NameConflict::Rename,
+                        _ => NameConflict::Fail,
+                    };
+                    self.push(server, unit, LineKind::Server(on_conflict));
                 }
             }
         }
@@ -194,6 +200,17 @@ impl Line {
     /// Returns the word after the keyword.
     pub(super) fn argument(&self) -> Option<String> {
         syntax::words(&self.text).into_iter().nth(1).map(|word| word.text)
+    }
+
+    /// Returns whether `server()` has written the line for a pod, which is any call with `merge`.
+    pub(super) fn is_pod(&self) -> bool {
+        matches!(self.kind, LineKind::Server(NameConflict::Merge | NameConflict::Rename))
+    }
+
+    pub(super) fn replace_word(&mut self, index: usize, text: &str) {
+        if let Some(word) = syntax::words(&self.text).get(index) {
+            self.text.replace_range(word.span.clone(), text);
+        }
     }
 
     /// Inserts text after the word with this index, and thereby before a comment.

@@ -8,9 +8,10 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{BackendRecord, Digest, ProfileRecord, ProxyMode, servers::ServerDefaults, syntax};
+use haptic_model::{BackendRecord, Digest, Keyword, ProfileRecord, ProxyMode, servers::ServerDefaults, syntax};
 
 use super::{
+    cookies::{CookieSettings, pod_cookie},
     core::{Core, Line},
     layout::{Profiles, UsedProfile},
     selection::stable_keywords,
@@ -36,6 +37,7 @@ pub(super) struct Inheritance {
 struct InheritedSettings {
     server_lines: Vec<Arc<str>>,
     servers: ServerDefaults,
+    cookies: CookieSettings,
     /// Whether the parent's mode is TCP, and no line of the profile needs HTTP.
     is_tcp: bool,
 }
@@ -63,6 +65,8 @@ impl Inheritance {
         for (name, parent) in parents {
             let mut section = ProfileSection::clone(&profiles[&name].section);
             let is_tcp = parent.is_some_and(|it| core.mode(it) == "tcp") && !section.text.lines().any(needs_http);
+            let parent_lines = core.effective_lines(parent).map(|line| line.text.as_str());
+            let cookies = CookieSettings::default().with_lines(parent_lines).with_lines(section.text.lines());
             section.record.name = Arc::clone(&name);
             let inherited = core.effective_lines(parent).filter_map(|line| blocks::server_line(&line.text));
             section.record.server_lines.splice(..0, inherited);
@@ -75,7 +79,9 @@ impl Inheritance {
             }
             let server_lines = section.record.server_lines.clone();
             let servers = ServerDefaults::from_lines(server_lines.iter().map(|line| &**line));
-            inheritance.profiles.insert(Arc::clone(&name), InheritedSettings { server_lines, servers, is_tcp });
+            inheritance
+                .profiles
+                .insert(Arc::clone(&name), InheritedSettings { server_lines, servers, cookies, is_tcp });
             profiles.entry(name).and_modify(|used| used.section = Arc::new(section));
         }
         name_parents(core, referenced);
@@ -90,9 +96,16 @@ impl Inheritance {
         let own = (!declared.body.is_empty()).then(|| {
             ServerDefaults::from_lines(inherited.server_lines.iter().map(|line| &**line).chain(declared.body.lines()))
         });
-        let keywords =
+        let mut keywords =
             stable_keywords(own.as_ref().unwrap_or(&inherited.servers), &declared.servers, section.is_ordered);
         let is_tcp = section.inherits_mode && inherited.is_tcp && !self.is_used_for_http(declared);
+        let has_http_pods = !section.is_ordered && !is_tcp && declared.mode == ProxyMode::Http;
+        if has_http_pods && inherited.cookies.with_lines(declared.body.lines()).needs_values() {
+            for (index, pod) in declared.servers.iter().enumerate() {
+                let cookie = pod_cookie(&pod.name, &pod.keywords);
+                keywords.extend(cookie.map(|value| (index, Keyword::with("cookie", &value))));
+            }
+        }
         if keywords.is_empty() && !is_tcp && *profile == declared.profile {
             return Arc::clone(section);
         }

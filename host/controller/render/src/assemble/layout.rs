@@ -11,10 +11,10 @@ use imbl::OrdMap;
 
 use super::{
     config::{self, Edit},
-    conflict,
-    core::Core,
+    conflict, cookies,
+    core::{Core, Line},
     inheritance::Inheritance,
-    written,
+    missing_pods, written,
 };
 use crate::{
     RenderError,
@@ -60,8 +60,8 @@ pub(super) struct Layout {
     pub(super) binds: Vec<BindRecord>,
     /// Backend names that several units declare, whether or not the content is equal.
     declared_twice: BTreeSet<Arc<str>>,
-    /// Findings for backends that two objects declare with different content.
-    pub(super) conflicts: Vec<Finding>,
+    /// Findings for missing pods, and for backends that two objects declare with different content.
+    pub(super) findings: Vec<Finding>,
     pub(super) config_text: config::ConfigText,
 }
 
@@ -86,11 +86,20 @@ struct UnitVersions<'a> {
 impl Layout {
     pub(super) fn new(compiled: &Compiled, outcome: SessionOutput) -> Result<Self, RenderError> {
         let mut core = Core::parse(compiled, &outcome)?;
+        for section in &mut core.sections {
+            written::resolve_repeated_names(&mut section.lines);
+        }
+        let mut findings = missing_pods::add_to_sections(compiled, &mut core);
+        for index in 0..core.sections.len() {
+            if core.sections[index].lines.iter().any(Line::is_pod) {
+                cookies::add_to_section(&mut core, index);
+            }
+        }
         let written = written::backends(&mut core);
         let mut profiles = profiles(&outcome);
         let inheritance = Inheritance::new(&mut core, &mut profiles, &outcome.records.backends);
-        let (mut declared_twice, mut conflicts) = (BTreeSet::new(), Vec::new());
-        let mut backends = backends(&outcome, &mut declared_twice, &mut conflicts);
+        let mut declared_twice = BTreeSet::new();
+        let mut backends = backends(&outcome, &mut declared_twice, &mut findings);
         for (section, _) in backends.values_mut() {
             *section = inheritance.complete(section);
             profiles.entry(Arc::clone(&section.record.profile)).and_modify(|used| used.heirs += 1);
@@ -114,7 +123,7 @@ impl Layout {
             inheritance,
             binds,
             declared_twice,
-            conflicts,
+            findings,
             config_text,
         })
     }

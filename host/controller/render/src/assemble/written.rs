@@ -12,6 +12,7 @@ use super::{
     core::{Core, Line, LineKind},
     selection::stable_keywords,
 };
+use crate::server::{NameConflict, numbered_name};
 
 /// Returns a record for each section with such servers. A server that no record can describe becomes plain text, so
 /// that changing it causes a reload.
@@ -21,7 +22,6 @@ pub(super) fn backends(core: &mut Core) -> Vec<Arc<BackendRecord>> {
         if core.sections[index].lines.iter().all(|line| line.kind == LineKind::Text) {
             continue;
         }
-        remove_duplicates(&mut core.sections[index].lines);
         if is_describable(core, index) {
             backends.extend(record(core, index).map(Arc::new));
         } else {
@@ -31,17 +31,31 @@ pub(super) fn backends(core: &mut Core) -> Vec<Arc<BackendRecord>> {
     backends
 }
 
-/// Keeps one line for a repeated server. Of pods, the first that is not disabled wins.
-fn remove_duplicates(lines: &mut Vec<Line>) {
+/// Keeps one line for each server name of a section, as far as the calls allow it.
+pub(super) fn resolve_repeated_names(lines: &mut Vec<Line>) {
     let is_disabled = |line: &Line| line.text.split(' ').skip(3).any(|word| word == "disabled");
     let mut positions = HashMap::new();
-    for line in std::mem::take(lines) {
-        let is_declared = line.kind != LineKind::Text && !line.is_conditional;
-        let position = if is_declared { *positions.entry(line.argument()).or_insert(lines.len()) } else { lines.len() };
-        match lines.get_mut(position) {
-            Some(known) if line.kind == LineKind::Pod && is_disabled(known) && !is_disabled(&line) => *known = line,
-            Some(known) if line.kind == LineKind::Pod || known.text == line.text => {}
-            _ => lines.push(line),
+    for mut line in std::mem::take(lines) {
+        let (LineKind::Server(on_conflict), false) = (line.kind, line.is_conditional) else {
+            lines.push(line);
+            continue;
+        };
+        let name = line.argument().unwrap_or_default();
+        let position = *positions.entry(name.clone()).or_insert(lines.len());
+        match (lines.get_mut(position), on_conflict) {
+            (Some(known), _) if known.text == line.text => {}
+            (None, _) | (_, NameConflict::Fail) => lines.push(line),
+            (Some(known), NameConflict::Merge) => {
+                if is_disabled(known) && !is_disabled(&line) {
+                    *known = line;
+                }
+            }
+            (Some(_), NameConflict::Rename) => {
+                let name = numbered_name(&name, |name| positions.contains_key(name));
+                line.replace_word(1, &name);
+                positions.insert(name, lines.len());
+                lines.push(line);
+            }
         }
     }
 }
@@ -70,7 +84,7 @@ fn record(core: &mut Core, index: usize) -> Option<BackendRecord> {
             line.kind = LineKind::Text;
         }
     }
-    let is_ordered = lines.iter().any(|line| line.kind == LineKind::Server);
+    let is_ordered = lines.iter().any(|line| !line.is_pod());
     for (position, keyword) in stable_keywords(&defaults, &servers, is_ordered) {
         lines[position].insert_after(2, &format!(" {} {}", keyword.name, keyword.value.as_deref().unwrap_or_default()));
         servers[position].keywords.insert(0, keyword);

@@ -7,7 +7,7 @@ use minijinja::{
 };
 
 use super::charge_bytes;
-use crate::sink::{BACKEND_MARK, MARK, POD_MARK, SERVER_MARK};
+use crate::sink::{BACKEND_MARK, MARK, POD_MARK, RENAMED_POD_MARK, SERVER_MARK};
 
 /// Returns the words of each line of HAProxy text that starts with `start`. Each item of that is a word, or a list of words.
 pub(super) fn directives(state: &State, text: &str, start: Rest<Value>) -> Result<Vec<Value>, Error> {
@@ -19,7 +19,10 @@ pub(super) fn directives(state: &State, text: &str, start: Rest<Value>) -> Resul
         let keyword = syntax::keyword(line);
         !keyword.is_empty() && start.first().is_none_or(|allowed| allowed.iter().any(|word| word == keyword))
     };
-    let lines = text.split(['\n', SERVER_MARK, POD_MARK, BACKEND_MARK]).filter(has_keyword).map(syntax::words);
+    let lines = text
+        .split(['\n', SERVER_MARK, POD_MARK, RENAMED_POD_MARK, BACKEND_MARK])
+        .filter(has_keyword)
+        .map(syntax::words);
     let has_start = |words: &Vec<syntax::Word>| {
         words.len() >= start.len() && words.iter().zip(&start).all(|(word, allowed)| allowed.contains(&word.text))
     };

@@ -7,7 +7,7 @@ mod state;
 use std::{sync::Arc, time::Duration};
 
 use haptic_agent_api::{BindAddress, FailedCheck};
-use haptic_model::{BindRecord, Digest, Mode, Plan, PlanId, Reason, ReasonCode};
+use haptic_model::{BindRecord, Digest, Mode, Plan, PlanId, ReasonCode};
 use haptic_pipeline::{
     clock::sleep_until_due,
     redact::{redacted_output, withheld},
@@ -22,6 +22,7 @@ use crate::{
     agent::{Agent, StateQuery},
     checks,
     deployer::{
+        audit::Drift,
         baseline::{PodBaseline, UNKNOWN_VERSION},
         inbox::{Assignment, Inbox, PendingWork},
         plan_upload::{PlanUpload, UploadPause},
@@ -47,8 +48,8 @@ pub(super) struct PodActor {
     baseline: Option<PodBaseline>,
     /// Whether the agent must verify its state before the next diff.
     needs_verification: bool,
-    /// The differences between the worker and its plan. They are kept until the agent accepts a reload.
-    drift: Vec<Reason>,
+    /// The differences between the worker and its plan. They are kept until the agent accepts their repair.
+    drift: Drift,
     /// Plan documents that need not be fetched from the agent.
     cached_plans: Vec<Arc<Plan>>,
     /// The last promotion that the agent received.
@@ -106,7 +107,7 @@ impl PodActor {
             results,
             baseline: None,
             needs_verification: true,
-            drift: Vec::new(),
+            drift: Drift::default(),
             cached_plans: Vec::new(),
             sent_promotion: None,
             reported_checks: None,

@@ -11,7 +11,10 @@ use haptic_api::{
 use haptic_model::{Finding, FindingCode, Severity, SourceLocation};
 use serde_json::{Map, Value};
 
-use super::documents::{self, Document};
+use super::{
+    chart_values,
+    documents::{self, Document},
+};
 use crate::{RawKey, RawObject};
 
 #[derive(Default)]
@@ -55,6 +58,9 @@ impl Parsed {
 impl Reader<'_> {
     fn document(&mut self, mut document: Document) {
         let line = document.start.line;
+        if chart_values::is_values_file(self.file) {
+            document.value = chart_values::configuration(&document.value);
+        }
         let item_kind = document.value["kind"].as_str().and_then(|kind| kind.strip_suffix("List")).map(str::to_owned);
         let Some((item_kind, items)) = item_kind.and_then(|kind| Some((kind, document.take_items()?))) else {
             return self.object(document, line, Vec::new());
@@ -106,7 +112,8 @@ impl Reader<'_> {
         if object.group() == GROUP {
             let text = Arc::clone(self.shared.get_or_insert_with(|| self.text.into()));
             let file = Arc::clone(self.file);
-            object = object.with_manifest(Arc::new(ManifestSource { file, line: document_line, text, path }));
+            let spec_key = if chart_values::is_values_file(&file) { chart_values::SPEC_KEY } else { "spec" };
+            object = object.with_manifest(Arc::new(ManifestSource { file, line: document_line, text, path, spec_key }));
         }
         self.parsed.objects.push(object);
     }

@@ -67,6 +67,8 @@ impl AgentTask {
             ipv6: TcpSocket::new_v6().and_then(|socket| socket.bind((Ipv6Addr::UNSPECIFIED, 0).into())).is_ok(),
             has_resolv_conf: std::fs::File::open("/etc/resolv.conf").is_ok(),
             draining: self.health.is_draining(),
+            can_switch_user: rustix::thread::capabilities(None)
+                .is_ok_and(|sets| sets.effective.contains(rustix::thread::CapabilitySet::SETUID)),
             fallback_certificate: fallback_certificate::ensure(&self.config.run_dir)?,
             password_socket: self.serve_passwords(),
             request_socket: self.request_host.socket.clone(),

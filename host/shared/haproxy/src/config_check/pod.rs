@@ -1,6 +1,10 @@
 //! The files and variables that the operator has declared for the HAProxy pods.
 
-use std::{collections::BTreeMap, fmt::Write as _, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
+    path::Path,
+};
 
 use haptic_model::FileSet;
 use serde::{Deserialize, Serialize};
@@ -11,6 +15,15 @@ pub struct PodContents {
     /// The paths of files and directories, each with the content that the operator has given for the check.
     pub files: BTreeMap<String, Option<String>>,
     pub variables: BTreeMap<String, String>,
+    /// `None` if the ports are unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ports: Option<PodPorts>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct PodPorts {
+    pub tcp: BTreeSet<u16>,
+    pub udp: BTreeSet<u16>,
 }
 
 impl PodContents {

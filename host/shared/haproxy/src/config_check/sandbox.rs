@@ -87,6 +87,7 @@ impl<'a> Sandbox<'a> {
             ipv6: std::net::UdpSocket::bind((std::net::Ipv6Addr::UNSPECIFIED, 0)).is_ok(),
             has_resolv_conf: true,
             draining: false,
+            can_switch_user: false,
             fallback_certificate: inside.join(fallback::FILE_NAME),
             password_socket: None,
             request_socket: Path::new("/").join(REQUEST_SOCKET),

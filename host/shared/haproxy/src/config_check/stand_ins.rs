@@ -75,7 +75,7 @@ impl<'a> StandIns<'a> {
         syntax::replace_words(line, replacements)
     }
 
-    fn replace_file(&mut self, FileUse { path, role }: &FileUse, words: &[Word]) -> Vec<Word> {
+    fn replace_file(&mut self, FileUse { path, role, .. }: &FileUse, words: &[Word]) -> Vec<Word> {
         let base = match role {
             FileRole::Certificate => self.bases.get("crt-base"),
             FileRole::Ca | FileRole::Crl => self.bases.get("ca-base"),

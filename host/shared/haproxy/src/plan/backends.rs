@@ -7,7 +7,8 @@ use std::{
 
 use haptic_model::{
     BackendRecord, FileKind, FilePath, Keyword, Op, Plan, ReasonCode, ServerAddress, ServerRecord, ServerState,
-    profile, servers::ServerDefaults,
+    profile,
+    servers::{ServerDefaults, server_references},
 };
 
 use crate::{
@@ -187,15 +188,13 @@ impl BackendDiffer<'_, '_> {
     }
 
     fn remove_servers(&mut self, backend: &BackendRecord, removed: &[&ServerRecord], defaults: &ServerDefaults) {
+        let named: Vec<_> = backend.body.lines().flat_map(server_references).collect();
         for server in removed {
             if has_hostname(server) {
                 self.script.reload(ReasonCode::ServerNotDynamic, hostname_reason(backend, server));
-            } else if backend.body.contains("use-server") {
+            } else if named.iter().any(|reference| reference.server == *server.name) {
                 // Such a rule pins the server for the lifetime of the worker.
-                let message = format!(
-                    "server {} cannot be removed at run time because the backend has use-server rules",
-                    server.name
-                );
+                let message = format!("server {} cannot be removed at run time because a rule names it", server.name);
                 self.reload(ReasonCode::ServerNotDynamic, backend, message);
             } else {
                 let keywords = defaults.effective_keywords(server);
@@ -250,7 +249,8 @@ impl BackendDiffer<'_, '_> {
                 self.reload(ReasonCode::ServerNotDynamic, backend, message);
             }
             // The health belongs to the old address. A server that leaves maintenance is in its initial state again.
-            if health && !is_disabled {
+            // A server that is about to be disabled must get no request at its new address.
+            if (health || next.disabled) && !is_disabled {
                 let op =
                     Op::ServerSetState { backend: name.clone(), server: server.clone(), state: ServerState::Maint };
                 self.script.server_updates.push(op);
@@ -310,7 +310,7 @@ impl BackendDiffer<'_, '_> {
                 return reject(ReasonCode::UnsafeToken, &message);
             }
         }
-        if let Err(message) = self.require_files(&keywords) {
+        if let Err(message) = self.require_files(&backend.name, &keywords) {
             return reject(ReasonCode::ServerNotDynamic, &message);
         }
         let (name, id) = (backend.name.clone(), server.name.clone());
@@ -331,18 +331,20 @@ impl BackendDiffer<'_, '_> {
 
     /// Checks the files that a server references. `add server` accepts only files that the worker has loaded under the
     /// same name.
-    fn require_files(&mut self, server_keywords: &[Keyword]) -> Result<(), String> {
+    fn require_files(&mut self, backend: &str, server_keywords: &[Keyword]) -> Result<(), String> {
         let inventory = self.input.baseline.inventory;
         for (keyword, loaded) in [("ca-file", &inventory.ca_files), ("crl-file", &inventory.crl_files)] {
             if let Some(file) = keywords::value(server_keywords, keyword)
                 && !loaded.contains(file)
                 && (keyword, file) != ("ca-file", SYSTEM_CA)
+                && !self.is_pod_file_in_use(backend, keyword, file)
             {
                 return Err(format!("`{keyword} {file}` is not loaded"));
             }
         }
         if let Some(file) = keywords::value(server_keywords, "crt")
             && !inventory.certificates.contains(file)
+            && !self.is_pod_file_in_use(backend, "crt", file)
         {
             match self.input.next.files.get_key_value(file) {
                 Some((path, record)) if record.kind == FileKind::Cert => {
@@ -358,10 +360,23 @@ impl BackendDiffer<'_, '_> {
         }
         Ok(())
     }
+
+    /// Returns whether a running server of the backend has loaded a file of the pod, which no inventory lists.
+    fn is_pod_file_in_use(&self, backend: &str, keyword: &str, file: &str) -> bool {
+        let Some(running) = self.input.old.backends.get(backend).filter(|_| file.starts_with('/')) else {
+            return false;
+        };
+        let defaults = ServerDefaults::new(self.input.old, running);
+        running
+            .servers
+            .iter()
+            .any(|server| keywords::value(&defaults.effective_keywords(server), keyword) == Some(file))
+    }
 }
 
 /// A reason that follows the prefix "backend NAME: ".
-const STATIC_ALGORITHM: &str = "its load-balancing algorithm is static, so changing its servers requires a reload";
+const STATIC_ALGORITHM: &str = "its load-balancing algorithm is static, so changing its servers requires a reload; \
+                                for a hash, add `hash-type consistent`";
 
 /// Describes the setting of a backend's profile that prevents adding and removing the backend at run time.
 fn load_only(plan: &Plan, backend: &BackendRecord) -> Option<String> {

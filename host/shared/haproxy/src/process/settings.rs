@@ -21,6 +21,8 @@ const UPLOAD_SOCKET_VARIABLE: &str = "HAPTIC_UPLOAD_SOCKET";
 pub const UPLOAD_SOCKET_NAME: &str = "upload.sock";
 /// The environment variable with the TCP ports of HAProxy and of the agent's process, separated by `|`.
 pub const OWN_PORTS_VARIABLE: &str = "HAPTIC_OWN_PORTS";
+/// The environment variable that exists if HAProxy may switch to another user, which it cannot in a pod.
+pub const USER_SWITCH_VARIABLE: &str = "HAPTIC_CAN_SWITCH_USER";
 
 /// Global keywords with which the worker may lose access to the agent's sockets.
 const CONFINING_KEYWORDS: [&str; 3] = ["chroot", "uid", "user"];
@@ -41,6 +43,7 @@ pub struct ProcessSettings {
     /// Whether `/etc/resolv.conf` can be opened. Otherwise HAProxy rejects `parse-resolv-conf`.
     pub has_resolv_conf: bool,
     pub draining: bool,
+    pub can_switch_user: bool,
     /// Absolute path of the certificate for clients that no other certificate matches.
     pub fallback_certificate: PathBuf,
     /// The socket at which the agent verifies passwords. Without it, HAProxy has to compute the hashes.
@@ -80,6 +83,7 @@ impl ProcessSettings {
             if self.access_log { "setenv HAPTIC_ACCESS_LOG stdout" } else { "unsetenv HAPTIC_ACCESS_LOG" }.to_owned(),
             if self.ipv6 { "setenv HAPTIC_IPV6 1" } else { "unsetenv HAPTIC_IPV6" }.to_owned(),
             assign("HAPTIC_NO_RESOLV_CONF", (!self.has_resolv_conf).then(|| "1".to_owned())),
+            assign(USER_SWITCH_VARIABLE, self.can_switch_user.then(|| "1".to_owned())),
             assign(PASSWORD_SOCKET_VARIABLE, password_socket.map(|path| format!("unix@{}", path.display()))),
             assign(REQUEST_SOCKET_VARIABLE, Some(format!("unix@{}", self.request_socket.display()))),
             assign(UPLOAD_SOCKET_VARIABLE, Some(format!("unix@{}", upload_socket.display()))),

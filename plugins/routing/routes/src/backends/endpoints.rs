@@ -57,7 +57,13 @@ struct Pod {
 
 /// A name, an address, a port, whether the server is disabled, and the name of its spare.
 #[derive(Serialize)]
-pub(super) struct Server(String, String, Value, bool, Option<String>);
+pub(super) struct Server(
+    pub(super) String,
+    pub(super) String,
+    pub(super) Value,
+    pub(super) bool,
+    pub(super) Option<String>,
+);
 
 /// A copy of the backend with the endpoints that a zone or a node prefers.
 #[derive(Serialize)]

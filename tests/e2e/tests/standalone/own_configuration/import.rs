@@ -30,8 +30,7 @@ async fn runs_without_the_original_files(haproxy: HaproxyBuild) -> Result<()> {
     let config = format!(
         r#"global
   # {{{{ not Jinja }}}} {{% endraw %}}
-  chroot /var/lib/haproxy
-  user haproxy
+  user nobody
   stats socket /run/haproxy/admin.sock group haproxy
   crt-base OLD/tls
   lua-prepend-path OLD/lua/?.lua

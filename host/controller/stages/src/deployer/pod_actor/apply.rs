@@ -4,14 +4,14 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use haptic_agent_api::{ApplyResult, Conflict, ConflictReason, Timing};
 use haptic_haproxy::plan::diff;
-use haptic_model::{Mode, Op, Plan, PlanId, Reason, ReasonCode, Verdict};
+use haptic_model::{Mode, Op, Plan, PlanId, ReasonCode, Verdict};
 use tokio::time::Instant;
 
 use crate::{
     agent::{AgentError, ApplyResponse, StateQuery},
     checks,
     deployer::{
-        audit,
+        audit::Drift,
         baseline::{PodBaseline, UNKNOWN_VERSION, is_tracked},
         inbox::Assignment,
         pod_actor::{
@@ -27,8 +27,6 @@ use crate::{
 
 /// Maximum number of consecutive applies for one assignment before it fails and backs off.
 const MAX_ATTEMPTS: usize = 4;
-/// Maximum number of differences between worker and plan that are reported.
-const MAX_REPORTED_DIFFERENCES: usize = 8;
 
 impl PodActor {
     pub(super) async fn deploy(&mut self, assignment: &Assignment) -> Result<PodReport, DeployError> {
@@ -42,12 +40,11 @@ impl PodActor {
             let baseline = self.baseline.as_mut().expect("the state was read above");
             report.haproxy.clone_from(&baseline.haproxy_version);
             let started = Instant::now();
-            if !self.drift.is_empty() {
-                baseline.running = None;
-            }
             let mut decision = diff(plan, &render.output.rendered.files, &baseline.for_diff());
-            if !self.drift.is_empty() {
-                decision.reasons.clone_from(&self.drift);
+            if !self.drift.add_repairs(&mut decision) {
+                baseline.running = None;
+                decision = diff(plan, &render.output.rendered.files, &baseline.for_diff());
+                decision.reasons = self.drift.reasons(ReasonCode::NoBaseline);
             }
             report.diff = started.elapsed();
             report.timing = Some(ApplyTiming { diff_started: started, apply_started: None, agent: Timing::default() });
@@ -136,7 +133,7 @@ impl PodActor {
         let baseline = self.baseline.as_mut().expect("an apply requires a baseline");
         baseline.acknowledge(&render.output.rendered, &result, tracked);
         baseline.epoch = token.leader_epoch;
-        self.drift.clear();
+        self.drift = Drift::default();
         // If this apply started HAProxy, the agent can now report its version.
         let started = (baseline.haproxy == UNKNOWN_VERSION).then_some(Duration::ZERO);
         let poll = started.or(baseline.has_pending_work().then_some(POLL_INTERVAL));
@@ -190,19 +187,11 @@ impl PodActor {
         if let (Some((audit, audited)), Some(plan)) = (audit, &baseline.running)
             && plan.id == audited
         {
-            self.record_drift(&audit::differences(&audit, plan));
+            self.drift = Drift::find(&audit, plan);
+            self.drift.log(&self.pod.name);
         }
         self.baseline = Some(baseline);
         Ok(())
-    }
-
-    fn record_drift(&mut self, differences: &[String]) {
-        let reason = |difference| Reason::new(ReasonCode::NoBaseline, format!("drift in the worker: {difference}"));
-        self.drift = differences.iter().take(MAX_REPORTED_DIFFERENCES).map(reason).collect();
-        if let Some(first) = differences.first() {
-            let count = differences.len();
-            tracing::warn!(pod = %self.pod.name, count, first, "the worker differs from its plan; reloading");
-        }
     }
 }
 
