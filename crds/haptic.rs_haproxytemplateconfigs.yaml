@@ -1020,11 +1020,13 @@ spec:
                 type: array
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: The observed state of the configuration.
             nullable: true
             properties:
               conditions:
-                description: 'The current conditions: Accepted, Validated, Deployed and Degraded.'
+                description: 'The current conditions: Accepted, Validated, Deployed, Degraded, Reconciling and Stalled.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

@@ -647,12 +647,12 @@ spec:
             type: object
           status:
             description: |-
-              Not used: the controller writes no status to a library. The `Accepted` condition of each configuration that includes
-              the library reports its errors.
+              The progress of the library's newest change. A library has a status only while a configuration references it, and
+              none if it has the name of a bundled one.
             nullable: true
             properties:
               conditions:
-                description: 'Not used: never written.'
+                description: 'The current conditions: Reconciling and Stalled.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -688,7 +688,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: 'Not used: never written.'
+                description: The `metadata.generation` that this status describes.
                 format: int64
                 nullable: true
                 type: integer

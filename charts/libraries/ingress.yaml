@@ -650,7 +650,8 @@ spec:
         {# Declares the key pair of a Secret, and returns its path. #}
         {% macro declare_key_pair(secret, name=none, invalid=none, keep_last=true) %}
           {{ returns(certificate(name or secret.metadata.namespace ~ "_" ~ secret.metadata.name ~ ".pem",
-              result_of(read, secret, "tls.crt", invalid), result_of(read, secret, "tls.key", invalid), keep_last=keep_last)) }}
+              result_of(read, secret, "tls.crt", invalid), result_of(read, secret, "tls.key", invalid),
+              keep_last=keep_last, uid=secret.metadata.uid | default(none))) }}
         {% endmacro %}
 
         {# Returns the PEM text under a key of all sources, which are [resource, namespace, name]. #}

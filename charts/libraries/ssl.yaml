@@ -136,7 +136,7 @@ spec:
         {{ certificate("default.pem",
             secret | dig("stringData", "tls.crt") or ((secret | dig("data", "tls.crt") or "") | b64decode),
             secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode),
-            keep_last=true) }}
+            keep_last=true, uid=secret.metadata.uid | default(none)) }}
         {% endcall %}
         {% endif %}
         {% endset %}

@@ -2,7 +2,7 @@
 {{- range $path, $_ := .Files.Glob "definitions/*.yaml" }}
 {{- $definition := $.Files.Get $path | fromYaml }}
 {{- $labels := dict "app.kubernetes.io/name" "haptic" "app.kubernetes.io/managed-by" $.Release.Service
-      "helm.sh/chart" (printf "%s-%s" $.Chart.Name $.Chart.Version) }}
+      "helm.sh/chart" (printf "%s-%s" $.Chart.Name $.Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_.") }}
 {{- $annotations := $.Values.annotations | default dict | deepCopy }}
 {{- if $.Values.keep }}
 {{- $annotations = set $annotations "helm.sh/resource-policy" "keep" }}

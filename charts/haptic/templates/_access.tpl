@@ -14,12 +14,12 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- $read := list "get" "list" "watch" -}}
 {{- $cluster := dict "apiextensions.k8s.io|customresourcedefinitions|" (list "list" "watch") -}}
 {{- $releaseGrants := dict "|pods|" $watch "|pods/status|" (list "patch") "events.k8s.io|events|" (list "create" "patch") -}}
-{{- $_ := set $releaseGrants "haptic.rs|haproxytemplatelibraries|" $watch -}}
+{{- $_ := set $releaseGrants "haptic.rs|haproxytemplatelibraries|" $read -}}
 {{- $_ := set $releaseGrants "haptic.rs|haproxyplugins|" $read -}}
 {{- range list "haproxycfgs" "haproxycrtlistfiles" "haproxygeneralfiles" "haproxymapfiles" -}}
 {{- $_ := set $releaseGrants (printf "haptic.rs|%s|" .) (list "create" "delete" "list" "patch") -}}
 {{- end -}}
-{{- range list "haproxycfgs" "haproxyplugins" -}}
+{{- range list "haproxycfgs" "haproxyplugins" "haproxytemplatelibraries" -}}
 {{- $_ := set $releaseGrants (printf "haptic.rs|%s/status|" .) (list "patch") -}}
 {{- end -}}
 {{- $_ := set $releaseGrants (printf "haptic.rs|haproxytemplateconfigs|%s" $fullname) $read -}}
@@ -34,7 +34,7 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- range until $count -}}{{- $retained = append $retained (printf "%s-retained-%s-%d" $fullname $section .) -}}{{- end -}}
 {{- end -}}
 {{- $retained = append $retained (printf "%s-retained-objects" $fullname) -}}
-{{- $_ := set $releaseGrants (printf "|secrets|%s" (join "," $retained)) (list "create" "get" "patch") -}}
+{{- $_ := set $releaseGrants (printf "|secrets|%s" (join "," $retained)) (list "create" "delete" "get" "patch") -}}
 {{- range include "haptic.plugins" . | fromYaml -}}
 {{- range prepend (dig "request" "data" list .) .module -}}
 {{- with dig "oci" "pullSecret" "" . -}}{{- $_ := set $releaseGrants (printf "|secrets|%s" .) $watch -}}{{- end -}}
@@ -45,7 +45,7 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- if eq .Values.certificates.mode "controller" -}}
 {{- $secrets := include "haptic.secrets" . | fromYaml -}}
 {{- range ternary (list "authority" "controller" "agent" "webhook") (list "authority" "controller" "agent") .Values.webhook.enabled -}}
-{{- $_ := set $releaseGrants (printf "|secrets|%s" (get $secrets .)) (list "get" "list" "update" "watch") -}}
+{{- $_ := set $releaseGrants (printf "|secrets|%s" (get $secrets .)) (list "create" "get" "list" "patch" "update" "watch") -}}
 {{- end -}}
 {{- if .Values.webhook.enabled -}}
 {{- $_ := set $cluster (printf "admissionregistration.k8s.io|validatingwebhookconfigurations|%s-%s" $fullname $own) (list "get" "patch") -}}

@@ -114,6 +114,10 @@ spec:
         - name: webhook-tls
           secret:
             secretName: {{ $secrets.webhook }}
+            {{- if eq .Values.certificates.mode "controller" }}
+            # The controller creates the Secret again if it was deleted.
+            optional: true
+            {{- end }}
             # 0440: readable only by the pod's group.
             defaultMode: 288
         {{- end }}

@@ -15,7 +15,9 @@ use haptic_kubernetes::{
 use haptic_model::{Finding, FindingCode, ObjectRef, Severity};
 use haptic_pipeline::clock::{Timestamp, WallClock};
 use haptic_status::config_state::ConfigState;
+use haptic_status::owner::owned_metadata;
 use haptic_util::ErrorChain;
+use k8s_openapi::api::core::v1 as core;
 use serde::de::DeserializeOwned;
 use tokio::{
     sync::watch,
@@ -108,7 +110,9 @@ impl CertificateIssuer {
     /// Returns an error if a watch task stopped.
     pub async fn run(mut self) -> Result<Infallible, WatchTaskFailed> {
         let mut failures = BackoffState::new(Backoff::default(), self.jitter.clone());
+        let mut config_state = self.config_state.subscribe();
         loop {
+            let has_owner = config_state.borrow().owner.is_some();
             let delay = match self.pass().await {
                 Ok(until) => {
                     failures.reset();
@@ -126,6 +130,7 @@ impl CertificateIssuer {
                 update = self.source.next() => {
                     update?;
                 }
+                () = async { _ = config_state.wait_for(|state| state.owner.is_some()).await }, if !has_owner => {}
                 () = sleep(delay) => {}
             }
         }
@@ -169,7 +174,10 @@ impl CertificateIssuer {
             let name = self.settings.names.secret(role);
             let seen = match get(&secrets, name).await {
                 Ok(Some(object)) => ObservedSecret::Found(Secret::new(object)),
-                Ok(None) => ObservedSecret::Missing,
+                Ok(None) => match self.create_empty(name).await {
+                    Some(object) => ObservedSecret::Found(Secret::new(object)),
+                    None => ObservedSecret::Missing,
+                },
                 Err(error) if is_unreadable(&error) => {
                     ObservedSecret::Unreadable(Box::new(self.access_finding(role, "", &error)))
                 }
@@ -194,6 +202,20 @@ impl CertificateIssuer {
             }),
         };
         Ok(Observation { secrets: found, configuration })
+    }
+
+    /// Creates a Secret that was deleted. The configuration owns it, so an uninstallation still removes it.
+    async fn create_empty(&self, name: &str) -> Option<core::Secret> {
+        let owner = self.config_state.borrow().owner.clone()?;
+        let secret = core::Secret { metadata: owned_metadata(&owner, name.to_owned()), ..core::Secret::default() };
+        // RBAC can limit server-side apply to a name, unlike a POST.
+        match self.secrets().apply(name, &to_json(&secret)).await.and_then(|object| decode(&object)) {
+            Ok(created) => Some(created),
+            Err(error) => {
+                tracing::debug!(target: TARGET, name, %error, "cannot create the Secret");
+                None
+            }
+        }
     }
 
     async fn write(&mut self, step: Step, mut findings: Vec<Finding>, now: u64) -> Result<WriteOutcome, ApiError> {

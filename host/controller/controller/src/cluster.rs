@@ -18,6 +18,7 @@ mod fault;
 mod follower;
 mod idle_status;
 mod iteration;
+mod latest_inputs;
 mod leader;
 mod metrics;
 pub mod rbac;
@@ -222,6 +223,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         tokio::select! {
             () = shutdown.cancelled() => {}
             never = report_while_inactive(&idle) => match never {},
+            never = latest_inputs::track(idle.config_updates.clone(), &idle.config_state) => match never {},
         }
         Ok(())
     });

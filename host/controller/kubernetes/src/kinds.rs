@@ -37,6 +37,7 @@ pub struct StatusObject<S> {
 }
 
 pub const CONFIG: Kind = own("HAProxyTemplateConfig", "haproxytemplateconfigs");
+pub const LIBRARY: Kind = own("HAProxyTemplateLibrary", "haproxytemplatelibraries");
 pub const PLUGIN: Kind = own("HAProxyPlugin", "haproxyplugins");
 pub const CFG: Kind = own("HAProxyCfg", "haproxycfgs");
 pub const MAP_FILE: Kind = own("HAProxyMapFile", "haproxymapfiles");

@@ -5,7 +5,7 @@
 //! proposed state deny a write. An existing error whose text is byte-for-byte unchanged never does, because one bad
 //! object must not lock the cluster. If a validator or the API server does not respond, the decision is undetermined.
 //!
-//! If the output is large, `haproxy -c` checks only the part that the proposals affect. No verdict outlasts a review.
+//! Unless the output is small, `haproxy -c` checks only the part that the proposals affect. No verdict outlasts a review.
 //!
 //! Queued proposals are reviewed as one batch. A batch that fails is split until each proposal has its own decision. A
 //! review blocks, so run it on a blocking thread.
@@ -111,7 +111,7 @@ impl Admission {
         haproxy: impl Fn() -> MinorVersion + Send + Sync + 'static,
         fresh: Arc<dyn FreshObjects>,
     ) -> Self {
-        let (haproxy, full_check_limit) = (Box::new(haproxy), scope::FULL_CHECK_LIMIT);
+        let (haproxy, full_check_limit) = (Box::new(haproxy), scope::SCOPE_BREAK_EVEN);
         Self { compiled, quarantine, checker, clock, haproxy, fresh, memo: Mutex::default(), full_check_limit }
     }
 

@@ -117,9 +117,19 @@ fn message_finding<'a>(
         Severity::Error => FindingCode::RefusedByHAProxy,
         Severity::Warning => FindingCode::TemplateWarning,
     };
-    let finding = Finding { severity, ..Finding::error(code, format!("HAProxy: {}", redacted(&message.text))) };
+    let text = without_keyword_list(&message.text);
+    let finding = Finding { severity, ..Finding::error(code, format!("HAProxy: {}", redacted(&text))) };
     let origin = source.origin;
     (source.annotate(finding, 0), origin)
+}
+
+/// Omits the list of all valid keywords from a message in which HAProxy suggests one of them.
+fn without_keyword_list(text: &str) -> String {
+    let shortened = text.split_once(" expects '").and_then(|(subject, rest)| {
+        let (_, typo) = rest.split_once("', but got ").filter(|(_, typo)| typo.contains("Did you mean"))?;
+        Some(format!("{subject} has no keyword {typo}"))
+    });
+    shortened.unwrap_or_else(|| text.to_owned())
 }
 
 /// The start of the message suffix that gives the location in the rendered text.

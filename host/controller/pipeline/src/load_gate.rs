@@ -60,6 +60,8 @@ pub struct AcceptedConfig {
     pub template_warnings: Vec<Finding>,
     /// Units that HAProxy currently rejects.
     pub rejected: Vec<RejectedUnit>,
+    /// Whether any backend has an enabled server from an object.
+    pub has_servers: bool,
 }
 
 /// The active configuration, for comparison: a candidate must not drop an object that it handles.
@@ -166,7 +168,9 @@ impl ValidatedConfig {
         // Later renders log only their errors.
         warnings
             .extend(compiled.store.lock().unmatched_resources().filter(|it| it.severity == Severity::Warning).cloned());
-        Ok(AcceptedConfig { compiled, warnings, template_warnings, rejected: strict_output.rejected })
+        let mut backends = strict_output.rendered.plan.backends.values();
+        let has_servers = backends.any(|backend| backend.servers.iter().any(|server| !server.disabled));
+        Ok(AcceptedConfig { compiled, warnings, template_warnings, rejected: strict_output.rejected, has_servers })
     }
 }
 

@@ -264,7 +264,13 @@ impl TestResults {
                 (None, Some(error)) => error.clone(),
                 (None, None) => String::new(),
             };
-            let message = format!("the validation test `{}` failed: {cause}", test.test_name);
+            // HAProxy rejects a template's line whichever test renders it, so the line is what the reader needs first.
+            let message = match cause.strip_prefix("semantic: ") {
+                Some(rejection) => {
+                    format!("{rejection}; the validation test `{}` failed for that reason", test.test_name)
+                }
+                None => format!("the validation test `{}` failed: {cause}", test.test_name),
+            };
             Finding::error(FindingCode::ConfigInvalid, message)
                 .hint("reproduce it with `haptic validate --test`, and fix the template or the test")
         })

@@ -36,7 +36,8 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ("ca_file", "ca_file(name, pem): declares a CA file and returns its path"),
     (
         "certificate",
-        "certificate(name, certificate, key, keep_last=false): validates and declares a certificate, returns its path",
+        "certificate(name, certificate, key, keep_last=false, uid=none): validates and declares a certificate, returns its path; \
+         with `keep_last`, an invalid pair is replaced by the last valid one that had the same `uid`",
     ),
     (
         "certificate_error",

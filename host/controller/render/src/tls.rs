@@ -18,6 +18,8 @@ use crate::{
 const KEY_PAIR_HINT: &str =
     "store a certificate and its matching private key, as PEM and without a passphrase, under tls.crt and tls.key";
 
+/// The start of the comment that identifies the object from which a certificate was read.
+const ORIGIN_PREFIX: &str = "# object ";
 const MISSING_SOURCE_HINT: &str = "restore the Secret or other object that this template reads, with all its keys";
 
 pub(crate) fn crt_list_file(name: &str) -> Result<Value, Error> {
@@ -99,13 +101,17 @@ fn own_names(certificate: &FilePath) -> Result<Vec<String>, Error> {
     })
 }
 
-/// `certificate(name, certificate, key, keep_last=false)`: with `keep_last`, an unusable pair is reported and the last valid
-/// one of that name stays in use, if there is one.
+/// `certificate(name, certificate, key, keep_last=false, uid=none)`: with `keep_last`, an unusable pair is reported and the
+/// last valid one of that name stays in use, if there is one from the object with the same `uid`.
 pub(crate) fn certificate(name: &str, certificate: &str, key: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let keep_last = kwargs.get::<Option<bool>>("keep_last")?.unwrap_or(false);
+    let uid: Option<&str> = kwargs.get("uid")?;
     kwargs.assert_all_used()?;
     let path = path("ssl", name)?;
-    let checked = bundle(&path, certificate, key);
+    // The line is part of the file, so that it is also stored for a restart.
+    let origin = uid.map(|uid| format!("{ORIGIN_PREFIX}{}\n", Digest::of(uid.as_bytes()).short())).unwrap_or_default();
+    let checked =
+        check_pair(&path, certificate, key).map(|pem| File::new(path.clone(), FileKind::Cert, origin.clone() + &pem));
     let file = try_with(|session| {
         let usable = checked.and_then(|file| {
             session.check_quarantine(|quarantined| quarantined.file(&file.path, file.digest)).map(|()| file)
@@ -117,7 +123,11 @@ pub(crate) fn certificate(name: &str, certificate: &str, key: &str, kwargs: Kwar
         // The choice among earlier versions depends on the quarantine.
         session.frame().depends_on_quarantine = true;
         let mut finding = cause.finding();
-        let previous = session.memo.history.certificate(&path, &session.inputs.quarantined).cloned().ok_or(cause)?;
+        let previous = session.memo.history.certificate(&path, &session.inputs.quarantined);
+        let has_same_origin = |file: &&File| {
+            file.content.starts_with(origin.as_bytes()) || !file.content.starts_with(ORIGIN_PREFIX.as_bytes())
+        };
+        let previous = previous.filter(has_same_origin).cloned().ok_or(cause)?;
         finding.message.push_str("; the previous certificate stays in use");
         session.report(finding);
         Ok(previous)
@@ -190,10 +200,6 @@ pub(crate) fn ca_error(pem: &Value) -> Value {
 fn check_ca(path: &dyn Display, pem: &str) -> Result<(), Cause> {
     require_pem(path, pem, "CERTIFICATE")?;
     certificates::check_chain(pem).map_err(|error| unusable(path, error).hint("store the CA certificates as PEM"))
-}
-
-fn bundle(path: &FilePath, certificate: &str, key: &str) -> Result<File, Cause> {
-    check_pair(path, certificate, key).map(|content| File::new(path.clone(), FileKind::Cert, content))
 }
 
 /// Validates a certificate and its key, and returns them as one PEM text.

@@ -18,11 +18,13 @@ mod request;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use haptic_agent_api::Token;
+use haptic_pipeline::clock::sleep_until_due;
 use thiserror::Error;
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -41,6 +43,8 @@ use crate::{
 
 /// Capacity of the channel for pod results. Actors wait when it is full.
 pub(crate) const RESULT_CAPACITY: usize = 256;
+/// How long a pod's result waits for those of the other pods. Later ones are reported on their own.
+const REPORT_DELAY: Duration = Duration::from_millis(500);
 
 pub struct Deployer {
     bus: Arc<EventBus>,
@@ -80,6 +84,8 @@ struct Deployment {
     render: Arc<Render>,
     pending_pods: BTreeSet<Arc<str>>,
     reports: Vec<PodReport>,
+    /// When `reports` are published at the latest.
+    due: Option<Instant>,
 }
 
 // === impl Deployer ===
@@ -116,7 +122,9 @@ impl Deployer {
     /// Runs until the bus is closed or a newer leader fences this term.
     pub async fn run(mut self) -> Result<(), DeployerError> {
         loop {
+            let due = self.deployments.values().filter_map(|deployment| deployment.due).min();
             tokio::select! {
+                () = sleep_until_due(due) => self.complete_overdue(),
                 event = self.events.next() => match event {
                     Some(event) => self.handle(event),
                     None => break,
@@ -200,7 +208,8 @@ impl Deployer {
         let id = self.next;
         self.next += 1;
         let pending_pods = pods.iter().map(|pod| pod.name.clone()).collect();
-        self.deployments.insert(id, Deployment { render: render.clone(), pending_pods, reports: Vec::new() });
+        self.deployments
+            .insert(id, Deployment { render: render.clone(), pending_pods, reports: Vec::new(), due: None });
         let token = Token { leader_epoch, render_seq: render.seq };
         let concurrency = self.concurrency.get(render.pacing.max_parallel);
         for pod in pods {
@@ -295,11 +304,26 @@ impl Deployer {
         if let Some(in_progress) = awaited {
             in_progress.pending_pods.remove(&report.pod);
             in_progress.reports.push(report);
+            in_progress.due.get_or_insert_with(|| Instant::now() + REPORT_DELAY);
             return self.complete_if_done(deployment);
         }
-        // This is the result of a retry or of a scheduled reload, so its deployment has already been reported.
+        // This is the result of a slow pod, a retry or a scheduled reload, so its deployment has already been reported.
         let correlation = render.correlation;
         self.bus.publish(Event::DeploymentCompleted { correlation, render, reports: [report].into() });
+    }
+
+    fn complete_overdue(&mut self) {
+        let now = Instant::now();
+        let mut overdue = Vec::new();
+        for (id, deployment) in &mut self.deployments {
+            if deployment.due.is_some_and(|due| due <= now) {
+                deployment.pending_pods.clear();
+                overdue.push(*id);
+            }
+        }
+        for id in overdue {
+            self.complete_if_done(id);
+        }
     }
 
     fn complete_if_done(&mut self, id: u64) {

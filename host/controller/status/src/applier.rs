@@ -8,6 +8,7 @@
 //! ```text
 //! events, state, findings, plugins ─▶ StatusInputs ─┬▶ ConfigPass ─▶ HAProxyTemplateConfig.status
 //!                                                   ├▶ PluginPass ─▶ HAProxyPlugin.status
+//!                                                   ├▶ LibraryPass ─▶ HAProxyTemplateLibrary.status
 //!                                                   ├▶ AddressPass ─▶ the addressList of objects
 //!                                                   ├▶ StatusWriter ─▶ the status of any watched kind
 //!                                                   ├▶ ObjectWriter ─▶ owned objects
@@ -20,9 +21,11 @@ mod config_pass;
 mod declared;
 mod event_pass;
 mod inputs;
+mod library_pass;
 mod load_balancer;
 mod pass;
 mod plugin_pass;
+mod progress;
 mod publish_nodes;
 mod publish_service;
 mod readiness_pass;
@@ -51,6 +54,7 @@ use crate::{
         declared::{Driver, Installation, ObjectWriter, StatusWriter, Watches, report_abandoned},
         event_pass::EventPass,
         inputs::StatusInputs,
+        library_pass::LibraryPass,
         pass::run_pass,
         plugin_pass::PluginPass,
     },
@@ -91,6 +95,7 @@ pub struct ClusterStatusApplier {
     settings: WriteSettings,
     config: ConfigPass,
     plugin: PluginPass,
+    library: LibraryPass,
     addresses: AddressPass,
     readiness: readiness_pass::ReadinessPass,
     statuses: StatusWriter,
@@ -162,9 +167,14 @@ impl ClusterStatusApplier {
             settings,
             config: ConfigPass::new(api.clone(), compiled.clone(), own_writes.clone(), clock.clone(), grace),
             plugin: PluginPass::new(api.clone(), Some(compiled.clone()), own_writes.clone(), clock.clone()),
+            library: LibraryPass::new(api.clone(), own_writes.clone(), clock.clone()),
             statuses: StatusWriter::new(api.clone(), access.clone(), own_writes.clone(), clock.clone()),
             objects: ObjectWriter::new(api.clone(), access.clone(), watches.clone(), installation),
-            readiness: readiness_pass::ReadinessPass::new(api.clone(), compiled.get().reporting.pod_selector.clone()),
+            readiness: readiness_pass::ReadinessPass::new(
+                api.clone(),
+                compiled.get().reporting.pod_selector.clone(),
+                clock.clone(),
+            ),
             addresses: AddressPass::new(api.clone(), compiled, own_writes),
             event: EventPass::new(api.clone(), clock.clone(), reporter),
             access,
@@ -200,6 +210,7 @@ impl ClusterStatusApplier {
                 inputs.send_modify(|inputs| inputs.abandoned_findings = findings);
             }),
             run_pass(self.readiness, subscribe(), min_interval, settings.failures()),
+            run_pass(self.library, subscribe(), min_interval, settings.failures()),
         );
         let collector = async {
             let (mut config_state_open, mut manifests_open, mut plugins_open, mut rejected_open) =
@@ -237,6 +248,7 @@ impl ClusterStatusApplier {
             never = writers.5 => match never {},
             never = writers.6 => match never {},
             never = writers.7 => match never {},
+            never = writers.8 => match never {},
         }
     }
 }
@@ -277,11 +289,13 @@ pub async fn report_config_state(
     };
     let config = ConfigPass::without_iteration(api.clone(), own_writes.clone(), clock.clone());
     let event = EventPass::new(api.clone(), clock.clone(), reporter);
+    let library = LibraryPass::new(api.clone(), own_writes.clone(), clock.clone());
     let plugin = PluginPass::new(api, None, own_writes, clock);
     tokio::select! {
         never = collector => never,
         never = run_pass(config, inputs.subscribe(), settings.min_interval, settings.failures()) => never,
         never = run_pass(plugin, inputs.subscribe(), settings.min_interval, settings.failures()) => never,
+        never = run_pass(library, inputs.subscribe(), settings.min_interval, settings.failures()) => never,
         never = run_pass(event, certificates.subscribe(), settings.min_interval, settings.failures()) => never,
     }
 }

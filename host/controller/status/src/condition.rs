@@ -47,6 +47,12 @@ impl ConditionDraft {
     }
 }
 
+/// Returns the conditions that can describe an object of this generation. A restored status may have later ones.
+pub(crate) fn up_to_generation(conditions: &[Condition], generation: Option<i64>) -> Vec<Condition> {
+    let is_possible = |condition: &&Condition| generation.is_none() || condition.observed_generation <= generation;
+    conditions.iter().filter(is_possible).cloned().collect()
+}
+
 /// Merges the drafts into the existing conditions, keeping those of other controllers. Returns `None` if nothing
 /// changes or an existing condition has a newer observed generation.
 pub(crate) fn merged(present: &[Condition], drafts: &[ConditionDraft], now: Timestamp) -> Option<Vec<Condition>> {

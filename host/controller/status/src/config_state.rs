@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use haptic_model::Finding;
 
+use crate::config_inputs::{ConfigInputs, LatestInputs};
+
 /// The `HAProxyTemplateConfig` of this controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigOwner {
@@ -18,6 +20,7 @@ pub struct ConfigOwner {
 pub struct ConfigState {
     /// `None` until the object is first read, and while it does not exist.
     pub owner: Option<ConfigOwner>,
+    pub latest: LatestInputs,
     /// `None` until a configuration is accepted.
     pub active: Option<ActiveGeneration>,
     /// A rejected candidate that is newer than the active configuration. Cleared when one is accepted.
@@ -26,7 +29,7 @@ pub struct ConfigState {
     pub credentials: Arc<[Finding]>,
     /// Findings that prevent the controller from issuing certificates, if that is enabled.
     pub certificates: Arc<[Finding]>,
-    /// Watched resources that the leader can no longer read. Their last known objects stay in use.
+    /// Watched resources that cannot be read. Their last known objects, if any, stay in use.
     pub watches: Arc<[Finding]>,
     /// Warnings about what a restart would lose.
     pub retention: Arc<[Finding]>,
@@ -37,6 +40,7 @@ pub struct ConfigState {
 pub struct ActiveGeneration {
     /// `metadata.generation` of the configuration object.
     pub generation: i64,
+    pub inputs: ConfigInputs,
     pub warnings: Arc<[Finding]>,
     /// Those of `warnings` that templates gave. The findings of later renders replace them.
     pub template_warnings: Arc<[Finding]>,
@@ -48,5 +52,22 @@ pub struct RejectedGeneration {
     /// `metadata.generation` of the configuration object. It equals the active generation if only a library or plugin
     /// changed.
     pub generation: i64,
+    pub inputs: ConfigInputs,
     pub findings: Arc<[Finding]>,
+}
+
+impl ConfigState {
+    /// Returns the active generation, unless it is that of a deleted object with the same name.
+    pub(crate) fn active_generation(&self) -> Option<i64> {
+        self.active.as_ref().filter(|active| !self.is_of_deleted_object(&active.inputs)).map(|active| active.generation)
+    }
+
+    /// Returns the rejection, unless it is that of a deleted object with the same name.
+    pub(crate) fn current_rejection(&self) -> Option<&RejectedGeneration> {
+        self.rejected.as_ref().filter(|rejected| !self.is_of_deleted_object(&rejected.inputs))
+    }
+
+    fn is_of_deleted_object(&self, inputs: &ConfigInputs) -> bool {
+        self.owner.as_ref().is_some_and(|owner| inputs.has_other_owner(&owner.name, &owner.uid))
+    }
 }

@@ -6,6 +6,7 @@
 
 pub mod applier;
 pub mod condition;
+pub mod config_inputs;
 pub mod config_state;
 pub mod event;
 pub mod fleet;

@@ -12,6 +12,7 @@
 mod cache;
 mod encode;
 mod output;
+mod pace;
 mod published_status;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
@@ -34,7 +35,7 @@ use tokio::{
 use crate::{
     config_state::{ConfigOwner, ConfigState},
     fleet::RejectedPod,
-    publisher::cache::PublishedCache,
+    publisher::{cache::PublishedCache, pace::Publication},
     rollout::Rollout,
 };
 
@@ -193,12 +194,14 @@ async fn publish(
                 failures.reset();
                 let files = newest.render.iter().flat_map(|render| render.output.rendered.plan.files.values());
                 let bytes = files.map(|file| file.size).sum();
+                let publication = Publication::new(&newest);
                 // The render may be outdated long before the delay ends.
                 drop(newest);
                 sleep(settings.delay_after(started.elapsed(), bytes)).await;
                 if desired.changed().await.is_err() {
                     std::future::pending::<()>().await;
                 }
+                publication.wait_until_next_is_due(&mut desired).await;
             }
             Err(error) => {
                 let backoff = failures.next_delay(Some(&error));

@@ -177,6 +177,14 @@ impl Rollout {
         self.all().map(|(name, record)| record.entry(name, before.get(&**name))).chain(rejected).collect()
     }
 
+    /// Returns each pod, and whether it takes changes.
+    pub(crate) fn pod_health(&self) -> Vec<(Arc<str>, bool)> {
+        let is_healthy =
+            |record: &PodRecord| record.status.as_ref().is_some_and(|status| status.consecutive_errors == 0);
+        let rejected = self.rejected().map(|pod| (pod.name.clone(), false));
+        self.all().map(|(name, record)| (name.clone(), is_healthy(record))).chain(rejected).collect()
+    }
+
     pub(crate) fn has_discovered(&self) -> bool {
         self.discovery_reported
     }

@@ -1,5 +1,5 @@
-//! Reports watches that had synced and then failed for a reason that needs an operator, such as a deleted CRD or a
-//! revoked permission. Their last known objects stay in use, so the failure would otherwise go unnoticed.
+//! Reports watches that fail for a reason that needs an operator, such as a deleted CRD or a revoked permission. The
+//! controller continues without them, so the failure would otherwise go unnoticed.
 
 use std::{sync::Arc, time::Duration};
 
@@ -36,11 +36,16 @@ fn findings(states: &States, config_state: &ConfigState) -> Arc<[Finding]> {
     let findings = states.iter().filter_map(|(name, state)| {
         // After a 404, API discovery decides, because the resource may be optional.
         let error = state.api_error().filter(|error| error.needs_operator_action() && !error.is_not_found())?;
-        let message = format!("watchedResources.{name} is stale because its watch is failing: {error}");
+        let message = if state.is_synced() {
+            format!("watchedResources.{name} is stale because its watch is failing: {error}")
+        } else {
+            format!("watchedResources.{name} cannot be listed, so what depends on it is not served: {error}")
+        };
         let finding = Finding::warning(FindingCode::ReadFailed, message).about(config.clone());
         // The other errors already include a next step.
         Some(if error.is_forbidden() {
-            finding.hint("apply the output of `haptic rbac` for this configuration")
+            finding
+                .hint("apply the output of `haptic rbac` for this configuration, or stop watching a deleted namespace")
         } else {
             finding
         })

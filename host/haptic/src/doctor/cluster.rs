@@ -148,6 +148,16 @@ impl<'a> Installation<'a> {
             let [kind, status, reason, message] =
                 ["type", "status", "reason", "message"].map(|field| text(&condition[field]));
             let message = format!("{namespace}/{name} has {kind}={status} ({reason}): {message}");
+            // `Stalled` repeats the message of `Accepted`.
+            if kind == "Stalled" {
+                continue;
+            }
+            if kind == "Reconciling" {
+                if status == "True" {
+                    report.warn("configuration", message, "run this command again in a moment");
+                }
+                continue;
+            }
             let (good, bad) = if kind == "Degraded" { ("False", "True") } else { ("True", "False") };
             if status == bad {
                 report.fail("configuration", message, format!("correct the cause; `{describe}` has the details"));

@@ -342,7 +342,16 @@ impl Agent {
     }
 
     fn is_out_of_date(&self) -> bool {
-        self.out_of_date_file.as_ref().is_some_and(|path| path.metadata().is_ok_and(|file| file.len() > 0))
+        /// The leader renews the mark. Without a leader, this pod may be the only one that works.
+        const MARK_LIFETIME: Duration = Duration::from_mins(1);
+        let Some(path) = &self.out_of_date_file else { return false };
+        let age = path.metadata().and_then(|file| file.modified()).ok().and_then(|time| time.elapsed().ok());
+        match std::fs::read_to_string(path).unwrap_or_default().as_str() {
+            "" => false,
+            // Controllers up to 0.4.0 write this once.
+            "true" => true,
+            _ => age.is_none_or(|age| age < MARK_LIFETIME),
+        }
     }
 
     /// Encodes the metrics in the OpenMetrics text format.

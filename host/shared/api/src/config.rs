@@ -375,7 +375,7 @@ pub struct HAProxyTemplateConfigStatus {
     /// The `metadata.generation` that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// The current conditions: Accepted, Validated, Deployed and Degraded.
+    /// The current conditions: Accepted, Validated, Deployed, Degraded, Reconciling and Stalled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,

@@ -24,7 +24,12 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
     .map(|crd| {
         let mut value = serde_json::to_value(crd).expect("a CRD is always serializable");
         use_signed_formats(&mut value);
-        serde_json::from_value(value).expect("only formats have changed")
+        if value["spec"]["names"]["kind"] == "HAProxyTemplateConfig" {
+            // Tools that follow kstatus take an object without this field for complete.
+            let schema = &mut value["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+            schema["properties"]["status"]["default"] = serde_json::json!({ "observedGeneration": -1 });
+        }
+        serde_json::from_value(value).expect("the schema is still valid")
     })
     .collect()
 }

@@ -91,15 +91,15 @@ pub struct Requirements {
     pub plugins: Vec<String>,
 }
 
-/// Not used: the controller writes no status to a library. The `Accepted` condition of each configuration that includes
-/// the library reports its errors.
+/// The progress of the library's newest change. A library has a status only while a configuration references it, and
+/// none if it has the name of a bundled one.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HAProxyTemplateLibraryStatus {
-    /// Not used: never written.
+    /// The `metadata.generation` that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Not used: never written.
+    /// The current conditions: Reconciling and Stalled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,

@@ -47,7 +47,7 @@ pub const VALIDATING_WEBHOOK_CONFIGURATION: Kind = cluster_kind(
     "validatingwebhookconfigurations",
 );
 
-const ALL: [Kind; 29] = [
+const ALL: [Kind; 33] = [
     CLUSTER_ROLE,
     CLUSTER_ROLE_BINDING,
     CONFIG_MAP,
@@ -57,6 +57,10 @@ const ALL: [Kind; 29] = [
     ENDPOINT_SLICE,
     EVENT,
     namespaced_kind("gateway.networking.k8s.io", "v1", "Gateway", "gateways"),
+    namespaced_kind("haptic.rs", "v1alpha1", "HAProxyCfg", "haproxycfgs"),
+    namespaced_kind("haptic.rs", "v1alpha1", "HAProxyCRTListFile", "haproxycrtlistfiles"),
+    namespaced_kind("haptic.rs", "v1alpha1", "HAProxyGeneralFile", "haproxygeneralfiles"),
+    namespaced_kind("haptic.rs", "v1alpha1", "HAProxyMapFile", "haproxymapfiles"),
     HAPROXY_PLUGIN,
     HTTP_ROUTE,
     INGRESS,

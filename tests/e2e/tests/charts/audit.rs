@@ -23,7 +23,10 @@ const GADGETS: &str = "gadgets.asked.example.com";
 const LEASE_NAME: &str = "haptic-leader";
 
 /// Permissions that this test does not exercise: the verb, the resource, and why the permission is still needed.
-const EXEMPTIONS: [(&str, &str, &str); 12] = [
+const EXEMPTIONS: [(&str, &str, &str); 15] = [
+    ("delete", "secrets", "only for retained Secrets from a backup, which `verdicts` tests"),
+    ("get", "haproxytemplatelibraries", "only for a library of the user, which `verdicts` tests"),
+    ("patch", "haproxytemplatelibraries/status", "only for a library of the user, which `verdicts` tests"),
     ("patch", "pods/status", "only for a pod that misses changes, which `lost_node` tests"),
     (
         "update",
@@ -34,9 +37,9 @@ const EXEMPTIONS: [(&str, &str, &str); 12] = [
     ("create", "haproxymapfiles", "checked as part of the patch that creates the object"),
     ("create", "haproxygeneralfiles", "checked as part of the patch that creates the object"),
     ("create", "haproxycrtlistfiles", "checked as part of the patch that creates the object"),
-    ("create", "secrets", "retained configuration: checked as part of the patch that creates the Secret"),
+    ("create", "secrets", "checked as part of the patch that creates the Secret"),
     ("get", "secrets", "later parts of the retained configuration, which only a large configuration needs"),
-    ("patch", "secrets", "later parts of the retained configuration, which only a large configuration needs"),
+    ("patch", "secrets", "those parts, and a deleted certificate Secret, which `verdicts` tests"),
     ("patch", "events", "updates the count of an Event that recurs after more than a minute"),
     ("create", "events", "in the `default` namespace: this test has no invalid IngressClass"),
     ("list", "", "watched resources: this API server streams lists through a watch, but older ones do not"),
@@ -170,7 +173,12 @@ fn exempts(
         && match (verb, resource) {
             ("list", _) => watched(),
             ("create", "events") => permission.resource == resource && permission.namespace == "default",
-            ("create", "secrets") => permission.resource == resource && permission.name.starts_with("haptic-retained"),
+            ("create" | "delete" | "patch", "secrets") => {
+                let is_certificate = ["agent", "authority", "controller", "webhook"]
+                    .iter()
+                    .any(|name| permission.name == format!("haptic-{name}"));
+                permission.resource == resource && (is_certificate || permission.name.starts_with("haptic-retained"))
+            }
             (_, "secrets") => permission.resource == resource && permission.name.starts_with("haptic-retained-"),
             _ => permission.resource == resource,
         }

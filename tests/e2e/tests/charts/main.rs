@@ -31,7 +31,10 @@ mod request_plugin;
 mod restart;
 mod rollout;
 mod server_metrics;
+mod subcharts;
+mod tolerance;
 mod traffic;
+mod verdicts;
 mod webhook;
 
 use haptic_e2e::helm;

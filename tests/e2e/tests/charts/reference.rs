@@ -205,9 +205,10 @@ fn every_value_in_the_schema_has_a_default() -> Result<()> {
     let values: Value = serde_norway::from_str(&fs::read_to_string(&path)?).context("read values.yaml")?;
     let described =
         |schema: &Value| schema["properties"].as_object().map(|all| all.keys().cloned().collect::<Vec<_>>());
-    // `global` is set by parent charts.
+    // Only parent charts set these.
+    let is_own = |name: &&String| !["global", "enabled"].contains(&name.as_str());
     let names = described(&schema).context("the values schema has no properties")?;
-    let missing: Vec<_> = names.iter().filter(|name| values.get(name).is_none() && *name != "global").collect();
+    let missing: Vec<_> = names.iter().filter(is_own).filter(|name| values.get(name).is_none()).collect();
     assert!(missing.is_empty(), "values.yaml has no default for {missing:?}");
     for group in ["controller", "haproxy", "webhook", "certificates", "metrics", "networkPolicies", "ingressClass"] {
         let names = described(&schema["properties"][group]).context("the group has no properties")?;

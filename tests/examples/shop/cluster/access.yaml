@@ -194,6 +194,7 @@ rules:
   - secrets
   verbs:
   - create
+  - delete
   - get
   - patch
 - apiGroups:
@@ -235,6 +236,7 @@ rules:
   - haptic.rs
   resources:
   - haproxyplugins
+  - haproxytemplatelibraries
   verbs:
   - get
   - list
@@ -242,15 +244,9 @@ rules:
 - apiGroups:
   - haptic.rs
   resources:
-  - haproxytemplatelibraries
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
   - haproxycfgs/status
   - haproxyplugins/status
+  - haproxytemplatelibraries/status
   verbs:
   - patch
 - apiGroups:

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use haptic_admin::{DebugState, Health};
 use haptic_kubernetes::{Api, States};
-use haptic_model::Finding;
 use haptic_pipeline::{clock::WallClock, load_gate::LoadContext};
 use haptic_stages::wiring::Observers;
 use haptic_status::{
@@ -74,12 +73,8 @@ impl ProcessContext {
     }
 
     /// Records why no configuration is active, for the status of the current configuration object.
-    pub(super) fn reject(&self, generation: i64, findings: Arc<[Finding]>) {
-        self.config_state.send_modify(|config_state| {
-            let config_state = Arc::make_mut(config_state);
-            (config_state.owner, config_state.rejected) =
-                (self.owner(), Some(RejectedGeneration { generation, findings }));
-        });
+    pub(super) fn reject(&self, rejected: RejectedGeneration) {
+        self.config_state.send_modify(|config_state| Arc::make_mut(config_state).rejected = Some(rejected));
     }
 
     /// Returns the current configuration object.

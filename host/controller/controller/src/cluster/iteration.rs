@@ -1,6 +1,7 @@
 //! One iteration of the controller. Stages 1 to 5 prepare it, and Stages 6 to 8 activate it. It owns its tasks and
 //! joins them when it is torn down.
 
+mod blocked_watches;
 mod prepare;
 mod sync;
 
@@ -44,6 +45,7 @@ use crate::cluster::{
     },
     context::ProcessContext,
     leader::{ElectionHandle, FinalRole, LeaderContext, LeaderElection, writers::Writers},
+    resources::versions::MissingResources,
     term::TermSettings,
     webhook::{ApiReader, ResolvedResource, Reviewer},
 };
@@ -75,9 +77,11 @@ pub(crate) enum Attempt {
 }
 
 /// The active iteration's state, which a successor is validated against.
+#[derive(Clone)]
 pub(crate) struct Predecessor {
     compiled: ActiveConfig,
     quarantine: Arc<Quarantine>,
+    states: watch::Receiver<States>,
     /// The lowest HAProxy version in its fleet.
     haproxy: Option<MinorVersion>,
 }
@@ -151,7 +155,13 @@ impl Iteration {
     /// Returns a loader that sends its requests to the validators of this iteration.
     pub(crate) fn loader(&self) -> ConfigLoader {
         let ProcessContext { api, gate, config, .. } = &*self.shared;
-        ConfigLoader { api: api.clone(), bus: self.bus.clone(), gate: gate.clone(), config: config.clone() }
+        ConfigLoader {
+            api: api.clone(),
+            bus: self.bus.clone(),
+            gate: gate.clone(),
+            config: config.clone(),
+            missing: MissingResources::Reject,
+        }
     }
 
     /// Runs Stages 6 to 8. `resumes` is set if this process was the leader; the Lease is then taken over before the
@@ -273,8 +283,13 @@ impl Iteration {
     }
 
     pub(crate) fn as_predecessor(&self) -> Option<Predecessor> {
-        let Prepared { compiled, quarantine, fleet, .. } = self.prepared.as_ref()?;
-        Some(Predecessor { compiled: compiled.clone(), quarantine: quarantine.clone(), haproxy: lowest_version(fleet) })
+        let Prepared { compiled, quarantine, fleet, states, .. } = self.prepared.as_ref()?;
+        Some(Predecessor {
+            compiled: compiled.clone(),
+            quarantine: quarantine.clone(),
+            states: states.clone(),
+            haproxy: lowest_version(fleet),
+        })
     }
 
     /// Waits until a stage or the bus fails. Cancel-safe.
@@ -294,9 +309,9 @@ impl Iteration {
     }
 
     /// Reports that a candidate which this iteration accepted failed in the successor. This iteration stays active.
-    pub(crate) fn rejected(&self, generation: i64, findings: Arc<[Finding]>) {
-        let rejected = RejectedGeneration { generation, findings: findings.clone() };
-        self.shared.config_state.send_modify(|config_state| Arc::make_mut(config_state).rejected = Some(rejected));
+    pub(crate) fn rejected(&self, rejected: RejectedGeneration) {
+        let findings = rejected.findings.clone();
+        self.shared.reject(rejected);
         let name = self.shared.config.to_string().into();
         self.bus.publish(Event::ConfigInvalid { correlation: self.bus.correlate(), name, findings });
     }

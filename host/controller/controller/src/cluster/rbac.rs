@@ -161,7 +161,9 @@ fn grant_own_kinds(grants: &mut Grants, own_namespace: &Scope, config: &str) {
     grants.named(own_namespace, group, "haproxytemplateconfigs/status", Verbs::PATCH, config);
     // Published objects are owned by the configuration and block its foreground deletion.
     grants.named(own_namespace, group, "haproxytemplateconfigs/finalizers", Verbs::UPDATE, config);
+    grants.all(own_namespace, group, "haproxytemplatelibraries", Verbs::GET);
     grants.all(own_namespace, group, "haproxytemplatelibraries", Verbs::WATCH);
+    grants.all(own_namespace, group, "haproxytemplatelibraries/status", Verbs::PATCH);
     grants.all(own_namespace, group, "haproxyplugins", Verbs::GET);
     grants.all(own_namespace, group, "haproxyplugins", Verbs::WATCH);
     grants.all(own_namespace, group, "haproxyplugins/status", Verbs::PATCH);
@@ -195,7 +197,7 @@ fn grant_plugin_references<'a>(
 /// Grants access to update the certificate Secrets and the webhook's `caBundle`, but not to create them.
 fn grant_certificates(grants: &mut Grants, own_namespace: &Scope, names: &CertificateNames) {
     for secret in names.secrets() {
-        for verbs in [Verbs::GET, Verbs::WATCH, Verbs::UPDATE] {
+        for verbs in [Verbs::GET, Verbs::WATCH, Verbs::UPDATE, Verbs::CREATE_PATCH] {
             grants.named(own_namespace, "", "secrets", verbs, secret);
         }
     }

@@ -303,10 +303,10 @@ impl Reinitialization {
             | StartError::NotAccepted(LoadError::Rejected { findings, .. }) => findings.as_slice().into(),
             _ => return,
         };
-        let generation = observed.as_ref().map_or(0, |observed| observed.generation);
+        let rejected = observed.unwrap_or_default().rejection(findings);
         match &self.active_iteration {
-            Some(active_iteration) => active_iteration.rejected(generation, findings),
-            None => self.shared.reject(generation, findings),
+            Some(active_iteration) => active_iteration.rejected(rejected),
+            None => self.shared.reject(rejected),
         }
     }
 
@@ -377,7 +377,7 @@ async fn next_accepted_config(
                 );
                 rejected = true;
                 if let LoadError::Rejected { findings, .. } = error {
-                    shared.reject(validated.generation, findings.into());
+                    shared.reject(validated.rejection(findings.into()));
                 }
             }
         }

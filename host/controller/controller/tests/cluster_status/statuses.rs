@@ -25,7 +25,11 @@ fn rejected_state(fixture: &Fixture, generation: i64) -> Arc<ConfigState> {
     Arc::new(ConfigState {
         owner: Some(fixture.owner.clone()),
         active: Some(ActiveGeneration { generation: 1, ..ActiveGeneration::default() }),
-        rejected: Some(RejectedGeneration { generation, findings: Arc::new([finding]) }),
+        rejected: Some(RejectedGeneration {
+            generation,
+            inputs: haptic_status::config_inputs::ConfigInputs::default(),
+            findings: Arc::new([finding]),
+        }),
         ..ConfigState::default()
     })
 }

@@ -82,6 +82,30 @@ impl ResourceState {
         self.discovery_error.as_ref().or_else(|| self.errors.values().next())
     }
 
+    /// Returns the namespaces that the initial sync waits for, if the API server forbids all of them or does not serve the
+    /// resource. `None` in the list stands for all namespaces.
+    pub fn blocked_scopes(&self) -> Option<Vec<Scope>> {
+        if self.synced {
+            return None;
+        }
+        if self.is_missing() {
+            return Some(vec![None]);
+        }
+        let is_forbidden = |scope| self.errors.get(scope).is_some_and(|error| error.is_forbidden());
+        (!self.pending.is_empty() && self.pending.iter().all(is_forbidden))
+            .then(|| self.pending.iter().cloned().collect())
+    }
+
+    /// Returns true if the namespace has not been listed yet.
+    pub fn awaits_list_of(&self, namespace: &Arc<str>) -> bool {
+        self.pending.contains(&Some(Arc::clone(namespace)))
+    }
+
+    /// Returns true if the resource is required and not served.
+    pub fn is_missing(&self) -> bool {
+        matches!(self.discovery_error.as_deref(), Some(ApiError::Missing { .. }))
+    }
+
     /// Returns the receiver's description of the deleted objects that it still uses, if there are any.
     pub fn retained(&self) -> Option<&str> {
         self.retained.as_deref()

@@ -15,7 +15,11 @@ use crate::{
         state::{ReviewInputs, States},
         verdict::ReviewOutcome,
     },
-    attribution::{from_haproxy, rejection, relevant_messages, validators::ValidatedOutput},
+    attribution::{
+        from_haproxy, rejection, relevant_messages,
+        traps::{Suspects, causes_of_failure},
+        validators::ValidatedOutput,
+    },
     compiled::CompiledConfig,
     config_check::{Cancellation, ConfigCheckMessage, ConfigCheckRequest, ConfigCheckResult},
     quarantine::RejectedUnit,
@@ -35,6 +39,12 @@ pub(super) struct ReviewContext<'a> {
     cancelled: &'a Cancellation,
     /// HAProxy's result for the current state. It is cached because splitting a batch does not change that state.
     before: RefCell<Option<(PlanId, ConfigCheckResult)>>,
+}
+
+/// The units of the current state on which a validator fails without a verdict.
+struct TrappingUnits {
+    units: Vec<RejectedUnit>,
+    failure: Finding,
 }
 
 /// The group of validators to run.
@@ -81,11 +91,24 @@ impl Admission {
             };
             let before = states.before.as_ref().ok();
             check_limits(before, &after)?;
-            self.run_validators(ValidatorPhase::Auxiliary, &review, &states, &after, &mut warnings)?;
+            let mut validate = |phase| {
+                let trapping = self.run_validators(phase, &review, &states, &after, &mut warnings)?;
+                match trapping {
+                    Some(trapping) if round == MAX_ROUNDS => Err(EarlyExit::undetermined(trapping.failure)),
+                    _ => Ok(trapping.map(|trapping| trapping.units)),
+                }
+            };
+            if let Some(units) = validate(ValidatorPhase::Auxiliary)? {
+                review.exclude(&units);
+                continue;
+            }
             check_cancelled(context.cancelled)?;
             match self.check(&review, before, &after, context)? {
                 ConfigCheckOutcome::Passed(notices) => {
-                    self.run_validators(ValidatorPhase::Output, &review, &states, &after, &mut warnings)?;
+                    if let Some(units) = validate(ValidatorPhase::Output)? {
+                        review.exclude(&units);
+                        continue;
+                    }
                     check_cancelled(context.cancelled)?;
                     warnings.extend(notices);
                     warnings.sort();
@@ -93,14 +116,10 @@ impl Admission {
                     return Ok(warnings);
                 }
                 ConfigCheckOutcome::AlreadyRejected(units) if units.is_empty() || round == MAX_ROUNDS => {
-                    self.run_validators(ValidatorPhase::Output, &review, &states, &after, &mut warnings)?;
-                    break;
+                    let Some(units) = validate(ValidatorPhase::Output)? else { break };
+                    review.exclude(&units);
                 }
-                ConfigCheckOutcome::AlreadyRejected(units) => {
-                    for unit in units {
-                        unit.add_to(&mut review.rejected);
-                    }
-                }
+                ConfigCheckOutcome::AlreadyRejected(units) => review.exclude(&units),
             }
         }
         warnings.push(partial_validation_warning("HAProxy rejects the configuration even without this change"));
@@ -170,28 +189,31 @@ impl Admission {
         states: &States,
         after: &Rendered,
         warnings: &mut Vec<Finding>,
-    ) -> Result<(), EarlyExit> {
+    ) -> Result<Option<TrappingUnits>, EarlyExit> {
         let (renderer, now) = (&review.compiled.pipeline.renderer, self.clock.now());
         let validators = &review.compiled.pipeline.validators;
+        let call = |files: &FileSet| match phase {
+            ValidatorPhase::Auxiliary => validators.validate_auxiliary(files, now),
+            ValidatorPhase::Output => validators.validate_output(files, now),
+        };
         let validate = |rendered: &Rendered, snapshot| -> Result<_, EarlyExit> {
             let routes = match phase {
                 ValidatorPhase::Auxiliary => None,
                 ValidatorPhase::Output => review.route_list(rendered, snapshot)?,
             };
             let output = ValidatedOutput { rendered, renderer, routes: routes.as_deref() };
-            let reports = match phase {
-                ValidatorPhase::Auxiliary => validators.validate_auxiliary(&output.files(), now),
-                ValidatorPhase::Output => validators.validate_output(&output.files(), now),
-            };
-            Ok((validator_issues(&reports, output, review.proposals), routes))
+            let reports = call(&output.files());
+            Ok((validator_issues(&reports, output, review.proposals), routes, reports))
         };
         let [earlier, proposed] = &states.snapshots;
-        let (mut issues, _) = validate(after, proposed)?;
+        let (mut issues, ..) = validate(after, proposed)?;
         if issues.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
-        let (known, routes) =
-            states.before.as_ref().map_or(Ok((Vec::new(), None)), |before| validate(before, earlier))?;
+        let (known, routes, reports) = match &states.before {
+            Ok(before) => validate(before, earlier)?,
+            Err(_) => Default::default(),
+        };
         // Deleting a route can uncover a neighbour's with the same match. That one is then skipped, and must not deny it.
         let has_routes = |proposal: &&Proposal| routes.as_ref().is_some_and(|list| list.has_route_of(&proposal.object));
         if review.only_deletes() && review.proposals.iter().all(has_routes) {
@@ -202,6 +224,15 @@ impl Admission {
         let is_failure =
             |finding: &&Finding| (finding.code, finding.severity) == (FindingCode::PluginFailed, Severity::Error);
         let failure = issues.iter().map(|(_, finding)| finding).find(is_failure).cloned();
+        // The reconciliations skip the objects on which a validator fails, so the review does too.
+        if let (Some(failure), Ok(rendered)) = (&failure, &states.before) {
+            let output = ValidatedOutput { rendered, renderer, routes: routes.as_deref() };
+            let mut suspects = Suspects::new(review.compiled.memo.lock().suspects.clone());
+            let units = causes_of_failure(&reports, &output.files(), output, &mut suspects, &call);
+            if !units.is_empty() {
+                return Ok(Some(TrappingUnits { units, failure: failure.clone() }));
+            }
+        }
         let new = new_issues(issues, known.into_iter().map(|(issue, _)| issue).collect());
         let (errors, notices): (Vec<_>, Vec<_>) =
             new.into_iter().partition(|finding| finding.severity == Severity::Error);
@@ -213,11 +244,11 @@ impl Admission {
             return Err(EarlyExit::undetermined(failure));
         }
         warnings.extend(notices);
-        Ok(())
+        Ok(None)
     }
 
-    /// Runs `haproxy -c`: on the scope of the change if the output is large, and on everything if it is small or the
-    /// scoped check is inconclusive.
+    /// Runs `haproxy -c`: on the scope of the change if that is cheaper, and on everything otherwise or if the scoped
+    /// check is inconclusive.
     fn check(
         &self,
         review: &ReviewInputs<'_>,
@@ -229,7 +260,7 @@ impl Admission {
         let budget = review.compiled.pipeline.check_budget;
         let request = ConfigCheckRequest { haproxy: review.haproxy, budget };
         let check = |files: &FileSet| self.checker.check(files, request, cancelled);
-        if let Some(before) = before.filter(|_| scope::exceeds(after, self.full_check_limit)) {
+        if let Some(before) = before.filter(|before| scope::is_preferable(before, after, self.full_check_limit)) {
             if let Some(outcome) = check_scope(review, before, after, check, cancelled)? {
                 return Ok(outcome);
             }
@@ -383,6 +414,12 @@ impl EarlyExit {
 // === impl ReviewInputs ===
 
 impl ReviewInputs<'_> {
+    fn exclude(&mut self, units: &[RejectedUnit]) {
+        for unit in units {
+            unit.add_to(&mut self.rejected);
+        }
+    }
+
     fn route_list(&self, rendered: &Rendered, snapshot: &Arc<Snapshot>) -> Result<Option<Arc<RouteFile>>, EarlyExit> {
         let list = self.compiled.pipeline.route_list(rendered, snapshot);
         list.map_err(|mut error| EarlyExit::undetermined(error.findings.swap_remove(0)))

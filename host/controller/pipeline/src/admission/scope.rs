@@ -29,6 +29,11 @@ use references::{Reference, references};
 /// The longest estimated duration of a full check. It leaves 50 ms of 300 ms for the start of HAProxy.
 pub const FULL_CHECK_LIMIT: Duration = Duration::from_millis(250);
 
+/// The estimated duration of a full check below which a scope saves less than it costs. The core sections count too.
+pub(super) const SCOPE_BREAK_EVEN: Duration = Duration::from_millis(10);
+/// The keywords whose values must differ among all backends, which only a full check can verify.
+const UNIQUE_KEYWORDS: [&str; 2] = ["id", "guid"];
+
 /// Estimates of the time that `haproxy -c` needs, including the time to write the files.
 const TIME_PER_CERTIFICATE: Duration = Duration::from_millis(1);
 const TIME_PER_FILE: Duration = Duration::from_micros(50);
@@ -84,6 +89,21 @@ pub fn exceeds(rendered: &Rendered, limit: Duration) -> bool {
         time += TIME_PER_BYTE * saturated(file.content.len());
         time > limit
     })
+}
+
+/// Returns whether a change gets a scoped check, if a full one would take longer than `limit`. A change that may conflict
+/// with an unchanged backend gets the full check for as long as that is affordable.
+pub(super) fn is_preferable(before: &Rendered, after: &Rendered, limit: Duration) -> bool {
+    let has_unique_value = |backend: &BackendRecord| {
+        let keywords = backend.servers.iter().flat_map(|server| &server.keywords).map(|keyword| &*keyword.name);
+        backend.body.split_whitespace().chain(keywords).any(|word| UNIQUE_KEYWORDS.contains(&word))
+    };
+    let may_conflict = before.plan.backends.diff(&after.plan.backends).any(|item| match item {
+        DiffItem::Add(_, backend) | DiffItem::Update { new: (_, backend), .. } => has_unique_value(backend),
+        DiffItem::Remove(..) => false,
+    });
+    let may_conflict = may_conflict || core_sections(before).ne(core_sections(after));
+    exceeds(after, if may_conflict && !limit.is_zero() { limit.max(FULL_CHECK_LIMIT) } else { limit })
 }
 
 // === impl Scope ===

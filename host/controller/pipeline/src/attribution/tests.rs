@@ -66,3 +66,12 @@ fn does_not_quote_lines_of_general_files() {
     let reported = findings[0].to_string();
     assert!(reported.contains("general/note") && !reported.contains("hunter2"), "{reported}");
 }
+
+#[test]
+fn a_suggestion_replaces_the_list_of_keywords() {
+    let text = "'http-request' expects 'allow', 'set-header', but got 'set-heder'. Did you mean 'set-header' maybe ?";
+    let shortened = "'http-request' has no keyword 'set-heder'. Did you mean 'set-header' maybe ?";
+    assert_eq!(without_keyword_list(text), shortened);
+    let without_suggestion = "'http-request' expects 'allow', 'set-header', but got 'x'";
+    assert_eq!(without_keyword_list(without_suggestion), without_suggestion);
+}

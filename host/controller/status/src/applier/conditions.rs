@@ -23,13 +23,16 @@ const MAX_NAMED: usize = 5;
 
 pub fn accepted(config_state: &ConfigState) -> ConditionDraft {
     let serving = config_state.active.as_ref();
-    if let Some(rejected) = &config_state.rejected {
+    if let Some(rejected) = config_state.current_rejection() {
         let generation = rejected.generation;
-        let verdict = match serving.map(|serving| serving.generation) {
+        let verdict = match config_state.active_generation() {
             Some(active) if active == generation => {
                 "a change of a library or plugin was rejected, their previous versions stay active".to_owned()
             }
             Some(active) => format!("generation {generation} was rejected, generation {active} stays active"),
+            None if serving.is_some() => {
+                format!("generation {generation} was rejected, the configuration of the previous object stays active")
+            }
             None => format!("generation {generation} was rejected, no configuration is active"),
         };
         let message = format!("{verdict}: {}", summarize(&rejected.findings));
@@ -41,7 +44,7 @@ pub fn accepted(config_state: &ConfigState) -> ConditionDraft {
             Some(rejected.generation),
         );
     }
-    match serving {
+    match serving.filter(|_| config_state.active_generation().is_some()) {
         Some(serving) if serving.warnings.is_empty() => {
             let message = "the configuration passed the load gate";
             ConditionDraft::new(Kind::Accepted, True, Reason::Accepted, message, Some(serving.generation))
@@ -194,21 +197,21 @@ fn rolled_out(inputs: &StatusInputs, generation: Option<i64>) -> ConditionDraft 
 
 /// Returns the replacement for a `Deployed=True` that no leader maintains any more.
 pub(super) fn deployed_without_leader() -> ConditionDraft {
-    let message = "no controller is the leader, so the state of the pods is unknown; see the Accepted condition";
+    let message =
+        "no controller is the leader, so the state of the pods is unknown; see the conditions Accepted and Degraded";
     ConditionDraft::new(Kind::Deployed, Unknown, Reason::Pending, message, None)
+}
+
+pub(super) fn failing_watches(state: &ConfigState, generation: Option<i64>) -> Option<ConditionDraft> {
+    let message = Some(summarize(&state.watches)).filter(|_| !state.watches.is_empty())?;
+    Some(ConditionDraft::new(Kind::Degraded, True, Reason::WatchFailing, message, generation))
 }
 
 pub(super) fn degraded(inputs: &StatusInputs, generation: Option<i64>) -> ConditionDraft {
     let failing = inputs.rollout.failing_pods();
     let Some(first) = failing.iter().find(|pod| !pod.has_responded).or(failing.first()) else {
-        if !inputs.config_state.watches.is_empty() {
-            return ConditionDraft::new(
-                Kind::Degraded,
-                True,
-                Reason::WatchFailing,
-                summarize(&inputs.config_state.watches),
-                generation,
-            );
+        if let Some(draft) = failing_watches(&inputs.config_state, generation) {
+            return draft;
         }
         if !inputs.rollout.has_discovered() {
             return ConditionDraft::pending(

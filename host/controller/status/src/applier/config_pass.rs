@@ -1,8 +1,8 @@
 //! Writes the status of the `HAProxyTemplateConfig`.
 
-use std::{sync::Arc, time::Duration};
+use std::{cmp::Ordering, sync::Arc, time::Duration};
 
-use haptic_api::{ConfigConditionType, HAProxyTemplateConfigStatus};
+use haptic_api::{ConditionStatus, ConfigConditionType, ConfigReason, HAProxyTemplateConfigStatus};
 use haptic_kubernetes::{
     Api, ApiError, Objects,
     kinds::{CONFIG, StatusObject, decode},
@@ -10,12 +10,13 @@ use haptic_kubernetes::{
 use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig};
 
 use crate::{
+    applier::progress::{Progress, is_complete},
     applier::{
-        conditions::{Gate, accepted, degraded, deployed, deployed_without_leader, validated},
+        conditions::{Gate, accepted, degraded, deployed, deployed_without_leader, failing_watches, validated},
         inputs::StatusInputs,
         pass::Pass,
     },
-    condition::{ConditionDraft, merged},
+    condition::{ConditionDraft, merged, up_to_generation},
     config_state::{ConfigOwner, ConfigState},
     own_writes::OwnWrites,
     update::update_status,
@@ -25,11 +26,13 @@ type ConfigObject = StatusObject<HAProxyTemplateConfigStatus>;
 
 pub(super) struct ConfigPass {
     api: Api,
-    /// `None` while no iteration is active. Only `Accepted` is reported then.
+    /// `None` while no iteration is active. The state of the pods is unknown then.
     compiled: Option<ActiveConfig>,
     own_writes: OwnWrites,
     clock: WallClock,
     grace: Duration,
+    /// Whether all pods have run a render of this iteration.
+    has_rolled_out: bool,
     last_written: Option<LastWritten>,
 }
 
@@ -38,6 +41,9 @@ pub(super) struct ConfigPass {
 struct LastWritten {
     uid: Arc<str>,
     drafts: Vec<ConditionDraft>,
+    progress: Progress,
+    /// The progress of the first deployment, until it is complete.
+    rollout: Option<Progress>,
     resync_count: u64,
 }
 
@@ -51,19 +57,30 @@ impl ConfigPass {
         clock: WallClock,
         grace: Duration,
     ) -> Self {
-        Self { api, compiled: Some(compiled), own_writes, clock, grace, last_written: None }
+        Self { api, compiled: Some(compiled), own_writes, clock, grace, has_rolled_out: false, last_written: None }
     }
 
     pub(super) fn without_iteration(api: Api, own_writes: OwnWrites, clock: WallClock) -> Self {
-        Self { api, compiled: None, own_writes, clock, grace: Duration::ZERO, last_written: None }
+        Self {
+            api,
+            compiled: None,
+            own_writes,
+            clock,
+            grace: Duration::ZERO,
+            has_rolled_out: false,
+            last_written: None,
+        }
     }
 
     /// Returns the desired conditions, and the time after which they may change by themselves.
     fn drafts(&self, inputs: &StatusInputs) -> (Vec<ConditionDraft>, Option<Duration>) {
         let config_state = &inputs.config_state;
-        let Some(compiled) = &self.compiled else { return (vec![accepted(config_state)], None) };
+        let generation = config_state.active_generation();
+        let Some(compiled) = &self.compiled else {
+            let drafts = [Some(accepted(config_state)), failing_watches(config_state, generation)];
+            return (drafts.into_iter().flatten().collect(), None);
+        };
         let mut drafts = vec![accepted(&with_current_warnings(inputs, compiled))];
-        let generation = config_state.active.as_ref().map(|serving| serving.generation);
         let gate = if compiled.get().settings.gate_enabled { Gate::On } else { Gate::Off };
         drafts.push(validated(inputs, gate, generation));
         let (is_deployed, recheck_after) = self.apply_grace(inputs, deployed(inputs, generation));
@@ -72,9 +89,17 @@ impl ConfigPass {
         (drafts, recheck_after)
     }
 
+    /// Returns what the first deployment of this iteration waits for. Later changes of watched objects do not count.
+    fn rollout(&mut self, inputs: &StatusInputs) -> Option<Progress> {
+        let ConditionDraft { status, reason, message, .. } = deployed(inputs, None);
+        self.has_rolled_out |= status == ConditionStatus::True;
+        let is_waiting = self.compiled.is_some() && !self.has_rolled_out && reason != ConfigReason::NoPods.to_string();
+        is_waiting.then_some(Progress::Reconciling { reason, message })
+    }
+
     /// Keeps the previous `Deployed` condition during the grace period, so that a normal rollout causes no write.
     fn apply_grace(&self, inputs: &StatusInputs, draft: ConditionDraft) -> (Option<ConditionDraft>, Option<Duration>) {
-        let transient = [haptic_api::ConfigReason::Deploying, haptic_api::ConfigReason::ReloadScheduled];
+        let transient = [ConfigReason::Deploying, ConfigReason::ReloadScheduled];
         let waited = inputs.behind_since().map_or(Duration::MAX, |since| since.elapsed());
         if waited >= self.grace || transient.iter().all(|reason| reason.to_string() != draft.reason) {
             return (Some(draft), None);
@@ -92,7 +117,13 @@ impl Pass for ConfigPass {
     async fn write(&mut self, inputs: &StatusInputs) -> Result<Option<Duration>, ApiError> {
         let Some(owner) = &inputs.config_state.owner else { return Ok(None) };
         let (drafts, recheck_after) = self.drafts(inputs);
-        let last_written = LastWritten { uid: owner.uid.clone(), drafts, resync_count: inputs.resync_count };
+        let last_written = LastWritten {
+            uid: owner.uid.clone(),
+            drafts,
+            progress: Progress::for_config(&inputs.config_state),
+            rollout: self.rollout(inputs),
+            resync_count: inputs.resync_count,
+        };
         if self.last_written.as_ref() == Some(&last_written) {
             return Ok(recheck_after);
         }
@@ -101,16 +132,30 @@ impl Pass for ConfigPass {
         let generation = last_written.drafts.iter().filter_map(|draft| draft.generation).max();
         let desired = |object: &ConfigObject| {
             let current = &object.status;
+            let present = up_to_generation(&current.conditions, object.metadata.generation);
             let mut drafts = last_written.drafts.clone();
-            if self.compiled.is_none() && inputs.config_state.rejected.is_some() {
+            let state = &inputs.config_state;
+            if self.compiled.is_none() && (state.rejected.is_some() || !state.watches.is_empty()) {
                 let retraction = deployed_without_leader();
-                if current.conditions.iter().any(|known| known.type_ == retraction.kind && known.status == "True") {
+                if present.iter().any(|known| known.type_ == retraction.kind && known.status == "True") {
                     drafts.push(retraction);
                 }
             }
+            // A new leader does not report a complete change as unfinished again.
+            let rollout = last_written.rollout.as_ref().filter(|_| !is_complete(&present, generation));
+            let progress = match &last_written.progress {
+                Progress::Current if state.latest.release != Some(Ordering::Less) => {
+                    rollout.unwrap_or(&Progress::Current)
+                }
+                progress => progress,
+            };
+            if generation.is_some() {
+                drafts.extend(progress.drafts(generation));
+            }
+            let observed = current.observed_generation.filter(|observed| Some(*observed) <= object.metadata.generation);
             Some(HAProxyTemplateConfigStatus {
-                conditions: merged(&current.conditions, &drafts, now)?,
-                observed_generation: current.observed_generation.max(generation),
+                conditions: merged(&present, &drafts, now)?,
+                observed_generation: observed.max(generation),
                 ..current.clone()
             })
         };
@@ -128,6 +173,7 @@ fn with_current_warnings(inputs: &StatusInputs, compiled: &ActiveConfig) -> Conf
         let general = newest.output.rendered.findings.iter().filter(|finding| finding.object.is_none());
         let mut warnings = compiled.get().sources.all_in_manifests(general.cloned().collect());
         warnings.extend(lasting.cloned());
+        warnings.splice(..0, inputs.config_state.retention.iter().cloned());
         active.warnings = warnings.into();
     }
     state

@@ -1,5 +1,5 @@
-//! Emits Events for findings about objects. A finding gets one Event for as long as it persists, across renders and
-//! leaders.
+//! Emits Events for findings. A finding gets one Event for as long as it persists, across renders and leaders. One
+//! without an object is reported on the configuration.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,6 +22,7 @@ use k8s_openapi::api::core::v1::ObjectReference;
 use crate::{
     applier::{Reporter, inputs::StatusInputs, pass::Pass},
     event::{MAX_NOTE_BYTES, Warning, series_patch},
+    owner::config_reference,
 };
 
 /// Maximum number of Events per pass. The rest follow in later passes.
@@ -121,9 +122,11 @@ impl Pass for EventPass {
 
     async fn write(&mut self, inputs: &StatusInputs) -> Result<Option<Duration>, ApiError> {
         let mut current = BTreeMap::new();
+        let config = inputs.config_state.owner.as_ref().map(config_reference);
         for finding in inputs.findings() {
-            if let Some(object) = &finding.object {
-                current.entry(key(finding, object)).or_insert((finding, object));
+            if let Some(object) = finding.object.as_ref().or(config.as_ref()) {
+                let uid = regarding(object, inputs).uid.unwrap_or_default();
+                current.entry(key(finding, object, &uid)).or_insert((finding, object));
             }
         }
         for (key, reported) in &mut self.reported {
@@ -176,7 +179,9 @@ fn regarding(object: &ObjectRef, inputs: &StatusInputs) -> ObjectReference {
         let owner = inputs.config_state.owner.as_ref().filter(|owner| {
             &*object.kind == "HAProxyTemplateConfig" && owner.name == object.name && owner.namespace == object.namespace
         });
-        return ObjectReference { api_version, uid: owner.map(|owner| owner.uid.to_string()), ..reference };
+        let input = inputs.config_state.latest.inputs.find(&object.kind, &object.name);
+        let uid = owner.map(|owner| owner.uid.to_string()).or_else(|| input.map(|input| input.uid.clone()));
+        return ObjectReference { api_version, uid, ..reference };
     }
     let found = inputs.newest.as_ref().and_then(|newest| find(&newest.snapshot, object));
     let value = found.map(|found| found.as_value());
@@ -190,7 +195,7 @@ fn regarding(object: &ObjectRef, inputs: &StatusInputs) -> ObjectReference {
 }
 
 /// Returns the identity of a finding, which ignores its location.
-fn key(finding: &Finding, object: &ObjectRef) -> Digest {
+fn key(finding: &Finding, object: &ObjectRef, uid: &str) -> Digest {
     use FindingCode::{PluginFailed, RefusedByHAProxy, RefusedByValidator, TemplateWarning};
     let message = match finding.code {
         // Messages about rendered text contain line numbers, which shift whenever a route is added or removed.
@@ -200,7 +205,7 @@ fn key(finding: &Finding, object: &ObjectRef) -> Digest {
         _ => finding.message.clone(),
     };
     let mut framer = Framer::default();
-    for field in [&*object.kind, &*object.namespace, &*object.name, finding.reason(), &message] {
+    for field in [&*object.kind, &*object.namespace, &*object.name, uid, finding.reason(), &message] {
         framer.field(field.as_bytes());
     }
     framer.finish()

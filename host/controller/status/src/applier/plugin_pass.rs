@@ -10,8 +10,9 @@ use haptic_kubernetes::{
 use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig};
 
 use crate::{
+    applier::progress::Progress,
     applier::{inputs::StatusInputs, pass::Pass},
-    condition::{ConditionDraft, merged},
+    condition::{ConditionDraft, merged, up_to_generation},
     own_writes::OwnWrites,
     plugins::PluginStatuses,
     update::update_status,
@@ -31,6 +32,8 @@ pub(super) struct PluginPass {
 /// A plugin's status as it was last read or written.
 #[derive(PartialEq)]
 struct LastWritten {
+    /// `None` if it is unknown.
+    uid: Option<String>,
     drafts: Vec<ConditionDraft>,
     /// `None` while no iteration is active here, which preserves what another replica wrote.
     module: Option<ModuleStatus>,
@@ -58,11 +61,14 @@ impl PluginPass {
         let generation = wanted.drafts.iter().filter_map(|draft| draft.generation).max();
         let objects = PLUGIN.objects(&self.api, namespace);
         let desired = |object: &StatusObject<HAProxyPluginStatus>| {
-            if object.status.observed_generation > generation {
+            // A later generation than the object's is that of a deleted object with the same name.
+            let newest = object.metadata.generation;
+            let observed = object.status.observed_generation.filter(|observed| Some(*observed) <= newest);
+            if observed > generation || generation > newest {
                 return None;
             }
             let mut status = HAProxyPluginStatus { observed_generation: generation, ..object.status.clone() };
-            if let Some(conditions) = merged(&status.conditions, &wanted.drafts, now) {
+            if let Some(conditions) = merged(&up_to_generation(&status.conditions, newest), &wanted.drafts, now) {
                 status.conditions = conditions;
             }
             if let Some(module) = &wanted.module {
@@ -73,7 +79,7 @@ impl PluginPass {
             }
             Some(status)
         };
-        update_status(&objects, name, None, &self.own_writes, desired).await
+        update_status(&objects, name, wanted.uid.as_deref(), &self.own_writes, desired).await
     }
 }
 
@@ -96,6 +102,10 @@ impl Pass for PluginPass {
             let key = (namespace, plugin.name);
             let before = self.last_written.remove(&key);
             let mut wanted = LastWritten::of(&plugin.status, before.as_ref());
+            let generation = plugin.status.observed_generation;
+            let state = &inputs.config_state;
+            wanted.uid = state.latest.inputs.find(PLUGIN.name, &key.1).map(|latest| latest.uid.clone());
+            wanted.drafts.extend(Progress::for_input(state, PLUGIN.name, &key.1, generation).drafts(generation));
             if serving.is_none() {
                 wanted.module = None;
             }
@@ -132,7 +142,7 @@ impl LastWritten {
             sha256: status.sha256.clone(),
             mean_call_nanos,
         };
-        Self { drafts: status.conditions.iter().map(draft).collect(), module: Some(module) }
+        Self { uid: None, drafts: status.conditions.iter().map(draft).collect(), module: Some(module) }
     }
 }
 

@@ -23,7 +23,8 @@ use crate::{
         PublisherSettings,
         encode::{Encoded, encode},
         output::{
-            Key, KindCache, OWNER_LABEL, Output, PARTS_ANNOTATION, PublishedFile, RedactedText, first_name, part_name,
+            Key, KindCache, MAX_LABEL_LENGTH, NAME_LABEL, OWNER_LABEL, Output, PARTS_ANNOTATION, PublishedFile,
+            RedactedText, first_name, part_name,
         },
         published_status::{PublishedSet, Recency, previous_pod_statuses},
     },
@@ -75,6 +76,7 @@ impl PublishedCache {
             resync,
         };
         for kind in KINDS {
+            cache.delete_restored(kind).await?;
             let listing = if kind == CFG { ListContent::Whole } else { ListContent::Metadata };
             for (metadata, object) in cache.list(kind, listing).await? {
                 let Some(key) = cache.cache_object(kind, metadata) else { continue };
@@ -200,6 +202,23 @@ impl PublishedCache {
     fn latest(&self) -> Option<Arc<str>> {
         let last = || self.sets.iter().max_by_key(|(_, set)| set.publication_order()).map(|(name, _)| name.clone());
         self.newest.clone().or_else(last)
+    }
+
+    /// Deletes the objects of an earlier configuration object that a backup has restored without their owner.
+    async fn delete_restored(&self, kind: Kind) -> Result<(), ApiError> {
+        let ConfigOwner { namespace, name, uid } = &self.owner;
+        if name.len() > MAX_LABEL_LENGTH {
+            return Ok(());
+        }
+        let objects = kind.objects(&self.api, namespace);
+        for object in objects.list(&format!("{NAME_LABEL}={name},{OWNER_LABEL}!={uid}"), ListContent::Metadata).await? {
+            let ObjectMeta { name: Some(name), uid: Some(uid), owner_references: None, .. } = decode_metadata(&object)?
+            else {
+                continue;
+            };
+            objects.delete(&name, &DeletePreconditions { uid, resource_version: None }).await?;
+        }
+        Ok(())
     }
 
     /// Lists the configuration's objects of one kind, each with its decoded metadata.

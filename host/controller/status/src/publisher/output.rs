@@ -21,7 +21,8 @@ use crate::{config_state::ConfigOwner, owner::owned_metadata, publisher::encode:
 /// The label that selects all published objects of a configuration. Its value is the configuration's UID.
 pub(super) const OWNER_LABEL: &str = "haptic.rs/config-uid";
 /// A label with the configuration's name, for operators. Omitted if the name is too long for a label.
-const NAME_LABEL: &str = "haptic.rs/template-config";
+pub(super) const NAME_LABEL: &str = "haptic.rs/template-config";
+pub(super) const MAX_LABEL_LENGTH: usize = 63;
 /// The number of parts. Set on the first part of a split file.
 pub(super) const PARTS_ANNOTATION: &str = "haptic.rs/parts";
 
@@ -194,7 +195,7 @@ impl PublishedFile {
 
     fn metadata(&self, owner: &ConfigOwner, part: usize, parts: usize) -> ObjectMeta {
         let mut labels = BTreeMap::from([(OWNER_LABEL.to_owned(), owner.uid.to_string())]);
-        if owner.name.len() <= 63 {
+        if owner.name.len() <= MAX_LABEL_LENGTH {
             labels.insert(NAME_LABEL.to_owned(), owner.name.to_string());
         }
         let annotations = (parts > 1 && part == 0).then(|| [(PARTS_ANNOTATION.to_owned(), parts.to_string())].into());

@@ -84,7 +84,6 @@ impl ConfigChangeHandler {
                     }
                     let newest = self.config_updates.borrow_and_update().clone();
                     let Some(observed) = newest else { continue };
-                    self.update_owner(&observed);
                     if !observed.is_equivalent(&last.observed) {
                         last = LastCandidate { observed: observed.clone(), awaits_dependencies: false, retry: None, rejected: false };
                         self.handle_candidate(observed, &mut task);
@@ -117,17 +116,6 @@ impl ConfigChangeHandler {
             }
         }
         cancel_and_join(task.take()).await;
-    }
-
-    /// Updates the owner, because a recreated object has the same name but a new UID.
-    fn update_owner(&self, observed: &ObservedConfig) {
-        self.config_state.send_if_modified(|config_state| {
-            let differs = config_state.owner != observed.owner;
-            if differs {
-                Arc::make_mut(config_state).owner.clone_from(&observed.owner);
-            }
-            differs
-        });
     }
 
     fn handle_candidate(&self, observed: Arc<ObservedConfig>, task: &mut Option<ValidationTask>) {
@@ -190,8 +178,7 @@ impl ConfigChangeHandler {
     }
 
     fn reject(&self, observed: &ObservedConfig, findings: Arc<[Finding]>) {
-        let rejected = RejectedGeneration { generation: observed.generation, findings: findings.clone() };
-        if self.set_rejection(Some(rejected)) {
+        if self.set_rejection(Some(observed.rejection(findings.clone()))) {
             let (correlation, name) = (self.bus.correlate(), observed.objects.name());
             self.bus.publish(Event::ConfigInvalid { correlation, name, findings });
         }

@@ -22,7 +22,7 @@ use crate::cluster::{
         credentials::AgentCredentials,
         watch::{ConfigName, CredentialsSecret, ObservedConfig},
     },
-    resources::versions::{Resolution, ResolveError},
+    resources::versions::{MissingResources, Resolution, ResolveError},
 };
 
 /// The exact configuration that passed validation, with everything derived from it. It is consumed by the one iteration
@@ -59,6 +59,7 @@ pub(crate) struct ConfigLoader {
     pub bus: Arc<EventBus>,
     pub gate: LoadContext,
     pub config: ConfigName,
+    pub missing: MissingResources,
 }
 
 // === impl LoadError ===
@@ -93,7 +94,7 @@ impl ConfigLoader {
         let credentials = self.credentials(&observed).map_err(invalid)?;
         let config =
             validate(&self.bus, &self.gate, candidate, &CancellationToken::new(), cancelled.cancellation()).await?;
-        let resolution = match Resolution::of(&self.api, &config.validated.resources).await {
+        let resolution = match Resolution::of(&self.api, &config.validated.resources, self.missing).await {
             Ok(resolution) => resolution,
             Err(ResolveError::NotServed(findings)) => {
                 return Err(LoadError::Rejected { findings, awaits_dependencies: true });

@@ -5,6 +5,7 @@
 //! current one, so no change is lost during startup or a hand-over. Changes are not debounced.
 
 use std::{
+    cmp::Ordering,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
@@ -13,7 +14,11 @@ use haptic_api as api;
 use haptic_kubernetes::{Api, Source, SourceSettings, States, Update, WatchRequest, WatchTaskFailed, kinds::watched};
 use haptic_model::Finding;
 use haptic_pipeline::config::{ConfigObjects, decode_errors, references};
-use haptic_status::{config_state::ConfigOwner, manifests::ManifestFindings};
+use haptic_status::{
+    config_inputs::{ConfigInputs, InputVersion},
+    config_state::{ConfigOwner, RejectedGeneration},
+    manifests::ManifestFindings,
+};
 use haptic_store::{RawChange, RawKey, RawObject};
 use serde_json::Value;
 use tokio::sync::watch;
@@ -31,6 +36,9 @@ pub(crate) struct ObservedConfig {
     pub owner: Option<ConfigOwner>,
     /// `metadata.generation` of the configuration object, or 0 if it does not exist.
     pub generation: i64,
+    pub unreferenced: ConfigInputs,
+    /// How the version of the chart that has installed the objects compares with this controller's.
+    pub release: Option<Ordering>,
 }
 
 #[derive(Clone, Debug)]
@@ -193,12 +201,12 @@ impl ConfigWatch {
     fn observed(&self) -> ObservedConfig {
         let referenced = self.config_references();
         let objects = || self.objects.values().flat_map(BTreeMap::values);
-        let wanted = objects().filter(|object| match &*object.kind {
+        let (wanted, unreferenced): (Vec<_>, Vec<_>) = objects().partition(|object| match &*object.kind {
             "HAProxyTemplateLibrary" => referenced.libraries.contains(&*object.name),
             "HAProxyPlugin" => referenced.plugins.contains(&*object.name),
             _ => true,
         });
-        let objects_of_group = ConfigObjects::select(wanted.cloned());
+        let objects_of_group = ConfigObjects::select(wanted.into_iter().cloned());
         let config = objects_of_group.configs.first();
         let secret = |key| CredentialsSecret { object: objects().find(|object| object.key() == key).cloned(), key };
         let credentials = config.and_then(|config| credentials_of(config)).map(secret);
@@ -210,7 +218,17 @@ impl ConfigWatch {
             uid: value.pointer("/metadata/uid").and_then(Value::as_str).unwrap_or_default().into(),
         });
         let generation = value.pointer("/metadata/generation").and_then(Value::as_i64).unwrap_or_default();
-        ObservedConfig { objects: objects_of_group, credentials, credentials_in_use, owner, generation }
+        let release = chart_release(&objects_of_group);
+        let unreferenced = input_versions(unreferenced);
+        ObservedConfig {
+            objects: objects_of_group,
+            credentials,
+            credentials_in_use,
+            owner,
+            generation,
+            unreferenced,
+            release,
+        }
     }
 
     fn config_references(&self) -> References {
@@ -268,6 +286,14 @@ impl ObservedConfig {
         self.objects.is_same(&other.objects) && self.credentials_key() == other.credentials_key()
     }
 
+    pub(crate) fn inputs(&self) -> ConfigInputs {
+        input_versions(self.objects.all())
+    }
+
+    pub(crate) fn rejection(&self, findings: Arc<[Finding]>) -> RejectedGeneration {
+        RejectedGeneration { generation: self.generation, inputs: self.inputs(), findings }
+    }
+
     /// Returns whether the credentials Secret changed.
     pub(crate) fn has_other_credentials(&self, other: &Self) -> bool {
         let serial = |observed: &Self| Some(observed.credentials.as_ref()?.object.as_ref()?.serial());
@@ -294,6 +320,31 @@ impl ObservedConfig {
     pub(crate) fn credentials_key(&self) -> Option<&RawKey> {
         self.credentials.as_ref().map(|credentials| &credentials.key)
     }
+}
+
+fn input_versions<'a>(objects: impl IntoIterator<Item = &'a Arc<RawObject>>) -> ConfigInputs {
+    let version = |object: &Arc<RawObject>| InputVersion {
+        kind: object.kind.clone(),
+        name: object.name.clone(),
+        uid: object.uid(),
+        generation: object.generation(),
+        serial: object.serial(),
+    };
+    ConfigInputs(objects.into_iter().map(version).collect())
+}
+
+/// Compares the chart's version with the controller's. A label is current only on an object whose spec has changed, so
+/// any other version counts.
+fn chart_release(objects: &ConfigObjects) -> Option<Ordering> {
+    let numbers = |version: &str| -> Option<Vec<u64>> {
+        version.split(['-', '_', '+']).next()?.split('.').map(|number| number.parse().ok()).collect()
+    };
+    let own = numbers(env!("CARGO_PKG_VERSION"))?;
+    let compare = |object: &Arc<RawObject>| {
+        let chart = object.value()["metadata"]["labels"]["helm.sh/chart"].as_str()?.strip_prefix("haptic-")?.to_owned();
+        Some(numbers(&chart)?.cmp(&own))
+    };
+    objects.configs.iter().chain(&objects.libraries).filter_map(compare).find(|order| order.is_ne())
 }
 
 pub(crate) fn default_lease_name() -> String {

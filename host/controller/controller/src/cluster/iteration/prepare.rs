@@ -1,6 +1,6 @@
 //! Stages 2 to 5, which prepare an iteration while its predecessor is still active.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_admin::Stage;
 use haptic_kubernetes::{ElectionSettings, Jitter, SourceSettings};
@@ -24,6 +24,7 @@ use haptic_stages::{
 use haptic_status::{
     config_state::ActiveGeneration,
     fleet::{Fleet, lowest_version},
+    watch_errors::report_watch_errors,
 };
 use haptic_store::{Store, WatchedResource};
 use tokio::sync::watch;
@@ -43,13 +44,14 @@ use crate::{
         follower::{FollowerWarmer, warm_up},
         iteration::{
             Attempt, Iteration, Predecessor, Prepared, StartError,
+            blocked_watches::{BlockedWatches, Earlier, wait_until_readable},
             sync::{CONFIG, WATCHERS, report_unsynced, sync_timeout, unsynced_findings, wait_if_some},
         },
         resources::{
             feed::{ResourceFeed, announce_initial_sync},
             on_demand::OnDemandReader,
             retained_objects::RetainedObjects,
-            versions::Resolution,
+            versions::{MissingResources, Resolution},
         },
         retained,
         term::TermSettings,
@@ -79,8 +81,9 @@ impl Iteration {
         if let Some(version) = serving.as_ref().and_then(|serving| serving.haproxy) {
             loader.gate.haproxy = version;
         }
+        let missing = if self.inheritance.was_active { MissingResources::Tolerate } else { MissingResources::Reject };
         let AcceptedSnapshot { observed, mut config, resolution, credentials } =
-            self.load_accepted_config(&loader, attempt).await?;
+            self.load_accepted_config(&ConfigLoader { missing, ..loader.clone() }, attempt).await?;
         config.validated.inheritance = std::mem::take(&mut self.inheritance);
         let synced = self.start_resource_watchers(&loader, observed, config, resolution, serving).await?;
         let connect = self.start_config_watchers(&loader, &synced, credentials);
@@ -130,37 +133,69 @@ impl Iteration {
         self.health.stage(Stage::ResourceWatchers);
         let (candidate, awaits_modules) = (config.candidate.clone(), config.awaits_modules);
         let resources = config.validated.resources.clone();
-        let mut feed = ResourceFeed::start(
-            self.shared.api.clone(),
-            &resources,
-            &resolution,
-            retained::secret_keys(&self.shared.config).collect(),
-            RetainedObjects::new(
-                &self.shared.api,
-                &self.shared.config.namespace,
-                retained::objects_name(&self.shared.config.name),
-                &resources,
-            ),
-            SourceSettings::new(Jitter::random()),
-        );
-        let reader = OnDemandReader::new(self.shared.api.clone(), resolution.clone());
-        let mut store = Store::on_demand(resources.clone(), Arc::new(reader));
-        let states = feed.states();
-        // The first start has no configuration to fall back to, so it waits indefinitely.
-        let has_fallback = serving.is_some()
-            || config.validated.inheritance.was_active
-            || self.shared.config_state.borrow().active.is_some();
-        let sync_timeout = has_fallback.then(|| sync_timeout(states.clone()));
-        tokio::select! {
-            synced = feed.wait_for_all_sync(&mut store) => synced?,
-            never = report_unsynced(WATCHERS, states.clone(), &self.health) => match never {},
-            () = wait_if_some(sync_timeout) => {
-                return Err(StartError::NotSynced(unsynced_findings(&states.borrow(), &candidate.name)));
+        let was_active = config.validated.inheritance.was_active || self.shared.config_state.borrow().active.is_some();
+        let earlier = Earlier::new(serving.as_ref(), was_active);
+        let mut skipped_namespaces = BTreeSet::new();
+        let (mut feed, mut store, blocked) = loop {
+            let mut feed = self.start_feed(&resources, &resolution);
+            feed.skipped_namespaces.clone_from(&skipped_namespaces);
+            let reader = OnDemandReader::new(self.shared.api.clone(), resolution.clone());
+            let mut store = Store::on_demand(resources.clone(), Arc::new(reader));
+            let blocked = self.sync(&mut feed, &mut store, &earlier, &resources, &candidate.name).await?;
+            if blocked.unsafe_namespaces.is_subset(&skipped_namespaces) {
+                break (feed, store, blocked);
             }
-        }
+            // The store already has objects of these namespaces.
+            skipped_namespaces.extend(blocked.unsafe_namespaces);
+        };
+        feed.restore_retained(&mut store).await;
         self.health.component(WATCHERS, None);
         let accepted = self.validate_live(loader, config, store, serving).await?;
+        // The pods' current configuration is of more use than one without any server.
+        if blocked.has_unread_resource && !accepted.has_servers {
+            return Err(StartError::NotSynced(unsynced_findings(&feed.states().borrow(), &candidate.name)));
+        }
         Ok(SyncedConfig { observed, candidate, awaits_modules, resources, resolution, feed, accepted })
+    }
+
+    fn start_feed(&self, resources: &[WatchedResource], resolution: &Resolution) -> ResourceFeed {
+        let api = &self.shared.api;
+        let config = &self.shared.config;
+        ResourceFeed::start(
+            api.clone(),
+            resources,
+            resolution,
+            retained::secret_keys(config).collect(),
+            RetainedObjects::new(api, &config.namespace, retained::objects_name(&config.name), resources),
+            SourceSettings::new(Jitter::random()),
+        )
+    }
+
+    /// Fills the store with every resource that can be read.
+    async fn sync(
+        &self,
+        feed: &mut ResourceFeed,
+        store: &mut Store,
+        earlier: &Earlier,
+        resources: &[WatchedResource],
+        config_name: &str,
+    ) -> Result<BlockedWatches, StartError> {
+        let states = feed.states();
+        // The first start has no configuration to fall back to, so it waits indefinitely.
+        let sync_timeout = (!matches!(earlier, Earlier::Nothing)).then(|| sync_timeout(states.clone()));
+        // A predecessor reports its own watches.
+        let report_errors = (!matches!(earlier, Earlier::Predecessor { .. }))
+            .then(|| report_watch_errors(states.clone(), &self.shared.config_state));
+        tokio::select! {
+            biased;
+            synced = feed.wait_for_all_sync(store) => Ok(synced.map(|()| BlockedWatches::default())?),
+            blocked = earlier.wait_until_blocked(resources, states.clone()) => Ok(blocked),
+            never = report_unsynced(WATCHERS, states.clone(), &self.health) => match never {},
+            () = async { tokio::select! {
+                () = wait_if_some(sync_timeout) => {}
+                () = wait_if_some(report_errors) => {}
+            } } => Err(StartError::NotSynced(unsynced_findings(&states.borrow(), config_name))),
+        }
     }
 
     /// Runs Stage 4, and returns the function that connects to agents with the watched credentials.
@@ -207,7 +242,25 @@ impl Iteration {
             self.stop.clone(),
         );
         self.supervisor.spawn("SchemaWatch", schema.run());
+        if !synced.feed.skipped_namespaces.is_empty() {
+            self.restart_when_readable(synced);
+        }
         connect
+    }
+
+    /// Requests a successor once a skipped namespace can be read, because the store lacks its objects.
+    fn restart_when_readable(&mut self, synced: &SyncedConfig) {
+        let resources = synced.resources.clone();
+        let skipped = synced.feed.skipped_namespaces.clone();
+        let states = synced.feed.states();
+        let authority = self.authority.clone();
+        let stop = self.stop.clone();
+        self.supervisor.spawn("SkippedNamespaces", async move {
+            if stop.run_until_cancelled(wait_until_readable(&resources, &skipped, states)).await.is_some() {
+                authority.schema_changed();
+            }
+            stop.cancelled().await;
+        });
     }
 
     /// Runs Stage 5, starts the bus, and returns a flag that the first render sets.
@@ -259,6 +312,7 @@ impl Iteration {
         self.prepared = Some(Prepared {
             served: ActiveGeneration {
                 generation: observed.generation,
+                inputs: observed.inputs(),
                 warnings: accepted.warnings.into(),
                 template_warnings: accepted.template_warnings.into(),
             },

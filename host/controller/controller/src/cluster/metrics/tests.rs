@@ -68,7 +68,11 @@ fn config_metric_mirrors_the_accepted_condition() {
     fixture.config_state.send_replace(Arc::new(ConfigState { active: serving, ..ConfigState::default() }));
     fixture.assert_line("haptic_config_validated{status=\"True\",reason=\"Accepted\"} 1");
     let findings = [Finding::error(FindingCode::RefusedByHAProxy, "unknown keyword")].into();
-    let rejected = Some(RejectedGeneration { generation: 2, findings });
+    let rejected = Some(RejectedGeneration {
+        generation: 2,
+        inputs: haptic_status::config_inputs::ConfigInputs::default(),
+        findings,
+    });
     fixture.config_state.send_modify(|config_state| Arc::make_mut(config_state).rejected = rejected);
     fixture.assert_line("haptic_config_validated{status=\"False\",reason=\"HAProxyValidationFailed\"} 1");
 }

@@ -51,7 +51,8 @@ impl Verbs {
     /// For the Lease, whose watch starts from a `get` instead of a list.
     pub(super) const LEASE: Self = Self(&["get", "update", "watch"]);
     /// For objects that are read, and written with server-side apply, which also requires `create` for a new object.
-    pub(super) const RETAIN: Self = Self(&["create", "get", "patch"]);
+    /// Setting the owner of a restored object requires `delete`.
+    pub(super) const RETAIN: Self = Self(&["create", "delete", "get", "patch"]);
     /// For objects that are written with server-side apply (`patch` and `create`), listed by owner, and deleted.
     pub(super) const PUBLISH: Self = Self(&["create", "delete", "list", "patch"]);
     /// For owned objects, which are also read before each write, so that no foreign object is overwritten.

@@ -151,12 +151,10 @@ fn issuer_can_write_only_its_secrets_and_one_webhook_configuration() {
     compare("certificates.yaml", &access.yaml());
     let secrets = ["haptic-authority", "haptic-agent", "haptic-controller", "haptic-webhook"];
     for secret in secrets {
-        for verb in ["get", "list", "watch", "update"] {
+        for verb in ["get", "list", "watch", "update", "create", "patch"] {
             assert!(allows(&access, Some("edge"), verb, ":secrets", secret), "{verb} {secret}");
         }
-        for verb in ["create", "delete", "patch"] {
-            assert!(!allows(&access, Some("edge"), verb, ":secrets", secret), "{verb} {secret}");
-        }
+        assert!(!allows(&access, Some("edge"), "delete", ":secrets", secret), "{secret}");
     }
     assert!(!allows(&access, Some("edge"), "update", ":secrets", "other"));
     let webhooks = "admissionregistration.k8s.io:validatingwebhookconfigurations";

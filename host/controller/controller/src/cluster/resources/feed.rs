@@ -28,6 +28,8 @@ pub(crate) struct ResourceFeed {
     /// The Secrets of the retained configuration. They are output: templates must not read them, and writing them must
     /// not trigger a render.
     hidden: BTreeSet<RawKey>,
+    /// The namespaces whose objects templates must not read either.
+    pub(crate) skipped_namespaces: BTreeSet<Arc<str>>,
     retained: RetainedObjects,
 }
 
@@ -47,7 +49,7 @@ impl ResourceFeed {
         watcher.configure(resources.iter().map(|resource| (resource.name.clone(), resource.debounce)));
         let unsynced = resources.iter().map(|resource| resource.name.clone()).collect();
         let source = Source::start(api, resources.iter().map(|resource| resolution.pinned(resource)), settings);
-        Self { source, watcher, unsynced, hidden, retained }
+        Self { source, watcher, unsynced, hidden, skipped_namespaces: BTreeSet::new(), retained }
     }
 
     /// Returns the state of each watch.
@@ -63,19 +65,23 @@ impl ResourceFeed {
     /// Fills the store until every resource has completed its initial list. Cancel-safe.
     pub(crate) async fn wait_for_all_sync(&mut self, store: &mut Store) -> Result<(), WatchTaskFailed> {
         while !self.unsynced.is_empty() {
-            let update = without_hidden(self.source.next().await?, &self.hidden);
-            let update = self.retained.hold_deletions(update);
+            let update = self.source.next().await?;
+            let update = self.visible_part(update);
             apply(store, &update);
             if update.synced {
                 tracing::debug!(resource = %update.resource, "synced");
                 self.unsynced.remove(&update.resource);
             }
         }
+        Ok(())
+    }
+
+    /// Adds the objects that were deleted with their CRD. Call it after the initial lists.
+    pub(crate) async fn restore_retained(&mut self, store: &mut Store) {
         for update in self.retained.restore().await {
             apply(store, &update);
         }
         self.report_retained();
-        Ok(())
     }
 
     /// Runs until `stop` is cancelled.
@@ -102,13 +108,21 @@ impl ResourceFeed {
                     self.report_retained();
                 }
                 update = self.source.next() => {
-                    let update = self.retained.hold_deletions(without_hidden(update?, &self.hidden));
+                    let update = self.visible_part(update?);
                     let changed = apply(&mut compiled.get().store.lock(), &update);
                     self.announce(&bus, &update, &changed, &own_writes);
                 }
                 () = sleep_until_due(due) => self.watcher.publish_due(&bus),
             }
         }
+    }
+
+    fn visible_part(&mut self, mut update: Update) -> Update {
+        update.changes.retain(|(change, _)| match change {
+            RawChange::Upsert(object) => !self.skipped_namespaces.contains(&object.namespace),
+            RawChange::Delete(_) => true,
+        });
+        self.retained.hold_deletions(without_hidden(update, &self.hidden))
     }
 
     fn report_retained(&self) {

@@ -22,17 +22,32 @@ pub(crate) enum ResolveError {
     NotServed(Vec<Finding>),
 }
 
+/// What a required resource means that the API server does not serve.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MissingResources {
+    Reject,
+    /// The configuration was already active, and a running controller would have continued.
+    Tolerate,
+}
+
 // === impl Resolution ===
 
 impl Resolution {
     /// Resolves the resources through API discovery.
-    pub(crate) async fn of(api: &Api, resources: &[WatchedResource]) -> Result<Self, ResolveError> {
+    pub(crate) async fn of(
+        api: &Api,
+        resources: &[WatchedResource],
+        on_missing: MissingResources,
+    ) -> Result<Self, ResolveError> {
         let discovery = Discovery::new(api.clone());
         let (mut resolved, mut missing) = (BTreeMap::new(), Vec::new());
         for spec in resources {
             match discovery.require(&WatchRequest::whole(spec.clone())).await {
                 Ok(served) => {
                     resolved.insert(spec.name.clone(), served);
+                }
+                Err(ApiError::Missing { .. }) if on_missing == MissingResources::Tolerate => {
+                    resolved.insert(spec.name.clone(), None);
                 }
                 Err(
                     error @ (ApiError::Missing { .. } | ApiError::KindMismatch { .. } | ApiError::Unwatchable { .. }),

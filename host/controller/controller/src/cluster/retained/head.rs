@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     accepted::{Index, Storage},
-    cluster::retained::{head_name, part_name},
+    cluster::retained::{head_name, part_name, secret_names},
 };
 
 /// The type of a Secret is immutable, so the API server rejects a write over an unrelated Secret of the same name.
@@ -128,8 +128,28 @@ impl Secrets {
         self.objects.apply(&name, &to_json(&self.secret(&name, PART_KEY, content))).await.map(drop)
     }
 
+    /// Takes over the Secrets that were restored from a backup, so that they are deleted with the configuration.
+    pub(super) async fn adopt_restored(&self) -> Result<(), ApiError> {
+        let head = head_name(&self.owner.name);
+        if !self.has_restored(&head).await? {
+            return Ok(());
+        }
+        let owners = owned_metadata(&self.owner, String::new()).owner_references;
+        // The head comes last, so that an interrupted attempt is repeated.
+        for name in secret_names(&self.owner.name).skip(1).chain([head]) {
+            if self.has_restored(&name).await? {
+                self.objects.merge(&name, &serde_json::json!({ "metadata": { "ownerReferences": owners } })).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn has_restored(&self, name: &str) -> Result<bool, ApiError> {
+        Ok(self.objects.get(name).await?.as_ref().map(decode).transpose()?.as_ref().is_some_and(is_restored))
+    }
+
     fn content(&self, secret: Secret, key: &str) -> Vec<u8> {
-        let is_ours = secret.type_.as_deref() == Some(SECRET_TYPE) && is_owned_by(&secret.metadata, &self.owner);
+        let is_ours = is_restored(&secret) || (has_type(&secret) && is_owned_by(&secret.metadata, &self.owner));
         secret.data.filter(|_| is_ours).and_then(|mut data| data.remove(key)).unwrap_or_default().0
     }
 
@@ -141,6 +161,15 @@ impl Secrets {
             ..Secret::default()
         }
     }
+}
+
+fn has_type(secret: &Secret) -> bool {
+    secret.type_.as_deref() == Some(SECRET_TYPE)
+}
+
+/// Backup tools restore an object without its owners.
+fn is_restored(secret: &Secret) -> bool {
+    has_type(secret) && secret.metadata.owner_references.iter().flatten().next().is_none()
 }
 
 impl Storage for AcceptedSecrets<'_> {

@@ -33,8 +33,14 @@ pub(crate) async fn last_accepted(shared: &ProcessContext) -> (Option<Arc<Observ
     let secret = |observed: &Option<Arc<ObservedConfig>>| observed.as_ref()?.secret(|it| *it == key).cloned();
     let mut updates = shared.config_updates.clone();
     let credentials = updates.wait_for(|observed| secret(observed).is_some()).await.ok().and_then(|it| secret(&it));
-    let (owner, generation) = (shared.owner(), config.generation());
-    let observed = ObservedConfig { objects, credentials_in_use: credentials.clone(), credentials, owner, generation };
+    let observed = ObservedConfig {
+        objects,
+        credentials_in_use: credentials.clone(),
+        credentials,
+        owner: shared.owner(),
+        generation: config.generation(),
+        ..ObservedConfig::default()
+    };
     (Some(Arc::new(observed)), inheritance)
 }
 

@@ -47,6 +47,8 @@ pub(crate) struct Writer {
     encoder: Encoder,
     next_checkpoint: Instant,
     too_large: Option<PlanId>,
+    /// The warning about what the last checkpoint had no room for.
+    oversize: Option<Finding>,
 }
 
 /// The known content of the Secrets.
@@ -87,6 +89,7 @@ impl Writer {
             encoder,
             next_checkpoint,
             too_large: None,
+            oversize: None,
         }
     }
 
@@ -157,6 +160,10 @@ impl Writer {
                 }
             }
         }
+        // A warning about a failed write stays until all writes succeed.
+        if !cache.fenced && cache.accepted != Parts::Forbidden && due.is_empty() {
+            self.report(self.keeper.warnings().into_iter().chain(self.oversize.clone()).collect());
+        }
         self.cache = Some(cache);
         Ok(due.into_iter().min())
     }
@@ -178,10 +185,7 @@ impl Writer {
             self.keeper.sync(&mut storage, config, state.last_good.as_ref()).await
         };
         match sync.await {
-            Ok(due) => {
-                self.report(self.keeper.warnings());
-                Ok(due)
-            }
+            Ok(due) => Ok(due),
             // The permissions of an earlier release still cover the checkpoint.
             Err(error) if error.is_forbidden() => {
                 self.report(vec![not_stored(&error)]);
@@ -206,6 +210,7 @@ impl Writer {
     }
 
     async fn read(&self, secrets: &Secrets, owner: ConfigOwner, state: &TermState) -> Result<Cache, ApiError> {
+        secrets.adopt_restored().await?;
         let stored = secrets.head().await?;
         // Epochs restart if the Lease and all pods are deleted, so a higher one fences only if the Lease has moved on.
         let mut fenced = stored.head.epoch > state.epoch;
@@ -237,19 +242,15 @@ impl Writer {
         let Ok((parts, mut module_parts, encoder)) = spawn_blocking(encode).await else { return Ok(()) };
         self.encoder = encoder;
         if parts.len() > MAX_PARTS {
-            tracing::warn!(
-                megabytes = parts.len(),
-                limit = MAX_PARTS,
-                "the compressed configuration is too large to retain; new pods get none while rendering fails"
-            );
+            let loss = format!("the compressed configuration has more than {MAX_PARTS} MB, so new pods get none");
+            self.oversize = Some(too_large_to_retain(&loss));
             (self.too_large, self.next_checkpoint) = (Some(plan.id), Instant::now() + MAX_INTERVAL);
             return Ok(());
         }
+        self.oversize = None;
         if parts.len() + module_parts.len() > MAX_PARTS {
-            tracing::warn!(
-                megabytes = module_parts.len(),
-                "the modules of request plugins are too large to retain; their checks fail on new pods while rendering fails"
-            );
+            let loss = "the modules of request plugins are too large to retain, so their checks fail on new pods";
+            self.oversize = Some(too_large_to_retain(loss));
             module_parts.clear();
         }
         let all: Vec<_> = parts.iter().chain(&module_parts).collect();
@@ -291,6 +292,11 @@ impl Cache {
                 && (&checkpoint.pod_labels, &checkpoint.haproxy) == (&state.settings.pod_labels, &state.haproxy)
         })
     }
+}
+
+fn too_large_to_retain(loss: &str) -> Finding {
+    Finding::warning(FindingCode::ConfigInvalid, format!("{loss} while rendering fails"))
+        .hint("reduce the number of certificates and the size of files, or split the installation")
 }
 
 fn not_stored(error: &ApiError) -> Finding {

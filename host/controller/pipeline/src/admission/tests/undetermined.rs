@@ -63,3 +63,31 @@ fn unavailable_api_server_does_not_deny_write() {
     allowed(&decisions[1]);
     denied(&decisions[2]);
 }
+
+/// A validator that traps on the backend of the Service `odd`.
+struct TrappingValidator;
+
+impl OutputValidators for TrappingValidator {
+    fn validate_auxiliary(&self, _: &FileSet, _: Now) -> Vec<PluginReport> {
+        Vec::new()
+    }
+
+    fn validate_output(&self, files: &FileSet, now: Now) -> Vec<PluginReport> {
+        let mut reports = TimeoutValidator(FailurePolicy::Fail).validate_output(files, now);
+        let traps = files.values().any(|file| String::from_utf8_lossy(&file.content).contains("odd"));
+        let kind = PluginFailureKind::Trap { message: "unreachable".to_owned() };
+        reports[0].failure = traps.then(|| PluginFailure { plugin: "policy".into(), kind });
+        reports
+    }
+}
+
+#[test]
+#[ignore = "make test"]
+fn trap_on_an_existing_object_blocks_no_other_write() {
+    let mut compiled = compiled(&[secret("key"), service("web", "deny"), service("odd", "deny")]);
+    compiled.pipeline.validators = Arc::new(TrappingValidator);
+    let fixture = Fixture::from_config(compiled, FakeApiServer::default(), &[]);
+    allowed(&fixture.review_one(write(&service("new", "deny"))));
+    let decision = fixture.review_one(write(&service("odd-too", "deny")));
+    assert!(matches!(decision, AdmissionDecision::Denied { .. }), "{decision:?}");
+}

@@ -29,7 +29,11 @@ fn rejection_names_the_active_generation_the_validator_and_the_fix() {
     let finding = Finding::error(FindingCode::RefusedByValidator, "plugin `policy`: TLS 1.0 is allowed")
         .at("ssl.yaml", 7, 0)
         .hint("raise the minimum");
-    let rejected = Some(RejectedGeneration { generation: 4, findings: Arc::new([finding]) });
+    let rejected = Some(RejectedGeneration {
+        generation: 4,
+        inputs: crate::config_inputs::ConfigInputs::default(),
+        findings: Arc::new([finding]),
+    });
     let draft = accepted(&ConfigState { active: Some(serving(3)), rejected, ..ConfigState::default() });
     assert_eq!(status_and_reason(&draft), (False, "ValidatorRefused"));
     assert_eq!(draft.generation, Some(4));

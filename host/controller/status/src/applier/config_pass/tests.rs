@@ -31,6 +31,10 @@ fn completed(render: &Arc<Render>, pods: &[&str], outcome: PodOutcome) -> Event 
     Event::DeploymentCompleted { correlation: Correlation(1), render: render.clone(), reports }
 }
 
+fn written(drafts: Vec<ConditionDraft>) -> LastWritten {
+    LastWritten { uid: "".into(), drafts, progress: Progress::Current, rollout: None, resync_count: 0 }
+}
+
 #[tokio::test(start_paused = true)]
 async fn timely_rollout_is_not_reported_but_a_failure_is_reported_at_once() {
     let grace = Duration::from_secs(2);
@@ -47,7 +51,7 @@ async fn timely_rollout_is_not_reported_but_a_failure_is_reported_at_once() {
     inputs.apply_event(completed(PodOutcome::Serving), Timestamp(0));
     let (drafts, recheck_after) = pass.drafts(&inputs);
     assert_eq!((deployed(&drafts), recheck_after), (Some("AllPodsServe"), None));
-    pass.last_written = Some(LastWritten { uid: "".into(), drafts, resync_count: 0 });
+    pass.last_written = Some(written(drafts));
 
     inputs.apply_event(Event::TemplateRendered { correlation, render: render(2, "b") }, Timestamp(0));
     assert_eq!(deployed(&pass.drafts(&inputs).0), Some("AllPodsServe"));
@@ -72,7 +76,7 @@ async fn reports_a_lagging_pod_under_continuous_change_but_not_pods_that_keep_up
     inputs.apply_event(Event::TemplateRendered { correlation, render: newest.clone() }, Timestamp(0));
     inputs.apply_event(completed(&newest, &["a", "b"], PodOutcome::Serving), Timestamp(0));
     let (drafts, _) = pass.drafts(&inputs);
-    pass.last_written = Some(LastWritten { uid: "".into(), drafts, resync_count: 0 });
+    pass.last_written = Some(written(drafts));
     let mut reasons = Vec::new();
     for second in 1..10 {
         tokio::time::advance(Duration::from_secs(1)).await;

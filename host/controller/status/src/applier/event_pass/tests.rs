@@ -1,5 +1,7 @@
 use super::*;
 
+const UID: &str = "1";
+
 fn finding(message: &str, line: u32) -> Finding {
     Finding::error(FindingCode::InvalidValue, message)
         .about(Some(ObjectRef::new("Ingress", "shop", "web")))
@@ -8,12 +10,13 @@ fn finding(message: &str, line: u32) -> Finding {
 }
 
 #[test]
-fn finding_identity_depends_on_message_and_object_but_not_line() {
+fn finding_identity_depends_on_message_object_and_uid_but_not_line() {
     let object = ObjectRef::new("Ingress", "shop", "web");
-    let first = key(&finding("no", 1), &object);
-    assert_eq!(first, key(&finding("no", 2), &object));
-    assert_ne!(first, key(&finding("nope", 1), &object));
-    assert_ne!(first, key(&finding("no", 1), &ObjectRef::new("Ingress", "other", "web")));
+    let first = key(&finding("no", 1), &object, UID);
+    assert_eq!(first, key(&finding("no", 2), &object, UID));
+    assert_ne!(first, key(&finding("nope", 1), &object, UID));
+    assert_ne!(first, key(&finding("no", 1), &ObjectRef::new("Ingress", "other", "web"), UID));
+    assert_ne!(first, key(&finding("no", 1), &object, "created-again"));
 }
 
 #[test]
@@ -21,10 +24,13 @@ fn identity_ignores_rendered_line_numbers_but_not_port_numbers() {
     let object = ObjectRef::new("Ingress", "shop", "web");
     let rejected = |line| {
         let message = format!("plugin `policy`: no (rendered as haproxy.cfg:{line})");
-        key(&Finding::error(FindingCode::RefusedByValidator, message), &object)
+        key(&Finding::error(FindingCode::RefusedByValidator, message), &object, UID)
     };
     assert_eq!(rejected(1234), rejected(1240));
-    assert_ne!(key(&finding("`web:80` not found", 1), &object), key(&finding("`web:81` not found", 1), &object));
+    assert_ne!(
+        key(&finding("`web:80` not found", 1), &object, UID),
+        key(&finding("`web:81` not found", 1), &object, UID)
+    );
 }
 
 #[test]
@@ -36,7 +42,7 @@ fn note_contains_line_and_next_step_and_respects_the_size_limit() {
 #[test]
 fn event_name_and_time_are_valid() {
     let object = ObjectRef::new("Ingress", "shop", &format!("{}.{}", "a".repeat(199), "b".repeat(53)));
-    let name = name(&object, key(&finding("no", 1), &object));
+    let name = name(&object, key(&finding("no", 1), &object, UID));
     assert!(name.len() <= 253, "{name}");
     let label = |part: &str| {
         let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';

@@ -322,6 +322,7 @@ spec:
       - name: webhook-tls
         secret:
           secretName: haptic-webhook
+          optional: true
           defaultMode: 288
 ---
 apiVersion: apps/v1
@@ -995,8 +996,15 @@ rules:
 - apiGroups:
   - haptic.rs
   resources:
+  - haproxytemplatelibraries/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
   - haproxytemplatelibraries
   verbs:
+  - get
   - list
   - watch
 - apiGroups:
@@ -1019,8 +1027,10 @@ rules:
   resourceNames:
   - haptic-agent
   verbs:
+  - create
   - get
   - list
+  - patch
   - update
   - watch
 - apiGroups:
@@ -1030,8 +1040,10 @@ rules:
   resourceNames:
   - haptic-authority
   verbs:
+  - create
   - get
   - list
+  - patch
   - update
   - watch
 - apiGroups:
@@ -1041,8 +1053,10 @@ rules:
   resourceNames:
   - haptic-controller
   verbs:
+  - create
   - get
   - list
+  - patch
   - update
   - watch
 - apiGroups:
@@ -1122,6 +1136,7 @@ rules:
   - haptic-retained-objects
   verbs:
   - create
+  - delete
   - get
   - patch
 - apiGroups:
@@ -1131,8 +1146,10 @@ rules:
   resourceNames:
   - haptic-webhook
   verbs:
+  - create
   - get
   - list
+  - patch
   - update
   - watch
 - apiGroups:

@@ -69,8 +69,10 @@ rules:
   resources:
   - secrets
   verbs:
+  - create
   - get
   - list
+  - patch
   - update
   - watch
 - apiGroups:
@@ -150,6 +152,7 @@ rules:
   - secrets
   verbs:
   - create
+  - delete
   - get
   - patch
 - apiGroups:
@@ -191,6 +194,7 @@ rules:
   - haptic.rs
   resources:
   - haproxyplugins
+  - haproxytemplatelibraries
   verbs:
   - get
   - list
@@ -198,15 +202,9 @@ rules:
 - apiGroups:
   - haptic.rs
   resources:
-  - haproxytemplatelibraries
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
   - haproxycfgs/status
   - haproxyplugins/status
+  - haproxytemplatelibraries/status
   verbs:
   - patch
 - apiGroups:

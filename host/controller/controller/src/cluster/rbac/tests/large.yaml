@@ -200,6 +200,7 @@ rules:
   - secrets
   verbs:
   - create
+  - delete
   - get
   - patch
 - apiGroups:
@@ -259,6 +260,7 @@ rules:
   - haptic.rs
   resources:
   - haproxyplugins
+  - haproxytemplatelibraries
   verbs:
   - get
   - list
@@ -266,15 +268,9 @@ rules:
 - apiGroups:
   - haptic.rs
   resources:
-  - haproxytemplatelibraries
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
   - haproxycfgs/status
   - haproxyplugins/status
+  - haproxytemplatelibraries/status
   verbs:
   - patch
 - apiGroups:

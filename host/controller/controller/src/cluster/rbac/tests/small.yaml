@@ -127,6 +127,7 @@ rules:
   - secrets
   verbs:
   - create
+  - delete
   - get
   - patch
 - apiGroups:
@@ -168,6 +169,7 @@ rules:
   - haptic.rs
   resources:
   - haproxyplugins
+  - haproxytemplatelibraries
   verbs:
   - get
   - list
@@ -175,15 +177,9 @@ rules:
 - apiGroups:
   - haptic.rs
   resources:
-  - haproxytemplatelibraries
-  verbs:
-  - list
-  - watch
-- apiGroups:
-  - haptic.rs
-  resources:
   - haproxycfgs/status
   - haproxyplugins/status
+  - haproxytemplatelibraries/status
   verbs:
   - patch
 - apiGroups:

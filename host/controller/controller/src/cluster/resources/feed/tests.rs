@@ -22,6 +22,7 @@ async fn own_write_does_not_hide_a_change_in_a_list() {
     let retained = RetainedObjects::new(&api, "edge", "main-retained-objects".to_owned(), &[]);
     let source = Source::start(api, [], SourceSettings::new(Jitter::new(|| 0.0)));
     let mut feed = ResourceFeed {
+        skipped_namespaces: BTreeSet::new(),
         source,
         watcher: ResourceWatcher::default(),
         unsynced: BTreeSet::new(),
