@@ -1,157 +1,113 @@
-//! The policy of a target, which is JSON in its text.
+//! The policy of a target, which is JSON in its text. The order of the fields is part of that text.
+
+mod access;
+mod traffic;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
+pub(crate) use self::access::Condition;
+pub use self::{
+    access::{Access, AccessControl, ApiKey, BasicAuth, ClientCertificate, ExternalAuth, Limits},
+    traffic::{Affinity, Canary, Destination, ErrorPages, FixedResponse, Replacement, Replacements},
+};
 use crate::{Block, Header, ListReference, Rule, text};
 
-/// A regular expression, and the text that replaces a match.
-pub type Replacement = [String; 2];
-
-/// Defines structs whose fields after the `;` are omitted while they have their default.
-macro_rules! sparse {
-    ($($(#[$doc:meta])* $name:ident { $($required:ident: $r:ty),* ; $($optional:ident: $o:ty),* $(,)? })*) => {$(
-        $(#[$doc])*
-        #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-        #[serde(deny_unknown_fields)]
-        pub struct $name {
-            $(pub $required: $r,)*
-            $(#[serde(default, skip_serializing_if = "is_default")] pub $optional: $o,)*
-        }
-    )*};
-}
-
-/// Defines [`Policy`] and [`AccessControl`] from the fields that both have and those of a policy alone. A
-/// [`Condition`] after the type marks a field that can deny a client.
-macro_rules! levels {
-    (both { $($field:ident: $type:ty $(=> $condition:ident)?,)* } policy { $($own:tt)* }) => {
-        sparse! {
-            Policy { ; guards: Vec<AccessControl>, $($field: $type,)* $($own)* }
-            /// Access control and limits that a request must pass first, and that the rest of its policy cannot weaken.
-            AccessControl { ; $($field: $type,)* }
-        }
-
-        impl Policy {
-            fn has_condition(&self) -> bool {
-                [$($((Condition::$condition, is_default(&self.$field)),)?)*].iter().any(|(_, is_unset)| !is_unset)
-            }
-        }
-
-        impl AccessControl {
-            /// Returns the marked fields that are set, with their names.
-            pub(crate) fn conditions(&self) -> impl Iterator<Item = (Condition, &'static str, Value)> {
-                [$($((!is_default(&self.$field)).then(|| (Condition::$condition, stringify!($field), json!(self.$field))),)?)*]
-                    .into_iter()
-                    .flatten()
-            }
-        }
-
-        impl From<AccessControl> for Policy {
-            fn from(AccessControl { $($field),* }: AccessControl) -> Self {
-                Self { $($field,)* ..Self::default() }
-            }
-        }
-
-        impl From<Policy> for AccessControl {
-            fn from(Policy { $($field,)* .. }: Policy) -> Self {
-                Self { $($field),* }
-            }
-        }
-    };
-}
-
-levels! {
-    both {
-        addresses: Vec<(Access, String)> => Alternative,
-        address_header: Option<String>,
-        trusted_proxies: Option<String>,
-        basic: Option<BasicAuth> => Alternative,
-        api_key: Option<ApiKey> => Alternative,
-        auth: Option<ExternalAuth> => Alternative,
-        certificate: Option<ClientCertificate> => Required,
-        satisfy_any: bool,
-        limits: Option<Limits>,
-    }
-    policy {
-        bandwidth: u64,
-        server: Block,
-        location: Block,
-        rules: Vec<Rule>,
-        pattern: Option<String>,
-        path: Option<String>,
-        replace_path: Vec<Replacement>,
-        replace_once: bool,
-        preserve_path: bool,
-        fixed_response: Option<FixedResponse>,
-        request: Vec<Header>,
-        response: Vec<[String; 3]>,
-        replace: Option<Replacements>,
-        canary: Option<Canary>,
-        affinity: Option<Affinity>,
-        hash: Option<String>,
-        mirror: Option<Destination>,
-        errors: Option<ErrorPages>,
-        silent: bool,
-        variables: Vec<[String; 2]>,
-    }
-}
-
-sparse! {
-    BasicAuth { secret: String, realm: String; forward: bool }
-    /// `consumer` is the request header that gets the name of the key.
-    ApiKey { secret: String, header: String; consumer: Option<String> }
-    ExternalAuth {
-        destination: Destination;
-        method: Option<String>,
-        signin: Option<String>,
-        copy: Option<Vec<String>>,
-        request: Vec<Header>,
-        block: Option<Block>,
-        always_set_cookie: bool,
-        redirects: bool,
-        fail_any: bool,
-        relay: bool,
-        exempt: Option<String>,
-        only: Option<Vec<String>>,
-    }
-    /// The empty `ca` stands for the validation of the listener.
-    ClientCertificate { ca: String, required: bool; error_page: Option<String>, subject: Option<String> }
-    Limits { status: u64; rates: Option<String>, connections: u64, exempt: Option<String> }
-    FixedResponse { status: u16; body: String, content_type: Option<String> }
-    /// The edits of a response's redirects and cookies.
-    Replacements { ; location: Vec<Replacement>, path: Vec<Replacement>, domain: Vec<Replacement>, variables: Vec<String> }
-    Canary {
-        backend: String, weight: u64, total: u64;
-        header: Option<String>,
-        value: Option<String>,
-        pattern: Option<String>,
-        cookie: Option<String>,
-        sticky: bool,
-    }
-    Affinity { name: String, attributes: String; secure: bool, private: bool, backends: Vec<[String; 2]> }
-    /// The receiver of a subrequest or a copy.
-    Destination {
-        backend: String, host: String, path: String;
-        name: Option<String>,
-        port: u64,
-        address: Option<String>,
-        body: Option<String>,
-    }
-    ErrorPages { statuses: String, service: String, port: String, destination: Destination; }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Access {
-    Allow,
-    Deny,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Condition {
-    /// With `satisfy_any`, a request must meet only one of these.
-    Alternative,
-    Required,
+/// What a target does with a request, besides its [`Filters`](crate::Filters).
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
+pub struct Policy {
+    /// The access control of enclosing objects, the outermost first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub guards: Vec<AccessControl>,
+    /// Lists of networks, of which the first that has the client decides. Each is `all`, networks with commas, or a
+    /// [`ListReference`](crate::ListReference).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub addresses: Vec<(Access, String)>,
+    /// The request header that has the client's address.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub address_header: Option<String>,
+    /// The networks, with commas, whose peers may name the client in a header.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub trusted_proxies: Option<String>,
+    /// A password check.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub basic: Option<BasicAuth>,
+    /// An API key check.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub api_key: Option<ApiKey>,
+    /// An authentication service.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub auth: Option<ExternalAuth>,
+    /// A client certificate check, which `satisfy_any` does not affect.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub certificate: Option<ClientCertificate>,
+    /// Whether one of `addresses`, `basic`, `api_key` and `auth` is enough.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub satisfy_any: bool,
+    /// The limits of one client.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub limits: Option<Limits>,
+    /// The bytes per second of a response, or 0 for no limit.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub bandwidth: u64,
+    /// The directives of an nginx server snippet.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub server: Block,
+    /// The directives of an nginx configuration snippet.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub location: Block,
+    /// The rules that options produce, such as a redirect.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rules: Vec<Rule>,
+    /// The regular expression of the path, whose groups are `$1` to `$9`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub pattern: Option<String>,
+    /// The path that the backend gets. It may contain variables.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub path: Option<String>,
+    /// Replacements in the path.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub replace_path: Vec<Replacement>,
+    /// Whether only the first matching item of `replace_path` applies.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub replace_once: bool,
+    /// Whether the backend gets the path as the client has spelled it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub preserve_path: bool,
+    /// The response that HAProxy sends in place of the backend.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fixed_response: Option<FixedResponse>,
+    /// The request headers to set.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub request: Vec<Header>,
+    /// The edits of response headers: the operation, the name and the value.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub response: Vec<[String; 3]>,
+    /// The edits of redirects and cookies in a response.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub replace: Option<Replacements>,
+    /// A second backend for some of the requests.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub canary: Option<Canary>,
+    /// A cookie that keeps a client on one server.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub affinity: Option<Affinity>,
+    /// The text whose hash selects the server. It may contain variables.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hash: Option<String>,
+    /// The receiver of a copy of each request.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub mirror: Option<Destination>,
+    /// The source of error pages.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub errors: Option<ErrorPages>,
+    /// Whether requests are omitted from the access log.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub silent: bool,
+    /// The names and values of nginx variables that are constant for the route.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub variables: Vec<[String; 2]>,
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -171,6 +127,15 @@ impl Policy {
         self.has_condition()
             || !(is_default(&self.server) && is_default(&self.location))
             || self.guards.iter().any(|access| Self::from(access.clone()).restricts_access())
+    }
+
+    /// Returns whether a field of [`AccessControl::conditions`] is set.
+    fn has_condition(&self) -> bool {
+        !self.addresses.is_empty()
+            || self.basic.is_some()
+            || self.api_key.is_some()
+            || self.auth.is_some()
+            || self.certificate.is_some()
     }
 
     pub(crate) fn backends(&self) -> impl Iterator<Item = &str> {
@@ -207,5 +172,51 @@ impl Policy {
             return Err("`limits.rates` must list MICROSECONDS:BURST".to_owned());
         }
         Ok(())
+    }
+}
+
+impl From<AccessControl> for Policy {
+    fn from(access: AccessControl) -> Self {
+        let AccessControl {
+            addresses,
+            address_header,
+            trusted_proxies,
+            basic,
+            api_key,
+            auth,
+            certificate,
+            satisfy_any,
+            limits,
+        } = access;
+        Self {
+            addresses,
+            address_header,
+            trusted_proxies,
+            basic,
+            api_key,
+            auth,
+            certificate,
+            satisfy_any,
+            limits,
+            ..Self::default()
+        }
+    }
+}
+
+impl From<Policy> for AccessControl {
+    fn from(policy: Policy) -> Self {
+        let Policy {
+            addresses,
+            address_header,
+            trusted_proxies,
+            basic,
+            api_key,
+            auth,
+            certificate,
+            satisfy_any,
+            limits,
+            ..
+        } = policy;
+        Self { addresses, address_header, trusted_proxies, basic, api_key, auth, certificate, satisfy_any, limits }
     }
 }
