@@ -14,6 +14,8 @@ use sha2::{Digest as _, Sha256};
 const ACCEPTED: &[u8] = b"a";
 const MAX_OPEN_ATTEMPTS: i64 = 3;
 const RECEIVER_DIGEST_BYTES: usize = 16;
+/// The number of paths above a receiver that are looked up. Each can cost a request to the shared state.
+const MAX_PARENTS: usize = 8;
 
 /// One signed payload for one receiver. Its key is `SIGNATURE/RECEIVER`.
 pub(crate) struct Delivery(String);
@@ -48,6 +50,20 @@ impl Delivery {
 
     pub(crate) fn key(&self) -> &str {
         &self.0
+    }
+
+    /// Returns whether a path above this receiver has had the payload. A backend often handles all paths below its own.
+    pub(crate) fn is_known_above(signature: &str, receiver: &str) -> Result<bool, PluginError> {
+        let place = receiver.split_once('?').map_or(receiver, |(place, _)| place);
+        let query = &receiver[place.len()..];
+        for (depth, (end, _)) in place.match_indices('/').enumerate().take(MAX_PARENTS) {
+            // Only the root path ends with a slash.
+            let parent = if depth == 0 { &place[..=end] } else { &place[..end] };
+            if parent != place && state::get(Self::new(signature, &format!("{parent}{query}")).key())?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     pub(crate) fn begin(&self, memory: Duration) -> Result<Attempt, PluginError> {

@@ -105,6 +105,9 @@ impl RequestHandler for WebhookSignature {
             // Each endpoint has its own secret.
             Format::Stripe => String::new(),
         };
+        if Delivery::is_known_above(&signature, &receiver)? {
+            return Ok(reject(409, "replayed", "this delivery has been received before"));
+        }
         let delivery = Delivery::new(&signature, &receiver);
         match delivery.begin(self.memory())? {
             Attempt::Admitted => {}

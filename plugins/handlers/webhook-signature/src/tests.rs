@@ -35,7 +35,9 @@ fn each_receiver_gets_a_payload_once_under_any_spelling() {
     for url in ["http://a/build", "http://a/chat", "http://b/build"] {
         assert!(deliver(&mut handler, url), "{url}");
     }
-    for url in ["a/build", "A.:80/Build/", "a//%62uild", "a/x/../build;y", "a/./build?again"] {
+    for url in
+        ["a/build", "A.:80/Build/", "a//%62uild", "a/x/../build;y", "a/./build?again", "a/build/1", "a/build/1/2"]
+    {
         assert!(!deliver(&mut handler, &format!("http://{url}")), "{url}");
     }
 }
