@@ -95,3 +95,36 @@ async fn kept_clients_survive_a_lost_backend_and_a_full_pod_reports() -> Result<
     release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
     release.env.close().await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-cluster"]
+async fn a_pod_that_is_lost_while_connected_holds_up_nobody_and_returns_without_a_controller() -> Result<()> {
+    let release = Release::prepare(Helm::four()?, "silent").await?;
+    release.deploy(&chart("haptic"), &json!({ "controller": { "replicas": 1 } }))?;
+    let env = &release.env;
+    let pods = env.ready_pods(HAPROXIES, 2).await?;
+    let address = |ingress: &Value| ingress.pointer("/status/loadBalancer/ingress/0").cloned();
+    let is_ready = async |expected: bool| {
+        env.pods(HAPROXIES)
+            .await
+            .ok()?
+            .iter()
+            .any(|pod| pod.name == pods[0].name && pod.ready == expected)
+            .then_some(())
+    };
+    // The first route opens the leader's connections.
+    let route = ingress("first", "first.test", "/", &[], "web");
+    within(TIMEOUT, "the webhook", async || env.apply_text(&route).await.ok()).await;
+    env.objects.until((INGRESS, env.shop(), "first"), "an address", address).await?;
+
+    env.nft(env.system(), &pods[0].name, &dropping("tcp dport 5555")).await?;
+    env.apply_text(&ingress("second", "second.test", "/", &[], "web")).await?;
+    env.objects.until((INGRESS, env.shop(), "second"), "an address", address).await?;
+    assert!(is_ready(true).await.is_some(), "the address has waited until the pod left the Service");
+    within(TIMEOUT, "the pod to leave the Service", async || is_ready(false).await).await;
+
+    env.scale("haptic-controller", 0).await?;
+    within(TIMEOUT, "the pod to return to the Service", async || is_ready(true).await).await;
+    release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
+    release.env.close().await
+}

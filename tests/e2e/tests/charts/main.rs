@@ -21,6 +21,7 @@ mod lost_node;
 mod own_configuration;
 mod ports;
 mod previous_release;
+mod publication;
 mod published;
 mod queries;
 mod quickstart;
