@@ -287,7 +287,7 @@ bench-requests: bench-tools haproxies build-bench guests ## Benchmark requests a
 	PATH=$$PATH:/usr/sbin HAPTIC_BASELINE=$(or $(HAPTIC_BASELINE),$(BASELINE)) $(BENCH) requests $(ROUNDS:%=--rounds=%) $(ARGS)
 
 .PHONY: bench-kubernetes
-bench-kubernetes: bench-tools haproxies cluster-tools helm-tools conformance-tools build-bench guests ## Benchmark the chart in a cluster (needs root); see ARGS=--help
+bench-kubernetes: bench-tools haproxies cluster-tools helm-tools conformance-tools build-bench ## Benchmark the chart in a cluster (needs root); see ARGS=--help
 	$(if $(NEEDS_BASELINE),tests/tools/install/previous-release.sh $(BASELINE) release)
 	HAPTIC_BASELINE=$(BASELINE) $(BENCH) kubernetes $(ARGS)
 

@@ -778,6 +778,11 @@ spec:
                 items:
                   description: Assigns files to a validator plugin. A plugin that validates the whole rendered output does not need `files`.
                   properties:
+                    annotations:
+                      description: 'The annotations of a route''s owner and Namespace that the route list has. A name may end with `*`. Default: none.'
+                      items:
+                        type: string
+                      type: array
                     dataFiles:
                       description: Glob patterns for additional files that the plugin may read.
                       items:
@@ -788,13 +793,20 @@ spec:
                       items:
                         type: string
                       type: array
+                    labels:
+                      description: 'The labels of a route''s owner and Namespace that the route list has. A name may end with `*`. Default: all.'
+                      items:
+                        type: string
+                      nullable: true
+                      type: array
                     mode:
                       description: |-
                         What the plugin's errors and failures do. `Enforce` blocks the output, and `Audit` reports them as warnings.
-                        Default: Enforce.
+                        `DenyNew` denies a write that adds an error, and otherwise acts as `Audit`. Default: Enforce.
                       enum:
                       - Enforce
                       - Audit
+                      - DenyNew
                       type: string
                     plugin:
                       description: The name of the plugin. It must be listed in `plugins`.

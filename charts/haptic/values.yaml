@@ -23,6 +23,9 @@ plugins:
     validators:
       - files: ["general/spoe-*.conf"]
         dataFiles: [haproxy.cfg]
+routeRules:
+  mode: DenyNew
+  rules: []
 spoe:
   engines: {}
 requestChecks:

@@ -42,6 +42,7 @@ spec:
             {% set tls.options = dict(tls.options, ca_file=ca_file(port.files ~ "_clients.pem", result_of(join_pem, port.client_authorities, "ca.crt")),
                 crl_file=crl_file(port.files ~ "_revoked.pem", result_of(join_pem, port.client_revocations, "ca.crl")) if port.client_revocations else none,
                 verify="required" if required else "optional", ca_ignore_err=none if required else "all", crt_ignore_err=none if required else "all") %}
+            {{- map_entry("haptic-client-validation.map", key=name, value="required" if required else "optional") -}}
             {% if required %}
           acl gateway_mtls so_name -m str {{ name }}
             {% endif %}

@@ -105,6 +105,21 @@ spec:
       template: |
         {% from "_gateway" import run_stage %}
         {% do result_of(run_stage, "patterns") %}
+    _gateway-rejected-route:
+      template: |
+        {# Declares the hosts of `route` that no validator has rejected. On the others, a route with access control must not fall
+           through to another one. It responds with 403, or if that is rejected too, the namespace's routes under its path do. #}
+        {% for host in route.hosts or [""] %}
+          {% set single = dict(route, hosts=[host] if route.hosts else []) %}
+          {% if not result_of(is_accepted, single) and rule.restricts_access
+              and not result_of(is_accepted, dict(single, targets=[{"backend": "haptic-closed"}])) %}
+            {% set is_named = host and host is not startingwith("*") %}
+            {% set path = match.path if match.path | regex_match("^/[A-Za-z0-9/_~-]{0,255}$") else "/" %}
+            {% set scope = host ~ path if is_named else route.listener ~ "|" %}
+            {{ map_entry("closed-namespaces.map", key=item.metadata.namespace, value="true", guard=true) }}
+            {{ map_entry("closed-paths.map", key=(item.metadata.namespace ~ "|" ~ scope) | lower, value="true", guard=true) }}
+          {% endif %}
+        {% endfor %}
     _gateway-retries:
       template: |
         {% from "_routing-hops" import wait_for_small_body %}
@@ -129,9 +144,15 @@ spec:
         {% if kind in ["HTTPRoute", "GRPCRoute"] %}{{ on_failure(render="_gateway-closed-route") }}{% endif %}
         {% from "_gateway" import run_stage %}
         {% from "route-declarations" import declare_route %}
+        {% macro is_accepted(route) %}
+          {% call try_part(only="rejection") %}{{ declare_route(route) }}{{ returns(true) }}{% endcall %}
+        {% endmacro %}
         {% for rule in result_of(run_stage, "route", kind) %}
           {% for match in rule.matches %}
-            {% for place in rule.places %}{{ declare_route(dict(place, match=match, targets=rule.targets)) }}{% endfor %}
+            {% for place in rule.places %}
+              {% set route = dict(place, match=match, targets=rule.targets) %}
+              {% if not result_of(is_accepted, route) %}{% include "_gateway-rejected-route" %}{% endif %}
+            {% endfor %}
           {% endfor %}
         {% endfor %}
 

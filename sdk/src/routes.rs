@@ -18,6 +18,9 @@
 //! # Ok::<(), haptic_plugin_sdk::PluginError>(())
 //! ```
 //!
+//! A rule about one route, or about the routes of one host, should use [`Routes::changed`], whose cost follows the size
+//! of a change.
+//!
 //! The list may gain fields and values. Unknown fields are ignored, and an unknown value is its enum's `Unknown`.
 
 mod fields;
@@ -35,12 +38,15 @@ use serde::Deserialize;
 use self::fields::Text;
 pub use self::fields::{
     Access, Action, Backend, Certificate, Limits, Listener, LoginMethod, Match, MatchType, Owner, Port, Protocol, Rate,
-    Tls,
+    Rewrite, Tls,
 };
 use crate::{Lines, PluginError, Position, RenderedOutput};
 
 /// The path of the list among the request's files.
 pub const PATH: &str = "routes.v1.jsonl";
+
+/// The path of the changed lines, each after its number and a space. Without this file, all routes count as changed.
+pub const CHANGES_PATH: &str = "routes.v1.changed";
 
 /// The most characters of a route's name, so that tenants' long paths do not exhaust the plugin's output limit.
 const MAX_NAME_CHARACTERS: usize = 120;
@@ -48,6 +54,8 @@ const MAX_NAME_CHARACTERS: usize = 120;
 /// A reader that yields the routes of a request one by one, buffering one chunk of the list at a time.
 pub struct Routes<'a> {
     lines: Lines<'a>,
+    /// Whether each line starts with its number in the list.
+    is_numbered: bool,
 }
 
 /// One host and one match, with its effective policy. Its text is borrowed from the reader's buffer.
@@ -62,6 +70,9 @@ pub struct Route<'a> {
     /// `None` on the ports of the Ingresses.
     #[serde(borrow)]
     pub listener: Option<Listener<'a>>,
+    /// The name of its IngressClass or GatewayClass.
+    #[serde(borrow, default)]
+    pub class: Cow<'a, str>,
     /// A name or a wildcard. Empty for any host.
     #[serde(borrow, default)]
     pub host: Cow<'a, str>,
@@ -82,8 +93,26 @@ pub struct Route<'a> {
     /// The limits of requests and responses.
     #[serde(default)]
     pub limits: Limits,
+    /// The parts of the URL that may differ at the backend.
+    #[serde(default)]
+    pub rewrites: Vec<Rewrite>,
     #[serde(skip)]
     source: Source<'a>,
+}
+
+/// The labels and annotations of a route's owner and of its Namespace.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Metadata {
+    /// The owner's labels.
+    pub labels: BTreeMap<String, String>,
+    /// The owner's annotations. `None` unless the operator has named `annotations` in `validators`.
+    pub annotations: Option<BTreeMap<String, String>>,
+    /// The Namespace's labels. `None` unless the configuration watches `namespaces`.
+    pub namespace_labels: Option<BTreeMap<String, String>>,
+    /// The Namespace's annotations. `None` unless both conditions hold.
+    pub namespace_annotations: Option<BTreeMap<String, String>>,
 }
 
 /// A route's line in the list.
@@ -98,23 +127,42 @@ struct Source<'a> {
 impl<'a> Routes<'a> {
     /// Creates a reader at the first route. Fails if the operator has not enabled the list for this validator.
     pub fn of(request: &'a RenderedOutput) -> Result<Self, PluginError> {
-        // Each path costs a call to the host, which sorts the files. A request in a test may be unsorted.
-        let sorted = request.files.binary_search_by(|file| file.path().cmp(PATH)).ok();
-        let index = sorted.or_else(|| request.files.iter().position(|file| file.path() == PATH)).ok_or_else(|| {
+        let file = find_file(request, PATH).ok_or_else(|| {
             PluginError::new("the request has no route list; set `routes: v1` on this plugin's entry in `validators`")
         })?;
-        Ok(Self { lines: Lines::of(&request.files[index]) })
+        Ok(Self { lines: Lines::of(file), is_numbered: false })
+    }
+
+    /// Creates a reader of the routes that have changed since the last request, or that had a finding in it, together
+    /// with all other routes of their hosts. After a start, a new configuration or a drift check, those are all routes.
+    ///
+    /// The plugin must report each violation in them, because a route without a finding is not marked again.
+    pub fn changed(request: &'a RenderedOutput) -> Result<Self, PluginError> {
+        match find_file(request, CHANGES_PATH) {
+            Some(file) => Ok(Self { lines: Lines::of(file), is_numbered: true }),
+            None => Self::of(request),
+        }
     }
 
     /// Returns the next route, or `None` at the end of the list. Fails on a line that is not a route.
     pub fn next_route(&mut self) -> Result<Option<Route<'_>>, PluginError> {
         let Some(line) = self.lines.next_line() else { return Ok(None) };
         let text = std::str::from_utf8(line.text).map_err(|_| invalid_line(line.number))?;
-        let source = Source { number: line.number, text };
+        let source = if self.is_numbered {
+            Source::from_numbered(text).ok_or_else(|| invalid_line(line.number))?
+        } else {
+            Source { number: line.number, text }
+        };
         let mut route: Route = source.parse()?;
         route.source = source;
         Ok(Some(route))
     }
+}
+
+fn find_file<'a>(request: &'a RenderedOutput, path: &str) -> Option<&'a crate::File> {
+    // Each path costs a call to the host, which sorts the files. A request in a test may be unsorted.
+    let sorted = request.files.binary_search_by(|file| file.path().cmp(path)).ok();
+    sorted.map(|index| &request.files[index]).or_else(|| request.files.iter().find(|file| file.path() == path))
 }
 
 // === impl Route ===
@@ -150,6 +198,26 @@ impl<'a> Route<'a> {
     /// Returns the owner's labels. Each call parses the route again.
     pub fn labels(&self) -> Result<BTreeMap<Cow<'a, str>, Cow<'a, str>>, PluginError> {
         Ok(self.parse_labels()?.into_iter().map(|(key, text)| (key.0, text.0)).collect())
+    }
+
+    /// Returns the labels and annotations of the owner and of its Namespace. Each call parses the route again.
+    pub fn metadata(&self) -> Result<Metadata, PluginError> {
+        #[derive(Deserialize)]
+        struct WithOwner {
+            #[serde(default)]
+            owner: Metadata,
+        }
+        Ok(self.source.parse::<WithOwner>()?.owner)
+    }
+
+    /// Returns whether the backend may get another path than the one that the route matches.
+    pub fn rewrites_path(&self) -> bool {
+        self.rewrites.contains(&Rewrite::Path)
+    }
+
+    /// Returns the route's line, a JSON object.
+    pub fn json(&self) -> &'a str {
+        self.source.text
     }
 
     /// Returns the backends. Each call parses the route again.
@@ -191,6 +259,11 @@ impl fmt::Display for Route<'_> {
 // === impl Source ===
 
 impl<'a> Source<'a> {
+    fn from_numbered(line: &'a str) -> Option<Self> {
+        let (number, text) = line.split_once(' ')?;
+        Some(Self { number: number.parse().ok()?, text })
+    }
+
     fn parse<T: Deserialize<'a>>(self) -> Result<T, PluginError> {
         serde_json::from_str(self.text).map_err(|_| invalid_line(self.number))
     }

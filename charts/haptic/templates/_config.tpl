@@ -51,6 +51,15 @@ namespaces whose Secrets the controller reads, so that a release that is limited
 {{- end -}}
 {{- end -}}
 
+{{- /* The watch for the Namespaces whose labels or annotations a route rule reads, unless there is one. */ -}}
+{{- define "haptic.namespaceWatch" -}}
+{{- $reads := regexMatch "namespace(Labels|Annotations)" (toJson (.Values.routeRules).rules) -}}
+{{- $exists := or (has "gateway" (include "haptic.libraryNames" . | fromYamlArray)) (.Values.config.watchedResources).namespaces -}}
+{{- if and $reads (not $exists) -}}
+{{- dict "apiVersion" "v1" "resources" "namespaces" "indexBy" (list "metadata.name") | toYaml -}}
+{{- end -}}
+{{- end -}}
+
 {{- /* All watched resources by name. Later libraries replace whole entries, and the configuration is applied last. */ -}}
 {{- define "haptic.watchedResources" -}}
 {{- $watched := dict -}}
@@ -63,6 +72,7 @@ namespaces whose Secrets the controller reads, so that a release that is limited
 {{- $_ := set $watched $name $resource -}}
 {{- end -}}
 {{- with include "haptic.configMapWatch" . | fromYaml -}}{{- $_ := set $watched "configmaps" . -}}{{- end -}}
+{{- with include "haptic.namespaceWatch" . | fromYaml -}}{{- $_ := set $watched "namespaces" . -}}{{- end -}}
 {{- /* A user's library may be an older copy of `ingress`, to which the controller adds this watch. */ -}}
 {{- if and $watched.ingresses .Values.config.libraryRefs (not $watched.haptic_routepolicies) -}}
 {{- $ingress := .Files.Get "libraries/ingress.yaml" | fromYaml -}}
@@ -112,6 +122,14 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- $given := deepCopy (.Values.plugins | default dict) -}}
 {{- if and (has "ingress-nginx" .Values.libraries) (not (hasKey ($given.nginx | default dict) "enabled")) -}}
 {{- $_ := set $given "nginx" (set ($given.nginx | default dict) "enabled" true) -}}
+{{- end -}}
+{{- with (.Values.routeRules).rules -}}
+{{- $own := get $given "route-rules" | default dict -}}
+{{- if or ($own.spec).config ($own.spec).module $own.validators -}}
+{{- fail "plugins.route-rules: routeRules configures this plugin too; keep only its spec.limits here" -}}
+{{- end -}}
+{{- $spec := dict "config" (dict "rules" .) "limits" (dict "timeout" "10s" "outputBytes" "8Mi") -}}
+{{- $_ := set $given "route-rules" (dict "enabled" true "spec" (merge ($own.spec | default dict) $spec)) -}}
 {{- end -}}
 {{- range $name, $plugin := $given -}}
 {{- if or $plugin.enabled (and (eq $name "spoe") $.Values.spoe.engines) -}}
@@ -201,6 +219,9 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- with include "haptic.configMapWatch" . | fromYaml -}}
 {{- $_ := set $spec "watchedResources" (merge ($spec.watchedResources | default dict) (dict "configmaps" .)) -}}
 {{- end -}}
+{{- with include "haptic.namespaceWatch" . | fromYaml -}}
+{{- $_ := set $spec "watchedResources" (merge ($spec.watchedResources | default dict) (dict "namespaces" .)) -}}
+{{- end -}}
 {{- if has "base" .Values.libraries -}}
 {{- $pods := dict "haptic_pods" (include "haptic.podWatch" . | fromYaml) -}}
 {{- $_ := set $spec "watchedResources" (merge ($spec.watchedResources | default dict) $pods) -}}
@@ -213,6 +234,11 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- range dig $name "validators" list ($.Values.plugins | default dict) -}}
 {{- $validators = append $validators (merge (dict "plugin" $name) .) -}}
 {{- end -}}
+{{- end -}}
+{{- with (.Values.routeRules).rules -}}
+{{- $entry := dict "plugin" "route-rules" "routes" "v1" "mode" ($.Values.routeRules.mode | default "DenyNew") -}}
+{{- if regexMatch "[aA]nnotations" (toJson .) -}}{{- $_ := set $entry "annotations" (list "*") -}}{{- end -}}
+{{- $validators = append $validators $entry -}}
 {{- end -}}
 {{- /* Omit empty lists, which Helm would print as null. */ -}}
 {{- with concat $plugins ($spec.plugins | default list) -}}{{- $_ := set $spec "plugins" . -}}{{- end -}}

@@ -18,6 +18,9 @@ pub struct Owner<'a> {
     /// The object's name.
     #[serde(borrow)]
     pub name: Cow<'a, str>,
+    /// Its `creationTimestamp`, such as `2026-01-02T03:04:05Z`. An older object has a smaller text.
+    #[serde(borrow)]
+    pub created: Cow<'a, str>,
 }
 
 /// The listener that a route is attached to.
@@ -122,6 +125,22 @@ pub enum Action {
     Closed,
     /// Responds with 500 or 503.
     Error,
+    /// Nothing, because an older object has the same host and match.
+    Conflict,
+    /// A value that this SDK does not know.
+    #[serde(other)]
+    Unknown,
+}
+
+/// A part of the URL that a route may change before it forwards a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum Rewrite {
+    /// The path.
+    Path,
+    /// The host name.
+    Host,
     /// A value that this SDK does not know.
     #[serde(other)]
     Unknown,
@@ -155,6 +174,8 @@ pub struct Backend<'a> {
 pub struct Tls {
     /// The certificate that HAProxy presents, or `None` without TLS.
     pub certificate: Option<Certificate>,
+    /// Whether the owner names a Secret for the host that is not in use yet.
+    pub pending: bool,
     /// Whether plain HTTP is redirected, or the listener has only TLS.
     pub required: bool,
     /// Whether the backend terminates TLS.
@@ -168,6 +189,8 @@ pub struct Tls {
 pub enum Certificate {
     /// One that names the host.
     Own,
+    /// One that is configured for the host, but does not name it.
+    Other,
     /// The default one.
     Default,
     /// A value that this SDK does not know.

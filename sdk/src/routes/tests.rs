@@ -3,15 +3,7 @@
 use super::*;
 use crate::testing;
 
-const FULL: &str = concat!(
-    r#"{"owner":{"kind":"Ingress","namespace":"shop","name":"admin","labels":{"team":"pay\"ments"}},"#,
-    r#""listener":{"name":"web","gateway":"shop/edge","port":"8443"},"tls":{"certificate":"own","required":true},"#,
-    r#""host":"shop.example","protocol":"http","action":"forward","#,
-    r#""match":{"type":"regex","path":"/a\\.b","ignoreCase":true,"conditions":["method POST"]},"#,
-    r#""backends":[{"name":"shop_admin_web_80","weight":3,"namespace":"shop","service":"web","port":"80"}],"#,
-    r#""access":{"login":true,"methods":["password","apiKey"],"plugins":["ban"],"firewalls":["crs"]},"#,
-    r#""limits":{"rates":[{"perSecond":0.5,"burst":5}],"sharedRate":true,"connections":2,"bodyBytes":1024}}"#,
-);
+const FULL: &str = include_str!("../../templates/cases/routes/every-field/files/routes.v1.jsonl");
 
 fn with_route<T>(line: &str, read: impl FnOnce(Route) -> T) -> T {
     read(Routes::of(&testing::routes(line)).unwrap().next_route().unwrap().unwrap())
@@ -21,17 +13,62 @@ fn with_route<T>(line: &str, read: impl FnOnce(Route) -> T) -> T {
 fn reads_every_part_of_a_route() {
     with_route(FULL, |route| {
         assert!(matches!(route.host, Cow::Borrowed("shop.example")));
-        assert_eq!(route.owner.as_ref().unwrap().name, "admin");
-        assert_eq!(route.listener.as_ref().unwrap().port, Port::Number(8443));
-        assert_eq!((route.protocol, route.tls.certificate), (Protocol::Http, Some(Certificate::Own)));
-        assert_eq!((&*route.matches.path, route.matches.ignore_case), (r"/a\.b", true));
-        assert_eq!(route.access.methods, [LoginMethod::Password, LoginMethod::ApiKey]);
-        assert_eq!(route.limits.rates, [Rate { per_second: 0.5, burst: 5 }]);
-        assert_eq!((route.limits.shared_rate, route.limits.body_bytes), (true, Some(1024)));
-        assert_eq!(route.labels().unwrap()["team"], "pay\"ments");
-        assert_eq!((route.has_label("team", "pay\"ments"), route.has_label("team", "")), (Ok(true), Ok(false)));
-        let backends = route.backends().unwrap();
-        assert_eq!((&*backends[0].service, &*backends[0].port, backends[0].weight), ("web", "80", Some(3)));
+        let map = |name: &str, value: &str| BTreeMap::from([(name.to_owned(), value.to_owned())]);
+        let owner = Owner {
+            kind: "HTTPRoute".into(),
+            namespace: "shop".into(),
+            name: "admin".into(),
+            created: "2026-01-02T03:04:05Z".into(),
+        };
+        assert_eq!(route.owner, Some(owner));
+        let metadata = Metadata {
+            labels: map("team", "payments"),
+            annotations: Some(map("example.com/ticket", "say \"7\"")),
+            namespace_labels: Some(map("example.com/domain", "shop.example")),
+            namespace_annotations: Some(map("example.com/contact", "shop")),
+        };
+        assert_eq!(route.metadata(), Ok(metadata));
+        assert_eq!(route.labels().unwrap()["team"], "payments");
+        assert_eq!((route.has_label("team", "payments"), route.has_label("team", "")), (Ok(true), Ok(false)));
+        let listener = Listener { name: "shop/edge/web".into(), gateway: "shop/edge".into(), port: Port::Number(8443) };
+        assert_eq!(route.listener, Some(listener));
+        assert_eq!((&*route.class, route.protocol, route.action), ("public", Protocol::Http, Action::Forward));
+        assert_eq!(
+            route.tls,
+            Tls { certificate: Some(Certificate::Default), pending: true, required: true, passthrough: true }
+        );
+        let matches = Match {
+            kind: MatchType::Regex,
+            path: r"/a\.b".into(),
+            ignore_case: true,
+            conditions: vec!["method POST".into()],
+        };
+        assert_eq!(route.matches, matches);
+        let access = Access {
+            login: true,
+            networks: vec!["10.0.0.0/8".into()],
+            methods: vec![LoginMethod::Password, LoginMethod::ApiKey],
+            plugins: vec!["ban".into()],
+            firewalls: vec!["crs".into()],
+        };
+        assert_eq!(route.access, access);
+        let limits = Limits {
+            rates: vec![Rate { per_second: 0.5, burst: 5 }],
+            shared_rate: true,
+            connections: Some(2),
+            body_bytes: Some(1024),
+            bytes_per_second: Some(4096),
+        };
+        assert_eq!(route.limits, limits);
+        assert_eq!(route.rewrites, [Rewrite::Path, Rewrite::Host]);
+        let backend = Backend {
+            name: "shop_admin_web_80".into(),
+            weight: Some(3),
+            namespace: "shop".into(),
+            service: "web".into(),
+            port: "80".into(),
+        };
+        assert_eq!(route.backends(), Ok(vec![backend]));
     });
 }
 
@@ -88,7 +125,7 @@ fn name_is_short_and_has_no_control_characters() {
 
 #[test]
 fn position_is_the_line_of_the_route_across_chunks() {
-    let request = testing::routes(format!("{FULL}\n").repeat(500));
+    let request = testing::routes(FULL.repeat(500));
     let mut routes = Routes::of(&request).unwrap();
     for line in 1..=500 {
         assert_eq!(routes.next_route().unwrap().unwrap().position(), Position::at(PATH, line, 1));
@@ -103,4 +140,16 @@ fn missing_or_damaged_list_is_a_plugin_error() {
     for line in [&b"\n"[..], b"{}", b"[]", b"{\"action\":\"forw", b"\xff"] {
         assert_eq!(Routes::of(&testing::routes(line)).unwrap().next_route(), Err(invalid_line(1)));
     }
+}
+
+#[test]
+fn changed_routes_keep_their_positions_and_are_all_without_the_file() {
+    let mut request = testing::routes(FULL.repeat(3));
+    let positions = |request: &RenderedOutput| {
+        let mut routes = Routes::changed(request).unwrap();
+        std::iter::from_fn(|| routes.next_route().unwrap().map(|route| route.position())).collect::<Vec<_>>()
+    };
+    assert_eq!(positions(&request).len(), 3);
+    request.files.push(testing::file(CHANGES_PATH, format!("2 {FULL}")));
+    assert_eq!(positions(&request), [Position::at(PATH, 2, 1)]);
 }

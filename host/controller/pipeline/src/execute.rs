@@ -8,8 +8,8 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use haptic_model::{
-    FileSet, Finding, FindingCode, MinorVersion, Rendered,
-    traits::{Now, OutputValidators},
+    FileSet, Finding, FindingCode, MinorVersion, Rendered, Severity,
+    traits::{Enforcement, Now, OutputValidators, PluginReport},
 };
 use haptic_render::{Inputs, LastGood, Memo, Quarantined, Renderer};
 use haptic_store::Snapshot;
@@ -25,7 +25,7 @@ use crate::{
     },
     config_check::{Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult},
     quarantine::{Exclusions, RejectedUnit},
-    routes::{RouteFile, RouteLister},
+    routes::{self, ExcludedRoutes, RouteFile, RouteLine, RouteLister},
 };
 
 /// The output of the pipeline.
@@ -90,6 +90,8 @@ pub enum Phase {
 struct Rejection {
     error: PipelineError,
     units: Vec<RejectedUnit>,
+    /// Those of `units` that are routes, with their lines.
+    routes: Vec<(RejectedUnit, Arc<RouteLine>)>,
 }
 
 /// The templates and validators of one accepted configuration.
@@ -171,11 +173,28 @@ impl Pipeline {
         let mut timing = PipelineTiming::default();
         let mut rejected = Vec::new();
         let mut suspects = Suspects::new(memo.suspects.clone());
+        let mut excluded_routes = self.routes.as_ref().map(|lister| lister.excluded.lock().clone()).unwrap_or_default();
+        let mut needs_review = !excluded_routes.is_empty();
         loop {
-            let rendered = self.render(snapshot, haproxy, exclusions.quarantined.clone(), memo, &mut timing)?;
+            let quarantined = excluded_routes.added_to(exclusions.quarantined.clone());
+            let rendered = self.render(snapshot, haproxy, quarantined, memo, &mut timing)?;
             let started = Instant::now();
             let routes = self.route_list(&rendered, snapshot)?;
+            let mut has_other_exclusions = false;
+            if let Some(list) = &routes {
+                if std::mem::take(&mut needs_review) {
+                    let confirmed = self.review_excluded_routes(&excluded_routes, list, &rendered, snapshot, now);
+                    has_other_exclusions = !confirmed.has_same_effect(&excluded_routes);
+                    excluded_routes = confirmed;
+                }
+                if self.route_enforcement() == Enforcement::Enforce {
+                    has_other_exclusions |= excluded_routes.add_oversized(list);
+                }
+            }
             timing.external += started.elapsed();
+            if has_other_exclusions {
+                continue;
+            }
             let mut validate = || -> Result<_, Rejection> {
                 let mut run_validators = |phase, routes: Option<&RouteFile>, elapsed: &mut Duration| {
                     let output = ValidatedOutput { rendered: &rendered, renderer: &self.renderer, routes };
@@ -189,7 +208,17 @@ impl Pipeline {
             match validate() {
                 Ok(mut findings) => {
                     memo.suspects = suspects.found;
-                    findings.extend(rendered.findings.iter().cloned().chain(exclusions.findings));
+                    findings.extend(excluded_routes.simplify(&rendered.findings));
+                    findings.extend(exclusions.findings);
+                    rejected.extend(excluded_routes.rejections().cloned());
+                    if let Some((lister, list)) = self.routes.as_ref().zip(routes) {
+                        findings.extend(
+                            list.oversized_findings().map(|error| Finding { severity: Severity::Warning, ..error }),
+                        );
+                        findings.extend((!list.has_maps).then(routes::uncovered_configuration));
+                        excluded_routes.set_basis(&list, snapshot);
+                        *lister.excluded.lock() = excluded_routes;
+                    }
                     return Ok(Output {
                         rendered,
                         findings: sorted(findings),
@@ -198,15 +227,53 @@ impl Pipeline {
                         timing,
                     });
                 }
-                Err(Rejection { error, mut units }) => {
-                    units.retain(|unit| exclusions.add(unit));
-                    if units.is_empty() {
+                Err(Rejection { error, mut units, routes }) => {
+                    let has_new_routes = excluded_routes.extend(routes);
+                    units.retain(|unit| !excluded_routes.contains(unit) && exclusions.add(unit));
+                    if units.is_empty() && !has_new_routes {
                         return Err(error);
                     }
                     rejected.extend(units);
                 }
             }
         }
+    }
+
+    /// Passes the routes that the last run excluded to the validators again, together with all others. Returns the routes
+    /// that they reject now.
+    fn review_excluded_routes(
+        &self,
+        excluded: &ExcludedRoutes,
+        list: &RouteFile,
+        rendered: &Rendered,
+        snapshot: &Snapshot,
+        now: Now,
+    ) -> ExcludedRoutes {
+        let (complete_list, mut confirmed) = excluded.prepare_review(list, rendered, snapshot);
+        let output = ValidatedOutput { rendered, renderer: &self.renderer, routes: Some(&complete_list) };
+        let reports = self.validate_output(&*self.validators, output, &output.files(), now);
+        confirmed.extend(output.rejected_routes(&reports));
+        confirmed
+    }
+
+    /// Calls the rendered-output validators with the files of `output`, and marks the routes that have changed.
+    pub(crate) fn validate_output(
+        &self,
+        validators: &dyn OutputValidators,
+        output: ValidatedOutput<'_>,
+        files: &FileSet,
+        now: Now,
+    ) -> Vec<PluginReport> {
+        let call = |files: &FileSet| validators.validate_output(files, now);
+        match self.routes.as_ref().zip(output.routes) {
+            Some((lister, list)) => lister.changes.validate(list, files, call),
+            None => call(files),
+        }
+    }
+
+    /// Returns the strongest mode among the validators that read the route list.
+    pub(crate) fn route_enforcement(&self) -> Enforcement {
+        self.routes.as_ref().map_or(Enforcement::Audit, |lister| lister.options.enforcement)
     }
 
     /// Returns the route list of a render, if a validator reads it.
@@ -247,7 +314,7 @@ impl Pipeline {
                 no_verdict(reason.message, "install that version of HAProxy, or specify its path with --haproxy")
             }
         };
-        Err(Rejection { error: PipelineError { phase: Phase::Semantic, findings }, units })
+        Err(Rejection { error: PipelineError { phase: Phase::Semantic, findings }, units, routes: Vec::new() })
     }
 
     fn render(
@@ -282,13 +349,16 @@ impl Pipeline {
         };
         let started = Instant::now();
         let files = output.files();
-        let reports = call(&files);
+        let reports = match phase {
+            Phase::Auxiliary => call(&files),
+            _ => self.validate_output(&*self.validators, output, &files, now),
+        };
         let verdict = output.verdict(&reports).map_err(|findings| {
             let mut units = output.rejected(&reports);
             if units.is_empty() {
                 units = causes_of_failure(&reports, &files, output, suspects, &call);
             }
-            Rejection { error: PipelineError { phase, findings }, units }
+            Rejection { error: PipelineError { phase, findings }, units, routes: output.rejected_routes(&reports) }
         });
         *elapsed += started.elapsed();
         verdict

@@ -7,7 +7,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use haptic_model::{BackendRecord, CONFIG_PATH, Content, Entries, MapEntry, Rendered, SharedList};
 use haptic_render::Renderer;
-use haptic_store::Object;
+use haptic_store::{Object, Snapshot};
 use pcre2::bytes::RegexBuilder;
 use serde::{
     Deserialize,
@@ -28,6 +28,8 @@ pub(crate) struct Lookups<'a> {
     rendered: &'a Rendered,
     /// The source of the settings. Without it, each is null.
     renderer: Option<&'a Renderer>,
+    /// The source of objects. Without it, there are none.
+    snapshot: Option<&'a Snapshot>,
     /// The positions of each value in the maps that were searched by value.
     by_value: HashMap<String, HashMap<&'a str, Vec<usize>>>,
 }
@@ -76,11 +78,15 @@ pub(crate) fn call_with_lookups<T: DeserializeOwned>(
 
 impl<'a> Lookups<'a> {
     pub(crate) fn new(plugin: &'a BuiltinPlugin, rendered: &'a Rendered) -> Self {
-        Self { plugin, rendered, renderer: None, by_value: HashMap::new() }
+        Self { plugin, rendered, renderer: None, snapshot: None, by_value: HashMap::new() }
     }
 
     pub(crate) fn with_settings(self, renderer: &'a Renderer) -> Self {
         Self { renderer: Some(renderer), ..self }
+    }
+
+    pub(crate) fn with_objects(self, snapshot: &'a Snapshot) -> Self {
+        Self { snapshot: Some(snapshot), ..self }
     }
 
     /// Calls a filter until it has the results of all its lookups.
@@ -108,6 +114,8 @@ impl<'a> Lookups<'a> {
             "config-after" => {
                 self.rendered.files.get(CONFIG_PATH).map(|file| rest_of_lines(&file.content, name)).into()
             }
+            "has-file-ending-with" => plan.files.keys().any(|path| path.as_str().ends_with(name.as_str())).into(),
+            "field-of-all" => self.snapshot.map(|snapshot| field_of_all(snapshot, name, key)).into(),
             "backend" => plan.backends.get(name.as_str()).map(|record| backend(record)).into(),
             "binds" => {
                 let binds = plan.binds.iter().filter(|bind| bind.frontend.starts_with(name.as_str()));
@@ -180,6 +188,17 @@ impl<'a> Map<'a> {
 pub(crate) fn field(object: &Arc<Object>, path: &[&str]) -> Value {
     let value = path.iter().try_fold(object.as_value(), |value, name| value.get_attr(name).ok());
     serde_json::to_value(value).unwrap_or_default()
+}
+
+/// Returns the objects of a kind that have a text at a path, each as its name and that text.
+fn field_of_all(snapshot: &Snapshot, kind: &str, path: &[String]) -> Vec<Value> {
+    let path: Vec<_> = path.iter().map(String::as_str).collect();
+    let entry = |object: &Arc<Object>| {
+        let haptic_model::ObjectRef { namespace, name, .. } = object.reference();
+        let name = if namespace.is_empty() { name.to_string() } else { format!("{namespace}/{name}") };
+        Some(json!([name, field(object, &path).as_str()?]))
+    };
+    snapshot.of_kind(kind).filter_map(entry).collect()
 }
 
 /// Returns the ranges of a match and of its groups, null, `invalid` or `limit`. Each character of `subject` is one byte.

@@ -378,7 +378,13 @@ fn scopes(candidate: &Candidate, plugin: &str) -> Vec<ValidatorScope> {
             files: validator.files.clone(),
             data_files: validator.data_files.clone(),
             reads_routes: validator.routes.is_some(),
-            is_audit: validator.mode == haptic_api::ValidatorMode::Audit,
+            labels: validator.labels.clone(),
+            annotations: validator.annotations.clone(),
+            enforcement: match validator.mode {
+                api::ValidatorMode::Enforce => haptic_model::traits::Enforcement::Enforce,
+                api::ValidatorMode::DenyNew => haptic_model::traits::Enforcement::DenyNew,
+                api::ValidatorMode::Audit => haptic_model::traits::Enforcement::Audit,
+            },
         })
         .collect()
 }

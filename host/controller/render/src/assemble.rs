@@ -81,6 +81,7 @@ pub(crate) fn assemble(
         units: outcome.units.clone(),
         optional_files: outcome.records.optional_files.clone(),
         resolved_keys: shared.resolved_keys.clone(),
+        keys_with_findings: shared.keys_with_findings.clone(),
     };
     let declared = earlier.as_mut().map(|earlier| std::mem::take(&mut earlier.declared)).unwrap_or_default();
     let dropped = shared.rejected_claims().filter(|(rejected, _)| rejected.claim.join.is_some());
@@ -93,7 +94,12 @@ pub(crate) fn assemble(
         _ => ConditionalIndex::of(&outcome.units),
     };
     let active = conditional.findings(shared);
-    let shadowed = active.iter().map(|(unit, finding)| (unit, finding)).chain(shadowed);
+    let has_quarantine = !shared.top_level.quarantined.is_empty();
+    let shadowed = active
+        .iter()
+        .map(|(unit, finding)| (unit, finding))
+        .chain(shadowed)
+        .chain(rejected_parts(&outcome.units, has_quarantine));
     let losses = Losses { dropped: dropped.collect(), shadowed: shadowed.collect() };
     let declared = declared.update(&outcome, steps.as_deref(), &losses, &sensitive);
     let mut summary = earlier.as_mut().map(|earlier| std::mem::take(&mut earlier.summary)).unwrap_or_default();
@@ -194,6 +200,18 @@ impl Memo {
     pub fn file_summary(&self, plan: &Plan) -> Option<&FileSummary> {
         self.assembled.as_ref().filter(|latest| latest.plan.id == plan.id).map(|latest| &latest.summary)
     }
+}
+
+/// Returns the findings about the parts of units that a validator has rejected.
+fn rejected_parts(
+    units: &haptic_model::SharedList<Arc<UnitOutput>>,
+    has_quarantine: bool,
+) -> impl Iterator<Item = (&Arc<str>, &Finding)> {
+    let units = has_quarantine.then_some(units).into_iter().flat_map(haptic_model::SharedList::iter);
+    units.filter_map(|unit| {
+        let finding = unit.findings.iter().find(|finding| finding.code == FindingCode::RefusedByValidator)?;
+        Some((unit.origin.unit.as_ref()?, finding))
+    })
 }
 
 fn conflict(loser: Option<&Arc<UnitOutput>>, message: String) -> Finding {

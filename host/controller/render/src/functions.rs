@@ -138,7 +138,7 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ),
     (
         "try_part",
-        "{% call try_part(field=, severity=\"error\") %}…{% endcall %}: an error in the body skips only the body",
+        "{% call try_part(field=, severity=\"error\", only=) %}…{% endcall %}: an error in the body skips only the body; with `only=\"rejection\"`, that holds only if HAProxy or a validator rejects what it declares",
     ),
     (
         "warn",

@@ -10,11 +10,17 @@ use crate::{
 };
 
 /// `{% call try_part(field="spec.rules[0]") %}body{% endcall %}`: if a value makes the body fail, discards the text and the
-/// records of the body, reports the error and continues.
+/// records of the body, reports the error and continues. With `only="rejection"`, the body fails alone only if HAProxy or
+/// a validator has rejected what it declares.
 pub(crate) fn try_part(state: &mut State, kwargs: Kwargs) -> Result<Value, Error> {
     let field: Option<String> = kwargs.get("field")?;
     let caller: Option<Value> = kwargs.get("caller")?;
     let severity = functions::severity(&kwargs, Severity::Error)?;
+    let is_only_for_rejections = match kwargs.get::<Option<&str>>("only")? {
+        None => false,
+        Some("rejection") => true,
+        Some(_) => return Err(Cause::usage("`only` of `try_part` must be \"rejection\"").into()),
+    };
     kwargs.assert_all_used()?;
     let caller = caller.ok_or_else(|| Cause::usage("write `{% call try_part() %}…{% endcall %}`"))?;
     let (checkpoint, declared) = try_with(|session| {
@@ -36,6 +42,7 @@ pub(crate) fn try_part(state: &mut State, kwargs: Kwargs) -> Result<Value, Error
     match body {
         Ok(text) => Ok(safe(text.to_string())),
         Err(error) if session::fails_render(&error) || failure::is_out_of_fuel(&error) => Err(error),
+        Err(error) if is_only_for_rejections && !failure::is_quarantine(&error) => Err(error),
         Err(error) => with(|session| {
             let mut finding = Finding { severity, ..failure::finding(&session.names, &error, None) };
             if let Some(field) = field {

@@ -12,6 +12,7 @@ const MAX_PORT_RANGE: usize = 100;
 /// A port that other machines can reach.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_field_names, reason = "`port` is the name in the JSON output")]
 pub(super) struct Port {
     pub(super) port: u16,
     pub(super) protocol: PortProtocol,

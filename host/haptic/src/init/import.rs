@@ -31,6 +31,7 @@ const HAPROXY_VARIABLES: [&str; 7] =
     ["BRANCH", "CFGFILES", "CLI", "LOCALPEER", "MASTER_CLI", "MWORKER", "STARTUP_VERSION"];
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the file")]
 pub(super) struct Import {
     pub(super) template: String,
     pub(super) files: ImportedFiles,

@@ -37,12 +37,13 @@ struct Clients {
 
 impl Protection {
     /// Analyses the parameters of a target, in which fragments are expanded. Each path of its route starts with `path`.
-    pub fn of(parameters: &str, path: &str, fragment: FragmentReader<'_>) -> Self {
+    /// `trusted_peers` are the networks that the settings allow to name any client.
+    pub fn of(parameters: &str, path: &str, trusted_peers: &[String], fragment: FragmentReader<'_>) -> Self {
         let Some(target) = ParsedTarget::parse(parameters) else { return Self::None };
         let has_snippet_lists =
             target.levels.iter().flat_map(|level| level.server.iter().chain(&level.location)).any(has_address_list);
         // The peers that can name any client. `None` if every peer can.
-        let mut proxies = Some(Clients::default());
+        let mut proxies = trusted_peers.iter().try_fold(Clients::default(), |known, peer| known.with(peer, fragment));
         let mut admitted: Option<Clients> = None;
         for level in &target.levels {
             let policy = &level.policy;
@@ -60,8 +61,12 @@ impl Protection {
                 (None, None) => proxies,
             };
             let denies_others = policy.satisfy_any && has_login;
-            let own = proxies.clone().filter(|_| !can_be_skipped);
-            let own = own.and_then(|proxies| proxies.with_allowed(policy, denies_others, fragment));
+            let own = match Clients::default().with_allowed(policy, denies_others, fragment) {
+                _ if can_be_skipped => None,
+                // No address passes, so naming one gains nothing.
+                Some(allowed) if allowed.is_empty() => Some(allowed),
+                _ => proxies.clone().and_then(|proxies| proxies.with_allowed(policy, denies_others, fragment)),
+            };
             admitted = match (admitted, own) {
                 (Some(outer), Some(own)) => Some(outer.intersection(own)),
                 (outer, own) => outer.or(own),
@@ -132,6 +137,10 @@ impl Clients {
         }
         self.networks = IpNet::aggregate(&self.networks);
         self.networks.iter().all(|network| network.prefix_len() > 0).then_some(self)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.networks.is_empty() && self.stored_lists.is_empty()
     }
 
     fn intersection(self, other: Self) -> Self {

@@ -177,8 +177,14 @@ pub struct Validator {
     /// Pass this version of the route list to a rendered-output validator, as the file `routes.v1.jsonl`. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routes: Option<RouteListVersion>,
+    /// The labels of a route's owner and Namespace that the route list has. A name may end with `*`. Default: all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub labels: Option<Vec<String>>,
+    /// The annotations of a route's owner and Namespace that the route list has. A name may end with `*`. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub annotations: Vec<String>,
     /// What the plugin's errors and failures do. `Enforce` blocks the output, and `Audit` reports them as warnings.
-    /// Default: Enforce.
+    /// `DenyNew` denies a write that adds an error, and otherwise acts as `Audit`. Default: Enforce.
     #[serde(default, skip_serializing_if = "ValidatorMode::is_default")]
     pub mode: ValidatorMode,
 }
@@ -199,6 +205,8 @@ pub enum ValidatorMode {
     Enforce,
     /// Report them as warnings, and block nothing.
     Audit,
+    /// Deny a write that adds one in the admission webhook, and report the existing ones as warnings.
+    DenyNew,
 }
 
 impl ValidatorMode {

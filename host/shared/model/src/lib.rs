@@ -36,9 +36,9 @@ pub use guards::{BackendServers, GuardChanges, MapKeys};
 pub use object::ObjectRef;
 pub use op::{Mode, Op, Reason, ReasonCode, ServerState, Verdict};
 pub use plan::{
-    BackendNames, BackendRecord, BindRecord, CONFIG_PATH, CrtListEntry, Entries, FileRecord, Keyword, MapEntry,
-    PLAN_SCHEMA_VERSION, Plan, ProfileRecord, ProxyMode, ROUTES_PATH, SectionKind, SectionRecord, ServerAddress,
-    ServerRecord,
+    BackendNames, BackendRecord, BindRecord, CHANGED_ROUTES_PATH, CONFIG_PATH, CrtListEntry, Entries, FileRecord,
+    Keyword, MapEntry, PLAN_SCHEMA_VERSION, Plan, ProfileRecord, ProxyMode, ROUTES_PATH, SectionKind, SectionRecord,
+    ServerAddress, ServerRecord,
 };
 pub use rendered::{
     CompiledModule, DeclaredPart, EntryPart, ModuleCode, Origin, OutputOwners, Rendered, RequestModules, ServerLines,

@@ -13,6 +13,8 @@ pub const PLAN_SCHEMA_VERSION: u32 = 1;
 pub const CONFIG_PATH: &str = "haproxy.cfg";
 /// The path under which a validator gets the route list. No render has a file there.
 pub const ROUTES_PATH: &str = "routes.v1.jsonl";
+/// The lines of the route list that have changed since the validators' last run, each after its number.
+pub const CHANGED_ROUTES_PATH: &str = "routes.v1.changed";
 
 /// The structured description of a render. Diffs compare these records and never parse HAProxy text. A plan shares its
 /// unchanged parts with the previous one.

@@ -62,6 +62,9 @@ pub trait OutputOwners: Debug + Send + Sync {
     /// Returns the parts of a joined map entry in line order. The list is empty for any other entry.
     fn entry_parts(&self, map: &str, key: &str) -> Vec<EntryPart>;
 
+    /// Returns the keys and values that units have declared for a map, but that an older unit holds.
+    fn lost_entries(&self, map: &str) -> Vec<(Arc<str>, EntryPart)>;
+
     /// Returns the templates whose function calls declared a part of a unit's output.
     fn writers(&self, unit: &str, part: DeclaredPart<'_>) -> BTreeSet<Arc<str>>;
 

@@ -99,6 +99,49 @@ pub trait OutputValidators: Send + Sync {
     fn route_filters(&self) -> Option<Arc<dyn TemplateFilters>> {
         None
     }
+
+    /// Returns what the validators that read the route list need in it.
+    fn route_options(&self) -> RouteListOptions {
+        RouteListOptions::default()
+    }
+
+    /// Returns the validators for admission, if any has the mode [`Enforcement::DenyNew`].
+    fn for_admission(&self) -> Option<Arc<dyn OutputValidators>> {
+        None
+    }
+}
+
+/// The effect of a validator's errors and failures, from the weakest to the strongest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Enforcement {
+    /// They are warnings.
+    Audit,
+    /// They deny a write that adds one, and are otherwise warnings.
+    DenyNew,
+    #[default]
+    Enforce,
+}
+
+/// The combined needs of the validators that read the route list. A name of a label or annotation may end with `*`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RouteListOptions {
+    pub labels: Vec<String>,
+    pub annotations: Vec<String>,
+    /// The size that every one of them can read.
+    pub max_bytes: u64,
+    /// The strongest of their modes.
+    pub enforcement: Enforcement,
+}
+
+impl Default for RouteListOptions {
+    fn default() -> Self {
+        Self {
+            labels: vec!["*".to_owned()],
+            annotations: Vec::new(),
+            max_bytes: u64::MAX,
+            enforcement: Enforcement::Enforce,
+        }
+    }
 }
 
 /// The current time in seconds since the Unix epoch, passed to a validator as an explicit argument.

@@ -100,9 +100,15 @@ impl LineIndex<'_> {
     }
 }
 
-fn line_starts(content: &[u8]) -> Vec<usize> {
-    let feeds = content.iter().enumerate().filter(|(_, byte)| **byte == b'\n');
-    std::iter::once(0).chain(feeds.map(|(index, _)| index + 1)).collect()
+/// Reads a large file by its chunks, because joining them would copy it.
+fn line_starts(content: &Content) -> Vec<usize> {
+    let mut starts = vec![0];
+    let mut offset = 0;
+    for chunk in content.chunks() {
+        starts.extend(memchr::memchr_iter(b'\n', chunk).map(|index| offset + index + 1));
+        offset += chunk.len();
+    }
+    starts
 }
 
 #[cfg(test)]

@@ -9,10 +9,10 @@ use std::{
 };
 
 use haptic_model::{
-    CONFIG_PATH, FileSet, ROUTES_PATH,
+    CHANGED_ROUTES_PATH, CONFIG_PATH, FileSet, ROUTES_PATH,
     traits::{
-        FailurePolicy, FilterDeclaration, FilterSession, Now, OutputValidators, PluginCounters, PluginReport,
-        RequestChecks, TemplateFilters,
+        Enforcement, FailurePolicy, FilterDeclaration, FilterSession, Now, OutputValidators, PluginCounters,
+        PluginReport, RequestChecks, RouteListOptions, TemplateFilters,
     },
 };
 use thiserror::Error;
@@ -47,13 +47,19 @@ pub struct ValidatorScope {
     pub data_files: Vec<String>,
     /// Whether a rendered-output validator also receives the route list.
     pub reads_routes: bool,
-    /// Whether errors and failures are only warnings.
-    pub is_audit: bool,
+    /// The labels that it needs in the route list, or `None` for all.
+    pub labels: Option<Vec<String>>,
+    /// The annotations that it needs there.
+    pub annotations: Vec<String>,
+    pub enforcement: Enforcement,
 }
 
 /// The immutable plugins of one accepted configuration. Changing a plugin or its config creates a new set.
+#[derive(Clone)]
 pub struct PluginSet {
-    plugins: Vec<Scoped>,
+    plugins: Arc<[Scoped]>,
+    /// The weakest mode whose errors block.
+    blocking_mode: Enforcement,
     filters: Arc<FilterIndex>,
     request_checks: Option<Arc<dyn RequestChecks>>,
     route_filters: Option<Arc<dyn TemplateFilters>>,
@@ -85,8 +91,7 @@ struct Scoped {
 struct CompiledScope {
     checked: Globs,
     data: Globs,
-    reads_routes: bool,
-    is_audit: bool,
+    entry: ValidatorScope,
 }
 
 struct ValidatorCall<'a> {
@@ -115,7 +120,7 @@ impl PluginSet {
                 return Err(InvalidPluginSet::NoRouteReader { plugin: Arc::clone(name) });
             }
             if exports.rendered_output.is_some()
-                && validators.windows(2).any(|pair| pair[0].is_audit != pair[1].is_audit)
+                && validators.windows(2).any(|pair| pair[0].enforcement != pair[1].enforcement)
             {
                 return Err(InvalidPluginSet::MixedModes { plugin: Arc::clone(name) });
             }
@@ -130,7 +135,13 @@ impl PluginSet {
             let scopes = validators.iter().map(|scope| CompiledScope::new(name, scope)).collect::<Result<_, _>>()?;
             plugins.push(Scoped { plugin, scopes });
         }
-        Ok(Self { plugins, filters: Arc::new(filters), request_checks: None, route_filters: None })
+        Ok(Self {
+            plugins: plugins.into(),
+            blocking_mode: Enforcement::Enforce,
+            filters: Arc::new(filters),
+            request_checks: None,
+            route_filters: None,
+        })
     }
 
     /// Lets templates declare request checks.
@@ -178,16 +189,20 @@ impl TemplateFilters for PluginSet {
 impl OutputValidators for PluginSet {
     fn validate_auxiliary(&self, files: &FileSet, now: Now) -> Vec<PluginReport> {
         let mut calls = Vec::new();
-        for scoped in &self.plugins {
+        for scoped in self.plugins.iter() {
             if scoped.plugin.exports.auxiliary_file.is_none() {
                 continue;
             }
-            for CompiledScope { checked, data, is_audit, .. } in &scoped.scopes {
+            for CompiledScope { checked, data, entry } in &scoped.scopes {
                 let data_files = data.select(files);
                 let selected = checked.select(files).into_iter();
                 for file in selected.filter(|file| file.path.as_str() != CONFIG_PATH && !data.matches(file)) {
                     let request = ValidatorRequest::AuxiliaryFile { file, data_files: data_files.clone(), now };
-                    calls.push(ValidatorCall { plugin: &scoped.plugin, request, is_audit: *is_audit });
+                    calls.push(ValidatorCall {
+                        plugin: &scoped.plugin,
+                        request,
+                        is_audit: entry.enforcement < self.blocking_mode,
+                    });
                 }
             }
         }
@@ -199,11 +214,12 @@ impl OutputValidators for PluginSet {
             .plugins
             .iter()
             .filter(|scoped| scoped.plugin.exports.rendered_output.is_some() && !scoped.scopes.is_empty());
-        let without_routes = files.contains_key(ROUTES_PATH).then(|| files.without(ROUTES_PATH));
+        let without_routes =
+            files.contains_key(ROUTES_PATH).then(|| files.without(ROUTES_PATH).without(CHANGED_ROUTES_PATH));
         let mut calls = Vec::new();
         for scoped in selected {
             let files = without_routes.as_ref().filter(|_| !scoped.reads_routes()).unwrap_or(files);
-            let is_audit = scoped.scopes.iter().all(|scope| scope.is_audit);
+            let is_audit = scoped.scopes.iter().all(|scope| scope.entry.enforcement < self.blocking_mode);
             calls.push(ValidatorCall {
                 plugin: &scoped.plugin,
                 request: ValidatorRequest::RenderedOutput { files, now },
@@ -216,13 +232,37 @@ impl OutputValidators for PluginSet {
     fn route_filters(&self) -> Option<Arc<dyn TemplateFilters>> {
         self.route_filters.clone()
     }
+
+    fn route_options(&self) -> RouteListOptions {
+        let mut options = RouteListOptions::default();
+        if !self.reads_routes() {
+            return options;
+        }
+        let all_labels = std::mem::take(&mut options.labels);
+        options.enforcement = Enforcement::Audit;
+        for Scoped { plugin, scopes } in self.plugins.iter() {
+            for entry in scopes.iter().map(|scope| &scope.entry).filter(|entry| entry.reads_routes) {
+                options.labels.extend_from_slice(entry.labels.as_ref().unwrap_or(&all_labels));
+                options.annotations.extend_from_slice(&entry.annotations);
+                options.max_bytes = options.max_bytes.min(plugin.limits.input_bytes);
+                options.enforcement = options.enforcement.max(entry.enforcement);
+            }
+        }
+        options
+    }
+
+    fn for_admission(&self) -> Option<Arc<dyn OutputValidators>> {
+        let mut scopes = self.plugins.iter().flat_map(|scoped| &scoped.scopes);
+        let differs = scopes.any(|scope| scope.entry.enforcement == Enforcement::DenyNew);
+        differs.then(|| Arc::new(Self { blocking_mode: Enforcement::DenyNew, ..self.clone() }) as _)
+    }
 }
 
 // === impl Scoped ===
 
 impl Scoped {
     fn reads_routes(&self) -> bool {
-        self.scopes.iter().any(|scope| scope.reads_routes)
+        self.scopes.iter().any(|scope| scope.entry.reads_routes)
     }
 }
 
@@ -231,7 +271,7 @@ impl Scoped {
 impl CompiledScope {
     fn new(plugin: &Arc<str>, scope: &ValidatorScope) -> Result<Self, InvalidPluginSet> {
         let (checked, data) = (Globs::new(plugin, &scope.files)?, Globs::new(plugin, &scope.data_files)?);
-        Ok(Self { checked, data, reads_routes: scope.reads_routes, is_audit: scope.is_audit })
+        Ok(Self { checked, data, entry: scope.clone() })
     }
 }
 

@@ -5,12 +5,14 @@
 pub(crate) mod entries;
 mod labels;
 pub(crate) mod listeners;
+pub(crate) mod matching;
 pub(crate) mod skipped;
 pub(crate) mod targets;
 
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use translation::Translation;
 
+use self::matching::Matching;
 use crate::render::Render;
 
 pub(crate) const PATH_MAPS: [&str; 4] =
@@ -32,6 +34,12 @@ pub(crate) struct Entry {
     pub(crate) value: String,
     /// The host's number for the entry, and that of the part within it.
     position: (usize, usize),
+    /// Whether an older object holds its key. Only the route list gets such entries.
+    #[serde(default)]
+    pub(crate) is_lost: bool,
+    /// For the route list, the first entry of an object has the fields of it that the sources name.
+    #[serde(default)]
+    pub(crate) object: Option<crate::route_list::OwnerFields>,
 }
 
 #[derive(Serialize)]
@@ -48,9 +56,8 @@ pub(crate) struct Row {
     /// Empty for any host.
     pub(crate) host: String,
     pub(crate) path: String,
-    /// How the path or the connection is matched, in words.
     #[serde(rename = "match")]
-    pub(crate) matching: &'static str,
+    pub(crate) matching: Matching,
     #[serde(skip_serializing_if = "Option::is_none")]
     listener: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -84,7 +91,7 @@ pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translati
     let service = |(frontend, port): (String, u16)| {
         let name = frontend.strip_prefix("tcp:")?;
         Some(Row {
-            matching: "TCP",
+            matching: Matching::Tcp,
             listener: Some(format!("TCP service {name}, port {port}")),
             targets: vec![targets::Target::of_backend(&format!("tcp-service:{name}"))],
             ..Row::default()

@@ -14,7 +14,7 @@ mod size;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use route_model::{Match, Operator, Subject, Target, Test};
+use route_model::{CLOSED_BACKEND, Match, Operator, Subject, Target, Test};
 use serde::Serialize;
 use serde_json::{Value, json};
 use translation::{
@@ -35,6 +35,8 @@ pub(crate) struct RuleRoutes {
     matches: Vec<Match>,
     places: Vec<Value>,
     targets: Vec<Target>,
+    /// Whether its requests must not reach another route if a validator rejects it.
+    restricts_access: bool,
 }
 
 struct Route<'a> {
@@ -121,6 +123,16 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
     }
     problems.report(translation, &parents);
     Ok(routes)
+}
+
+// === impl RuleRoutes ===
+
+impl RuleRoutes {
+    fn new(matches: Vec<Match>, places: Vec<Value>, targets: Vec<Target>) -> Self {
+        let restricts_access =
+            targets.iter().any(|target| target.restricts_access() || target.backend == CLOSED_BACKEND);
+        Self { matches, places, targets, restricts_access }
+    }
 }
 
 // === impl Route ===
@@ -226,8 +238,7 @@ impl Scope<'_> {
             let pattern = "application/grpc.*".to_owned();
             matching.tests.push(Test(Subject::Header, "content-type".to_owned(), Operator::Matches, pattern));
         }
-        let last =
-            non_empty(others).map(|matches| RuleRoutes { matches, places: places(true), targets: targets.clone() });
-        [RuleRoutes { matches, places: places(false), targets }].into_iter().chain(last).collect()
+        let last = non_empty(others).map(|matches| RuleRoutes::new(matches, places(true), targets.clone()));
+        [RuleRoutes::new(matches, places(false), targets)].into_iter().chain(last).collect()
     }
 }

@@ -16,11 +16,12 @@ func New(config haptic.Config) (Validator, error) {
 
 // Validate validates one render. The same request must always produce the same report.
 func (Validator) Validate(request haptic.RenderedOutput) (report haptic.Report, _ error) {
-	for route, err := range request.Routes() {
+	for route, err := range request.ChangedRoutes() {
 		if err != nil {
 			return report, err
 		}
-		isExempt := route.IsUnder("/.well-known/acme-challenge/") || route.HasLabel("example.com/public", "true")
+		isChallenge := route.IsUnder("/.well-known/acme-challenge/") && !route.RewritesPath()
+		isExempt := isChallenge || route.Owner == nil || route.HasLabel("example.com/public", "true")
 		if route.IsPublic() && !isExempt {
 			report.Errorf(route.Position(), "%s needs a login, or the label example.com/public=true", route)
 		}

@@ -19,9 +19,10 @@ scenarios:
   traefik            the same with Traefik; TRAEFIK must name its binary
   httproute          changes among HTTPRoutes on one Gateway
   plain              changes among Ingresses without TLS
-  validator          the same with a validator that reads the route list
+  validator          the same with five route rules and one rejected route
+  plain-baseline     plain with the previous release
   large              the same among many
-  large-validator    the same with that validator
+  large-validator    the same with those rules
   large-baseline     the same with the previous release
   targets            all except traefik and httproute; the default
 
@@ -55,7 +56,7 @@ pub(super) struct Scenario {
     pub(super) task: Task,
     pub(super) product: Product,
     pub(super) webhook: bool,
-    /// Whether the example validator of the SDK reads the route list.
+    /// Whether the plugin `route-rules` checks five rules, and rejects one route.
     pub(super) validator: bool,
     pub(super) form: RouteForm,
     pub(super) routes: usize,
@@ -88,7 +89,7 @@ pub(super) enum RouteForm {
     HttpRoute,
 }
 
-fn scenarios(routes: usize, large_routes: usize, changes: usize) -> [Scenario; 11] {
+fn scenarios(routes: usize, large_routes: usize, changes: usize) -> [Scenario; 12] {
     let (task, product, form) = (Task::Changes, Product::Haptic, RouteForm::PlainIngress);
     let plain = Scenario { name: "plain", task, product, webhook: true, validator: false, form, routes, changes };
     let large = Scenario { name: "large", routes: large_routes, ..plain };
@@ -104,6 +105,7 @@ fn scenarios(routes: usize, large_routes: usize, changes: usize) -> [Scenario; 1
         Scenario { name: "httproute", form: RouteForm::HttpRoute, ..plain },
         plain,
         Scenario { name: "validator", validator: true, ..plain },
+        Scenario { name: "plain-baseline", product: Product::Baseline, ..plain },
         large,
         Scenario { name: "large-validator", validator: true, ..large },
         Scenario { name: "large-baseline", product: Product::Baseline, ..large },
@@ -148,7 +150,7 @@ impl Scenario {
             RouteForm::HttpRoute => "HTTPRoutes",
         };
         let variant = match self.product {
-            Product::Haptic if self.validator => ", with a route validator",
+            Product::Haptic if self.validator => ", with five route rules",
             Product::Haptic if self.webhook => "",
             Product::Haptic => ", without the webhook",
             Product::Baseline => ", in the previous release",

@@ -6,7 +6,6 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_e2e::{
     cluster::{
         Kind, POD, PodState, TestEnv,
@@ -14,8 +13,6 @@ use haptic_e2e::{
     },
     helm::chart,
 };
-use haptic_model::Digest;
-use haptic_test_support::modules;
 use serde_json::{Value, json};
 use tokio::{task::block_in_place, time::sleep};
 
@@ -28,7 +25,6 @@ use super::{
 pub(super) const BASELINE_REGISTRY: &str = "baseline";
 const CONTROLLERS: &str = "app.kubernetes.io/component=controller";
 const HAPROXIES: &str = "app.kubernetes.io/component=haproxy";
-const VALIDATOR: &str = "require-login";
 const TRAEFIK: &str = "app=traefik";
 /// The chart's memory limits are too low for more routes than this.
 const DEFAULT_LIMITS_ROUTES: usize = 5_000;
@@ -53,8 +49,10 @@ pub(super) async fn install(testbed: &Testbed, scenario: &Scenario, options: &Op
         env.apply(&traefik(env)).await?;
         ((TRAEFIK, "traefik"), (TRAEFIK, "traefik"))
     } else {
-        let plugins = if scenario.validator { upload_validator(env).await? } else { json!({}) };
-        block_in_place(|| install_chart(testbed, scenario, options, &plugins))?;
+        if scenario.validator {
+            env.objects.apply(&rejected_route(env)).await?;
+        }
+        block_in_place(|| install_chart(testbed, scenario, options))?;
         assign_address(env, scenario).await?;
         ((CONTROLLERS, "haptic"), (HAPROXIES, "haproxy"))
     };
@@ -77,30 +75,37 @@ pub(super) async fn uninstall(testbed: &Testbed, scenario: &Scenario) -> Result<
     env.objects.until_all((POD, env.system(), ""), "the pods to be deleted", is_empty).await
 }
 
-/// Stores the example validator in a ConfigMap, and returns the chart's value `plugins`.
-async fn upload_validator(env: &TestEnv) -> Result<Value> {
-    let module = fs::read(modules::guest(VALIDATOR)).context("reading the validator")?;
-    let config_map = json!({
-        "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": VALIDATOR, "namespace": env.system() },
-        "binaryData": { "module": BASE64_STANDARD.encode(&module) },
-    });
-    env.objects.apply(&config_map).await?;
-    let spec = json!({
-        "module": { "configMap": { "name": VALIDATOR, "key": "module" } }, "sha256": Digest::of(&module).to_string(),
-        "limits": { "timeout": "2s" },
-    });
-    Ok(json!({ VALIDATOR: { "enabled": true, "spec": spec, "validators": [{ "routes": "v1" }] } }))
+/// Returns an Ingress that the rules reject.
+fn rejected_route(env: &TestEnv) -> Value {
+    let [.., mut ingress] = route("rejected", "*.rejected.localhost", env.shop(), env.ingress_class(), "");
+    ingress["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["name"] = "web".into();
+    ingress
 }
 
-fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options, plugins: &Value) -> Result<()> {
+/// Returns the chart's value `routeRules`.
+fn route_rules() -> Value {
+    let expressions = [
+        "!route.host.startsWith('*')",
+        "route.host.split('.').all(label, size(label) <= 63)",
+        "route.backends.all(backend, backend.port != '22')",
+        "hostOwner.namespace == route.owner.namespace",
+        "!route.public || route.owner.labels[?'example.com/public'].orValue('') == 'true'",
+    ];
+    let rule = |(number, expression)| json!({ "name": format!("rule-{number}"), "expression": expression, "message": "is rejected" });
+    json!({ "mode": "Enforce", "rules": expressions.into_iter().enumerate().map(rule).collect::<Vec<_>>() })
+}
+
+fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options) -> Result<()> {
     let env = &testbed.env;
     let mut values = json!({
         "controller": { "replicas": 1 },
         "haproxy": { "replicas": 1, "image": { "tag": "3.4" }, "drainSeconds": 10 },
         "ingressClass": { "name": env.ingress_class() },
         "webhook": { "enabled": scenario.webhook },
-        "plugins": plugins,
     });
+    if scenario.validator {
+        values["routeRules"] = route_rules();
+    }
     if scenario.form == RouteForm::HttpRoute {
         // Without a Service, the listener binds its own port.
         values["gateway"] = json!({ "enabled": true, "service": { "enabled": false } });

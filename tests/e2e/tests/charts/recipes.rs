@@ -69,9 +69,9 @@ fn manifests_and_values_have_no_findings() -> Result<()> {
     let Runner { shell, setup, .. } = &runner;
     let shop = Regex::new(r"\bshop\b")?;
     let (mut objects, mut values) = (BTreeMap::new(), String::new());
-    // `ci` has an error on purpose, `countries` needs a server, the next two a build, and the last two a cluster.
+    // `ci` has an error on purpose, `countries` needs a server, the next two a build, and the last three a cluster.
     for recipe in Recipe::all()?.iter().filter(|recipe| {
-        !["ci", "countries", "first-plugin", "require-login", "move-a-host", "two-releases"]
+        !["ci", "countries", "first-plugin", "require-login", "route-rules", "move-a-host", "two-releases"]
             .contains(&recipe.name.as_str())
     }) {
         for (number, form) in recipe.forms().into_iter().enumerate() {

@@ -52,6 +52,7 @@ mod request_traces;
 mod resilience;
 mod retained;
 mod route_list;
+mod route_rules;
 mod route_validators;
 mod sensitive;
 mod serve;

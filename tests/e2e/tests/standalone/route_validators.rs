@@ -3,7 +3,7 @@
 use std::{fs, process::Command};
 
 use anyhow::Result;
-use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, Shop, binary, ingress, modules, on_haproxy};
+use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, Shop, binary, eventually, ingress, modules, on_haproxy};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
@@ -79,4 +79,37 @@ async fn audit_reports_and_enforcement_skips(haproxy: HaproxyBuild) -> Result<()
 on_haproxy!(audit_reports_and_enforcement_skips:
     #[ignore = "make test"]
     an_audit_reports_an_open_route_and_enforcement_skips_it = "3.4",
+);
+
+async fn wait_for_accepted(haptic: &Haptic, status: &str) {
+    let has_status = async || (haptic.status("config").ok()?["accepted"]["status"] == status).then_some(());
+    eventually("the verdict on the configuration", has_status).await;
+}
+
+async fn enforcement_starts_once_the_violation_is_fixed(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    let rule = json!({ "name": "closed", "expression": "route.match.path != '/open'", "message": "is forbidden" });
+    let spec = json!({ "module": { "builtin": { "name": "route-rules" } }, "config": { "rules": [rule] } });
+    shop.add_plugin_with("require-login", &spec)?;
+    shop.apply("old", &[ingress("old", "a.test", "/open", &[], "web")])?;
+    set_validator(&shop, "DenyNew")?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    shop.curl("a.test", "/open").until(200).await;
+
+    set_validator(&shop, "Enforce")?;
+    wait_for_accepted(&haptic, "False").await;
+    shop.apply("old", &[ingress("old", "a.test", "/fixed", &[], "web")])?;
+    wait_for_accepted(&haptic, "True").await;
+    shop.apply(
+        "new",
+        &[ingress("new", "b.test", "/open", &[], "web"), ingress("other", "b.test", "/other", &[], "web")],
+    )?;
+    shop.curl("b.test", "/other").until(200).await;
+    shop.curl("b.test", "/open").until(404).await;
+    Ok(())
+}
+
+on_haproxy!(enforcement_starts_once_the_violation_is_fixed:
+    #[ignore = "make test-proxy"]
+    a_rejected_change_to_enforce_is_retried = "3.4",
 );

@@ -6,7 +6,6 @@ mod grants;
 mod ordinary;
 mod panics;
 mod pull;
-mod readme;
 
 use std::{
     env, fs,

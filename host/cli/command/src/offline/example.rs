@@ -6,7 +6,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use haptic_api::{FailurePolicy, RouteListVersion};
 use haptic_haproxy::version::DYNAMIC_BACKENDS;
-use haptic_model::{Finding, FindingCode, SourceLocation};
+use haptic_model::{Finding, FindingCode, SourceLocation, traits::RouteListOptions};
 use haptic_pipeline::config::{self, Candidate, ConfigObjects};
 pub use haptic_pipeline::validator_input::ValidatorInput;
 use haptic_store::{RawChange, RawObject, Store};
@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{Loaded, ignored, merged, plugin_loader};
 use crate::{failure::has_errors, ignored_class, input};
 
-/// The objects that manifests without an HAProxyTemplateConfig get.
+/// The objects that manifests without an HAProxyTemplateConfig get. The configuration is the first.
 const DEFAULTS: &str = include_str!("example/defaults.yaml");
 
 /// The render of an author's manifests.
@@ -65,7 +65,8 @@ impl Example {
 
         let routes = match routes {
             Some(RouteListVersion::V1) => {
-                Some(plugin_loader()?.route_lister().list(&rendered, &snapshot, &prepared.renderer)?)
+                let options = RouteListOptions { annotations: vec!["*".to_owned()], ..RouteListOptions::default() };
+                Some(plugin_loader()?.route_lister(options).list(&rendered, &snapshot, &prepared.renderer)?)
             }
             None => None,
         };
@@ -83,7 +84,20 @@ fn defaults(objects: &[Arc<RawObject>]) -> Vec<Value> {
         !objects.iter().any(|object| default["kind"] == *object.kind && default["metadata"]["name"] == *object.name)
     };
     let documents = haptic_api::yaml::read(DEFAULTS).expect("the defaults are YAML");
-    documents.into_iter().map(haptic_api::yaml::Document::into_value).filter(is_missing).collect()
+    let mut defaults: Vec<_> = documents.into_iter().map(haptic_api::yaml::Document::into_value).collect();
+    // That library changes the defaults of every Ingress, and the chart does not enable it by default.
+    if !objects.iter().any(|object| has_nginx_annotation(object))
+        && let Some(libraries) = defaults[0]["spec"]["libraryRefs"].as_array_mut()
+    {
+        libraries.retain(|library| library["name"] != "ingress-nginx");
+    }
+    defaults.into_iter().filter(is_missing).collect()
+}
+
+fn has_nginx_annotation(object: &RawObject) -> bool {
+    let value = object.value();
+    let mut names = value["metadata"]["annotations"].as_object().into_iter().flat_map(|annotations| annotations.keys());
+    names.any(|name| name.starts_with("nginx.ingress.kubernetes.io/"))
 }
 
 fn is_about_plugin(finding: &Finding) -> bool {

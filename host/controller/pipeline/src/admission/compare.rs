@@ -3,7 +3,7 @@
 use std::{cell::RefCell, sync::Arc};
 
 use haptic_agent_api::limits::{self, LimitError};
-use haptic_model::{FileSet, Finding, FindingCode, PlanId, Rendered, Severity};
+use haptic_model::{FileSet, Finding, FindingCode, PlanId, Rendered, Severity, traits::Enforcement};
 use haptic_render::Quarantined;
 use haptic_store::{RawChange, Snapshot};
 
@@ -191,7 +191,8 @@ impl Admission {
         warnings: &mut Vec<Finding>,
     ) -> Result<Option<TrappingUnits>, EarlyExit> {
         let (renderer, now) = (&review.compiled.pipeline.renderer, self.clock.now());
-        let validators = &review.compiled.pipeline.validators;
+        let pipeline = &review.compiled.pipeline;
+        let validators = pipeline.validators.for_admission().unwrap_or_else(|| Arc::clone(&pipeline.validators));
         let call = |files: &FileSet| match phase {
             ValidatorPhase::Auxiliary => validators.validate_auxiliary(files, now),
             ValidatorPhase::Output => validators.validate_output(files, now),
@@ -202,11 +203,23 @@ impl Admission {
                 ValidatorPhase::Output => review.route_list(rendered, snapshot)?,
             };
             let output = ValidatedOutput { rendered, renderer, routes: routes.as_deref() };
-            let reports = call(&output.files());
+            let reports = match phase {
+                ValidatorPhase::Auxiliary => call(&output.files()),
+                ValidatorPhase::Output => pipeline.validate_output(&*validators, output, &output.files(), now),
+            };
             Ok((validator_issues(&reports, output, review.proposals), routes, reports))
         };
         let [earlier, proposed] = &states.snapshots;
-        let (mut issues, ..) = validate(after, proposed)?;
+        let (mut issues, proposed_routes, _) = validate(after, proposed)?;
+        if let Some(list) = proposed_routes.filter(|_| pipeline.route_enforcement() > Enforcement::Audit) {
+            let is_proposed = |error: &Finding| {
+                review.proposals.iter().any(|proposal| error.object.as_ref() == Some(&proposal.object))
+            };
+            let errors: Vec<_> = list.oversized_findings().filter(is_proposed).collect();
+            if !errors.is_empty() {
+                return Err(EarlyExit::rejected(errors));
+            }
+        }
         if issues.is_empty() {
             return Ok(None);
         }

@@ -1,6 +1,6 @@
 //! Converts the reports of validators into findings, and into the content to exclude.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, sync::Arc};
 
 use haptic_model::{
     Entries, EntryPart, FileSet, Finding, FindingCode, ROUTES_PATH, Rendered, Severity,
@@ -41,7 +41,7 @@ impl<'a> ValidatedOutput<'a> {
     }
 
     /// Returns the route in a line, if the file is the route list.
-    pub(crate) fn route_at(self, path: &str, line: u32) -> Option<&'a RouteLine> {
+    pub(crate) fn route_at(self, path: &str, line: u32) -> Option<&'a Arc<RouteLine>> {
         self.routes.filter(|_| path == ROUTES_PATH)?.line(line)
     }
 
@@ -91,6 +91,18 @@ impl<'a> ValidatedOutput<'a> {
                 report.failure.iter().any(|failure| matches!(failure.kind, PluginFailureKind::InputLimit { .. }));
             if let Some(finding) = findings.last().filter(|_| too_large) {
                 rejected.extend(attribute(self.rendered, &report.path, 0, finding));
+            }
+        }
+        rejected
+    }
+
+    /// Returns the routes with errors in `reports`, each with its exclusion.
+    pub(crate) fn rejected_routes(self, reports: &[PluginReport]) -> Vec<(RejectedUnit, Arc<RouteLine>)> {
+        let mut rejected = Vec::new();
+        for report in reports {
+            for (error, finding) in report.errors.iter().zip(&self.findings(report)) {
+                let Some(route) = self.route_at(path_of(report, error), error.line) else { continue };
+                rejected.extend(route.rejection(finding).map(|rejection| (rejection, Arc::clone(route))));
             }
         }
         rejected
@@ -150,8 +162,9 @@ impl<'a> ValidatedOutput<'a> {
 }
 
 fn about_route(mut finding: Finding, route: &RouteLine) -> Finding {
-    if !finding.message.contains(route.description()) {
-        finding.message = format!("{} (route {})", finding.message, truncate(route.description(), MAX_QUOTED_BYTES));
+    let description = route.description();
+    if !finding.message.contains(&description) {
+        finding.message = format!("{} (route {})", finding.message, truncate(&description, MAX_QUOTED_BYTES));
     }
     let owner = route.object().map_or_else(|| "the configuration".to_owned(), ToString::to_string);
     finding.about(route.object().cloned()).hint(format!("fix the route in {owner}, or the policies that apply to it"))

@@ -1,8 +1,13 @@
 //! The route list, and what a validator's findings in it and in shared lines do.
 
+mod facts;
+mod rejections;
+
 use haptic_model::{
     CONFIG_PATH, FileSet, Finding, ROUTES_PATH, Severity,
-    traits::{Contract, Diagnostic, FailurePolicy, Now, OutputValidators, PluginReport, TemplateFilters},
+    traits::{
+        Contract, Diagnostic, FailurePolicy, Now, OutputValidators, PluginReport, RouteListOptions, TemplateFilters,
+    },
 };
 use haptic_store::{RawChange, Read};
 
@@ -89,13 +94,13 @@ impl FreshObjects for NoObjects {
 }
 
 impl Installation {
-    fn new(rule: Rule) -> Self {
+    fn new(rule: impl OutputValidators + 'static) -> Self {
         let libraries =
             ["ssl", "annotations", "ingress-nginx", "gateway"].map(|name| json!({ "name": name, "bundled": true }));
         Self::of(&Fixture(json!({ "libraryRefs": libraries })), rule)
     }
 
-    fn of(fixture: &Fixture, rule: Rule) -> Self {
+    fn of(fixture: &Fixture, rule: impl OutputValidators + 'static) -> Self {
         let candidate = fixture.candidate();
         let installation = Self(Arc::new(CompiledConfig {
             name: candidate.name.clone(),
@@ -130,7 +135,7 @@ impl Installation {
     }
 
     fn routes_of(&self, name: &str) -> Vec<Value> {
-        let text = self.list_with(&LOADER.route_lister());
+        let text = self.list_with(&LOADER.route_lister(RouteListOptions::default()));
         let routes = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         routes.filter(|route| route["owner"]["name"] == name).collect()
     }
@@ -233,7 +238,8 @@ fn a_line_has_the_documented_fields_and_no_secret() {
     installation.apply([tls_secret(), labelled(with_tls(ingress("admin", "/admin", &limits)), "team")]);
     let [route] = &installation.routes_of("admin")[..] else { panic!("a prefix is one route") };
     let expected = json!({
-        "owner": { "kind": "Ingress", "namespace": "shop", "name": "admin", "labels": { "team": "true" } },
+        "owner": { "kind": "Ingress", "namespace": "shop", "name": "admin", "labels": { "team": "true" }, "namespaceLabels": {} },
+        "class": "haptic",
         "tls": { "certificate": "own", "required": true },
         "host": "shop.test", "protocol": "http", "match": { "type": "prefix", "path": "/admin" }, "action": "forward",
         "backends": [{ "name": "shop_admin_web_80", "namespace": "shop", "service": "web", "port": "80" }],
@@ -293,15 +299,26 @@ fn routes_of_a_users_library_are_listed() {
 
 #[test]
 fn an_updated_list_equals_a_new_one() {
-    let (installation, lister) = (Installation::new(Rule::LOGIN), LOADER.route_lister());
-    let (secret, mut state) = (tls_secret(), 1_u64);
-    let mut draw = |limit: usize| {
+    let (installation, lister) = (Installation::new(Rule::LOGIN), LOADER.route_lister(RouteListOptions::default()));
+    let mut changes = random_changes(1);
+    for step in 0..120 {
+        installation.change(&[changes()]);
+        let new_lister = LOADER.route_lister(RouteListOptions::default());
+        assert_eq!(installation.list_with(&lister), installation.list_with(&new_lister), "step {step}");
+    }
+    assert!(installation.list_with(&lister).lines().count() > 2);
+}
+
+/// Returns a seeded source of changes to a few objects that compete for hosts and paths.
+fn random_changes(mut state: u64) -> impl FnMut() -> RawChange {
+    let secret = tls_secret();
+    let mut draw = move |limit: usize| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         usize::try_from(state >> 33).unwrap() % limit
     };
-    for step in 0..120 {
+    move || {
         let (name, path) = (["a", "b", "c", "d"][draw(4)], ["/", "/a", "/m", "/z/(x|y)"][draw(4)]);
-        let object = match draw(8) {
+        let mut object = match draw(9) {
             0 => secret.clone(),
             1 => gateway(8000 + draw(2)),
             2 => {
@@ -309,13 +326,15 @@ fn an_updated_list_equals_a_new_one() {
             }
             3 | 4 => http_route(name, ["GET", "PUT", "POST"][draw(3)], [None, Some("login")][draw(2)]),
             5 => with_tls(ingress(name, path, &[])),
+            6 => json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }),
             _ => ingress(name, path, &[("nginx.ingress.kubernetes.io/use-regex", "true"), PASSWORD][..draw(3)]),
         };
-        let object = raw(&labelled(object, ["one", "two"][draw(2)]));
-        installation.change(&[if draw(5) == 0 { RawChange::Delete(object.key()) } else { RawChange::Upsert(object) }]);
-        assert_eq!(installation.list_with(&lister), installation.list_with(&LOADER.route_lister()), "step {step}");
+        if object["kind"] == "Ingress" && draw(2) == 0 {
+            object["spec"]["rules"][0]["host"] = format!("{name}.test").into();
+        }
+        let object = raw(&labelled(object, ["one", "public"][draw(2)]));
+        if draw(5) == 0 { RawChange::Delete(object.key()) } else { RawChange::Upsert(object) }
     }
-    assert!(installation.list_with(&lister).lines().count() > 2);
 }
 
 #[test]
@@ -401,7 +420,7 @@ fn a_mirror_is_a_backend_even_if_the_routes_own_is_missing() {
 
 #[test]
 fn a_listeners_required_client_certificate_is_a_login() {
-    let (installation, lister) = (Installation::new(Rule::LOGIN), LOADER.route_lister());
+    let (installation, lister) = (Installation::new(Rule::LOGIN), LOADER.route_lister(RouteListOptions::default()));
     let ca = rcgen::generate_simple_self_signed(["ca.test".to_owned()]).unwrap().cert.pem();
     let ca = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "ca", "namespace": "shop" }, "data": { "ca.crt": ca } });
     installation.apply([ca, tls_secret(), http_route("inner", "GET", None)]);

@@ -1,6 +1,7 @@
-//! Keeps a working request handler active while its new version fails for a policy that it handles.
+//! Keeps a working request handler active while its new version fails in every namespace that uses it. If it works in
+//! one, the policies of the others are at fault, and they must not hold back the version.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use haptic_model::{FileSet, Finding, FindingCode, traits::RequestChecks};
 use haptic_request_api::{CheckKind, CheckSpec};
@@ -14,7 +15,7 @@ struct Selection {
     owner: String,
 }
 
-/// Returns an error for each plugin that cannot take over a check which `active` has and `rendered` lacks.
+/// Returns an error for each plugin that, in each of its namespaces, cannot take over a check which `active` has.
 pub(super) fn broken_handlers(
     candidate: &Candidate,
     checks: &dyn RequestChecks,
@@ -23,10 +24,14 @@ pub(super) fn broken_handlers(
 ) -> Vec<Finding> {
     let kept = plugin_checks(rendered);
     let mut errors = BTreeMap::new();
+    let mut users = BTreeSet::new();
+    let mut failing_users = BTreeSet::new();
     for (selection, specs) in plugin_checks(active) {
         let is_kept = kept.get(&selection).is_some_and(|kept| kept.len() >= specs.len());
         let Selection { plugin, tenant, owner } = selection;
-        if is_kept || errors.contains_key(&plugin) {
+        let user = (plugin.clone(), tenant.clone());
+        users.insert(user.clone());
+        if is_kept || failing_users.contains(&user) {
             continue;
         }
         let test = |spec: &CheckSpec| checks.test_takeover(&plugin, &spec.settings.to_string(), &spec.secrets).err();
@@ -34,8 +39,12 @@ pub(super) fn broken_handlers(
             let message = format!(
                 "the new version of the plugin `{plugin}` fails for {owner} in the namespace {tenant}: {error}"
             );
-            errors.insert(plugin, message);
+            errors.entry(plugin).or_insert(message);
+            failing_users.insert(user);
         }
+    }
+    for (plugin, _) in users.difference(&failing_users) {
+        errors.remove(plugin);
     }
     let findings = candidate.plugins.iter().filter_map(|named| {
         let (finding, source) =

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use haptic_agent_api::tls::LeafSummary;
-use haptic_model::{CrtListEntry, Entries, FileKind, FilePath, Rendered};
+use haptic_model::{CrtListEntry, Digest, Entries, FileKind, FilePath, Rendered};
 use serde::Serialize;
 
 use crate::clock::Timestamp;
@@ -23,7 +23,7 @@ pub(crate) struct Certificates<'a> {
     rendered: &'a Rendered,
     /// The entries of each crt-list by server name.
     lists: HashMap<&'a FilePath, HashMap<String, Vec<&'a CrtListEntry>>>,
-    expiries: HashMap<&'a FilePath, Option<Timestamp>>,
+    leaves: HashMap<&'a FilePath, Option<LeafSummary>>,
 }
 
 /// The certificates for one host, which differ in their key types.
@@ -34,7 +34,7 @@ pub(crate) struct Selection<'a> {
 
 impl<'a> Certificates<'a> {
     pub(crate) fn new(rendered: &'a Rendered) -> Self {
-        Self { rendered, lists: HashMap::new(), expiries: HashMap::new() }
+        Self { rendered, lists: HashMap::new(), leaves: HashMap::new() }
     }
 
     /// Searches the crt-lists and certificate files of a bind. Of several key types, the one that expires first counts.
@@ -79,9 +79,23 @@ impl<'a> Certificates<'a> {
         entries.filter(|entry| !excludes(entry)).map(|entry| &entry.certificate).collect()
     }
 
+    pub(crate) fn digests(&self, selection: &Selection<'a>) -> Vec<Digest> {
+        selection.files.iter().filter_map(|file| self.rendered.files.get(*file)).map(|file| file.digest).collect()
+    }
+
+    /// Returns whether a client would accept the names in each of the certificates for this host.
+    pub(crate) fn all_name(&mut self, selection: &Selection<'a>, host: &str) -> bool {
+        let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}"));
+        let is_match = |name: &String| name == host || Some(name) == wildcard.as_ref();
+        selection.files.iter().all(|file| self.summary(file).is_some_and(|leaf| leaf.names.iter().any(is_match)))
+    }
+
     fn expiry(&mut self, file: &'a FilePath) -> Option<Timestamp> {
-        let read = || leaf(self.rendered, file).map(|leaf| Timestamp(leaf.not_after.as_secs()));
-        *self.expiries.entry(file).or_insert_with(read)
+        self.summary(file).map(|leaf| Timestamp(leaf.not_after.as_secs()))
+    }
+
+    fn summary(&mut self, file: &'a FilePath) -> Option<&LeafSummary> {
+        self.leaves.entry(file).or_insert_with(|| leaf(self.rendered, file)).as_ref()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use haptic_model::{Finding, FindingCode};
+use haptic_model::{Finding, FindingCode, traits::RouteListOptions};
 use haptic_plugin_host::{PluginSet, PluginUse};
 
 use super::PluginLoader;
@@ -19,8 +19,8 @@ impl PluginLoader {
         BuiltinPlugin::lazy(name, move || loader.load_filters(name))
     }
 
-    pub fn route_lister(&self) -> RouteLister {
-        RouteLister::new(self.builtin(routes::PLUGIN))
+    pub fn route_lister(&self, options: RouteListOptions) -> RouteLister {
+        RouteLister::new(self.builtin(routes::PLUGIN), options)
     }
 
     /// Adds the filters that build the route list, if a validator of the set reads it.

@@ -6,9 +6,9 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{FilePath, MapEntry, ObjectRef, Origin, Rendered, SharedList};
+use haptic_model::{FilePath, Finding, MapEntry, ObjectRef, Origin, Rendered, SharedList};
 
-use crate::lookups::Map;
+use crate::{lookups::Map, quarantine::RejectedUnit};
 
 /// A unit and its object. The configuration itself has neither.
 #[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +23,8 @@ pub(super) struct Declaration {
     pub(super) key: Arc<str>,
     pub(super) map: FilePath,
     pub(super) value: Arc<str>,
+    /// Whether an older object holds the key.
+    pub(super) is_lost: bool,
 }
 
 pub(super) type Declarations = BTreeSet<(Arc<Owner>, Arc<Declaration>)>;
@@ -63,6 +65,32 @@ pub(super) fn of_changed_entries(
     (before.declarations(removed.into_values()), after.declarations(added))
 }
 
+/// Returns the declarations whose keys an older object holds.
+pub(super) fn of_lost_entries(maps: &[FilePath], rendered: &Rendered) -> Declarations {
+    let mut declarations = Declarations::new();
+    for map in maps {
+        for (key, part) in rendered.owners.iter().flat_map(|owners| owners.lost_entries(map.as_str())) {
+            let owner = Owner { object: part.origin.object.clone(), unit: part.origin.unit.clone() };
+            let declaration = Declaration { key, map: map.clone(), value: part.value, is_lost: true };
+            declarations.insert((Arc::new(owner), Arc::new(declaration)));
+        }
+    }
+    declarations
+}
+
+impl Declaration {
+    /// Returns the exclusion of this entry, which costs the enclosing part. Returns `None` outside of a unit.
+    pub(super) fn rejection(&self, owner: &Owner, finding: &Finding) -> Option<RejectedUnit> {
+        Some(RejectedUnit {
+            unit: owner.unit.clone()?,
+            object: owner.object.clone(),
+            finding: finding.clone(),
+            file: Some(haptic_render::entry_content(&self.map, &self.key, &self.value)),
+            output: None,
+        })
+    }
+}
+
 impl<'a> RenderedMap<'a> {
     fn of(rendered: &'a Rendered, path: &'a FilePath) -> Option<Self> {
         Some(Self { path, rendered, entries: Map::of(rendered, path.as_str())?.entries })
@@ -100,7 +128,10 @@ impl<'a> RenderedMap<'a> {
             let mut add = |origin: Option<&Arc<Origin>>, value: &Arc<str>| {
                 let owner = origin.map(|it| Owner { object: it.object.clone(), unit: it.unit.clone() });
                 let (key, map, value) = (Arc::clone(&entry.key), self.path.clone(), Arc::clone(value));
-                declarations.insert((Arc::new(owner.unwrap_or_default()), Arc::new(Declaration { key, map, value })));
+                declarations.insert((
+                    Arc::new(owner.unwrap_or_default()),
+                    Arc::new(Declaration { key, map, value, is_lost: false }),
+                ));
             };
             let owners = self.rendered.owners.as_ref();
             let parts = owners.map(|owners| owners.entry_parts(self.path.as_str(), &entry.key)).unwrap_or_default();

@@ -15,7 +15,7 @@ use haptic_model::{
 };
 use imbl::OrdMap;
 
-pub(super) use keys::ResolvedKeys;
+pub(super) use keys::{ResolvedKey, ResolvedKeys};
 
 use super::record;
 use crate::{
@@ -26,7 +26,7 @@ use crate::{
     session::SessionOutput,
     sink,
 };
-use keys::{KeyClaim, ResolvedKey, UnitOrder, is_simple, ordered_lines};
+use keys::{KeyClaim, UnitOrder, is_simple, ordered_lines};
 
 /// The merged files, with the inputs that did not come from units.
 #[derive(Clone)]
@@ -42,7 +42,7 @@ pub(super) struct SharedFiles {
     declared_maps: BTreeMap<FilePath, bool>,
     pub(super) resolved_keys: BTreeMap<FilePath, ResolvedKeys>,
     /// The subset of `resolved_keys` with rejected or shadowed claims.
-    keys_with_findings: OrdMap<(FilePath, Arc<str>), Arc<ResolvedKey>>,
+    pub(super) keys_with_findings: OrdMap<(FilePath, Arc<str>), Arc<ResolvedKey>>,
 }
 
 /// A claimant's place in an order that does not depend on the order of the units. The default is the configuration itself.
@@ -61,7 +61,7 @@ pub(super) struct TopLevel {
     files: Vec<File>,
     map_line_limit: usize,
     /// The quarantined content of files. A joined line is checked against it, because no single claim matches.
-    quarantined: Quarantined,
+    pub(super) quarantined: Quarantined,
 }
 
 /// The unit that makes a claim. `None` stands for the templates outside of units, which win over every unit.

@@ -9,7 +9,7 @@ use haptic_model::{
     BindRecord, DeclaredPart, Digest, EntryPart, FilePath, ObjectRef, Origin, OutputOwners, ServerLines, SharedList,
 };
 
-use super::merge::ResolvedKeys;
+use super::merge::{ResolvedKey, ResolvedKeys};
 use crate::records::{Claims, UnitOutput};
 
 #[derive(Debug)]
@@ -18,6 +18,7 @@ pub(super) struct Owners {
     /// Files that a `try_part` block declared outside of units.
     pub(super) optional_files: Vec<FilePath>,
     pub(super) resolved_keys: BTreeMap<FilePath, ResolvedKeys>,
+    pub(super) keys_with_findings: imbl::OrdMap<(FilePath, Arc<str>), Arc<ResolvedKey>>,
 }
 
 impl OutputOwners for Owners {
@@ -45,6 +46,21 @@ impl OutputOwners for Owners {
             .filter(|it| it.claim.join.is_some())
             .map(|it| EntryPart { value: Arc::clone(&it.claim.value), origin: Arc::clone(&it.origin) })
             .collect()
+    }
+
+    fn lost_entries(&self, map: &str) -> Vec<(Arc<str>, EntryPart)> {
+        let keys = self.keys_with_findings.iter().filter(|((path, _), _)| path.as_str() == map);
+        let rejected = keys.flat_map(|(_, key)| &key.rejected);
+        let lost = rejected.filter(|(lost, finding)| {
+            lost.claim.join.is_none() && finding.code == haptic_model::FindingCode::RouteConflict
+        });
+        lost.map(|(lost, _)| {
+            (
+                Arc::clone(&lost.claim.key),
+                EntryPart { value: Arc::clone(&lost.claim.value), origin: Arc::clone(&lost.origin) },
+            )
+        })
+        .collect()
     }
 
     fn objects_with_output(&self) -> BTreeSet<&ObjectRef> {

@@ -20,9 +20,13 @@ const REQUESTS: [&str; 5] = [
 ];
 
 fn protection(target: &Target, fragments: &BTreeMap<String, String>) -> Protection {
+    protection_behind(&[], target, fragments)
+}
+
+fn protection_behind(trusted_peers: &[String], target: &Target, fragments: &BTreeMap<String, String>) -> Protection {
     let encoded = target.encode("shop/web");
     let parameters = encoded.splitn(3, '|').nth(2).unwrap_or_default();
-    Protection::of(parameters, "/", &mut |digest| fragments.get(&format!("@{digest}")).cloned())
+    Protection::of(parameters, "/", trusted_peers, &mut |digest| fragments.get(&format!("@{digest}")).cloned())
 }
 
 fn target_of(policy: Value) -> Target {
@@ -127,8 +131,11 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_engine_denies_every_request_that_the_protection_excludes(target in targets()) {
-        let protection = protection(&target, &BTreeMap::new());
+    fn the_engine_denies_every_request_that_the_protection_excludes(
+        target in targets(),
+        trusted_peer in option::of(select(vec!["203.0.113.0/24", "2001:db8::/32", "0.0.0.0/0"])),
+    ) {
+        let protection = protection_behind(&Vec::from_iter(trusted_peer.map(str::to_owned)), &target, &BTreeMap::new());
         for client in CLIENTS {
             let address: std::net::IpAddr = client.parse().unwrap();
             let is_excluded = match &protection {
@@ -136,8 +143,13 @@ proptest! {
                 Protection::Networks(all) => all.iter().all(|it| !it.parse::<IpNet>().unwrap().contains(&address)),
                 Protection::None => false,
             };
-            for request in REQUESTS.into_iter().filter(|_| is_excluded) {
-                prop_assert!(!is_forwarded(&target, client, request), "{protection:?}, but {client} passes with {request}");
+            // A trusted proxy or a source of the PROXY protocol can name any client.
+            let is_trusted = trusted_peer.is_some_and(|peer| peer.parse::<IpNet>().unwrap().contains(&address));
+            let named_clients = CLIENTS.into_iter().filter(|named| is_excluded && (is_trusted || *named == client));
+            for named in named_clients {
+                for request in REQUESTS {
+                    prop_assert!(!is_forwarded(&target, named, request), "{protection:?}, but {client} passes as {named} with {request}");
+                }
             }
         }
     }
@@ -177,7 +189,7 @@ fn ordinary_policies_have_their_protection() {
 #[test]
 fn an_exempt_path_counts_only_if_the_route_can_have_it() {
     let encoded = target_of(json!({ "auth": service(json!({ "exempt": "/oauth2/" })) })).encode("shop/web");
-    let of = |path| Protection::of(encoded.splitn(3, '|').nth(2).unwrap(), path, &mut |_| None);
+    let of = |path| Protection::of(encoded.splitn(3, '|').nth(2).unwrap(), path, &[], &mut |_| None);
     assert_eq!([of("/app"), of("/"), of("/oauth2/a")], [Protection::Login, Protection::None, Protection::None]);
 }
 

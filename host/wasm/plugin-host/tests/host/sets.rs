@@ -76,7 +76,7 @@ fn an_audit_blocks_nothing() {
         json!({ "on_call": "panic" }),
     ] {
         for is_audit in [false, true] {
-            let validators = vec![ValidatorScope { is_audit, ..scope(&["general/*"], &[]) }];
+            let validators = vec![ValidatorScope { enforcement: enforcement(is_audit), ..scope(&["general/*"], &[]) }];
             let set = PluginSet::new(vec![PluginUse { plugin: named("a", fault.clone()), validators }]).unwrap();
             let files = files([("haproxy.cfg", "global\n"), ("general/a", "one\n")]);
             for report in [set.validate_auxiliary(&files, NOW).remove(0), set.validate_output(&files, NOW).remove(0)] {
@@ -111,7 +111,8 @@ fn rejects_invalid_sets() {
         set_error(vec![use_of(&fault, &[]), use_of(&fault, &[])]),
         InvalidPluginSet::DuplicatePlugin { .. }
     ));
-    let modes = [false, true].map(|is_audit| ValidatorScope { is_audit, ..ValidatorScope::default() });
+    let modes = [false, true]
+        .map(|is_audit| ValidatorScope { enforcement: enforcement(is_audit), ..ValidatorScope::default() });
     assert!(matches!(set_error(vec![use_of(&fault, &modes)]), InvalidPluginSet::MixedModes { .. }));
     let other = named("b", json!({}));
     assert!(matches!(
@@ -121,4 +122,8 @@ fn rejects_invalid_sets() {
     let network = shared_host().load("network", &plugin("network"), None, &settings(json!({}))).unwrap();
     let error = set_error(vec![use_of(&network, &[scope(&["**"], &[])])]);
     assert!(matches!(error, InvalidPluginSet::NoValidator { .. }), "{error}");
+}
+
+fn enforcement(is_audit: bool) -> haptic_model::traits::Enforcement {
+    if is_audit { haptic_model::traits::Enforcement::Audit } else { haptic_model::traits::Enforcement::Enforce }
 }

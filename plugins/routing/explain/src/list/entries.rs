@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use route_list::MatchType;
 use route_model::{CLOSED_BACKEND, MOVED_BACKEND, Match, PathType, text};
 
-use super::{CLOSED_PATHS, Entry, PATTERNS, ROUTES, Row, TLS_HOSTS, listeners::Listener};
+use super::{CLOSED_PATHS, Entry, PATTERNS, ROUTES, Row, TLS_HOSTS, listeners::Listener, matching::Matching};
 use crate::list::PATH_MAPS;
 
 const EXACT: &str = PATH_MAPS[0];
@@ -19,6 +20,8 @@ pub(crate) struct RouteValue<'a> {
     pub(crate) listener: Option<&'a str>,
     /// The position of its entry.
     pub(crate) position: (usize, usize),
+    /// Whether an older object holds the key of its entry.
+    pub(crate) is_lost: bool,
 }
 
 /// Returns one row for each route in the entries of one object. The rows have no targets yet.
@@ -78,8 +81,13 @@ fn pattern(key: &str) -> Option<(&str, Match)> {
 fn of_default_ports<'a>(entry: &'a Entry, listeners: &BTreeMap<&str, Listener>) -> Option<(Row, RouteValue<'a>)> {
     let split = |key: &'a str| key.split_at(key.find('/').unwrap_or(key.len()));
     let (host, path) = split(&entry.key);
-    let mut value =
-        RouteValue { text: &entry.value, literal_path: path.to_owned(), listener: None, position: entry.position };
+    let mut value = RouteValue {
+        text: &entry.value,
+        literal_path: path.to_owned(),
+        listener: None,
+        position: entry.position,
+        is_lost: entry.is_lost,
+    };
     let row = |host: &str, path: &str, matching| Row {
         owner: Some(entry.owner),
         host: host.to_owned(),
@@ -89,35 +97,34 @@ fn of_default_ports<'a>(entry: &'a Entry, listeners: &BTreeMap<&str, Listener>) 
         ..Row::default()
     };
     let row = match entry.map.as_str() {
-        EXACT | PREFIX_ITSELF => row(host, path, "exact"),
-        PREFIX if path.ends_with('/') => row(host, stem(path), "prefix"),
-        PREFIX => row(host, path, "text prefix"),
+        EXACT | PREFIX_ITSELF => row(host, path, Matching::Path(MatchType::Exact)),
+        PREFIX if path.ends_with('/') => row(host, stem(path), Matching::Path(MatchType::Prefix)),
+        PREFIX => row(host, path, Matching::Path(MatchType::Begin)),
         HOST_DEFAULT => {
             "/".clone_into(&mut value.literal_path);
-            row(if host == "*" { "" } else { host }, "", "any other path")
+            row(if host == "*" { "" } else { host }, "", Matching::Path(MatchType::Any))
         }
         PATTERNS => {
             let (host, matching) = pattern(&entry.key)?;
             value.literal_path = matching.lookup().path;
-            let words = match matching.kind {
-                PathType::Regex if matching.ignore_case => "regex, any case",
-                PathType::Regex => "regex",
-                PathType::Root => "exact",
-                PathType::Exact => "exact, any case",
-                _ => "text prefix, any case",
+            let comparison = match matching.kind {
+                PathType::Regex if matching.ignore_case => Matching::PathInAnyCase(MatchType::Regex),
+                PathType::Regex => Matching::Path(MatchType::Regex),
+                PathType::Root => Matching::Path(MatchType::Exact),
+                PathType::Exact => Matching::PathInAnyCase(MatchType::Exact),
+                _ => Matching::PathInAnyCase(MatchType::Begin),
             };
-            row(host, &matching.path, words)
+            row(host, &matching.path, comparison)
         }
         TLS_HOSTS if entry.value != "haptic-terminate" => {
-            Row { certificates: Vec::new(), ..row(host, "", "TLS passthrough") }
+            Row { certificates: Vec::new(), ..row(host, "", Matching::TlsPassthrough) }
         }
         CLOSED_PATHS => {
             value.text = CLOSED_BACKEND;
             let (_, scope) = entry.key.split_once('|')?;
-            let words = "text prefix, within the namespace";
             match scope.strip_suffix('|') {
-                Some(name) => listeners.get(name)?.place(row("", "/", words)),
-                None => row(split(scope).0, split(scope).1, words),
+                Some(name) => listeners.get(name)?.place(row("", "/", Matching::ClosedPaths)),
+                None => row(split(scope).0, split(scope).1, Matching::ClosedPaths),
             }
         }
         _ => return None,
@@ -135,10 +142,10 @@ fn of_listener<'a>(
     // A hop to another frontend names no route.
     let route = candidate.split('|').nth(1)?;
     let (shown, matching) = match path.strip_suffix("/?") {
-        _ if route.starts_with("TCPRoute/") => ("", "TCP"),
-        _ if route.starts_with("TLSRoute/") => ("", "TLS"),
-        Some(exact) => (exact, "exact"),
-        None => (stem(path), "prefix"),
+        _ if route.starts_with("TCPRoute/") => ("", Matching::Tcp),
+        _ if route.starts_with("TLSRoute/") => ("", Matching::Tls),
+        Some(exact) => (exact, Matching::Path(MatchType::Exact)),
+        None => (stem(path), Matching::Path(MatchType::Prefix)),
     };
     let row = Row {
         owner: Some(entry.owner),
@@ -151,8 +158,13 @@ fn of_listener<'a>(
         is_grpc: route.starts_with("GRPCRoute/"),
         ..Row::default()
     };
-    let value =
-        RouteValue { text: candidate, literal_path: path.to_owned(), listener: Some(name), position: entry.position };
+    let value = RouteValue {
+        text: candidate,
+        literal_path: path.to_owned(),
+        listener: Some(name),
+        position: entry.position,
+        is_lost: entry.is_lost,
+    };
     Some((listeners.get(name)?.place(row), value))
 }
 

@@ -1,14 +1,13 @@
 //! Names the policies and filters of a target in a word or two. A label never has a value, which may be a credential.
 
-use route_model::{AccessControl, Block, Target};
+use route_model::{AccessControl, Block, Filters, Policy, Target};
 
 use crate::words::printable;
 
 pub(super) fn of(target: &Target) -> Vec<String> {
-    let (policy, filters) = (&target.policy, &target.filters);
-    let own = AccessControl::from(policy.clone());
+    let own = AccessControl::from(target.policy.clone());
     let mut labels: Vec<_> =
-        policy.guards.iter().chain([&own]).flat_map(of_access_control).map(str::to_owned).collect();
+        target.policy.guards.iter().chain([&own]).flat_map(of_access_control).map(str::to_owned).collect();
     labels.extend(target.checks.iter().map(|check| match check.name.as_str() {
         "jwt" => "JWT".to_owned(),
         "oidc" => "OIDC".to_owned(),
@@ -16,33 +15,104 @@ pub(super) fn of(target: &Target) -> Vec<String> {
         "rate-limit" => "shared rate limit".to_owned(),
         name => printable(&name.replacen(':', " ", 1)),
     }));
-    let rewrites = [&policy.path, &filters.path, &filters.host].iter().any(|it| it.is_some())
-        || filters.cut.is_some()
-        || !policy.replace_path.is_empty();
-    let edits_headers = [&filters.request_add, &filters.response_add].iter().any(|it| it.is_some())
-        || [&filters.request_remove, &filters.response_remove].iter().any(|it| it.is_some())
-        || !(policy.request.is_empty() && policy.response.is_empty() && policy.replace.is_none());
-    let timeouts = [filters.timeout, filters.tunnel, filters.connect, filters.queue, filters.deadline, filters.attempt];
-    let others = [
-        (target.guard && !target.backend.starts_with("haptic-"), "access rule"),
-        (filters.https.is_some_and(|status| status > 0), "HTTPS redirect"),
-        (filters.hsts.as_ref().is_some_and(|value| value.contains("max-age")), "HSTS"),
-        (filters.redirect.is_some(), "redirect"),
-        (rewrites && filters.redirect.is_none(), "rewrite"),
-        (responds(target), "rules"),
-        (edits_headers, "headers"),
-        (filters.cors.is_some() || filters.cors_pattern.is_some(), "CORS"),
-        (policy.canary.is_some(), "canary"),
-        (policy.affinity.is_some() || policy.hash.is_some(), "affinity"),
-        (policy.mirror.is_some() || filters.mirror.is_some(), "mirror"),
-        (policy.errors.is_some(), "error pages"),
-        (filters.body.is_some_and(|bytes| bytes > 0), "body limit"),
-        (policy.bandwidth > 0, "bandwidth limit"),
-        (filters.retries.is_some(), "retries"),
-        (timeouts.iter().any(Option::is_some), "timeouts"),
-    ];
-    labels.extend(applying(others).map(str::to_owned));
+    labels.extend(of_traffic(target).map(str::to_owned));
     labels
+}
+
+/// Names what a target does besides access control. The patterns list every field, so that none is forgotten.
+fn of_traffic(target: &Target) -> impl Iterator<Item = &'static str> + use<> {
+    let Policy {
+        guards: _,
+        addresses: _,
+        address_header: _,
+        trusted_proxies: _,
+        basic: _,
+        api_key: _,
+        auth: _,
+        certificate: _,
+        satisfy_any: _,
+        limits: _,
+        bandwidth,
+        server: _,
+        location: _,
+        rules: _,
+        pattern: _,
+        path,
+        replace_path,
+        replace_once: _,
+        preserve_path: _,
+        fixed_response: _,
+        request,
+        response,
+        replace,
+        canary,
+        affinity,
+        hash,
+        mirror,
+        errors,
+        silent: _,
+        variables: _,
+    } = &target.policy;
+    let Filters {
+        plain: _,
+        body,
+        hsts,
+        https,
+        https_port: _,
+        timeout,
+        tunnel,
+        connect,
+        queue,
+        deadline,
+        attempt,
+        retries,
+        backoff: _,
+        codes: _,
+        host,
+        path: new_path,
+        prefix: _,
+        cut,
+        redirect,
+        scheme: _,
+        port: _,
+        request_remove,
+        request_add,
+        response_remove,
+        response_add,
+        cors,
+        cors_pattern,
+        cors_mode: _,
+        cors_methods: _,
+        cors_headers: _,
+        cors_expose: _,
+        cors_credentials: _,
+        cors_max_age: _,
+        mirror: mirrors,
+        nginx: _,
+    } = &target.filters;
+    let rewrites = path.is_some() || new_path.is_some() || host.is_some() || cut.is_some() || !replace_path.is_empty();
+    let edits_request = request_add.is_some() || request_remove.is_some() || !request.is_empty();
+    let edits_response =
+        response_add.is_some() || response_remove.is_some() || !response.is_empty() || replace.is_some();
+    let timeouts = [timeout, tunnel, connect, queue, deadline, attempt];
+    applying([
+        (target.guard && !target.backend.starts_with("haptic-"), "access rule"),
+        (https.is_some_and(|status| status > 0), "HTTPS redirect"),
+        (hsts.as_ref().is_some_and(|value| value.contains("max-age")), "HSTS"),
+        (redirect.is_some(), "redirect"),
+        (rewrites && redirect.is_none(), "rewrite"),
+        (responds(target), "rules"),
+        (edits_request || edits_response, "headers"),
+        (cors.is_some() || cors_pattern.is_some(), "CORS"),
+        (canary.is_some(), "canary"),
+        (affinity.is_some() || hash.is_some(), "affinity"),
+        (mirror.is_some() || mirrors.is_some(), "mirror"),
+        (errors.is_some(), "error pages"),
+        (body.is_some_and(|bytes| bytes > 0), "body limit"),
+        (*bandwidth > 0, "bandwidth limit"),
+        (retries.is_some(), "retries"),
+        (timeouts.iter().any(|timeout| timeout.is_some()), "timeouts"),
+    ])
 }
 
 /// Returns whether the target has rules that may respond to a request.
@@ -52,13 +122,24 @@ pub(super) fn responds(target: &Target) -> bool {
 }
 
 fn of_access_control(access: &AccessControl) -> impl Iterator<Item = &'static str> + use<> {
+    let AccessControl {
+        addresses,
+        certificate,
+        basic,
+        api_key,
+        auth,
+        limits,
+        address_header: _,
+        trusted_proxies: _,
+        satisfy_any: _,
+    } = access;
     applying([
-        (!access.addresses.is_empty(), "address list"),
-        (access.certificate.is_some(), "client certificate"),
-        (access.basic.is_some(), "password"),
-        (access.api_key.is_some(), "API key"),
-        (access.auth.is_some(), "external auth"),
-        (access.limits.is_some(), "rate limit"),
+        (!addresses.is_empty(), "address list"),
+        (certificate.is_some(), "client certificate"),
+        (basic.is_some(), "password"),
+        (api_key.is_some(), "API key"),
+        (auth.is_some(), "external auth"),
+        (limits.is_some(), "rate limit"),
     ])
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{CLOSED_PATHS, Entry, ROUTES, Row};
+use super::{CLOSED_PATHS, Entry, ROUTES, Row, matching::Matching};
 use crate::render::Render;
 
 #[derive(Default)]
@@ -42,7 +42,7 @@ impl Listener {
             row.host.clone_from(&self.host);
         }
         if self.is_passthrough {
-            row.matching = "TLS passthrough";
+            row.matching = Matching::TlsPassthrough;
         }
         Row { listener: Some(self.description.clone()), certificates: self.certificates.clone(), ..row }
     }

@@ -1,9 +1,10 @@
 //! Reads the conditions, policies and backends of a route from the value of its entry.
 
+use route_list::MatchType;
 use route_model::{CLOSED_BACKEND, text};
 use serde::Serialize;
 
-use super::{CLOSED_PATHS, Row, State, entries::RouteValue, labels};
+use super::{CLOSED_PATHS, Row, State, entries::RouteValue, labels, matching::Matching};
 use crate::{
     render::Render,
     tables::{self, expand},
@@ -94,7 +95,8 @@ pub(crate) fn only_claims_host(row: &Row, target: &route_model::Target) -> bool 
 fn add_test(row: &mut Row, test: &str) {
     match test.split(':').collect::<Vec<_>>()[..] {
         ["path", _, "matches", pattern, ..] if row.path == "/" => {
-            (row.path, row.matching) = (tables::decode(pattern), "regex");
+            row.path = tables::decode(pattern);
+            row.matching = Matching::Path(MatchType::Regex);
         }
         [subject @ ("path" | "method"), _, _, value, ..] => {
             row.conditions.push(format!("{subject} {}", tables::decode(value)));
@@ -132,7 +134,7 @@ fn is_under_closed_path(
     backend: &str,
     route: &str,
 ) -> bool {
-    if ["TCP", "TLS", "TLS passthrough"].contains(&row.matching) {
+    if row.matching.is_stream() {
         return false;
     }
     let path = text::encode_path(&value.literal_path);

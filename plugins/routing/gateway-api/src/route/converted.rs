@@ -93,6 +93,6 @@ impl Scope<'_> {
         let places = self.group.iter().map(|attachment| {
             json!({ "name": self.name, "listener": attachment.listener, "hosts": attachment.hosts, "yields": true })
         });
-        Ok(Some(RuleRoutes { matches: vec![root], places: places.collect(), targets }))
+        Ok(Some(RuleRoutes::new(vec![root], places.collect(), targets)))
     }
 }

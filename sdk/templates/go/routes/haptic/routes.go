@@ -4,17 +4,22 @@ package haptic
 // value. The list may gain fields, which are ignored, and values.
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 )
 
 // RoutesPath is the path of the route list among a request's files.
 const RoutesPath = "routes.v1.jsonl"
+
+// ChangedRoutesPath is the path of the changed lines, each after its number. Without it, all routes count as changed.
+const ChangedRoutesPath = "routes.v1.changed"
 
 // maxNameCharacters limits a route's name, so that tenants' long paths do not exhaust the plugin's output limit.
 const maxNameCharacters = 120
@@ -25,24 +30,34 @@ type Route struct {
 	Owner *RouteOwner
 	// Listener is nil on the ports of the Ingresses.
 	Listener *RouteListener
+	// Class is the name of its IngressClass or GatewayClass.
+	Class string
 	// Host is a name or a wildcard. It is empty for any host.
 	Host string
 	// Protocol is http, grpc, tls or tcp.
 	Protocol string
 	Match    RouteMatch
-	// Action is forward, redirect, respond, closed or error.
+	// Action is forward, redirect, respond, closed, error or conflict.
 	Action   string
 	Backends []RouteBackend
 	TLS      RouteTLS
 	Access   RouteAccess
 	Limits   RouteLimits
+	// Rewrites has path and host if they may differ at the backend.
+	Rewrites []string
 	line     int
 }
 
 // RouteOwner is the object that declares a route.
 type RouteOwner struct {
 	Kind, Namespace, Name string
-	Labels                map[string]string
+	// Created is its creationTimestamp. An older object has a smaller text.
+	Created string
+	Labels  map[string]string
+	// Annotations is nil unless the operator has named annotations in validators.
+	Annotations map[string]string
+	// Both are nil unless the configuration watches namespaces.
+	NamespaceLabels, NamespaceAnnotations map[string]string
 }
 
 // RouteListener is the listener that a route is attached to.
@@ -73,8 +88,10 @@ type RouteBackend struct {
 
 // RouteTLS describes the encryption of a route's connections.
 type RouteTLS struct {
-	// Certificate is own or default. It is empty without TLS.
-	Certificate           string
+	// Certificate is own, other or default. It is empty without TLS.
+	Certificate string
+	// Pending means that the owner names a Secret for the host that is not in use yet.
+	Pending               bool
 	Required, Passthrough bool
 }
 
@@ -120,6 +137,27 @@ func (r RenderedOutput) Routes() iter.Seq2[Route, error] {
 	}
 }
 
+// ChangedRoutes yields the routes that have changed since the last request, or that had a finding in it, with all other
+// routes of their hosts. The plugin must report each violation in them, because other routes are not marked again.
+func (r RenderedOutput) ChangedRoutes() iter.Seq2[Route, error] {
+	index := slices.IndexFunc(r.Files, func(file File) bool { return file.Path == ChangedRoutesPath })
+	if index < 0 {
+		return r.Routes()
+	}
+	return func(yield func(Route, error) bool) {
+		for line := range r.Files[index].Lines() {
+			prefix, text, _ := bytes.Cut(line.Text, []byte(" "))
+			if number, err := strconv.Atoi(string(prefix)); err == nil {
+				line = Line{Number: number, Text: text}
+			}
+			route, err := parseRoute(line)
+			if !yield(route, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
 func parseRoute(line Line) (Route, error) {
 	route := Route{line: line.Number}
 	if json.Unmarshal(line.Text, &route) != nil || route.Action == "" {
@@ -144,6 +182,11 @@ func (r Route) IsUnder(directory string) bool {
 		return strings.HasPrefix(r.Match.Path+"/", directory)
 	}
 	return false
+}
+
+// RewritesPath returns whether the backend may get another path than the one that the route matches.
+func (r Route) RewritesPath() bool {
+	return slices.Contains(r.Rewrites, "path")
 }
 
 // HasLabel returns whether the owner has this label with this value.

@@ -7,11 +7,22 @@ import { PluginError, lines } from './haptic-plugin.js';
 /** The path of the list among the request's files. */
 export const PATH = 'routes.v1.jsonl';
 
+/** The path of the changed lines, each after its number and a space. Without it, all routes count as changed. */
+export const CHANGES_PATH = 'routes.v1.changed';
+
 /** The most characters of a route's name, so that tenants' long paths do not exhaust the plugin's output limit. */
 const MAX_NAME_CHARACTERS = 120;
 
 /**
- * @typedef {{kind: string, namespace: string, name: string, labels: Record<string, string>}} Owner
+ * @typedef {object} Owner
+ * @property {string} kind
+ * @property {string} namespace
+ * @property {string} name
+ * @property {string} created Its `creationTimestamp`. An older object has a smaller text.
+ * @property {Record<string, string>} labels
+ * @property {Record<string, string>} [annotations] Only if the operator has named `annotations` in `validators`.
+ * @property {Record<string, string>} [namespaceLabels] Only if the configuration watches `namespaces`.
+ * @property {Record<string, string>} [namespaceAnnotations] Only if both conditions hold.
  *
  * @typedef {object} Listener
  * @property {string} name
@@ -27,7 +38,8 @@ const MAX_NAME_CHARACTERS = 120;
  * @typedef {{name: string, weight?: number, namespace?: string, service?: string, port?: string}} Backend
  *
  * @typedef {object} Tls
- * @property {string} certificate `own` or `default`. Empty without TLS.
+ * @property {string} certificate `own`, `other` or `default`. Empty without TLS.
+ * @property {boolean} pending The owner names a Secret for the host that is not in use yet.
  * @property {boolean} required
  * @property {boolean} passthrough
  *
@@ -61,6 +73,26 @@ export function* routes(request) {
   for (const line of lines(file)) yield parse(line.number, decoder.decode(line.text));
 }
 
+/**
+ * Yields the routes that have changed since the last request or had a finding in it, with all others of their hosts.
+ * The plugin must report each violation in them, because a route without a finding is not marked again.
+ *
+ * @param {{files: import('./haptic-plugin.js').File[]}} request
+ * @returns {Generator<Route>}
+ */
+export function* changedRoutes(request) {
+  const file = request.files.find((file) => file.path === CHANGES_PATH);
+  if (file === undefined) {
+    yield* routes(request);
+    return;
+  }
+  const decoder = new TextDecoder();
+  for (const line of lines(file)) {
+    const text = decoder.decode(line.text);
+    yield parse(Number.parseInt(text, 10), text.slice(text.indexOf(' ') + 1));
+  }
+}
+
 /** One host and one match. As a string, it is its host and path, shortened and printable, which suits a message. */
 export class Route {
   #line;
@@ -68,7 +100,7 @@ export class Route {
   constructor(line, fields) {
     this.#line = line;
     /** @type {Owner | undefined} The object that declares the route. A route of the configuration itself has none. */
-    this.owner = fields.owner && { kind: '', namespace: '', name: '', labels: {}, ...fields.owner };
+    this.owner = fields.owner && { kind: '', namespace: '', name: '', created: '', labels: {}, ...fields.owner };
     /** @type {Listener | undefined} Undefined on the ports of the Ingresses. */
     this.listener = fields.listener && { name: '', gateway: '', port: '', ...fields.listener };
     /** @type {string} A name or a wildcard. Empty for any host. */
@@ -77,12 +109,16 @@ export class Route {
     this.protocol = fields.protocol ?? '';
     /** @type {Match} */
     this.match = { type: '', path: '', ignoreCase: false, conditions: [], ...fields.match };
-    /** @type {string} `forward`, `redirect`, `respond`, `closed` or `error`. */
+    /** @type {string} `forward`, `redirect`, `respond`, `closed`, `error` or `conflict`. */
     this.action = fields.action;
+    /** @type {string} The name of its IngressClass or GatewayClass. */
+    this.class = fields.class ?? '';
+    /** @type {string[]} `path` and `host`, if they may differ at the backend. */
+    this.rewrites = fields.rewrites ?? [];
     /** @type {Backend[]} */
     this.backends = fields.backends ?? [];
     /** @type {Tls} */
-    this.tls = { certificate: '', required: false, passthrough: false, ...fields.tls };
+    this.tls = { certificate: '', pending: false, required: false, passthrough: false, ...fields.tls };
     /** @type {Access} */
     this.access = { login: false, networks: [], methods: [], plugins: [], firewalls: [], ...fields.access };
     /** @type {Limits} */

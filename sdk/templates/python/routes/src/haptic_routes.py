@@ -14,6 +14,8 @@ from haptic_plugin import PluginError, Position, Refused, RenderedOutput, lines,
 
 # The path of the list among the request's files.
 PATH = "routes.v1.jsonl"
+# The path of the changed lines, each after its number and a space. Without this file, all routes count as changed.
+CHANGES_PATH = "routes.v1.changed"
 
 # The most characters of a route's name, so that tenants' long paths do not exhaust the plugin's output limit.
 MAX_NAME_CHARACTERS = 120
@@ -26,6 +28,8 @@ _ATTRIBUTES = {
     "bodyBytes": "body_bytes",
     "bytesPerSecond": "bytes_per_second",
     "perSecond": "per_second",
+    "namespaceLabels": "namespace_labels",
+    "namespaceAnnotations": "namespace_annotations",
 }
 
 Part = TypeVar("Part")
@@ -39,6 +43,18 @@ def routes(request: RenderedOutput) -> Iterator[Route]:
     return (_parse(line.number, line.text) for line in lines(file))
 
 
+def changed_routes(request: RenderedOutput) -> Iterator[Route]:
+    """Yields the routes that have changed since the last request or had a finding in it, with all others of their hosts.
+
+    The plugin must report each violation in them, because a route without a finding is not marked again.
+    """
+    file = next((file for file in request.files if file.path == CHANGES_PATH), None)
+    if file is None:
+        return routes(request)
+    numbered = (line.text.partition(b" ") for line in lines(file))
+    return (_parse(int(number), text) for number, _, text in numbered)
+
+
 class Route:
     """One host and one match. `str(route)` is its host and path, shortened and printable, which suits a message."""
 
@@ -48,8 +64,12 @@ class Route:
         self.host: str = fields.get("host", "")
         # `http`, `grpc`, `tls` or `tcp`.
         self.protocol: str = fields.get("protocol", "")
-        # `forward`, `redirect`, `respond`, `closed` or `error`.
+        # `forward`, `redirect`, `respond`, `closed`, `error` or `conflict`.
         self.action: str = fields["action"]
+        # The name of its IngressClass or GatewayClass.
+        self.class_name: str = fields.get("class", "")
+        # `path` and `host`, if they may differ at the backend.
+        self.rewrites: list[str] = fields.get("rewrites", [])
 
     @property
     def is_public(self) -> bool:
@@ -125,7 +145,14 @@ class Owner:
     kind: str = ""
     namespace: str = ""
     name: str = ""
+    # Its `creationTimestamp`. An older object has a smaller text.
+    created: str = ""
     labels: dict[str, str] = field(default_factory=dict)
+    # None unless the operator has named `annotations` in `validators`.
+    annotations: dict[str, str] | None = None
+    # Both are None unless the configuration watches `namespaces`.
+    namespace_labels: dict[str, str] | None = None
+    namespace_annotations: dict[str, str] | None = None
 
 
 @dataclass(frozen=True)
@@ -166,8 +193,10 @@ class Backend:
 class Tls:
     """The encryption of a route's connections."""
 
-    # `own` or `default`. Empty without TLS.
+    # `own`, `other` or `default`. Empty without TLS.
     certificate: str = ""
+    # The owner names a Secret for the host that is not in use yet.
+    pending: bool = False
     required: bool = False
     passthrough: bool = False
 

@@ -1,7 +1,7 @@
 """Requires a login on every public route."""
 
 from haptic_plugin import RenderedOutput, Report, options
-from haptic_routes import routes
+from haptic_routes import changed_routes
 
 
 class Validator:
@@ -14,8 +14,10 @@ class Validator:
     def validate(self, request: RenderedOutput) -> Report:
         """Validates one render. The same request must always produce the same report."""
         report = Report()
-        for route in routes(request):
-            if not route.is_public or route.is_under("/.well-known/acme-challenge/"):
+        for route in changed_routes(request):
+            is_challenge = route.is_under("/.well-known/acme-challenge/") and "path" not in route.rewrites
+            # A route without an owner, such as a TCP service, is the operator's own and can have no label.
+            if not route.is_public or is_challenge or route.owner is None:
                 continue
             if not route.has_label("example.com/public", "true"):
                 report.error(route.position, f"{route} needs a login, or the label example.com/public=true")

@@ -14,10 +14,12 @@ impl RenderedOutputValidator for Validator {
 
     fn validate(&self, request: &RenderedOutput) -> Result<Report, PluginError> {
         let mut report = Report::default();
-        let mut routes = Routes::of(request)?;
+        let mut routes = Routes::changed(request)?;
         while let Some(route) = routes.next_route()? {
-            let is_challenge = route.is_under("/.well-known/acme-challenge/");
-            if route.is_public() && !is_challenge && !route.has_label("example.com/public", "true")? {
+            let is_challenge = route.is_under("/.well-known/acme-challenge/") && !route.rewrites_path();
+            // A route without an owner, such as a TCP service, is the operator's own and can have no label.
+            let is_exempt = is_challenge || route.owner.is_none();
+            if route.is_public() && !is_exempt && !route.has_label("example.com/public", "true")? {
                 report.error(route.position(), format!("{route} needs a login, or the label example.com/public=true"));
             }
         }

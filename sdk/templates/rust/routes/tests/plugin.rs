@@ -7,8 +7,10 @@ use haptic_plugin_sdk::{RenderedOutputValidator as _, testing};
 const ROUTE_LIST: &str = r#"{"action":"forward","access":{"login":true}}
 {"action":"forward","access":{"networks":["10.0.0.0/8"]}}
 {"action":"forward","owner":{"labels":{"example.com/public":"true"}}}
-{"action":"forward","match":{"type":"prefix","path":"/.well-known/acme-challenge"}}
-{"action":"forward","match":{"type":"regex","path":"/.well-known/acme-challenge/|/admin"}}
+{"action":"forward","owner":{"kind":"Ingress"},"match":{"type":"prefix","path":"/.well-known/acme-challenge"}}
+{"action":"forward","owner":{"kind":"Ingress"},"match":{"type":"regex","path":"/.well-known/acme-challenge/|/admin"}}
+{"action":"forward","owner":{"kind":"Ingress"},"rewrites":["path"],"match":{"type":"exact","path":"/.well-known/acme-challenge/a"}}
+{"action":"forward","protocol":"tcp"}
 "#;
 
 #[test]
@@ -19,5 +21,5 @@ fn cases() {
 #[test]
 fn only_a_public_route_without_an_exemption_is_reported() {
     let report = Validator.validate(&testing::routes(ROUTE_LIST)).expect("the list is valid");
-    assert_eq!(report.errors().iter().map(|error| error.line).collect::<Vec<_>>(), [5]);
+    assert_eq!(report.errors().iter().map(|error| error.line).collect::<Vec<_>>(), [5, 6]);
 }

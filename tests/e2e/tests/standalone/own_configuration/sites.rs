@@ -215,6 +215,7 @@ on_haproxy!(bad_inputs_stop_no_endpoint_change:
     #[ignore = "make test-proxy"] bad_inputs_stop_no_endpoint_change_on_3_0 = "3.0",
 );
 
+#[expect(clippy::unused_async, reason = "`on_haproxy` awaits it")]
 async fn errors_of_a_call_name_its_line(haproxy: HaproxyBuild) -> Result<()> {
     for (call, pods, code, text) in [
         (r#"("default/app", 9000) }}"#, &[2][..], 0, r#"80 or \"web\" (target port 9000), 81"#),
@@ -339,6 +340,7 @@ on_haproxy!(no_file_or_setting_is_dropped:
     #[ignore = "make test-proxy"] no_file_or_setting_is_dropped_on_3_0 = "3.0",
 );
 
+#[expect(clippy::unused_async, reason = "`on_haproxy` awaits it")]
 async fn later_lines_without_effect_get_warnings(haproxy: HaproxyBuild) -> Result<()> {
     let site = Site::new(haproxy)?;
     let config = format!(

@@ -139,7 +139,12 @@ impl AdmissionResponse {
     }
 
     pub(super) fn denied(uid: String, causes: &[Finding]) -> Self {
-        let mut message = String::from("this change would break the HAProxy configuration: ");
+        let breaks_only_rules = causes.iter().all(|cause| cause.code == haptic_model::FindingCode::RefusedByValidator);
+        let mut message = String::from(if breaks_only_rules {
+            "a validator rejects this change: "
+        } else {
+            "this change would break the HAProxy configuration: "
+        });
         let messages = causes.iter().take(MAX_CAUSES).map(|cause| elide_middle(&cause.to_string(), CAUSE_LENGTH));
         message.push_str(&haptic_util::join(messages, "; "));
         if causes.len() > MAX_CAUSES {

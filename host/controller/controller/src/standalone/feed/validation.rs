@@ -45,7 +45,8 @@ pub(super) struct LoadResult {
     pub(super) awaits_modules: bool,
 }
 
-/// The next validation of a candidate that was rejected because of a URL, whose recovery causes no event.
+/// The next validation of a candidate that was rejected because of a URL or of a watched object. Fixing those does not
+/// change the candidate.
 #[derive(Default)]
 pub(super) struct FetchRetry {
     pub(super) due: Option<Instant>,
@@ -82,10 +83,16 @@ impl ValidationTask {
 impl FetchRetry {
     /// Schedules or cancels the retry, depending on the errors of the last validation.
     pub(super) fn schedule(&mut self, errors: &[Finding]) {
-        let may_pass_later = errors.iter().any(|error| error.code.is_fetch());
+        let may_pass_later = errors.iter().any(|error| error.code.is_fetch() || is_about_watched_object(error));
         self.failures = if may_pass_later { self.failures.saturating_add(1) } else { 0 };
         self.due = may_pass_later.then(|| Instant::now() + FETCH_BACKOFF.delay(self.failures));
     }
+}
+
+fn is_about_watched_object(error: &Finding) -> bool {
+    let is_configuration =
+        |kind: &str| ["HAProxyTemplateConfig", "HAProxyTemplateLibrary", "HAProxyPlugin"].contains(&kind);
+    error.object.as_ref().is_some_and(|object| !is_configuration(&object.kind))
 }
 
 // === impl ConfigLoader ===

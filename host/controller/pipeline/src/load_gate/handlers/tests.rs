@@ -29,29 +29,41 @@ fn all_grants_but(grant: &str) -> Value {
 
 /// Returns an Ingress whose plugin needs the key `key` of the Secret `webhooks`, which has only `github`.
 fn objects(key: &str) -> Vec<RawChange> {
+    objects_in("shop", "webhooks", key)
+}
+
+fn objects_in(namespace: &str, secret: &str, key: &str) -> Vec<RawChange> {
     let plugins =
-        json!([{ "name": "signed", "settings": { "format": "github", "secret": format!("webhooks/{key}") } }]);
+        json!([{ "name": "signed", "settings": { "format": "github", "secret": format!("{secret}/{key}") } }]);
     let backend = json!({ "service": { "name": "web", "port": { "number": 80 } } });
     let paths = json!([{ "path": "/", "pathType": "Prefix", "backend": backend }]);
     let annotations = json!({ "haptic.rs/plugins": plugins.to_string() });
-    let metadata = |name: &str| json!({ "name": name, "namespace": "shop" });
+    let metadata = |name: &str| json!({ "name": name, "namespace": namespace });
     let objects = [
         json!({
             "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
             "metadata": { "name": "haptic" }, "spec": { "controller": "haptic.rs/ingress" },
         }),
         json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata("web"), "spec": { "ports": [{ "port": 80 }] } }),
-        json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata("webhooks"), "data": { "github": "aHVudGVyMg==" } }),
+        json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata(secret), "data": { "github": "aHVudGVyMg==" } }),
         json!({
             "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
-            "metadata": { "name": "hooks", "namespace": "shop", "annotations": annotations },
-            "spec": { "ingressClassName": "haptic", "rules": [{ "host": "a.test", "http": { "paths": paths } }] },
+            "metadata": { "name": "hooks", "namespace": namespace, "annotations": annotations },
+            "spec": { "ingressClassName": "haptic", "rules": [{ "host": format!("{namespace}.test"), "http": { "paths": paths } }] },
         }),
     ];
     objects.iter().map(|object| RawChange::Upsert(raw(object))).collect()
 }
 
 fn load(grants: &Value, key: &str, active: Option<&ActiveState>) -> Result<AcceptedConfig, Vec<Finding>> {
+    load_with(grants, &objects(key), active)
+}
+
+fn load_with(
+    grants: &Value,
+    objects: &[RawChange],
+    active: Option<&ActiveState>,
+) -> Result<AcceptedConfig, Vec<Finding>> {
     let object = |kind: &str, name: &str, spec: Value| {
         let metadata = json!({ "name": name, "namespace": "haptic" });
         raw(&json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec }))
@@ -67,7 +79,7 @@ fn load(grants: &Value, key: &str, active: Option<&ActiveState>) -> Result<Accep
     let (plugins, resources) = (LOADER.load(&candidate).set?, candidate.resources().unwrap());
     let renderer = Arc::new(Renderer::compile(candidate.templates.clone(), plugins.clone()).unwrap());
     let mut store = Store::new(resources.clone());
-    store.sync(&objects(key));
+    store.sync(objects);
     let gate = LoadContext { haproxy: HAPROXY, ..passing_gate() };
     let request = ConfigValidationRequest::new(&gate, candidate, plugins.clone(), Cancellation::default());
     let validated = ValidatedConfig { renderer, resources, plugins, inheritance: Inheritance::default() };
@@ -109,4 +121,19 @@ fn version_without_a_needed_grant_does_not_replace_a_working_one() {
 fn route_that_is_already_closed_does_not_hold_up_a_new_version() {
     let active = activate(load(&all_grants(), "gitlab", None).unwrap());
     assert!(load(&all_grants_but("state"), "gitlab", Some(&active)).is_ok());
+}
+
+#[test]
+fn one_of_several_tenants_does_not_hold_up_a_new_version() {
+    let objects = [objects("github"), objects_in("blog", "other", "github")].concat();
+    let mut grants = all_grants();
+    grants["secrets"] = json!(["webhooks", "other"]);
+    let active = activate(load_with(&grants, &objects, None).unwrap());
+
+    let warnings = load_with(&all_grants(), &objects, Some(&active)).unwrap().warnings;
+    assert!(
+        warnings.iter().any(|finding| is_about(finding, "hooks", "no grant for the Secret `other`")),
+        "{warnings:?}"
+    );
+    assert!(load_with(&all_grants_but("secrets"), &objects, Some(&active)).is_err());
 }

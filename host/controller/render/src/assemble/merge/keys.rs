@@ -37,7 +37,7 @@ pub(in crate::assemble) struct ResolvedKey {
     /// The claims that make up the line, in line order.
     pub(in crate::assemble) accepted: Vec<Arc<KeyClaim>>,
     /// The claims that lost, each with the reason.
-    pub(super) rejected: Vec<(Arc<KeyClaim>, Finding)>,
+    pub(in crate::assemble) rejected: Vec<(Arc<KeyClaim>, Finding)>,
     /// The accepted claims whose requests another one takes, each with the reason.
     pub(super) shadowed: Vec<(Arc<KeyClaim>, Finding)>,
     line: JoinedLine,

@@ -1,0 +1,78 @@
+//! The facts about a route's owner, its certificate and the settings.
+
+use super::*;
+
+#[test]
+fn an_owner_has_its_age_its_namespace_and_its_lost_claims() {
+    let installation = Installation::new(Rule::LOGIN);
+    let created = |mut object: Value, time: &str| {
+        object["metadata"]["creationTimestamp"] = time.into();
+        object
+    };
+    installation.apply([
+        labelled(json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } }), "trusted"),
+        created(ingress("old", "/", &[("example.com/ticket", "7"), ("example.org/other", "")]), "2026-01-01T00:00:00Z"),
+        created(labelled(ingress("new", "/", &[]), "team"), "2026-01-02T00:00:00Z"),
+    ]);
+    let options = RouteListOptions {
+        labels: vec!["trusted".to_owned()],
+        annotations: vec!["example.com/*".to_owned()],
+        ..RouteListOptions::default()
+    };
+    let text = installation.list_with(&LOADER.route_lister(options));
+    let routes: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let [new, old] = &routes[..] else { panic!("{text}") };
+    assert_eq!(
+        [&new["action"], &new["owner"]["labels"], &old["action"]],
+        [&json!("conflict"), &Value::Null, &json!("forward")]
+    );
+    let expected = json!({
+        "kind": "Ingress", "namespace": "shop", "name": "old", "created": "2026-01-01T00:00:00Z",
+        "annotations": { "example.com/ticket": "7" }, "namespaceLabels": { "trusted": "true" }, "namespaceAnnotations": {},
+    });
+    assert_eq!(old["owner"], expected);
+}
+
+#[test]
+fn a_certificate_is_pending_own_or_for_another_host() {
+    let installation = Installation::new(Rule::LOGIN);
+    let mut foreign = with_tls(ingress("foreign", "/", &[]));
+    foreign["spec"]["rules"][0]["host"] = "other.test".into();
+    foreign["spec"]["tls"][0]["hosts"][0] = "other.test".into();
+    installation.apply([with_tls(ingress("own", "/own", &[])), ingress("plain", "/plain", &[]), foreign]);
+    let tls = |name: &str| installation.routes_of(name).remove(0)["tls"].clone();
+    assert_eq!([&tls("own")["pending"], &tls("plain")["pending"]], [&json!(true), &Value::Null]);
+    installation.apply([tls_secret()]);
+    assert_eq!([&tls("own")["certificate"], &tls("own")["pending"]], [&json!("own"), &Value::Null]);
+    assert_eq!(tls("foreign")["certificate"], "other");
+}
+
+#[test]
+fn a_route_has_its_class_and_its_rewrites() {
+    let installation = Installation::new(Rule::LOGIN);
+    let rewriting = ingress("rewriting", "/a", &[("nginx.ingress.kubernetes.io/rewrite-target", "/")]);
+    installation.apply([rewriting, gateway(8000), http_route("plain", "GET", None)]);
+    assert_eq!(installation.routes_of("rewriting")[0]["rewrites"], json!(["path"]));
+    let mut challenge = http_route("challenge", "PUT", None);
+    let rewrite =
+        json!({ "hostname": "other.test", "path": { "type": "ReplacePrefixMatch", "replacePrefixMatch": "/" } });
+    challenge["spec"]["rules"][0]["matches"][0]["path"] = json!({ "value": "/.well-known/acme-challenge" });
+    challenge["spec"]["rules"][0]["filters"] = json!([{ "type": "URLRewrite", "urlRewrite": rewrite }]);
+    installation.apply([challenge]);
+    assert_eq!(installation.routes_of("challenge")[0]["rewrites"], json!(["path", "host"]));
+    let plain = installation.routes_of("plain").remove(0);
+    assert_eq!([&plain["class"], &plain["rewrites"]], [&json!("haptic"), &Value::Null]);
+}
+
+#[test]
+fn peers_that_can_name_any_client_are_among_the_networks() {
+    for setting in ["trusted_proxies", "proxy_protocol_sources"] {
+        for (peers, expected) in [("192.0.2.0/24", json!(["10.0.0.0/8", "192.0.2.0/24"])), ("0.0.0.0/0", Value::Null)] {
+            let libraries = ["ssl", "annotations"].map(|name| json!({ "name": name, "bundled": true }));
+            let fixture = Fixture(json!({ "libraryRefs": libraries, "extraContext": { setting: [peers] } }));
+            let installation = Installation::of(&fixture, Rule::LOGIN);
+            installation.apply([ingress("office", "/", &[("haptic.rs/allow-list", "10.0.0.0/8")])]);
+            assert_eq!(installation.routes_of("office")[0]["access"]["networks"], expected, "{setting}: {peers}");
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! The route list for validators, a released format that docs/reference/route-list.md specifies.
+//!
+//! The plugin `explain` reads each [`Route`] from the maps. The controller adds its [`Owner`] and its [`Tls`] state, and
+//! writes the [`Line`]. No field has the value of a header or of a Secret.
+
+mod policy;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::policy::{Access, Action, Limits, LoginMethod, Rate, Rewrite};
+
+/// One line of the list.
+#[derive(Serialize)]
+pub struct Line<'a> {
+    /// `None` for a route of the configuration itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<&'a Owner>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub tls: Tls,
+    #[serde(flatten)]
+    pub route: &'a Route,
+}
+
+/// One host and one match, with the effective policy.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Route {
+    /// `None` on the ports of the Ingresses.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub listener: Option<Listener>,
+    /// The name of its IngressClass or GatewayClass.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub class: String,
+    /// A name or a wildcard. Empty for any host.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub host: String,
+    /// The kind of traffic.
+    pub protocol: Protocol,
+    /// The requests that it takes.
+    #[serde(rename = "match")]
+    pub matching: Match,
+    /// The backends, with canaries and mirrors.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub backends: Vec<Backend>,
+    /// What HAProxy does with its requests.
+    pub action: Action,
+    /// Who can reach a backend.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub access: Access,
+    /// The limits of requests and responses.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub limits: Limits,
+    /// The parts of the URL that may differ at the backend.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rewrites: Vec<Rewrite>,
+}
+
+/// The object that declares a route.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Owner {
+    /// Such as `Ingress`.
+    pub kind: String,
+    /// Empty for a cluster-scoped object.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub namespace: String,
+    /// The object's name.
+    pub name: String,
+    /// Its `creationTimestamp`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub created: String,
+    /// The labels that the validators have named, or all.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub labels: Metadata,
+    /// `None` unless a validator has named annotations.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub annotations: Option<Metadata>,
+    /// `None` unless Namespaces are watched.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub namespace_labels: Option<Metadata>,
+    /// `None` unless both of those conditions hold.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub namespace_annotations: Option<Metadata>,
+}
+
+/// Labels or annotations.
+pub type Metadata = BTreeMap<String, String>;
+
+/// The listener that a route is attached to.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Listener {
+    /// The listener's name.
+    pub name: String,
+    /// Its Gateway as `NAMESPACE/NAME`, if it has one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub gateway: String,
+    /// A number, or `http` or `https` for a shared port.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub port: String,
+}
+
+/// The kind of traffic that a route takes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Protocol {
+    /// HTTP requests.
+    #[default]
+    Http,
+    /// gRPC calls.
+    Grpc,
+    /// TLS connections, by server name.
+    Tls,
+    /// TCP connections.
+    Tcp,
+}
+
+/// The requests that a route takes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Match {
+    /// How `path` is compared.
+    #[serde(rename = "type")]
+    pub kind: MatchType,
+    /// The path or pattern.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub path: String,
+    /// Whether the case of the path is ignored.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub ignore_case: bool,
+    /// Further tests, such as `method POST`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub conditions: Vec<String>,
+}
+
+/// The way in which a path is compared.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum MatchType {
+    /// The whole path.
+    Exact,
+    /// A prefix of whole segments.
+    Prefix,
+    /// A prefix of the text.
+    Begin,
+    /// A regular expression.
+    Regex,
+    /// All that no other route takes.
+    #[default]
+    Any,
+}
+
+/// A backend of a route. Only those of the bundled libraries name a Service.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Backend {
+    /// Its name in HAProxy.
+    pub name: String,
+    /// The Service's namespace.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub namespace: String,
+    /// The Service's name.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub service: String,
+    /// The number or name of the Service's port.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub port: String,
+    /// Its weight, if the route has several backends. That of a mirror is 0.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub weight: Option<u64>,
+}
+
+/// The encryption of a route's connections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Tls {
+    /// The certificate that HAProxy presents, or `None` without TLS.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub certificate: Option<Certificate>,
+    /// Whether the owner names a Secret for the host that is not in use yet.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub pending: bool,
+    /// Whether plain HTTP is redirected, or the listener has only TLS.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub required: bool,
+    /// Whether the backend terminates TLS.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub passthrough: bool,
+}
+
+/// The certificate that HAProxy presents for a host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Certificate {
+    /// One that is configured for the host, and names it.
+    Own,
+    /// One that is configured for the host, but does not name it.
+    Other,
+    /// The default one.
+    Default,
+}
+
+/// A route as the plugin returns it to the controller.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct DeclaredRoute {
+    /// The fields that the maps determine.
+    pub route: Route,
+    /// The number of its entry in the plugin's input. `None` for a route that is in no map.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub entry: Option<usize>,
+    /// The crt-lists and the default certificate of its bind.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub certificates: Vec<String>,
+    /// Whether it accepts plain connections.
+    pub https: HttpsUse,
+    /// Whether the owner names a Secret with a certificate for the host.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub names_secret: bool,
+}
+
+/// A route's use of TLS.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum HttpsUse {
+    /// It accepts both plain and encrypted connections.
+    #[default]
+    Optional,
+    /// It redirects plain HTTP.
+    Redirect,
+    /// The listener has one protocol, so TLS is required if it has a certificate.
+    ByListener,
+    /// The backend terminates TLS.
+    Passthrough,
+}
+
+impl Route {
+    /// Returns the host and the match in a few words, for findings.
+    pub fn description(&self) -> String {
+        let Match { kind, path, conditions, .. } = &self.matching;
+        if let Some(name) = self.listener.as_ref().and_then(|listener| listener.name.strip_prefix("tcp:")) {
+            return format!("TCP service {name}");
+        }
+        let host = if self.host.is_empty() { "*" } else { &self.host };
+        let place = if *kind == MatchType::Regex { format!("{host} ~ {path}") } else { format!("{host}{path}") };
+        if conditions.is_empty() { place } else { format!("{place} with {}", conditions.join(", ")) }
+    }
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

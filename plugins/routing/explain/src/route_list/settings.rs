@@ -1,0 +1,80 @@
+//! The facts outside of its own entries that a route depends on. If one changes, the host reads all routes again.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{list::matching::Matching, render::Render};
+
+/// The map in which `_gateway-binds` has `required` or `optional` for each socket that verifies client certificates.
+const CLIENT_VALIDATION: &str = "maps/haptic-client-validation.map";
+/// Copies of that snippet from before 0.5.0 have only this line beside a bind with `verify required`.
+const RELEASED_VERIFICATION_LINE: &str = "  acl gateway_mtls so_name -m str routes:";
+const DEFAULT_CLASS_ANNOTATION: [&str; 3] = ["metadata", "annotations", "ingressclass.kubernetes.io/is-default-class"];
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Settings {
+    pub(super) https_redirect: bool,
+    /// The networks whose peers can name any client, in a header or with the PROXY protocol.
+    pub(super) trusted_peers: Vec<String>,
+    pub(super) default_ingress_class: String,
+    /// The sockets of Gateways whose binds require a client certificate.
+    verified_sockets: Vec<String>,
+    /// The class of most Gateways. A new Gateway of that class therefore changes no setting.
+    usual_gateway_class: String,
+    other_gateway_classes: BTreeMap<String, String>,
+}
+
+impl Settings {
+    pub(super) fn read(render: &mut Render<'_>) -> Self {
+        let mut networks = |name| serde_json::from_value::<Vec<String>>(render.setting(name)).unwrap_or_default();
+        let trusted_peers = [networks("trusted_proxies"), networks("proxy_protocol_sources")].concat();
+
+        let ingress_classes = render.field_of_all("IngressClass", &DEFAULT_CLASS_ANNOTATION);
+        let default_ingress_class = ingress_classes.into_iter().find(|(_, is_default)| is_default == "true");
+
+        let mut gateways = BTreeMap::from_iter(render.field_of_all("Gateway", &["spec", "gatewayClassName"]));
+        let usual_gateway_class = most_frequent(gateways.values());
+        gateways.retain(|_, class| *class != usual_gateway_class);
+
+        Self {
+            https_redirect: render.setting("https_redirect") == true,
+            trusted_peers,
+            default_ingress_class: default_ingress_class.map(|(name, _)| name).unwrap_or_default(),
+            verified_sockets: verified_sockets(render),
+            usual_gateway_class,
+            other_gateway_classes: gateways,
+        }
+    }
+
+    pub(super) fn gateway_class(&self, gateway: &str) -> &str {
+        self.other_gateway_classes.get(gateway).unwrap_or(&self.usual_gateway_class)
+    }
+
+    /// Returns whether the bind of a route requires a client certificate. A port's TLSRoutes have binds of their own.
+    pub(super) fn requires_client_certificate(&self, socket: &str, matching: Matching) -> bool {
+        let suffix = match matching {
+            Matching::TlsPassthrough | Matching::Tcp => return false,
+            Matching::Tls => "/tls",
+            _ => "",
+        };
+        self.verified_sockets.iter().any(|name| name.strip_suffix(suffix) == Some(socket))
+    }
+}
+
+fn verified_sockets(render: &mut Render<'_>) -> Vec<String> {
+    let entries = render.with_value(CLIENT_VALIDATION, "required");
+    let has_map = render.has_map(CLIENT_VALIDATION);
+    if render.has_file_ending_with("_clients.pem") && !has_map {
+        return render.config_after(RELEASED_VERIFICATION_LINE);
+    }
+    entries.iter().filter_map(|entry| entry.key.strip_prefix("routes:")).map(str::to_owned).collect()
+}
+
+fn most_frequent<'a>(names: impl Iterator<Item = &'a String>) -> String {
+    let mut counts = BTreeMap::<&String, usize>::new();
+    for name in names {
+        *counts.entry(name).or_default() += 1;
+    }
+    counts.into_iter().max_by_key(|(_, count)| *count).map(|(name, _)| name.clone()).unwrap_or_default()
+}
