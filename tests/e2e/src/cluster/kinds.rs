@@ -47,7 +47,7 @@ pub const VALIDATING_WEBHOOK_CONFIGURATION: Kind = cluster_kind(
     "validatingwebhookconfigurations",
 );
 
-const ALL: [Kind; 33] = [
+const ALL: [Kind; 34] = [
     CLUSTER_ROLE,
     CLUSTER_ROLE_BINDING,
     CONFIG_MAP,
@@ -72,6 +72,7 @@ const ALL: [Kind; 33] = [
     NODE,
     POD,
     namespaced_kind("policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets"),
+    namespaced_kind("", "v1", "ResourceQuota", "resourcequotas"),
     ROLE,
     ROLE_BINDING,
     ROUTE_POLICY,

@@ -436,3 +436,17 @@ fn a_listeners_required_client_certificate_is_a_login() {
         assert_eq!((route["access"]["login"] == true, &route["tls"]["required"]), (has_login, &json!(true)), "{route}");
     }
 }
+
+#[test]
+fn a_new_route_edits_its_own_maps_and_merges_no_others_again() {
+    let installation = Installation::new(Rule { path: CONFIG_PATH, find: |_| Vec::new() });
+    installation.apply([gateway(8000), http_route("first", "GET", None), ingress("first", "/first", &[])]);
+    let listeners = || Arc::clone(&installation.execute().rendered.sources.files["maps/listeners.map"]);
+    let before = listeners();
+    let mut other_backend = http_route("third", "PUT", None);
+    other_backend["spec"]["rules"][0]["timeouts"] = json!({ "request": "5s" });
+    for object in [ingress("second", "/second", &[]), ingress("login", "/login", &[PASSWORD]), other_backend] {
+        installation.apply([object.clone()]);
+        assert!(Arc::ptr_eq(&before, &listeners()), "{object}");
+    }
+}

@@ -53,7 +53,7 @@ impl SharedFiles {
         let mut changes = BTreeMap::new();
         for step in steps {
             let (before, now) = step.indexes();
-            collect(before.map(|index| &*old[index]), now.map(|index| &*new[index]), &mut changes)?;
+            collect(before.map(|index| &*old[index]), now.map(|index| &*new[index]), top_level, &mut changes)?;
         }
         let mut patched = self.clone();
         patched.patch_whole_files(old, new, steps, self)?;
@@ -205,6 +205,7 @@ impl SharedFiles {
 fn collect<'a>(
     old: Option<&'a UnitOutput>,
     new: Option<&'a UnitOutput>,
+    top_level: &TopLevel,
     changes: &mut BTreeMap<&'a FilePath, Changes<'a>>,
 ) -> Option<()> {
     if let (Some(old), Some(new)) = (old, new) {
@@ -217,7 +218,10 @@ fn collect<'a>(
     }
     let nothing = Claims::default();
     let [before, now] = [old, new].map(|unit| unit.map_or(&nothing, |unit| &unit.claims));
-    if before.maps != now.maps || before.crt_lists != now.crt_lists {
+    // Repeating a declaration of the top level has no effect, and the rules of every backend may do so.
+    let [maps_before, maps_now] =
+        [before, now].map(|claims| claims.maps.iter().filter(|map| !top_level.maps.contains(map)));
+    if maps_before.ne(maps_now) || before.crt_lists != now.crt_lists {
         return None;
     }
     let mut by_map = BTreeMap::<_, [Vec<&MapClaim>; 2]>::new();
