@@ -116,8 +116,7 @@ impl PreflightOptions {
                 Err(error) => (None, error.findings),
                 Ok(output) => {
                     let size = OutputSize::of(&output);
-                    let mut findings = output.findings;
-                    findings.extend(output.rejected.into_iter().map(|rejected| rejected.finding));
+                    let mut findings = output.findings_with_rejections();
                     findings.extend(ignored_class::summaries(&prepared.renderer, &snapshot, &output.rendered));
                     (Some(size), findings)
                 }
@@ -157,7 +156,13 @@ impl OutputSize {
             backends: rendered.plan.backends.len(),
             files: rendered.files.len() - 1,
             config_bytes: rendered.files.get(CONFIG_PATH).map_or(0, |config| config.content.len()),
-            skipped_units: rendered.failed_units.len() + output.rejected.len(),
+            skipped_units: rendered.failed_units.len()
+                + output
+                    .rejected
+                    .iter()
+                    .map(|rejected| &rejected.unit)
+                    .collect::<std::collections::BTreeSet<_>>()
+                    .len(),
         }
     }
 }

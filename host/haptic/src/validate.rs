@@ -138,8 +138,7 @@ impl ValidateOptions {
         let mut closed_routes = None;
         let mut findings = match strict {
             Ok(output) => {
-                let mut findings = output.findings;
-                findings.extend(output.rejected.into_iter().map(|rejected| rejected.finding));
+                let mut findings = output.findings_with_rejections();
                 let (objects, settings) = (loaded.objects_for(&prepared), &loaded.candidate.templates.extra_context);
                 findings.extend(ignored::foreign_policies(&objects, &output.rendered, settings));
                 findings.extend(ignored_class::findings(&prepared.renderer, &snapshot, &output.rendered));

@@ -365,6 +365,21 @@ impl Pipeline {
     }
 }
 
+// === impl Output ===
+
+impl Output {
+    /// Returns the findings together with the reasons for all rejections, each once.
+    pub fn findings_with_rejections(&self) -> Vec<Finding> {
+        // The findings already have the reason for each skipped route.
+        let is_reported = |rejected: &&RejectedUnit| {
+            rejected.finding.code == FindingCode::RefusedByValidator
+                && routes::is_skipped(&rejected.finding, &self.findings)
+        };
+        let reasons = self.rejected.iter().filter(|rejected| !is_reported(rejected)).map(|rejected| &rejected.finding);
+        self.findings.iter().chain(reasons).cloned().collect()
+    }
+}
+
 // === impl PipelineError ===
 
 impl PipelineError {

@@ -189,6 +189,8 @@ fn dropped_objects(strict_output: &Output, active: Option<&ActiveState>, now: No
     let excluded = if strict_output.rejected.is_empty() { Quarantined::default() } else { active.excluded(now) };
     let rejected = strict_output.rejected.iter().filter(|rejected| !rejected.is_in(&excluded));
     let mut dropped_objects: Vec<Finding> = rejected.map(|rejected| rejected.finding.clone()).collect();
+    dropped_objects.sort();
+    dropped_objects.dedup();
     if !rendered.failed_units.is_empty() {
         let known = active.failed_units();
         if !rendered.failed_units.is_subset(&known.units) {

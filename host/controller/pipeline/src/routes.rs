@@ -25,7 +25,11 @@ use serde_json::Value;
 
 pub use self::file::RouteFile;
 use self::listing::{Listing, Sources};
-pub(crate) use self::{changes::ChangeTracker, exclusions::ExcludedRoutes, line::RouteLine};
+pub(crate) use self::{
+    changes::ChangeTracker,
+    exclusions::{ExcludedRoutes, is_skipped},
+    line::RouteLine,
+};
 use crate::{
     builtin::{BuiltinError, BuiltinPlugin},
     lookups::Lookups,

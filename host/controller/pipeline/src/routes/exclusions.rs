@@ -25,6 +25,7 @@ use crate::{
 
 /// The reason of the libraries' warning that a skipped route with access control responds with 403.
 const CLOSED_REASON: &str = "RouteClosed";
+const SKIPPED_PREFIX: &str = "a route is skipped: ";
 
 #[derive(Clone, Default)]
 pub(crate) struct ExcludedRoutes {
@@ -177,9 +178,14 @@ impl ExcludedRoutes {
             reported().filter(|entry| !is_replacement(entry)).map(|entry| &entry.rejection.finding).collect();
         let skipped = shown
             .into_iter()
-            .map(|reason| Finding { message: format!("a route is skipped: {}", reason.message), ..reason.clone() });
+            .map(|reason| Finding { message: format!("{SKIPPED_PREFIX}{}", reason.message), ..reason.clone() });
         others.chain(skipped).collect()
     }
+}
+
+/// Returns whether `findings` report a skipped route of the object that `reason` is about.
+pub(crate) fn is_skipped(reason: &Finding, findings: &[Finding]) -> bool {
+    findings.iter().any(|finding| finding.object == reason.object && finding.message.starts_with(SKIPPED_PREFIX))
 }
 
 /// Returns whether a finding of the render reports an exclusion for this reason.

@@ -157,6 +157,7 @@ fn a_rejected_ingress_with_a_login_has_one_finding_although_its_replacement_is_r
     let output = installation.execute();
     let findings = findings_about(&output, "admin");
     assert!(matches!(&findings[..], [finding] if finding.location.is_none()), "{findings:?}");
+    assert_eq!(output.findings_with_rejections(), output.findings);
 }
 
 #[test]
