@@ -21,7 +21,7 @@ pub struct Policy {
     #[serde(default, skip_serializing_if = "is_default")]
     pub guards: Vec<AccessControl>,
     /// Lists of networks, of which the first that has the client decides. Each is `all`, networks with commas, or a
-    /// [`ListReference`](crate::ListReference).
+    /// [`ListReference`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub addresses: Vec<(Access, String)>,
     /// The request header that has the client's address.
