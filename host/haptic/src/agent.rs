@@ -140,10 +140,13 @@ impl AgentOptions {
         config.metrics = AgentMetrics::new(registry);
         let spans = SpanExport::start(&mut config);
         let (agent, task) = Agent::open(config).await.context("starting the agent")?;
-        let (stop_api, shutdown) = (CancellationToken::new(), CancellationToken::new());
+        let stop_api = CancellationToken::new();
+        let shutdown = CancellationToken::new();
         let mut work = tokio::spawn(task.run(shutdown.clone()));
-        let (mut api, mut probes) = (JoinSet::new(), JoinSet::new());
-        let (local, stopped) = (agent.clone(), stop_api.clone());
+        let mut api = JoinSet::new();
+        let mut probes = JoinSet::new();
+        let local = agent.clone();
+        let stopped = stop_api.clone();
         api.spawn(async move { Ok(local.serve_unix(&socket, stopped).await?) });
         listeners.serve(&agent, &mut api, &mut probes, &stop_api, &shutdown);
         tokio::select! {
@@ -182,7 +185,8 @@ fn with_absolute_paths(mut config: AgentConfig) -> AgentConfig {
     if let (Some(run), Ok(base)) = (absolute(&config.run_dir).ok().filter(fits), absolute(&config.base_dir))
         && (config.run_dir.is_relative() || config.base_dir.is_relative())
     {
-        (config.run_dir, config.base_dir) = (run, base);
+        config.run_dir = run;
+        config.base_dir = base;
         // A bare name is looked up in `PATH`.
         if let Some(binary) = absolute(&config.haproxy.path).ok().filter(|_| config.haproxy.path.iter().count() > 1) {
             config.haproxy.path = binary;

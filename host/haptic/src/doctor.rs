@@ -148,7 +148,8 @@ impl Report {
                 text += &format!("     next step: {next_step}\n");
             }
         }
-        let (warnings, failed) = (self.count(Status::Warning), self.count(Status::Failed));
+        let warnings = self.count(Status::Warning);
+        let failed = self.count(Status::Failed);
         text + &format!("checks: {}, warnings: {warnings}, failed: {failed}\n", self.checks.len())
     }
 }

@@ -65,7 +65,8 @@ impl LibraryCommand {
         match self {
             Self::New { directory, output } => create(&directory, output)?,
             Self::List(output) => {
-                let (mut libraries, mut text) = (Vec::new(), "NAME              REVISION  CONTENT\n".to_owned());
+                let mut libraries = Vec::new();
+                let mut text = "NAME              REVISION  CONTENT\n".to_owned();
                 for library @ BundledLibrary { name, summary, .. } in &BUNDLED_LIBRARIES {
                     let revision = &library.spec().revision;
                     libraries.push(json!({ "name": name, "revision": revision, "summary": summary }));

@@ -110,7 +110,8 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
 }
 
 fn print_functions(output: output::OutputOption) -> anyhow::Result<ExitCode> {
-    let (mut result, mut text) = (json!({}), String::new());
+    let mut result = json!({});
+    let mut text = String::new();
     for (title, entries) in [("functions", haptic_render::functions()), ("filters", haptic_render::filters())] {
         result[title] = entries.iter().map(|(name, line)| json!({ "name": name, "description": line })).collect();
         text += &format!("{title}:\n");

@@ -125,7 +125,8 @@ impl Listeners {
     fn conflict(&self, address: SocketAddr, own: Option<&Path>) -> Option<String> {
         let on_port = || self.sockets.iter().filter(|socket| socket.local_address.port() == address.port());
         let overlaps = |socket: &&TcpNetEntry| {
-            let (ours, theirs) = (address.ip(), socket.local_address.ip().to_canonical());
+            let ours = address.ip();
+            let theirs = socket.local_address.ip().to_canonical();
             ours.is_ipv4() == theirs.is_ipv4() && (ours == theirs || ours.is_unspecified() || theirs.is_unspecified())
         };
         let mut sockets: Vec<_> = on_port().filter(overlaps).collect();

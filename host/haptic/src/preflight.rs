@@ -103,7 +103,8 @@ impl PreflightOptions {
         let (size, findings) = if missing.is_empty() {
             let _progress = output::progress("rendering and checking the configuration");
             let mut memo = prepared.fetch_urls(haproxy, Some(&checkers));
-            let (snapshot, cancelled) = (prepared.store.snapshot(), Cancellation::default());
+            let snapshot = prepared.store.snapshot();
+            let cancelled = Cancellation::default();
             let strict = prepared.pipeline().execute_strict(
                 &snapshot,
                 haproxy,

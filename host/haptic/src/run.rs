@@ -91,7 +91,8 @@ impl RunOptions {
                 // The state directory may be inside a manifest directory, and its status files are YAML.
                 let marker = state.join(haptic_store::SKIP_MARKER);
                 fs::write(&marker, "").with_context(|| format!("writing {}", marker.display()))?;
-                let (debug, metrics) = (self.debug_listen, self.cluster.metrics_listen);
+                let debug = self.debug_listen;
+                let metrics = self.cluster.metrics_listen;
                 Box::pin(self.standalone.run(self.haproxy, debug, metrics, &state, self.otlp_endpoint, self.log, stop))
                     .await
             }

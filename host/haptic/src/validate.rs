@@ -139,7 +139,8 @@ impl ValidateOptions {
         let mut findings = match strict {
             Ok(output) => {
                 let mut findings = output.findings_with_rejections();
-                let (objects, settings) = (loaded.objects_for(&prepared), &loaded.candidate.templates.extra_context);
+                let objects = loaded.objects_for(&prepared);
+                let settings = &loaded.candidate.templates.extra_context;
                 findings.extend(ignored::foreign_policies(&objects, &output.rendered, settings));
                 findings.extend(ignored_class::findings(&prepared.renderer, &snapshot, &output.rendered));
                 findings.extend(ignored::orphans(&objects, &output.rendered));

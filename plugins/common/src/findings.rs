@@ -28,7 +28,8 @@ pub enum Part {
 
 /// Returns a report with one warning, for a file that a validator skips because it has more than `limit` bytes.
 pub fn oversized(file: &File, limit: u64) -> Report {
-    let (size, mut report) = (file.size(), Report::default());
+    let size = file.size();
+    let mut report = Report::default();
     let message = format!(
         "the file is not checked, because its {size} bytes exceed the limit of {limit}; exclude it from `files`"
     );

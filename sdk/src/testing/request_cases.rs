@@ -123,7 +123,8 @@ fn check_case<H: RequestHandler>(path: &Path) -> Result<(), String> {
     let Case { config, settings, secrets, http, requests, expect } =
         serde_json::from_str(&text).map_err(|error| error.to_string())?;
     let started = Handler::<H>::new(config, settings);
-    let (expected, actual) = (expect.map(|rejection| rejection.config_refused), started.as_ref().err());
+    let expected = expect.map(|rejection| rejection.config_refused);
+    let actual = started.as_ref().err();
     if expected.as_ref() != actual {
         return Err(format!("expected the rejection {expected:?}\n  but got {actual:?}"));
     }

@@ -28,7 +28,9 @@ use self::{
 
 pub(crate) async fn measure(arguments: &[&str]) -> Result<()> {
     let options = Options::parse(arguments)?;
-    let (mut testbed, mut results, mut failed) = (None, Results::default(), Vec::new());
+    let mut testbed = None;
+    let mut results = Results::default();
+    let mut failed = Vec::new();
     let start = Instant::now();
     for scenario in &options.scenarios {
         println!("\n== {}: {} (after {} s)", scenario.name, scenario.label(), start.elapsed().as_secs());

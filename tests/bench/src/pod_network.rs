@@ -138,7 +138,8 @@ impl PollTimer {
 impl Client {
     /// Returns the time of the first response for `host` that meets the expectation.
     pub(crate) async fn wait_for(&self, host: &str, expected: Expected) -> Result<Instant> {
-        let (poller, host) = (self.poller.clone(), host.to_owned());
+        let poller = self.poller.clone();
+        let host = host.to_owned();
         self.runtime.spawn(async move { poller.wait_for(&host, &expected).await }).await?
     }
 }

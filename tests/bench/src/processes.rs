@@ -15,7 +15,8 @@ pub(crate) fn tree(root: i32) -> Vec<i32> {
         stat.rsplit(')').next()?.split_whitespace().nth(1)?.parse::<i32>().ok()
     };
     let parents: Vec<_> = ids_in("/proc").map(|pid| (pid, parent(pid))).collect();
-    let (mut tree, mut next) = (vec![root], 0);
+    let mut tree = vec![root];
+    let mut next = 0;
     while let Some(&pid) = tree.get(next) {
         tree.extend(parents.iter().filter(|(_, parent)| *parent == Some(pid)).map(|(child, _)| *child));
         next += 1;

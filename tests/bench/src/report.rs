@@ -27,7 +27,8 @@ pub(crate) fn print_ratio(label: &str, ratio: Option<f64>, target: Target) {
 
 /// Returns `None` if either time is missing or has no samples.
 pub(crate) fn ratio(time: Option<Duration>, reference: Option<Duration>) -> Option<f64> {
-    let (time, reference) = (time?, reference?);
+    let time = time?;
+    let reference = reference?;
     (!time.is_zero() && !reference.is_zero()).then(|| time.div_duration_f64(reference))
 }
 
@@ -74,7 +75,8 @@ impl Table {
     /// Replaces the table of the same name in a page.
     pub(crate) fn write_to(&self, page: &Path) -> Result<()> {
         let text = fs::read_to_string(page).with_context(|| format!("reading {}", page.display()))?;
-        let (start, end) = (format!("<!-- {} -->", self.name), format!("<!-- /{} -->", self.name));
+        let start = format!("<!-- {} -->", self.name);
+        let end = format!("<!-- /{} -->", self.name);
         let parts = text.split_once(&start).zip(text.split_once(&end));
         let ((before, _), (_, after)) = parts.with_context(|| format!("{} lacks {start} or {end}", page.display()))?;
         let text = format!("{before}{start}\n\n{}\n{end}{after}", self.text);

@@ -82,8 +82,10 @@ pub(crate) async fn measure(subject: &Subject, arguments: &[&str]) -> Result<()>
     let mut proxies = arguments.select(&Proxy::ALL, |proxy| proxy.name()).unwrap_or(Proxy::ALL.to_vec());
     let variants = arguments.select(&Variant::ALL, |variant| variant.name()).unwrap_or(Variant::ALL.to_vec());
     let protocols = arguments.select(&Protocol::ALL, |protocol| protocol.name()).unwrap_or(Protocol::ALL.to_vec());
-    let (rounds, requests) = (arguments.number("--rounds", 7, 1)?, arguments.number("--requests", 2_000, WARM_UP)?);
-    let (routes, page) = (arguments.number("--routes", 1_000, 0)?, arguments.text("--page"));
+    let rounds = arguments.number("--rounds", 7, 1)?;
+    let requests = arguments.number("--requests", 2_000, WARM_UP)?;
+    let routes = arguments.number("--routes", 1_000, 0)?;
+    let page = arguments.text("--page");
     arguments.finish(USAGE)?;
     if proxies.contains(&Proxy::Baseline) && env::var_os(BASELINE_VARIABLE).is_none_or(|path| path.is_empty()) {
         println!("skipping the previous release: {BASELINE_VARIABLE} is not set");
@@ -101,7 +103,8 @@ pub(crate) async fn measure(subject: &Subject, arguments: &[&str]) -> Result<()>
     cases.retain(|case| case.is_measured());
     ensure!(!cases.is_empty(), "the arguments select no case\n\n{USAGE}");
     let instances: BTreeSet<_> = cases.iter().copied().map(Case::instance).collect();
-    let (start, all) = (Instant::now(), cases.len());
+    let start = Instant::now();
+    let all = cases.len();
     let testbed = Testbed::start(subject, &instances, routes).await?;
     let mut results = Results(BTreeMap::new());
     for &case in &cases {

@@ -42,7 +42,9 @@ impl Samples {
     }
 
     pub(crate) fn print(&self, label: &str, target: &str) {
-        let (median, p99, count) = (format_duration(self.median()), format_duration(self.p99()), self.0.len());
+        let median = format_duration(self.median());
+        let p99 = format_duration(self.p99());
+        let count = self.0.len();
         println!("{label:<62} {median:>10} {p99:>10} {target:>10} {count:>6}");
     }
 }

@@ -94,7 +94,8 @@ impl Helm {
 
     /// Like [`Self::render`], with further flags.
     pub fn render_with(&self, values: &Path, flags: &[&str]) -> Result<Vec<Value>> {
-        let (chart, values) = (chart("haptic"), values.to_string_lossy().into_owned());
+        let chart = chart("haptic");
+        let values = values.to_string_lossy().into_owned();
         let arguments = ["template", RELEASE, &chart, "--namespace", NAMESPACE, "--values", &values];
         documents(&self.run(&[&arguments, flags].concat())?)
     }

@@ -165,8 +165,10 @@ impl Haptic {
 
     /// Returns the plan of the newest render, if the status reports that HAProxy runs it.
     pub fn deployed_plan(&self) -> Option<String> {
-        let (config, pods) = (self.status("config").ok()?, self.status("pods").ok()?);
-        let (pod, plan) = (&pods["local"], &config["observedPlan"]);
+        let config = self.status("config").ok()?;
+        let pods = self.status("pods").ok()?;
+        let pod = &pods["local"];
+        let plan = &config["observedPlan"];
         let is_deployed = pod["outcome"] == "serving" && pod["appliedPlan"] == *plan && pod["runningPlan"] == *plan;
         plan.as_str().filter(|_| is_deployed).map(str::to_owned)
     }

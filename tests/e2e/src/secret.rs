@@ -24,7 +24,8 @@ impl Certificate {
     pub fn expired(host: &str) -> Result<Self> {
         let key = rcgen::KeyPair::generate()?;
         let mut params = rcgen::CertificateParams::new([host.to_owned()])?;
-        (params.not_before, params.not_after) = (rcgen::date_time_ymd(2020, 1, 1), rcgen::date_time_ymd(2021, 1, 1));
+        params.not_before = rcgen::date_time_ymd(2020, 1, 1);
+        params.not_after = rcgen::date_time_ymd(2021, 1, 1);
         let certificate = params.self_signed(&key)?;
         Ok(Self { der: certificate.der().clone(), pem: certificate.pem(), key: key.serialize_pem() })
     }

@@ -253,7 +253,8 @@ impl Shop {
 
     /// Returns a manifest with an Ingress for `host`, a Service `name`, and an EndpointSlice for `new-1` and `new-2`.
     pub fn route(&self, name: &str, host: &str) -> String {
-        let (one, two) = (self.address(31), self.address(32));
+        let one = self.address(31);
+        let two = self.address(32);
         format!(
             r"apiVersion: v1
 kind: Service
@@ -333,7 +334,8 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to).with_context(|| format!("create {}", to.display()))?;
     for entry in fs::read_dir(from).with_context(|| format!("list {}", from.display()))? {
         let entry = entry.with_context(|| format!("list {}", from.display()))?;
-        let (source, target) = (entry.path(), to.join(entry.file_name()));
+        let source = entry.path();
+        let target = to.join(entry.file_name());
         if entry.file_name() == "generated" {
             continue;
         }

@@ -43,7 +43,8 @@ pub async fn get(address: SocketAddr, sni: Sni<'_>, host: &str) -> Result<(HttpR
 /// Fetches `path` over mTLS, with `identity` as the client certificate.
 pub async fn get_as(address: SocketAddr, identity: &Issued, path: &str) -> Result<HttpResponse> {
     let name = ServerName::from(address.ip());
-    let (identity, text) = (identity.clone(), request_text("localhost", path, Persistence::Close));
+    let identity = identity.clone();
+    let text = request_text("localhost", path, Persistence::Close);
     let exchange = move || exchange(address, name, false, Some(&identity), &text);
     tokio::task::spawn_blocking(exchange).await.context("run a request")?.map(|(response, _)| response)
 }
@@ -51,7 +52,8 @@ pub async fn get_as(address: SocketAddr, identity: &Issued, path: &str) -> Resul
 /// Returns the leaf certificate of a server that requires mTLS.
 pub async fn server_certificate(address: SocketAddr, identity: &Issued) -> Result<CertificateDer<'static>> {
     let name = ServerName::from(address.ip());
-    let (identity, text) = (identity.clone(), request_text("localhost", "/v1/state", Persistence::Close));
+    let identity = identity.clone();
+    let text = request_text("localhost", "/v1/state", Persistence::Close);
     let exchange = move || exchange(address, name, false, Some(&identity), &text);
     tokio::task::spawn_blocking(exchange).await.context("run a request")?.map(|(_, leaf)| leaf)
 }

@@ -22,7 +22,8 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     let text = text.replace(['\r', '\0'], "");
     let mut lines = text.splitn(4, '\n');
     let [parameters, target, value, headers] = [(); 4].map(|()| lines.next().unwrap_or_default());
-    let (target, headers) = (format!("/{}", target.replace(' ', "")), Headers::parse(headers.as_bytes()));
+    let target = format!("/{}", target.replace(' ', ""));
+    let headers = Headers::parse(headers.as_bytes());
     let engine = Engine::new(EngineSettings {
         max_target_bytes: 1024,
         error_pages: vec![404],
@@ -32,9 +33,12 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         forwards_trailers: true,
         stages: request_engine::StageSettings::default(),
     });
-    let (maps, target) = (&mut Maps { value, headers: headers.to_fields() }, target.as_bytes());
+    let maps = &mut Maps { value, headers: headers.to_fields() };
+    let target = target.as_bytes();
     for listener in [None, Some(Listener { socket: "s", name: None, server_name: None })] {
-        let (method, host, headers) = (Some(&b"GET"[..]), b"a.test", headers.clone());
+        let method = Some(&b"GET"[..]);
+        let host = b"a.test";
+        let headers = headers.clone();
         let _ =
             engine.find_route(maps, &RouteQuery { method, target, headers, host, path: target, listener, found: None });
     }

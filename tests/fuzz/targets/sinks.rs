@@ -95,7 +95,9 @@ fn check_map_line(key: &str, value: &str) {
 
 /// Splits a configuration line using HAProxy's quoting rules. Panics on anything that HAProxy would interpret.
 fn words(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut is_quoted) = (Vec::new(), None::<String>, false);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut is_quoted = false;
     let mut characters = line.chars();
     while let Some(character) = characters.next() {
         match character {

@@ -92,7 +92,8 @@ fn imports(name: &str, parent: &str) -> Result<Graph> {
 fn crate_paths(code: &str) -> Vec<String> {
     let mut paths = Vec::new();
     for rest in code.split("crate::").skip(1) {
-        let (mut prefixes, mut path) = (Vec::new(), String::new());
+        let mut prefixes = Vec::new();
+        let mut path = String::new();
         for character in rest.chars() {
             match character {
                 '{' if path.is_empty() || path.ends_with(':') => prefixes.push(std::mem::take(&mut path)),
@@ -116,7 +117,8 @@ fn crate_paths(code: &str) -> Vec<String> {
 }
 
 fn reachable(graph: &Graph, start: &str) -> BTreeSet<String> {
-    let (mut seen, mut pending) = (BTreeSet::new(), vec![start]);
+    let mut seen = BTreeSet::new();
+    let mut pending = vec![start];
     while let Some(module) = pending.pop() {
         let imported = graph.get(module).into_iter().flatten();
         pending.extend(imported.filter(|next| seen.insert((*next).clone())).map(String::as_str));

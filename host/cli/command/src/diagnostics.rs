@@ -38,7 +38,8 @@ fn group<'a>(finding: &'a Finding, line: Option<&'a str>) -> Group<'a> {
     let object = finding.object.as_ref().map(|object| format!("{object}: ")).unwrap_or_default();
     let mut group = Group::with_title(level.primary_title(format!("{object}{}", finding.message)));
     if let Some(location) = &finding.location {
-        let (number, column) = (location.line as usize, location.column as usize);
+        let number = location.line as usize;
+        let column = location.column as usize;
         let origin = Origin::path(printable(&location.file));
         group = match (line, number, column) {
             (Some(line), ..) => {

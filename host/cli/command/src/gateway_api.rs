@@ -15,7 +15,8 @@ pub fn has_parents(object: &RawObject) -> bool {
 /// Returns the parents of a route or ListenerSet. One of another API group, such as a Service of a mesh, is `None`.
 pub fn parents(object: &RawObject, spec: &Value) -> Vec<Option<ObjectRef>> {
     let parent = |reference: &Value| {
-        let (kind, name) = (reference["kind"].as_str().unwrap_or("Gateway"), text(&reference["name"]));
+        let kind = reference["kind"].as_str().unwrap_or("Gateway");
+        let name = text(&reference["name"]);
         let is_own = reference["group"].as_str().unwrap_or(GROUP) == GROUP;
         is_own.then(|| ObjectRef::new(kind, namespace_of(reference, &object.namespace), name))
     };

@@ -77,7 +77,8 @@ pub fn summaries(renderer: &Renderer, snapshot: &Snapshot, rendered: &Rendered) 
 
 /// Logs each Ingress once when it becomes ignored, until `stop` is cancelled.
 pub async fn log(overview: Overview, stop: CancellationToken) {
-    let (mut tracker, mut interval) = (Tracker::default(), POLL_INTERVAL);
+    let mut tracker = Tracker::default();
+    let mut interval = POLL_INTERVAL;
     loop {
         // The last pass covers a run that is shorter than the interval.
         let is_last = stop.run_until_cancelled(sleep(interval)).await.is_none();

@@ -40,7 +40,8 @@ pub fn scan(paths: &[PathBuf]) -> anyhow::Result<Scan> {
 
 /// Returns the paths that can be opened, and a finding for each other one.
 pub fn open(paths: &[PathBuf]) -> (Vec<PathBuf>, Vec<Finding>) {
-    let (mut readable, mut findings) = (Vec::new(), Vec::new());
+    let mut readable = Vec::new();
+    let mut findings = Vec::new();
     for path in paths {
         let Err(error) = DirectorySource::open([path]) else {
             readable.push(path.clone());

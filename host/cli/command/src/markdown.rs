@@ -82,7 +82,8 @@ fn cells(row: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the lines outside of code blocks, each with its position.
 fn prose_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    let (mut end, mut open_fence) = (0, 0);
+    let mut end = 0;
+    let mut open_fence = 0;
     text.split_inclusive('\n').filter_map(move |line| {
         end += line.len();
         let fence = line.trim_start().bytes().take_while(|byte| *byte == b'`').count();

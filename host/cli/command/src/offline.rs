@@ -170,13 +170,15 @@ impl Loaded {
             vec![Finding::error(FindingCode::PluginFailed, format!("fetching plugin modules: {error:#}"))]
         })?;
         let loading = loader.load(candidate);
-        let (warnings, plugins) = (loading.warnings, loading.set);
+        let warnings = loading.warnings;
+        let plugins = loading.set;
         let plugins = plugins.map_err(|errors| merged(errors, warnings.clone()))?;
         let renderer = Renderer::compile(candidate.templates.clone(), plugins.clone()).map_err(located)?;
         let resources = candidate.resources().map_err(located)?;
         let mut store = Store::new(resources.clone());
         store.sync(&self.objects);
-        let (check_budget, http_sources) = (candidate.settings.check_budget, candidate.http_sources.clone());
+        let check_budget = candidate.settings.check_budget;
+        let http_sources = candidate.http_sources.clone();
         Ok(Prepared { renderer: Arc::new(renderer), plugins, resources, store, warnings, check_budget, http_sources })
     }
 
@@ -234,7 +236,9 @@ impl Prepared {
 
     /// Fetches and validates the URLs that the templates read. Returns the memo for the render that follows.
     pub fn fetch_urls(&mut self, haproxy: MinorVersion, checker: Option<&dyn ConfigCheck>) -> Memo {
-        let (pipeline, cancelled, mut memo) = (&self.pipeline(), &Cancellation::default(), Memo::default());
+        let pipeline = &self.pipeline();
+        let cancelled = &Cancellation::default();
+        let mut memo = Memo::default();
         let review = ContentReview { pipeline, sources: &self.http_sources, haproxy, checker, now: now(), cancelled };
         review.load(&mut self.store, None, &mut memo);
         memo

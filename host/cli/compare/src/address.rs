@@ -51,7 +51,8 @@ impl FromStr for Address {
         if host.parse::<IpAddr>().is_err() && DnsName::try_from(host).is_err() {
             return Err(AddressError::Host);
         }
-        let (mut http, mut https) = (None, None);
+        let mut http = None;
+        let mut https = None;
         for part in parts {
             match part.split_once('=') {
                 Some(("http", port)) if http.is_none() => http = Some(port),

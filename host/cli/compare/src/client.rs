@@ -80,7 +80,8 @@ impl Client {
                 Ok(stream) => return Ok(stream),
                 Err(_) if attempts < CONNECT_ATTEMPTS => {}
                 Err(source) => {
-                    let (host, port) = (socket.ip().to_string(), socket.port());
+                    let host = socket.ip().to_string();
+                    let port = socket.port();
                     return Err(ConnectError { host, port, scheme: scheme.name(), source });
                 }
             }

@@ -103,7 +103,9 @@ impl Plan {
             let heads = target.origins.iter().map(|origin| (Method::Head, Some(origin)));
             [(Method::Get, None)].into_iter().chain(heads).flat_map(move |(method, origin)| {
                 TRANSPORTS.map(|(scheme, protocol)| {
-                    let (host, path, origin) = (host.clone(), path.clone(), origin.cloned());
+                    let host = host.clone();
+                    let path = path.clone();
+                    let origin = origin.cloned();
                     (ComparisonRequest { host, path, method, scheme, protocol, origin }, &target.ingresses)
                 })
             })

@@ -118,7 +118,8 @@ impl Report {
             }
             (None, None) => {
                 self.summary.unanswered += 1;
-                let (old, new) = (values(&rounds.old, &Aspect::Status), values(&rounds.new, &Aspect::Status));
+                let old = values(&rounds.old, &Aspect::Status);
+                let new = values(&rounds.new, &Aspect::Status);
                 found.push((Verdict::Unanswered, Difference { aspect: Aspect::Status, old, new }));
             }
         }
@@ -175,11 +176,14 @@ fn cause(difference: &Difference, request: &ComparisonRequest) -> Difference {
             let text = if request.path == "/" { text } else { text.replace(&request.path, "/") };
             text.split(['/', '?', '&']).map(str::to_owned).collect()
         };
-        let (old, new) = (words(&old), words(&new));
+        let old = words(&old);
+        let new = words(&new);
         let only_in = |one: &[String], other: &[String]| join(one.iter().filter(|word| !other.contains(word)), " ");
-        let (only_old, only_new) = (only_in(&old, &new), only_in(&new, &old));
+        let only_old = only_in(&old, &new);
+        let only_new = only_in(&new, &old);
         if only_old != only_new {
-            (cause.old, cause.new) = ([Some(only_old)].into(), [Some(only_new)].into());
+            cause.old = [Some(only_old)].into();
+            cause.new = [Some(only_new)].into();
         }
     }
     cause

@@ -153,7 +153,9 @@ impl Serialize for Aspect {
 
 /// Returns the URL that a client would request next, without a default port.
 fn absolute(location: &str, request: &ComparisonRequest) -> String {
-    let (scheme, host, path) = (request.scheme.name(), &request.host, &request.path);
+    let scheme = request.scheme.name();
+    let host = &request.host;
+    let path = &request.path;
     let url = match location.find([':', '/', '?', '#']).map(|index| location.split_at(index)) {
         Some((_, rest)) if rest.starts_with(':') => location.to_owned(),
         Some(("", rest)) if rest.starts_with("//") => format!("{scheme}:{location}"),
@@ -163,7 +165,8 @@ fn absolute(location: &str, request: &ComparisonRequest) -> String {
     };
     let Some((scheme, rest)) = url.split_once("://") else { return url };
     let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-    let (scheme, authority) = (scheme.to_ascii_lowercase(), authority.to_ascii_lowercase());
+    let scheme = scheme.to_ascii_lowercase();
+    let authority = authority.to_ascii_lowercase();
     let authority = authority.strip_suffix(if scheme == "https" { ":443" } else { ":80" }).unwrap_or(&authority);
     format!("{scheme}://{authority}/{}", rest.strip_prefix('/').unwrap_or(rest))
 }
@@ -196,7 +199,8 @@ mod tests {
 
     #[test]
     fn spellings_of_one_redirect_target_are_equal() {
-        let (host, path) = ("a.example".to_owned(), "/app/x".to_owned());
+        let host = "a.example".to_owned();
+        let path = "/app/x".to_owned();
         let request = ComparisonRequest {
             host,
             path,

@@ -107,7 +107,8 @@ impl<'a> Comparison<'a> {
             let client = Client::open(address, schemes, spacing, settings.timeout).await;
             client.map_err(|error| CompareError::Unreachable(side, error))
         };
-        let (old, new) = (open("old", &settings.old).await?, open("new", &settings.new).await?);
+        let old = open("old", &settings.old).await?;
+        let new = open("new", &settings.new).await?;
         Ok(Self { settings, old, new, confirmed: Mutex::default() })
     }
 

@@ -294,7 +294,8 @@ fn reject(rejections: &mut Rejections, sources: Vec<usize>, reason: &str, differ
 
 /// Groups the inputs of neighbouring probes for the same host.
 fn batches<'a>(inputs: impl Iterator<Item = (&'a Probe, Value)>) -> Vec<Vec<Value>> {
-    let (mut batches, mut host) = (Vec::<Vec<Value>>::new(), "");
+    let mut batches = Vec::<Vec<Value>>::new();
+    let mut host = "";
     for (probe, input) in inputs {
         match batches.last_mut().filter(|batch| probe.host == host && batch.len() < BATCH) {
             Some(batch) => batch.push(input),

@@ -73,7 +73,8 @@ fn read_policy(
     objects: &[Value],
     advise: impl Fn(&str, &Value) -> String,
 ) -> Reading {
-    let (name, kind) = (ObjectName::of(policy), text(&policy["kind"]));
+    let name = ObjectName::of(policy);
+    let kind = text(&policy["kind"]);
     let mut reader = Reader {
         namespace: &name.namespace,
         rest: policy["spec"].clone(),
@@ -111,7 +112,8 @@ fn route_policies(policy: &Value, targets: &[Value], fields: &PolicyFields, inst
     if fields.is_empty() {
         return Vec::new();
     }
-    let (name, kind) = (ObjectName::of(policy), text(&policy["kind"]));
+    let name = ObjectName::of(policy);
+    let kind = text(&policy["kind"]);
     let suffix = if kind == SECURITY_KIND { "-security" } else { "-traffic" };
     let mut names = Names::new(installation, kind, BTreeSet::from([name.clone()]));
     let write = |targets: &[Value]| {

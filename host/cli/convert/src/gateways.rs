@@ -111,7 +111,9 @@ impl<'a> Gateways<'a> {
 
     /// Returns an output with the Gateways, the ListenerSets and their ReferenceGrants.
     pub(crate) fn output(&self, sources: &[Source]) -> Output {
-        let (mut shared, mut by_source, mut grants) = (Vec::new(), vec![Vec::new(); sources.len()], BTreeSet::new());
+        let mut shared = Vec::new();
+        let mut by_source = vec![Vec::new(); sources.len()];
+        let mut grants = BTreeSet::new();
         let gateway = &self.installation.gateway;
         let exists = self.installation.of_kind("Gateway").any(|existing| existing.name == *gateway);
         if !exists && sources.iter().any(|source| !source.rules.is_empty()) {
@@ -143,7 +145,8 @@ impl<'a> Gateways<'a> {
     /// Reports the steps that addresses and certificates need.
     pub(crate) fn add_remarks(&self, sources: &mut [Source]) {
         for (index, source) in sources.iter_mut().enumerate().filter(|(_, source)| source.is_converted) {
-            let (ingress, notes) = (&source.ingress, &mut source.attempt.notes);
+            let ingress = &source.ingress;
+            let notes = &mut source.attempt.notes;
             for (host, gateway) in source.rules.iter().filter_map(|rule| self.by_host.get_key_value(&rule.host)) {
                 notes.insert(format!(
                     "{host} moves to the address of Gateway {gateway}, which validates its clients; change its DNS record"
@@ -217,7 +220,8 @@ impl<'a> Gateways<'a> {
                 (*set, *count) = allocate();
             }
             *count += 1;
-            let (set, users) = (set.clone(), BTreeSet::from([owner]));
+            let set = set.clone();
+            let users = BTreeSet::from([owner]);
             self.listeners.insert(key, Listener { owner, is_own_certificate, set, secret: found.secret, users });
         }
     }
@@ -257,7 +261,8 @@ impl<'a> Gateways<'a> {
         let spec = json!({ "parentRef": Reference::new("Gateway", gateway, &name.namespace), "listeners": written });
         let users = listeners.iter().flat_map(|(_, listener)| &listener.users);
         let originals = Originals::new("Ingress", users.map(|user| &sources[*user].ingress.name));
-        let (mut set, ingress) = (manifest("ListenerSet", name, Some(originals), spec), &sources[*owner].ingress);
+        let mut set = manifest("ListenerSet", name, Some(originals), spec);
+        let ingress = &sources[*owner].ingress;
         metadata::copy(ingress, self.installation, Carrier::ListenerSet, &mut set);
         if *is_own_certificate && metadata::has_issuer(ingress) {
             metadata::request_certificates(ingress, &mut set);

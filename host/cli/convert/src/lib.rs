@@ -162,7 +162,8 @@ fn read(mut ingresses: Vec<Ingress>, installation: &Installation) -> Result<Vec<
     for mut ingress in ingresses {
         let outline: Option<Outline> = ingress.outline.take().map(serde_json::from_value).transpose()?;
         let (own_rules, rules, attempt) = Default::default();
-        let (is_converted, is_served) = (ingress.is_selected, outline.is_some());
+        let is_converted = ingress.is_selected;
+        let is_served = outline.is_some();
         let mut source =
             Source { ingress, outline: outline.unwrap_or_default(), own_rules, is_converted, rules, attempt };
         if !is_served {

@@ -8,7 +8,8 @@ use crate::api::{MethodMatch, PathMatch, RouteMatch};
 ///
 /// `needs_groups` keeps a pattern even if a prefix takes the same paths.
 pub(crate) fn of(matching: &Match, needs_groups: bool) -> Option<Vec<PathMatch>> {
-    let (path, flags) = (&text::encode_path(&matching.path), if matching.ignore_case { "(?i)" } else { "" });
+    let path = &text::encode_path(&matching.path);
+    let flags = if matching.ignore_case { "(?i)" } else { "" };
     let literal =
         |end: &str| vec![PathMatch::RegularExpression(format!("{flags}{}{end}", pattern::escape(path, "/-_")))];
     let stem = path.trim_end_matches('/');
@@ -27,7 +28,8 @@ pub(crate) fn of(matching: &Match, needs_groups: bool) -> Option<Vec<PathMatch>>
         }
         PathType::Begin => literal(".*"),
         PathType::Regex => {
-            let (source, lookup) = (&matching.path, matching.lookup());
+            let source = &matching.path;
+            let lookup = matching.lookup();
             if !needs_groups && lookup.kind == PathType::Begin && lookup.path == "/" {
                 return Some(vec![PathMatch::root()]);
             }
@@ -71,7 +73,8 @@ impl PathMatch {
             Self::Exact(path) => names(path).filter(|found| found.get(2).is_some())?,
             Self::RegularExpression(_) => return None,
         };
-        let (service, method) = (found[1].to_owned(), found.get(2).map(|name| name.as_str().to_owned()));
+        let service = found[1].to_owned();
+        let method = found.get(2).map(|name| name.as_str().to_owned());
         Some(RouteMatch { method: Some(MethodMatch::Exact { service, method }), ..RouteMatch::default() })
     }
 }

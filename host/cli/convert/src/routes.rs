@@ -64,7 +64,8 @@ pub(crate) fn add(
             source.outline.redirect_override(wanted, gateways.has_listener(&rule.host))
         };
         for mut rule in policies.attach(index, https, names) {
-            let (host, mut owner) = (std::mem::take(&mut rule.host), index);
+            let host = std::mem::take(&mut rule.host);
+            let mut owner = index;
             if rule.shares_route {
                 owner = *pattern_owners.entry((&source.ingress.name.namespace, host.clone())).or_insert(index);
             }
@@ -75,7 +76,8 @@ pub(crate) fn add(
     policies.write(installation, output);
     let mut groups: BTreeMap<_, Vec<Group>> = BTreeMap::new();
     for ((owner, kind, host), rules) in by_host {
-        let (rules, https_redirect) = (merged(rules), redirects.get(&host).copied());
+        let rules = merged(rules);
+        let https_redirect = redirects.get(&host).copied();
         let place = (gateways.gateway_of(&host), gateways.has_listener(&host), https_redirect);
         let known = groups.entry((owner, kind, place)).or_default();
         match known.iter_mut().find(|group| group.rules == rules && group.hosts.len() < MAX_HOSTS) {

@@ -102,7 +102,8 @@ pub(crate) fn read_all(sources: &mut [Source], installation: &Installation, tabl
         let Reader { remarks, is_convertible, .. } = reader;
         let source = &mut sources[index];
         source.ingress.remarks.extend(remarks);
-        (source.own_rules, source.is_converted) = (rules, is_convertible);
+        source.own_rules = rules;
+        source.is_converted = is_convertible;
     }
 }
 
@@ -153,7 +154,8 @@ impl<'a> Reader<'a> {
     }
 
     fn of_path(&mut self, path: &Path) -> Vec<Rule> {
-        let (matching, target) = (&path.route.matching, self.outline.target_of(path));
+        let matching = &path.route.matching;
+        let target = self.outline.target_of(path);
         if self.outline.is_closed || (path.target.is_some() && target.is_none()) {
             self.give_up("its options, because haptic closes the Ingress".to_owned());
             return Vec::new();
@@ -283,7 +285,8 @@ impl<'a> Reader<'a> {
 
     /// Returns the reference to a Service. Unlike an Ingress, a route needs the number of its port.
     fn backend(&mut self, service: &Value, field: &str, options: &Options) -> Option<BackendRef> {
-        let (name, wanted) = (text(&service["name"]), &service["port"]);
+        let name = text(&service["name"]);
+        let wanted = &service["port"];
         if name.is_empty() {
             self.give_up(format!("the backend of {field}, which is not a Service"));
             return None;

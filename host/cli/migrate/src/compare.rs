@@ -107,7 +107,8 @@ impl CompareOptions {
             class.value()["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true"
         });
         let mut unknown: Vec<_> = self.classes.iter().filter(|name| classes().all(|it| *it.name != ***name)).collect();
-        let (mut plan, mut classless) = (Plan::default(), 0);
+        let mut plan = Plan::default();
+        let mut classless = 0;
         for object in input.of_kind("Ingress") {
             let ingress = object.value();
             let class = class_of(&ingress);

@@ -133,7 +133,8 @@ impl ConvertOptions {
             shared.push(json!(self.gateway));
         }
         context["shared_gateways"] = shared.into();
-        let (input, served) = (current.input, &current.selection.ingresses);
+        let input = current.input;
+        let served = &current.selection.ingresses;
         // The simulation has all policies, because the output may replace some.
         preview.policies.clear();
         preview.placeholders.cover_partial_input();

@@ -121,7 +121,8 @@ impl Catalog {
 
 impl Row {
     fn describe(&self, target: &Target, fields: &[(&str, &str)]) -> Difference {
-        let (url, Target { host, path, .. }) = (target.url(), target);
+        let url = target.url();
+        let Target { host, path, .. } = target;
         let fill = |text: &String| {
             let own = [("url", &*url), ("host", &**host), ("path", &**path)];
             own.iter().chain(fields).fold(text.clone(), |text, (name, it)| text.replace(&format!("<{name}>"), it))

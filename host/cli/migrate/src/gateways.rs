@@ -47,7 +47,8 @@ impl<'a> Gateways<'a> {
     pub(crate) fn select(input: &'a MigrationInput, wanted: &[String]) -> Self {
         let is_wanted = |class: &str| wanted.is_empty() || wanted.iter().any(|name| name == class);
         let own = || input.custom().filter(|object| object.group() == GROUP);
-        let (mut objects, mut classes) = (Vec::new(), BTreeSet::new());
+        let mut objects = Vec::new();
+        let mut classes = BTreeSet::new();
         for gateway in own().filter(|object| &*object.kind == "Gateway") {
             let class = text(&gateway.value()["spec"]["gatewayClassName"]).to_owned();
             if is_wanted(&class) {

@@ -207,7 +207,8 @@ impl Installation {
     }
 
     fn of_config_map(product: Product, object: &RawObject) -> Self {
-        let (namespace, config_map) = (object.namespace.to_string(), Some(qualified_name(object)));
+        let namespace = object.namespace.to_string();
+        let config_map = Some(qualified_name(object));
         Self { product, namespace, workload: None, config_map, flags: BTreeMap::new() }
     }
 

@@ -196,7 +196,8 @@ impl<'a> Host<'a> {
         let routes: Vec<_> = routes.map(|(served, path)| (served, path, is_pattern(served, path))).collect();
         let mut found = Vec::new();
         for &(owner, own, _) in routes.iter().filter(|(.., is_pattern)| *is_pattern) {
-            let (text, start) = (path_text(own), pattern::literal_start(path_text(own)));
+            let text = path_text(own);
+            let start = pattern::literal_start(path_text(own));
             for &(other, path, is_other_pattern) in &routes {
                 let other_text = path_text(path);
                 let other_start = if is_other_pattern { pattern::literal_start(other_text) } else { other_text };
@@ -218,7 +219,8 @@ impl<'a> Host<'a> {
                 let target = if is_deeper { other.target_of(self.name, path) } else { owner.target_of(self.name, own) };
                 if !(is_deeper && pattern::excludes(text, &target.path)) {
                     let (old, new) = if owner.library == NGINX { (owner, other) } else { (other, owner) };
-                    let (old, new) = (old.name(), new.name());
+                    let old = old.name();
+                    let new = new.name();
                     let fields = [("old", &*old), ("new", &*new), ("key", owner.regex_key().unwrap_or_default())];
                     found.extend([owner, other].map(|it| (it, self.catalog.named("pattern-order", &target, &fields))));
                 }
@@ -245,12 +247,15 @@ impl<'a> Host<'a> {
 
     /// Reports the paths that two Ingresses of the same age have. haptic prefers the first name, and nginx the last.
     fn contested_paths(&self) -> Vec<Found<'a>> {
-        let (mut holders, mut found) = (BTreeMap::new(), Vec::new());
+        let mut holders = BTreeMap::new();
+        let mut found = Vec::new();
         for served in self.members.iter().filter(|it| it.library == NGINX && it.ingress.created.is_some()) {
             for path in self.paths(served) {
                 let holder = *holders.entry((path_text(path), path["pathType"].as_str())).or_insert(*served);
                 if holder.ingress.created == served.ingress.created && !std::ptr::eq(holder, *served) {
-                    let (old, new, target) = (served.name(), holder.name(), served.target_of(self.name, path));
+                    let old = served.name();
+                    let new = holder.name();
+                    let target = served.target_of(self.name, path);
                     let difference = self.catalog.named("same-age", &target, &[("old", &old), ("new", &new)]);
                     found.extend([(holder, difference.clone()), (*served, difference)]);
                 }

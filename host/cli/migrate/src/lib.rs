@@ -224,7 +224,9 @@ impl Current<'_> {
     }
 
     fn replace(&mut self) -> anyhow::Result<Replacement> {
-        let (input, selection, controller) = (self.input, &self.selection, &mut self.controller);
+        let input = self.input;
+        let selection = &self.selection;
+        let controller = &mut self.controller;
         let protection = Protection::new(input, &self.installations, selection)?;
         let loader = haptic_command::offline::plugin_loader()?;
         let library_of = |ingress| protection.library_of(ingress, selection, controller);

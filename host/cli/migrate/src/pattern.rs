@@ -11,7 +11,8 @@ pub(crate) fn literal_start(pattern: &str) -> &str {
 
 /// Returns a path that a common pattern matches: the first of each alternative, and one of each repetition.
 pub(crate) fn example(pattern: &str) -> String {
-    let (mut path, mut rest) = (String::new(), pattern);
+    let mut path = String::new();
+    let mut rest = pattern;
     let mut last = None;
     while let Some(character) = take(&mut rest) {
         let next = match character {

@@ -36,7 +36,8 @@ impl Placeholders {
     pub(crate) fn new(input: &MigrationInput) -> anyhow::Result<Self> {
         let issued = rcgen::generate_simple_self_signed(["placeholder.invalid".to_owned()])
             .context("generating a placeholder certificate")?;
-        let (certificate, key) = (issued.cert.pem(), issued.signing_key.serialize_pem());
+        let certificate = issued.cert.pem();
+        let key = issued.signing_key.serialize_pem();
         let entries = [
             ("tls.crt", &*certificate),
             ("tls.key", &*key),

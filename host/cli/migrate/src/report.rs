@@ -177,11 +177,13 @@ impl IngressReport {
         let mut keys: Vec<_> = annotations.keys().filter_map(|key| vocabularies.classify(key, annotations)).collect();
         for key in keys.iter_mut().filter(|key| key.class != Class::Unsupported) {
             if findings.iter().any(|finding| key_of(finding) == Some(&*key.key) && is_rejection(finding)) {
-                (key.class, key.detail) = (Class::Unsupported, None);
+                key.class = Class::Unsupported;
+                key.detail = None;
             }
             let is_cause = differences.iter().flat_map(|it| &it.keys).any(|name| name == name_of(&key.key));
             if key.class == Class::Approximated && !is_cause {
-                (key.class, key.detail) = (Class::Supported, None);
+                key.class = Class::Supported;
+                key.detail = None;
             }
         }
         findings.retain(|finding| !IGNORED_KEYS.iter().any(|start| finding.message.starts_with(start)));
@@ -271,7 +273,8 @@ fn is_ingress(object: &ObjectRef) -> bool {
 
 impl FindingReport {
     fn new(finding: &Finding) -> Self {
-        let (message, hint) = (finding.message.clone(), finding.hint.clone());
+        let message = finding.message.clone();
+        let hint = finding.hint.clone();
         Self { severity: finding.severity, reason: finding.reason().to_owned(), message, hint }
     }
 }

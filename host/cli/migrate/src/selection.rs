@@ -75,7 +75,8 @@ impl Selection {
             let controllers: Vec<_> = wanted.iter().filter_map(|name| selection.controller_of(Some(name))).collect();
             others
                 .retain(|it| selection.controller_of(it.class.as_deref()).is_some_and(|it| controllers.contains(&it)));
-            (selection.ingresses, selection.also_served) = (selected, others);
+            selection.ingresses = selected;
+            selection.also_served = others;
             ensure!(
                 !selection.ingresses.is_empty() || !gateways.classes.is_empty(),
                 "no Ingress has the class {}; correct --class",

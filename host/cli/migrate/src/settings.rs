@@ -141,7 +141,8 @@ impl GlobalSettings {
         let classed = vocabularies.classify(&target, &[(target.clone(), text.to_owned())].into());
         let mut report = KeyReport::new(source, Class::Supported, None);
         if let Some(classed) = classed {
-            (report.class, report.detail) = (classed.class, classed.detail);
+            report.class = classed.class;
+            report.detail = classed.detail;
         }
         report.values.push(format!("default_annotations[{target}]"));
         self.reports.push(report);
@@ -177,7 +178,8 @@ impl GlobalSettings {
             reasons.extend(is_blocking.then_some("haptic rejects the values until you correct it"));
             for report in self.reports.iter_mut().filter(|it| !found.is_empty() && annotation.sources.contains(&it.key))
             {
-                (report.class, report.detail) = (Class::Unsupported, Some(reasons.join("; ")));
+                report.class = Class::Unsupported;
+                report.detail = Some(reasons.join("; "));
                 report.values.retain(|_| is_blocking || !is_invalid);
             }
             if is_blocking {
@@ -311,7 +313,8 @@ impl GlobalSettings {
             let target = format!("{prefix}{name}");
             let classed = vocabularies.classify(&target, &[(target.clone(), text.clone())].into());
             if let Some(classed) = classed.filter(|classed| classed.class > report.class) {
-                (report.class, report.detail) = (classed.class, classed.detail);
+                report.class = classed.class;
+                report.detail = classed.detail;
             }
             if matches!(report.class, Class::Supported | Class::Approximated) {
                 report.values.push(format!("default_annotations[{target}]"));
@@ -376,7 +379,8 @@ mod tests {
             let manifest = BundledLibrary::find(library).expect("the library is bundled").object().value();
             manifest["spec"]["extraContext"]["annotation_vocabularies"][vocabulary]["keys"].clone()
         };
-        let (native, nginx) = (keys_of("annotations", "haptic"), keys_of("ingress-nginx", "ingress-nginx"));
+        let native = keys_of("annotations", "haptic");
+        let nginx = keys_of("ingress-nginx", "ingress-nginx");
         for (index, row) in table.iter().enumerate() {
             for key in &row.keys {
                 assert_eq!(table.iter().position(|other| other.has(key)), Some(index), "{key} is hidden");

@@ -142,7 +142,8 @@ fn classes(summary: &Summary) -> Vec<String> {
         ));
         lines.push(format!("{:15}{:>15}{:>15}", "", "Ingresses", "keys"));
         for count in &summary.classes {
-            let (ingresses, keys) = (share(count.ingresses, summary.annotated), share(count.keys, summary.keys));
+            let ingresses = share(count.ingresses, summary.annotated);
+            let keys = share(count.keys, summary.keys);
             lines.push(format!("  {:<13}{ingresses}{keys}", count.class));
         }
         lines.push(String::new());

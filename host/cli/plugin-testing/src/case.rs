@@ -115,7 +115,8 @@ pub enum CaseError {
 
 /// Reads all cases in a directory, sorted by name. A missing directory has no cases.
 pub(crate) fn read_all(dir: &Path) -> Result<(Vec<Case>, Vec<UnreadableCase>), CaseError> {
-    let (mut cases, mut unreadable) = (Vec::new(), Vec::new());
+    let mut cases = Vec::new();
+    let mut unreadable = Vec::new();
     let paths = if dir.is_dir() { list(dir)? } else { Vec::new() };
     for path in paths.into_iter().filter(|path| path.is_dir()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();

@@ -71,7 +71,8 @@ pub(crate) fn samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<Sample> {
         }
         let mut add = |config: &Value, now, subject| {
             if let Ok(plugin) = probe.load(config) {
-                let (name, config) = (case.name.clone(), config.clone());
+                let name = case.name.clone();
+                let config = config.clone();
                 samples.push(Sample { name, config, plugin, subject, now, varied: VariedFile::Validated });
             }
         };
@@ -195,7 +196,8 @@ fn plain(base: &Base<'_>, contract: Contract, routes: Option<RouteListVersion>) 
         }
         _ => Subject::AuxiliaryFile { file: checked, data_files: Vec::new() },
     };
-    let (config, plugin) = (base.config.clone(), Arc::clone(&base.plugin));
+    let config = base.config.clone();
+    let plugin = Arc::clone(&base.plugin);
     Sample { name: "a generic file".to_owned(), config, plugin, subject, now: Now(0), varied: VariedFile::Validated }
 }
 

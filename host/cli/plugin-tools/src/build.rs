@@ -111,7 +111,8 @@ impl BuildOptions {
 impl ToolchainOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let tools = tools()?;
-        let (mut toolchains, mut code) = (Vec::new(), ExitCode::SUCCESS);
+        let mut toolchains = Vec::new();
+        let mut code = ExitCode::SUCCESS;
         for language in self.languages {
             let installed = match language {
                 Toolchain::Python => python::install(&tools),

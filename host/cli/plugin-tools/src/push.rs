@@ -70,7 +70,8 @@ impl PushOptions {
             )));
         }
         let credentials = self.credentials().await?;
-        let (exports, imports) = (inspection.exports.clone(), inspection.imports.clone());
+        let exports = inspection.exports.clone();
+        let imports = inspection.imports.clone();
         let names = ComponentNames { exports, imports, annotations: annotations_of(&manifest) };
         let transport = Transport::new(Limits::default())?;
         output::print_error(&format!("pushing {path} ({} bytes) to {}", bytes.len(), self.image));
@@ -94,7 +95,8 @@ impl PushOptions {
         ensure!(!self.plugin.is_dir(), "{path} is a directory; specify a file with --data");
         let content = fs::read(&self.plugin).with_context(|| format!("reading {path}"))?;
         let name = self.plugin.file_name().unwrap_or_default().to_string_lossy();
-        let (credentials, transport) = (self.credentials().await?, Transport::new(Limits::default())?);
+        let credentials = self.credentials().await?;
+        let transport = Transport::new(Limits::default())?;
         output::print_error(&format!("pushing {path} ({} bytes) to {}", content.len(), self.image));
         let pushed = match push_data(&transport, &self.image, &name, content.into(), credentials.as_ref()).await {
             Ok(pushed) => pushed,

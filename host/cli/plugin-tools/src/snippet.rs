@@ -40,7 +40,8 @@ pub(crate) fn manifest_of(name: String, annotations: &BTreeMap<String, String>) 
     let read = || {
         let mut needs: serde_json::Map<String, Value> = serde_json::from_str(text)?;
         let mut take = |name| needs.remove(name).unwrap_or_default();
-        let (request, limits) = (serde_json::from_value(take("request"))?, serde_json::from_value(take("limits"))?);
+        let request = serde_json::from_value(take("request"))?;
+        let limits = serde_json::from_value(take("limits"))?;
         let routes = serde_json::from_value(take("routes"))?;
         serde_json::Result::Ok(Manifest { limits, routes, request, ..default_manifest(name) })
     };
@@ -77,7 +78,8 @@ pub(crate) fn default_manifest(name: String) -> Manifest {
 impl Snippet<'_> {
     /// Prints the HAProxyPlugin as YAML below `heading`, or as JSON together with the fields of `result`.
     pub(crate) fn print(self, format: OutputOption, heading: &str, mut result: Value) -> anyhow::Result<()> {
-        let (hints, inspection) = (self.hints()?, self.inspection);
+        let hints = self.hints()?;
+        let inspection = self.inspection;
         let object = self.object();
         if format.is_json() {
             result["module"] = json!(inspection);

@@ -51,7 +51,8 @@ impl ValidationRequest {
                 Contract::AuxiliaryFile if is_data => {}
                 Contract::AuxiliaryFile => {
                     if let Some(first) = &to_check {
-                        let (first, second) = (first.to_string(), path.to_string());
+                        let first = first.to_string();
+                        let second = path.to_string();
                         return Err(RequestError::SeveralToCheck { first, second });
                     }
                     to_check = Some(path.clone());

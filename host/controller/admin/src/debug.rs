@@ -82,7 +82,9 @@ impl Variables {
     /// Adds `pods`, `rejectedPods` and `seenEpoch`.
     #[must_use]
     pub fn fleet(self, fleet: &Fleet) -> Self {
-        let (pods, rejected, epoch) = (fleet.pods(), fleet.rejected(), fleet.seen_epoch());
+        let pods = fleet.pods();
+        let rejected = fleet.rejected();
+        let epoch = fleet.seen_epoch();
         let rejected_json = |pod: &RejectedPod| json!({ "name": *pod.name, "reason": *pod.reason });
         self.with("pods", move || pods.borrow().iter().map(pod).collect())
             .with("rejectedPods", move || rejected.borrow().iter().map(rejected_json).collect())

@@ -144,7 +144,8 @@ impl Overview {
     /// Records a follower's render. It is not deployed, but it can be searched.
     pub fn record_warm_render(&self, render: Arc<Render>) {
         let mut record = self.0.record.lock();
-        (record.newest, record.deployed) = (None, None);
+        record.newest = None;
+        record.deployed = None;
         record.warm = Some(render);
         drop(record);
         self.0.routes.release_unused();
@@ -253,7 +254,8 @@ impl Overview {
         if let Some(pod) = cluster.and_then(|cluster| cluster.fleet.rejected().borrow().first().cloned()) {
             return FleetTraffic::unknown(format!("pod {} is rejected; see the section Pods", pod.name));
         }
-        let (connect, pods) = (self.0.connect.read().clone(), self.0.record.lock().discovered_pods());
+        let connect = self.0.connect.read().clone();
+        let pods = self.0.record.lock().discovered_pods();
         let Some(connect) = connect.filter(|_| !pods.is_empty()) else {
             return FleetTraffic::unknown("no pod has been discovered".to_owned());
         };

@@ -225,7 +225,8 @@ impl Server {
             reuse: ConnectionReuse::OneRequest,
         };
         let handle = |stream, _| {
-            let (slot, router) = (connections.admit(), router.clone());
+            let slot = connections.admit();
+            let router = router.clone();
             async move {
                 let Some(slot) = slot else { return };
                 let _ = timeout(limits.connection, slot.run(settings.serve(stream, router, pending()))).await;

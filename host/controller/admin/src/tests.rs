@@ -292,7 +292,9 @@ async fn bind_error_names_the_address() {
 
 #[tokio::test]
 async fn debug_variables_come_from_the_last_registered_iteration() {
-    let (health, debug_state, bus) = (Health::default(), DebugState::default(), EventBus::new());
+    let health = Health::default();
+    let debug_state = DebugState::default();
+    let bus = EventBus::new();
     let history = history_of(3).await;
     let mut registry = Registry::default();
     let counter = Counter::<u64>::default();
@@ -358,7 +360,8 @@ async fn debug_variables_come_from_the_last_registered_iteration() {
 
 /// Returns the history of a bus on which `events` events were published.
 async fn history_of(events: u64) -> History {
-    let (bus, history) = (EventBus::new(), History::default());
+    let bus = EventBus::new();
+    let history = History::default();
     let commentator = Commentator::new(&bus, WallClock::fixed(0), history.clone());
     for number in 1..=events {
         bus.publish(Event::BecameLeader { correlation: Correlation(number), epoch: number });

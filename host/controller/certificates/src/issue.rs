@@ -110,6 +110,7 @@ fn params(names: Vec<String>, now: u64, not_after: u64) -> Result<CertificatePar
     let backdate = BACKDATE.min(not_after.saturating_sub(now) / LIFETIME_DIVISOR);
     let at = |seconds| date_time_ymd(1970, 1, 1) + Duration::from_secs(seconds);
     let mut params = CertificateParams::new(names)?;
-    (params.not_before, params.not_after) = (at(now - backdate.min(now)), at(not_after.max(now)));
+    params.not_before = at(now - backdate.min(now));
+    params.not_after = at(not_after.max(now));
     Ok(params)
 }

@@ -82,13 +82,15 @@ impl CertificateIssuer {
     ) -> Result<Self, Vec<Finding>> {
         let mut wanted = Vec::new();
         for role in settings.names.roles() {
-            let (namespace, name) = (&settings.namespace, settings.names.secret(role));
+            let namespace = &settings.namespace;
+            let name = settings.names.secret(role);
             let resource = format!("secrets {namespace}/{name}");
             wanted.push(WatchRequest::whole(watched(&resource, "v1", "secrets", "Secret", namespace, Some(name))?));
         }
         let source = Source::start(api.clone(), wanted, SourceSettings::new(jitter.clone()));
         let jitter_fraction = jitter.sample();
-        let (issued, reported) = (BTreeMap::new(), BTreeSet::new());
+        let issued = BTreeMap::new();
+        let reported = BTreeSet::new();
         Ok(Self {
             api,
             settings,
@@ -272,7 +274,8 @@ impl CertificateIssuer {
         let namespace = &self.settings.namespace;
         match step {
             Step::Write { role, summary: WriteSummary { kind: subject, reason, not_after }, .. } => {
-                let (name, certificate) = (self.settings.names.secret(*role), role.name());
+                let name = self.settings.names.secret(*role);
+                let certificate = role.name();
                 let not_after = Timestamp(*not_after);
                 match subject {
                     WriteKind::Issued => {

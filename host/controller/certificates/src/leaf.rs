@@ -55,7 +55,9 @@ impl Leaf {
     /// Returns the reason why the Secret's contents are unusable.
     pub(crate) fn read(secret: &Secret, identity: &Identity) -> Result<Self, &'static str> {
         let entry = |name| secret.entry(name).ok_or("tls.crt, tls.key or ca.crt is missing");
-        let (certificate, key, trusted) = (entry(CERTIFICATE)?, entry(KEY)?, entry(CA)?);
+        let certificate = entry(CERTIFICATE)?;
+        let key = entry(KEY)?;
+        let trusted = entry(CA)?;
         let certificate = Certificate::parse_all(&certificate).into_iter().next().ok_or("tls.crt is invalid")?;
         let key = String::from_utf8(key).ok().and_then(|pem| KeyPair::from_pem(&pem).ok());
         if !certificate.matches_key(&key.ok_or("tls.key is invalid")?) {

@@ -145,7 +145,8 @@ impl Lifetimes {
     /// # Errors
     /// Returns an error if the lifetimes leave no time to rotate the CA or to propagate it.
     pub fn new(certificate: Duration, authority: Duration) -> Result<Self, CertificateSettingsError> {
-        let (certificate, authority) = (certificate.as_secs(), authority.as_secs());
+        let certificate = certificate.as_secs();
+        let authority = authority.as_secs();
         if certificate < MIN_LIFETIME {
             return Err(CertificateSettingsError::TooShort);
         }

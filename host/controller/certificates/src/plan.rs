@@ -202,7 +202,8 @@ impl Policy<'_> {
             }
         }
         let previous_key = previous_key.filter(|_| all.len() > 1).map(rcgen::KeyPair::serialize_pem);
-        let (trusted, key) = (bundle(&all), issued.key.serialize_pem());
+        let trusted = bundle(&all);
+        let key = issued.key.serialize_pem();
         let entries = [(CA, Some(trusted.as_str())), (CA_KEY, Some(&key)), (PREVIOUS_KEY, previous_key.as_deref())];
         let summary = WriteSummary { kind: WriteKind::Issued, reason, not_after: issued.certificate.not_after };
         let taken = std::mem::take(decision);
@@ -224,7 +225,8 @@ impl Policy<'_> {
         let reason = match read {
             Err(reason) => reason,
             Ok(leaf) => {
-                let (certificate, usage) = (&leaf.certificate, identity.usage);
+                let certificate = &leaf.certificate;
+                let usage = identity.usage;
                 decision.expiries.insert(identity.role, certificate.not_after);
                 let due = certificate.renewal_time(self.jitter_fraction);
                 if !authority.has_signed(certificate, usage) {
@@ -245,7 +247,8 @@ impl Policy<'_> {
         };
         let (signer, key) = authority.signer(now, self.propagation_delay());
         let issued = self.keys.leaf(identity, (signer, key), now, self.settings.lifetimes.certificate)?;
-        let (certificate, key) = (issued.certificate.pem(), issued.key.serialize_pem());
+        let certificate = issued.certificate.pem();
+        let key = issued.key.serialize_pem();
         let trusted = authority.trust_bundle();
         let entries = [(CERTIFICATE, Some(certificate.as_str())), (KEY, Some(&key)), (CA, Some(&trusted))];
         let summary = WriteSummary { kind: WriteKind::Issued, reason, not_after: issued.certificate.not_after };
@@ -296,7 +299,8 @@ impl Policy<'_> {
         let Some(last) = authority.previous_certificates().iter().map(|other| other.not_after).max() else {
             return decision;
         };
-        let (propagation_delay, newest) = (self.propagation_delay(), authority.newest());
+        let propagation_delay = self.propagation_delay();
+        let newest = authority.newest();
         let note = |reason| WriteSummary { kind: WriteKind::Updated, reason, not_after: newest.not_after };
         let role = CertificateRole::Authority;
         let Some(from) = authority.signs_from else {

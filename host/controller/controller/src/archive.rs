@@ -76,7 +76,8 @@ impl Encoder {
 /// Decodes the concatenated parts. This is a blocking call.
 pub(crate) fn decode(archive: &[u8]) -> io::Result<FileSet> {
     let mut reader = BufReader::new(zstd::Decoder::new(archive)?.take(MAX_DECODED_BYTES));
-    let (mut files, mut line) = (FileSet::new(), Vec::new());
+    let mut files = FileSet::new();
+    let mut line = Vec::new();
     while reader.read_until(b'\n', &mut line)? > 0 {
         // The parser's message is dropped, because it may quote a private key.
         let Header { path, kind, size, sensitive } =

@@ -218,7 +218,8 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         fault: options.fault,
         stop: CancellationToken::new(),
     });
-    let (shutdown, idle) = (background.clone(), shared.clone());
+    let shutdown = background.clone();
+    let idle = shared.clone();
     tasks.spawn(async move {
         tokio::select! {
             () = shutdown.cancelled() => {}
@@ -227,7 +228,8 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         }
         Ok(())
     });
-    let (shutdown, recovery) = (background.clone(), Recovery::new(shared.clone(), &mut registry.write()));
+    let shutdown = background.clone();
+    let recovery = Recovery::new(shared.clone(), &mut registry.write());
     let keeper = Keeper::new(shared.gate.loader.modules().clone());
     let mut writer = Writer::new(
         shared.api.clone(),

@@ -199,13 +199,16 @@ pub async fn run_standalone(
     };
     let epoch = take_epoch(&connect, &pod, &options.state_dir).await?;
 
-    let (compiled, quarantine) = (ActiveConfig::new(compiled), Arc::new(quarantine));
+    let compiled = ActiveConfig::new(compiled);
+    let quarantine = Arc::new(quarantine);
     let observer = overview.observe(&bus, options.clock.clone());
     supervisor.spawn("Overview", observer.run());
     overview.set_connect(connect.clone());
     overview.set_active(IterationInfo { number: ITERATION, compiled: compiled.clone(), cluster: None });
 
-    let (manifests, plugins, clock) = (findings.subscribe(), gate.plugins.subscribe(), options.clock);
+    let manifests = findings.subscribe();
+    let plugins = gate.plugins.subscribe();
+    let clock = options.clock;
     let feed = Feed::new(&bus, start, compiled.clone(), quarantine.clone(), gate.clone(), findings, stop.clone());
     supervisor.spawn_fallible("ResourceWatcher", feed.run());
     supervisor.spawn("Reconciler", Reconciler::new(&bus).run());

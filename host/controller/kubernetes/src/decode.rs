@@ -99,7 +99,8 @@ impl Transcribed {
     /// Returns false and logs a warning if the object is nested too deeply. One such object must not block the others.
     fn is_storable(&self, served: &ServedResource) -> bool {
         if self.too_deep {
-            let (namespace, name) = (self.namespace.as_deref(), self.name.as_deref());
+            let namespace = self.namespace.as_deref();
+            let name = self.name.as_deref();
             tracing::warn!(kind = %served.kind, namespace, name, "skipping object that is nested too deeply");
         }
         !self.too_deep

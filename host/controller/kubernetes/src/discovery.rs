@@ -87,7 +87,8 @@ impl WatchRequest {
     }
 
     fn check(&self, api_version: &str, resource: APIResource) -> Result<ServedResource, ApiError> {
-        let (resources, api_version) = (self.spec.resources.clone(), api_version.to_owned());
+        let resources = self.spec.resources.clone();
+        let api_version = api_version.to_owned();
         // An aggregated API server may omit the verbs.
         let supports =
             |verb: &str| resource.verbs.is_empty() || resource.verbs.iter().any(|supported| supported == verb);

@@ -339,7 +339,8 @@ impl Election {
     fn set_lease_error(&self, failure: Option<ApiError>) {
         if let Some(failure) = &failure {
             let error: &(dyn std::error::Error + 'static) = failure;
-            let (namespace, name) = (&self.settings.namespace, &self.settings.name);
+            let namespace = &self.settings.namespace;
+            let name = &self.settings.name;
             tracing::warn!(%namespace, %name, error, "failed to read or write the lease");
         }
         self.lease_error.send_if_modified(|lease_error| {

@@ -154,7 +154,8 @@ impl ListWatch {
         let body = self.api.get(&uri, self.scope.accept_page()).await?;
         let newest = read_page(&body, self.decoder.served())?.version;
         if newest.is_older_than(self.cache.version()) {
-            let (resource, cache) = (self.sink.resource(), self.cache.version());
+            let resource = self.sink.resource();
+            let cache = self.cache.version();
             tracing::warn!(%resource, %cache, %newest, "the API server was restored to an older state; relisting");
             self.cache.forget_version();
             self.listed = false;
@@ -250,7 +251,8 @@ impl ListWatch {
         let mut version = None;
         let mut next: Option<String> = None;
         let mut pager = Pager::new(&self.api);
-        let (scope, min_version) = (&self.scope, self.min_version());
+        let scope = &self.scope;
+        let min_version = self.min_version();
         loop {
             let uri = |limit| scope.page(&min_version, limit, next.as_deref());
             let response = match pagination {

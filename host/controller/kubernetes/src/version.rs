@@ -28,7 +28,8 @@ impl ResourceVersion {
         if self == other {
             return Some(Ordering::Equal);
         }
-        let (own, other) = (self.digits()?, other.digits()?);
+        let own = self.digits()?;
+        let other = other.digits()?;
         Some(own.len().cmp(&other.len()).then_with(|| own.cmp(other)))
     }
 

@@ -159,7 +159,8 @@ impl PendingList {
 
 impl Delivered {
     fn new(object: &RawObject) -> Self {
-        let (api_version, kind) = (Arc::clone(&object.api_version), Arc::clone(&object.kind));
+        let api_version = Arc::clone(&object.api_version);
+        let kind = Arc::clone(&object.kind);
         Self { api_version, kind, content: object.content() }
     }
 

@@ -111,7 +111,8 @@ impl Admission {
         haproxy: impl Fn() -> MinorVersion + Send + Sync + 'static,
         fresh: Arc<dyn FreshObjects>,
     ) -> Self {
-        let (haproxy, full_check_limit) = (Box::new(haproxy), scope::SCOPE_BREAK_EVEN);
+        let haproxy = Box::new(haproxy);
+        let full_check_limit = scope::SCOPE_BREAK_EVEN;
         Self { compiled, quarantine, checker, clock, haproxy, fresh, memo: Mutex::default(), full_check_limit }
     }
 

@@ -127,7 +127,8 @@ pub(crate) fn libraries_of(edition: LibraryEdition) -> &'static [BundledLibrary]
 pub(crate) fn unchanged(edition: LibraryEdition, (raw, library): &Library) -> Option<&'static BundledLibrary> {
     let mut named = libraries_of(edition).iter().filter(|bundled| raw.name.ends_with(bundled.name));
     named.find(|bundled| {
-        let (known, spec) = (bundled.spec(), &library.spec);
+        let known = bundled.spec();
+        let spec = &library.spec;
         known.template_snippets == spec.template_snippets
             && (!spec.template_snippets.is_empty() || known.requires == spec.requires)
     })

@@ -135,7 +135,8 @@ impl Deferrals {
         };
         // A copy costs as much as the memo has units, so it is made only after a budget's worth of work.
         if self.checkpoint.is_none() || self.work_since_checkpoint > self.budget {
-            (self.checkpoint, self.work_since_checkpoint) = (Some(memo.clone()), Duration::ZERO);
+            self.checkpoint = Some(memo.clone());
+            self.work_since_checkpoint = Duration::ZERO;
         }
         loop {
             let mut snapshot = compiled.store.lock().snapshot();
@@ -172,7 +173,8 @@ impl Deferrals {
     /// Returns the background render for the next deferred namespace. Only one may run at a time.
     pub fn next_preparation(&mut self) -> Option<Preparation> {
         let namespace = Arc::clone(self.queue.front().filter(|_| self.prepared.is_none())?);
-        let (compiled, base) = (self.compiled.upgrade()?, self.base.as_ref()?);
+        let compiled = self.compiled.upgrade()?;
+        let base = self.base.as_ref()?;
         let (changes, memo, completed_runs) = match self.outdated.take() {
             Some(outdated) => (outdated.snapshot, outdated.memo, outdated.completed_runs),
             None => (compiled.store.lock().snapshot(), Memo::default(), 0),
@@ -199,7 +201,8 @@ impl Deferrals {
         let (Some(prepared), Some(base)) = (self.prepared.take(), &self.base) else { return };
         // If the namespace is deferred again for later changes, the prepared ones are deployed all the same.
         let base = base.with_namespaces_of(&prepared.snapshot, |other| *other == *prepared.namespace);
-        (self.base, self.checkpoint) = (Some(Arc::new(base)), None);
+        self.base = Some(Arc::new(base));
+        self.checkpoint = None;
         self.queue.retain(|deferred| *deferred != prepared.namespace);
         memo.adopt(prepared.memo, Some(&prepared.namespace));
     }

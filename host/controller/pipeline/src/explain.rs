@@ -87,7 +87,8 @@ impl Explainer<'_> {
         // A call that names another map cannot have written the entry.
         let own = format!("map_entry(\"{}\"", file.path.as_str().trim_start_matches("maps/"));
         let calls = |name: &str| {
-            let (named, own) = (self.renderer.lines_with(name, "map_entry(\""), self.renderer.lines_with(name, &own));
+            let named = self.renderer.lines_with(name, "map_entry(\"");
+            let own = self.renderer.lines_with(name, &own);
             calls(name).into_iter().filter(|line| own.contains(line) || !named.contains(line)).collect()
         };
         let writers = self.writers(origin, declared_part(file, text, section));

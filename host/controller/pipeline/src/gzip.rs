@@ -17,7 +17,8 @@ pub(crate) fn decode(mut input: &[u8], mut write: impl FnMut(&[u8]) -> Result<()
     let mut chunk = vec![0; CHUNK_BYTES];
     loop {
         input = skip_header(input).ok_or(INVALID)?;
-        let (mut state, mut checksum) = (InflateState::new_boxed(DataFormat::Raw), crc32fast::Hasher::new());
+        let mut state = InflateState::new_boxed(DataFormat::Raw);
+        let mut checksum = crc32fast::Hasher::new();
         loop {
             let step = inflate(&mut state, input, &mut chunk, MZFlush::None);
             input = &input[step.bytes_consumed..];

@@ -100,7 +100,8 @@ impl<'a> Lookups<'a> {
     }
 
     fn find(&mut self, (kind, name, key, _): &Query) -> Value {
-        let (plan, map) = (&self.rendered.plan, Map::of(self.rendered, name));
+        let plan = &self.rendered.plan;
+        let map = Map::of(self.rendered, name);
         let text = key.first().map_or("", String::as_str);
         match kind.as_str() {
             "setting" => self.renderer.map(|renderer| renderer.setting(name)).into(),
@@ -215,7 +216,8 @@ fn find_groups(pattern: &str, subject: &str) -> Value {
 
 /// Returns the rest of each line that has the text.
 fn rest_of_lines(content: &Content, text: &str) -> Vec<String> {
-    let (finder, mut found) = (memchr::memmem::Finder::new(text), Vec::new());
+    let finder = memchr::memmem::Finder::new(text);
+    let mut found = Vec::new();
     for chunk in content.chunks() {
         for start in finder.find_iter(chunk) {
             let rest = chunk[start + text.len()..].split(|byte| *byte == b'\n').next().unwrap_or_default();

@@ -114,9 +114,12 @@ impl PluginLoader {
     /// Loads the candidate's plugins from the modules that are available now.
     pub fn load(&self, candidate: &Candidate) -> LoadedPlugins {
         let mut result = LoadedPlugins { set: Err(Vec::new()), warnings: Vec::new(), states: Vec::new() };
-        let (mut uses, mut errors, mut checks) = (Vec::new(), Vec::new(), CheckCatalog::default());
+        let mut uses = Vec::new();
+        let mut errors = Vec::new();
+        let mut checks = CheckCatalog::default();
         for named in &candidate.plugins {
-            let (spec, validators) = (&named.plugin.spec, scopes(candidate, &named.raw.name));
+            let spec = &named.plugin.spec;
+            let validators = scopes(candidate, &named.raw.name);
             let (mut state, module) = self.load_one(named, &candidate.attached, candidate.pure_plugins);
             match (&state.progress, spec.failure_policy) {
                 (Ok(()), _) => {

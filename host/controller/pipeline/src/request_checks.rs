@@ -144,7 +144,8 @@ impl CheckCatalog {
             Some(Secrets::Map(secrets)) => secrets,
             Some(Secrets::Pairs(pairs)) => pairs.into_iter().collect(),
         };
-        let (settings, on_failure) = (settings.unwrap_or_default().into(), on_failure.unwrap_or(FailureMode::Deny));
+        let settings = settings.unwrap_or_default().into();
+        let on_failure = on_failure.unwrap_or(FailureMode::Deny);
         Ok(CheckSpec { tenant, owner, kind, settings, secrets, timeout_ms, on_failure })
     }
 

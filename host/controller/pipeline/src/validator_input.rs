@@ -22,7 +22,9 @@ impl ValidatorInput {
 
     /// Returns the object to which a controller attributes a diagnostic.
     pub fn owner(&self, diagnostic: &Diagnostic) -> Option<ObjectRef> {
-        let (output, path, line) = (self.output(), diagnostic.path.as_str(), diagnostic.line);
+        let output = self.output();
+        let path = diagnostic.path.as_str();
+        let line = diagnostic.line;
         if let Some(route) = output.route_at(path, line) {
             return route.object().cloned();
         }

@@ -104,10 +104,12 @@ impl<'a, T> Lists<'a, T> {
         mut limit: usize,
     ) -> Option<Vec<UnitChange>> {
         let mut steps = Vec::new();
-        let (mut old, mut new) = (0, 0);
+        let mut old = 0;
+        let mut new = 0;
         loop {
             loop {
-                let (a, b) = (self.old.run_from(old), self.new.run_from(new));
+                let a = self.old.run_from(old);
+                let b = self.new.run_from(new);
                 let same = || a.iter().zip(b).take_while(|(a, b)| is_same(a, b)).count();
                 match if std::ptr::eq(a, b) { a.len() } else { same() } {
                     0 => break,
@@ -118,7 +120,8 @@ impl<'a, T> Lists<'a, T> {
                 (None, None) => return Some(steps),
                 (Some(before), Some(now)) if key(before) == key(now) => {
                     steps.push(UnitChange::Changed(old, new));
-                    (old, new) = (old + 1, new + 1);
+                    old = old + 1;
+                    new = new + 1;
                     continue;
                 }
                 (Some(before), now) if now.is_none() || is_removed(key(before), new) => {
@@ -147,7 +150,8 @@ mod tests {
         let list = |texts: &[&'static str]| -> SharedList<(String, &'static str)> {
             texts.iter().map(|text| (lower(text), *text)).collect()
         };
-        let (old, new) = (list(old), list(new));
+        let old = list(old);
+        let new = list(new);
         align(&old, &new, |a, b| a.1 == b.1, |text| &text.0)
     }
 

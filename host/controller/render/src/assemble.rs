@@ -141,7 +141,8 @@ pub(crate) fn assemble(
             (file, record)
         }
     };
-    let (mut files, mut records) = (shared.files.clone(), shared.records.clone());
+    let mut files = shared.files.clone();
+    let mut records = shared.records.clone();
     files.insert(config.path.clone(), config.clone());
     records.insert(config.path.clone(), Arc::clone(&config_record));
     sensitive.mark(&mut files, &mut records);

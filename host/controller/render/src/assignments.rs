@@ -66,10 +66,12 @@ pub(crate) fn mark(source: &str) -> Cow<'_, str> {
     });
     static ATTRIBUTE: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"(\w[\w.]*)\s*\.\s*\w+").expect("the pattern is valid"));
-    let (mut marked, mut copied) = (String::new(), 0);
+    let mut marked = String::new();
+    let mut copied = 0;
     for tag in nesting::tags(source).filter(|tag| tag.is_statement) {
         let Some(found) = ASSIGNMENT.captures(tag.content) else { continue };
-        let (target, expression) = (&found[1], found.get(2).expect("the group is not optional"));
+        let target = &found[1];
+        let expression = found.get(2).expect("the group is not optional");
         let value = appended(target, expression.as_str()).unwrap_or(expression.as_str());
         let namespaces: String = ATTRIBUTE.captures_iter(target).map(|it| format!("{},", &it[1])).collect();
         let end = tag.start + expression.end();
@@ -84,7 +86,8 @@ fn appended<'a>(target: &str, expression: &'a str) -> Option<&'a str> {
     static OPERAND: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"^[\w.]*(?:\s*\|\s*\w+)*$").expect("the pattern is valid"));
     let operand = expression.strip_prefix(target)?.trim_start().strip_prefix('+')?.trim_start();
-    let (mut outside_brackets, mut rest) = (String::new(), operand);
+    let mut outside_brackets = String::new();
+    let mut rest = operand;
     while let Some((before, inside)) = rest.split_once(['(', '[', '{']) {
         outside_brackets += before;
         rest = inside.get(nesting::longest_chain(inside).0 + 1..)?;
@@ -152,7 +155,8 @@ impl Traversal<'_> {
             }
             self.namespaces.push(value.clone());
         }
-        let (mut pairs, mut has_lazy_part) = (Vec::new(), false);
+        let mut pairs = Vec::new();
+        let mut has_lazy_part = false;
         for (key, element) in object.try_iter_pairs().into_iter().flatten() {
             let new_key = if key.as_object().is_some() { self.visit(&key, depth + 1)? } else { None };
             let new_element = self.visit(&element, depth + 1)?;

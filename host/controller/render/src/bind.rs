@@ -62,7 +62,9 @@ enum Transport {
 pub(crate) fn bind(frontend: &str, port: Option<Value>, kwargs: Kwargs) -> Result<Value, Error> {
     sink::name(frontend).map_err(Cause::unsafe_value)?;
     let flag = |name| kwargs.get::<Option<bool>>(name).map(Option::unwrap_or_default);
-    let (quic, dual_stack, fallback) = (flag("quic")?, flag("dual_stack")?, flag("fallback_certificate")?);
+    let quic = flag("quic")?;
+    let dual_stack = flag("dual_stack")?;
+    let fallback = flag("fallback_certificate")?;
     let address = kwargs.get::<Option<String>>("address")?.unwrap_or_default();
     let keywords = blocks::keywords(&kwargs, &["address", "quic", "dual_stack", "fallback_certificate"])?;
     let has = |name: &str| keywords.iter().any(|keyword| &*keyword.name == name);
@@ -83,7 +85,8 @@ pub(crate) fn bind(frontend: &str, port: Option<Value>, kwargs: Kwargs) -> Resul
         let text = if dual_stack && address.is_none_or(|address| address == IpAddr::from([0u16; 8])) {
             // Separate sockets keep IPv4 clients from appearing as `::ffff:…`. Only the agent knows its kernel.
             let ipv6 = NetworkSocket { address: Some([0u16; 8].into()), ..socket.clone() };
-            (socket.address, socket.both_families) = (None, true);
+            socket.address = None;
+            socket.both_families = true;
             format!(
                 ".if defined(HAPTIC_IPV6)\n  bind {socket},{ipv6} v6only{options}\n  .else\n  bind {socket}{options}\n  .endif"
             )

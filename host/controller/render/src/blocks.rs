@@ -76,7 +76,8 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
     sink::config_lines(&profile.text).map_err(Cause::unsafe_value)?;
     let digest = Digest::of(text.as_bytes());
     try_with(|session| {
-        let (writer, server_writer) = (session.names.current(state), open.server_writer);
+        let writer = session.names.current(state);
+        let server_writer = open.server_writer;
         let section = Arc::new(BackendSection {
             record: Arc::new(record),
             text,

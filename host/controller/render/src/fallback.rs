@@ -15,7 +15,8 @@ use crate::{
 /// `{{ on_failure(render="snippet") }}` names a snippet that runs only after a failure. `render=none` revokes it.
 pub(crate) fn on_failure(state: &mut State, kwargs: Kwargs) -> Result<Value, Error> {
     let caller: Option<Value> = kwargs.get("caller")?;
-    let (names_snippet, snippet) = (kwargs.has("render"), kwargs.get::<Option<Arc<str>>>("render")?);
+    let names_snippet = kwargs.has("render");
+    let snippet = kwargs.get::<Option<Arc<str>>>("render")?;
     kwargs.assert_all_used()?;
     if caller.is_none() && !names_snippet {
         return Err(Cause::usage("write `{% call on_failure() %}…{% endcall %}` or `on_failure(render=…)`").into());

@@ -309,8 +309,10 @@ fn fromjson(text: &str) -> Result<Value, Error> {
 }
 
 fn glob_match(text: &str, pattern: &str) -> bool {
-    let (text, pattern): (Vec<char>, Vec<char>) = (text.chars().collect(), pattern.chars().collect());
-    let (mut at, mut star) = ((0, 0), None);
+    let text: Vec<char> = text.chars().collect();
+    let pattern: Vec<char> = pattern.chars().collect();
+    let mut at = (0, 0);
+    let mut star = None;
     while at.0 < text.len() {
         match pattern.get(at.1) {
             Some('*') => {

@@ -123,7 +123,9 @@ fn request(url: &Value, kwargs: &Kwargs) -> Result<HttpRequest, Error> {
     let given = |name: &'static str| -> Result<Option<Value>, Error> {
         if kwargs.args().any(|argument| argument == name) { kwargs.get(name).map(Some) } else { Ok(None) }
     };
-    let (token, username, password) = (given("token")?, given("username")?, given("password")?);
+    let token = given("token")?;
+    let username = given("username")?;
+    let password = given("password")?;
     let extra: Option<Value> = kwargs.get("headers")?;
     kwargs.assert_all_used()?;
     let mut pairs = Vec::new();

@@ -67,7 +67,8 @@ impl LastGood {
             Some((Arc::clone(key), (Object::from_value(&item.value)?.reference().clone(), &item.value)))
         });
         let fetched = self.fetched.entries().filter_map(|entry| {
-            let (url, headers) = (entry.request.url().to_owned(), entry.request.headers().clone());
+            let url = entry.request.url().to_owned();
+            let headers = entry.request.headers().clone();
             Some(StoredResponse { url, headers, text: Arc::clone(entry.text()?) })
         });
         let versions = StoredVersions { objects: objects.collect(), fetched: fetched.collect() };

@@ -192,7 +192,9 @@ impl Memo {
             });
             self.quarantined.clone_from(now);
         }
-        (self.hits, self.misses, self.visited) = (0, 0, 0);
+        self.hits = 0;
+        self.misses = 0;
+        self.visited = 0;
         self.changes = self.snapshot.as_ref().map(|earlier| inputs.snapshot.changes_since(earlier));
     }
 

@@ -53,7 +53,8 @@ pub(crate) fn with_stack<'a, T: Send>(
 
 /// Returns an upper bound of the depth that chains add.
 fn depth(Template { name, source }: &Template) -> Result<usize, Vec<Finding>> {
-    let (mut deepest, mut branches) = (0, 0);
+    let mut deepest = 0;
+    let mut branches = 0;
     // The value of `branches` at each open `if`.
     let mut outer = Vec::new();
     for tag in tags(source) {
@@ -93,7 +94,10 @@ pub(crate) fn tags(source: &str) -> impl Iterator<Item = Tag<'_>> {
 
 /// Reads the content of a tag. Returns its length, and the most tokens that follow each other without a comma.
 pub(crate) fn longest_chain(content: &str) -> (usize, usize) {
-    let (mut tokens, mut longest, mut quote, mut in_word) = (0, 0, None, false);
+    let mut tokens = 0;
+    let mut longest = 0;
+    let mut quote = None;
+    let mut in_word = false;
     // For each open bracket, the values of `tokens` and `longest` before it.
     let mut brackets = Vec::new();
     let mut bytes = content.bytes().enumerate();
@@ -114,13 +118,15 @@ pub(crate) fn longest_chain(content: &str) -> (usize, usize) {
                     break;
                 };
                 // The operators that follow are above the deepest item in the tree.
-                (tokens, longest) = (longest, before);
+                tokens = longest;
+                longest = before;
             }
             (b',', _) => tokens = brackets.last().map_or(0, |(start, _)| *start),
             _ if byte.is_ascii_whitespace() || (is_word && in_word) => {}
             _ => tokens += 1,
         }
-        (in_word, longest) = (is_word, longest.max(tokens));
+        in_word = is_word;
+        longest = longest.max(tokens);
     }
     (length, brackets.iter().fold(longest, |longest, (_, before)| longest.max(*before)))
 }

@@ -41,7 +41,8 @@ impl Declared {
     pub(crate) fn new(set: &TemplateSet, names: &Names) -> Self {
         let maps = set.maps.iter().filter(|(_, map)| map.sensitive).map(|(name, map)| ("maps", name, &map.template));
         let files = set.files.iter().filter(|(_, file)| file.sensitive);
-        let (mut paths, mut templates) = (BTreeSet::new(), BTreeSet::new());
+        let mut paths = BTreeSet::new();
+        let mut templates = BTreeSet::new();
         for (directory, name, template) in maps.chain(files.map(|(name, file)| ("general", name, &file.template))) {
             paths.extend(FilePath::new(&format!("{directory}/{name}")).ok());
             templates.insert(Arc::clone(&template.name));

@@ -134,7 +134,9 @@ pub(crate) fn config_lines(text: &str) -> Result<(), String> {
 }
 
 fn count_words(line: &str) -> usize {
-    let (mut words, mut in_word, mut quote) = (0, false, None);
+    let mut words = 0;
+    let mut in_word = false;
+    let mut quote = None;
     let mut bytes = line.bytes();
     while let Some(byte) = bytes.next() {
         match (byte, quote) {

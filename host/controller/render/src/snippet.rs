@@ -116,7 +116,8 @@ fn render_cached(state: &mut State, snippet: &Arc<str>) -> Result<String, Error>
     let text = rendered?;
     try_with(|session| {
         session.records().append(&records)?;
-        let (reads, values) = (reads.complete(), values.into_snippet(&session.memo.values));
+        let reads = reads.complete();
+        let values = values.into_snippet(&session.memo.values);
         let cached = SnippetResult { render: 0, reads, values, records, text: text.clone(), first, lists };
         session.memo.store_snippet(snippet, Box::new(cached));
         Ok(text)

@@ -119,7 +119,8 @@ impl Recording {
             parent.nested += total;
         }
         let span = &mut self.spans[index];
-        (span.total, span.own) = (total, total.saturating_sub(nested));
+        span.total = total;
+        span.own = total.saturating_sub(nested);
         Some(span)
     }
 }

@@ -110,7 +110,8 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
         let values = values.into_unit(&output, &mut session.memo.values);
         // Parts that equal the previous output keep their pointers.
         let output = Arc::new(if let Some(earlier) = &cached { output.share_with(&earlier.output) } else { output });
-        let (item, fingerprint) = (input.item.clone(), input.fingerprint);
+        let item = input.item.clone();
+        let fingerprint = input.fingerprint;
         session.memo.remember(Unit { output, item, fingerprint, reads: reads.into(), values, depends_on_quarantine })
     })
 }
@@ -144,7 +145,8 @@ impl Attempts<'_> {
             Ok(text) => text,
             Err(error) => {
                 let finding = with(|session| failure::finding(&session.names, &error, input.object.clone()))?;
-                let (failed, declared) = (!failure::is_quarantine(&error), records.declared.shared());
+                let failed = !failure::is_quarantine(&error);
+                let declared = records.declared.shared();
                 let exclusion = Exclusion { finding, failed, declared, entries: records.fallback, snippet };
                 return Ok(Err(Box::new(self.exclude(state, item, exclusion)?)));
             }
@@ -161,7 +163,8 @@ impl Attempts<'_> {
         })?;
         let Some(finding) = rejection else { return Ok(Ok(output)) };
         self.depends_on_quarantine = true;
-        let (declared, entries) = (output.declared, output.fallback.to_vec());
+        let declared = output.declared;
+        let entries = output.fallback.to_vec();
         let exclusion = Exclusion { finding, failed: false, declared, entries, snippet };
         Ok(Err(Box::new(self.exclude(state, item, exclusion)?)))
     }
@@ -195,7 +198,8 @@ impl Attempts<'_> {
     /// entries of its own `on_failure` blocks hold.
     fn exclude(&mut self, state: &State, item: &Value, exclusion: Exclusion) -> Result<UnitOutput, Error> {
         let Exclusion { finding, failed, mut declared, mut entries, snippet } = exclusion;
-        let (mut findings, mut emissions) = (vec![finding.clone()], Vec::new());
+        let mut findings = vec![finding.clone()];
+        let mut emissions = Vec::new();
         if let Some(snippet) = snippet {
             let (rendered, Frame { records, .. }) = self.run(state, &snippet, item)?;
             if rendered.is_ok() {
@@ -271,7 +275,8 @@ impl UnitInput {
         if let Some(object) = Object::from_value(&item) {
             let reference = object.reference();
             let key = format!("{snippet}/{}/{}/{}", reference.kind, reference.namespace, reference.name).into();
-            let (object, fingerprint) = (Some(reference.clone()), object.serial());
+            let fingerprint = object.serial();
+            let object = Some(reference.clone());
             return Ok(Self { key, snippet, item, object, fingerprint });
         }
         let json = serde_json::to_string(&item)

@@ -46,12 +46,14 @@ fn a_route_takes_a_few_kilobytes() {
         };
         let mut store = Store::new(vec![WatchedResource::new("routes", &resource, &[]).unwrap()]);
         for number in 0..routes {
-            let (namespace, source) =
-                (format!("team-{}", number % 100), SourceLocation { file: "".into(), line: 0, column: 0 });
+            let namespace = format!("team-{}", number % 100);
+            let source = SourceLocation { file: "".into(), line: 0, column: 0 };
             let object = RawObject::new(&route(&namespace, number), &namespace, source).unwrap();
             store.sync(&[RawChange::Upsert(Arc::new(object))]);
         }
-        let (snapshot, haproxy, mut memo) = (store.snapshot(), MinorVersion::new(3, 4), Memo::default());
+        let snapshot = store.snapshot();
+        let haproxy = MinorVersion::new(3, 4);
+        let mut memo = Memo::default();
         let output =
             renderer.render(&Inputs { snapshot, quarantined: Quarantined::default(), haproxy }, &mut memo).unwrap();
         assert_eq!((output.plan.backends.len(), output.units, &*output.findings), (routes, 2 * routes, &[][..]));

@@ -53,7 +53,8 @@ pub enum GateError {
 /// Decodes the objects and merges them into one candidate, in an edition that the configuration checks and the pods can
 /// load.
 pub async fn decode(gate: &LoadContext, objects: ConfigObjects) -> Result<Candidate, GateError> {
-    let (is_upgraded, gate) = (gate.is_upgraded, gate.clone());
+    let is_upgraded = gate.is_upgraded;
+    let gate = gate.clone();
     let mut candidate = spawn_blocking(move || objects.candidate_for(&|| gate.engine_failure())).await??;
     candidate.templates.write_access.installation.upgraded = is_upgraded;
     Ok(candidate)

@@ -144,7 +144,9 @@ impl Coordinator {
             return;
         }
         let Some(preparation) = self.deferrals.lock().next_preparation() else { return };
-        let (quarantine, haproxy, stopped) = (self.quarantine.clone(), self.haproxy, stopped.clone());
+        let quarantine = self.quarantine.clone();
+        let haproxy = self.haproxy;
+        let stopped = stopped.clone();
         let is_cancelled = move || stopped.is_cancelled();
         self.when_prepared = Some(Trigger::new(Cause::Prepared { namespace: preparation.namespace.clone() }, since));
         self.preparing.spawn_blocking(move || preparation.run(&quarantine, haproxy, is_cancelled));
@@ -187,7 +189,9 @@ impl Coordinator {
         correlation: Correlation,
         trigger: Trigger,
     ) -> impl FnOnce() -> Result<Render, PipelineError> + Send + use<> {
-        let (compiled, quarantine, clock) = (self.compiled.get(), self.quarantine.clone(), self.clock.clone());
+        let compiled = self.compiled.get();
+        let quarantine = self.quarantine.clone();
+        let clock = self.clock.clone();
         let run = Run { compiled, quarantine, clock, seq: self.seq, haproxy: self.haproxy, correlation, trigger };
         let deferrals = self.deferrals.clone();
         move || run.execute(&mut deferrals.lock())
@@ -265,7 +269,8 @@ impl Run {
         let located = |findings| compiled.sources.all_in_manifests(findings);
         let mut output = result.map_err(|error| PipelineError { findings: located(error.findings), ..error })?;
         output.findings = compiled.store.lock().locate(located(output.findings));
-        let (deferred, pacing) = (deferrals.namespaces(), compiled.settings.pacing);
+        let deferred = deferrals.namespaces();
+        let pacing = compiled.settings.pacing;
         Ok(Render { seq, correlation, trigger, output, started, snapshot, deferred, pacing })
     }
 }

@@ -150,7 +150,8 @@ impl Deployer {
         match event {
             Event::BecameLeader { epoch, .. } => {
                 // Another leader may have deployed newer renders meanwhile.
-                (self.epoch, self.fallback) = (Some(epoch), Fallback::default());
+                self.epoch = Some(epoch);
+                self.fallback = Fallback::default();
                 self.request_verification();
             }
             Event::DriftPreventionTriggered { .. } => {
@@ -187,8 +188,9 @@ impl Deployer {
     fn repair_unassigned_pods(&mut self) {
         let Some(leader_epoch) = self.epoch else { return };
         for pod in self.pods.iter().filter(|pod| !self.actors.contains_key(&pod.name)) {
-            let (name, agent, token) =
-                (pod.name.clone(), (self.connect)(&pod.endpoint), Token { leader_epoch, render_seq: 0 });
+            let name = pod.name.clone();
+            let agent = (self.connect)(&pod.endpoint);
+            let token = Token { leader_epoch, render_seq: 0 };
             self.tasks.spawn(async move {
                 if let Err(error) = audit::repair_from_stored_plan(&name, &*agent, token).await {
                     tracing::warn!(pod = %name, %error, "failed to check the pod for drift");
@@ -203,7 +205,8 @@ impl Deployer {
             tracing::error!("a deployment was scheduled before this controller became leader");
             return;
         };
-        let (correlation, plan) = (render.correlation, render.plan());
+        let correlation = render.correlation;
+        let plan = render.plan();
         self.bus.publish(Event::DeploymentStarted { correlation, plan, pods: pods.len() });
         let id = self.next;
         self.next += 1;
@@ -214,7 +217,8 @@ impl Deployer {
         let concurrency = self.concurrency.get(render.pacing.max_parallel);
         for pod in pods {
             let inbox = self.inbox_for(pod);
-            let (render, concurrency) = (render.clone(), concurrency.clone());
+            let render = render.clone();
+            let concurrency = concurrency.clone();
             let replaced = inbox.assign(Assignment { deployment: id, render, token, limit: concurrency });
             if let Some(replaced) = replaced {
                 self.superseded(replaced.deployment, &pod.name);
@@ -273,8 +277,10 @@ impl Deployer {
     }
 
     fn collect(&mut self, done: PodResult) {
-        let (render, pod, outcome, mode) =
-            (done.render.clone(), done.report.pod.clone(), done.report.outcome, done.report.mode);
+        let render = done.render.clone();
+        let pod = done.report.pod.clone();
+        let outcome = done.report.outcome;
+        let mode = done.report.mode;
         let has_failed_to_load = done.report.load_error().is_some();
         self.publish_result(done);
         if outcome == PodOutcome::Serving
@@ -336,7 +342,8 @@ impl Deployer {
             return;
         }
         done.reports.sort_by(|a, b| a.pod.cmp(&b.pod));
-        let (correlation, render) = (done.render.correlation, done.render);
+        let correlation = done.render.correlation;
+        let render = done.render;
         self.bus.publish(Event::DeploymentCompleted { correlation, render, reports: done.reports.into() });
     }
 }

@@ -118,7 +118,8 @@ impl HttpFetcher {
         let is_counted = |entry: &&HttpEntry| entry.content.is_some() || work.busy.contains(entry.request.key());
         let mut room = MAX_URLS.saturating_sub(contents.entries().filter(is_counted).count());
         let now = Instant::now();
-        let (mut next, mut over_limit) = (None::<Instant>, Vec::new());
+        let mut next = None::<Instant>;
+        let mut over_limit = Vec::new();
         for entry in contents.entries() {
             if work.busy.contains(entry.request.key()) {
                 continue;
@@ -146,13 +147,17 @@ impl HttpFetcher {
         if work.changed.is_empty() || !work.review.is_empty() {
             return;
         }
-        let (compiled, changed) = (compiled.clone(), std::mem::take(&mut work.changed));
-        let (checker, cancelled) = (self.inputs.checker.clone(), work.cancel.cancellation());
-        let (haproxy, now) = ((self.inputs.haproxy)(), self.inputs.clock.now());
+        let compiled = compiled.clone();
+        let changed = std::mem::take(&mut work.changed);
+        let checker = self.inputs.checker.clone();
+        let cancelled = work.cancel.cancellation();
+        let haproxy = (self.inputs.haproxy)();
+        let now = self.inputs.clock.now();
         work.review.spawn_blocking(move || {
             let memo = compiled.memo.lock().clone();
             let snapshot = compiled.store.lock().snapshot();
-            let (pipeline, sources) = (&compiled.pipeline, &compiled.http_sources);
+            let pipeline = &compiled.pipeline;
+            let sources = &compiled.http_sources;
             ContentReview { pipeline, sources, haproxy, checker: Some(&*checker), now, cancelled: &cancelled }
                 .review(snapshot, memo, &changed)
         });

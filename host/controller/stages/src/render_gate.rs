@@ -131,7 +131,8 @@ impl RenderGate {
                 let versions: BTreeSet<_> = pods.iter().filter_map(|pod: &Pod| pod.haproxy).collect();
                 // A new HAProxy version in the fleet must also check the newest render, and all of it.
                 if self.newest.is_some() && !versions.is_subset(&self.versions) {
-                    (self.needs_check, self.pause) = (true, None);
+                    self.needs_check = true;
+                    self.pause = None;
                 }
                 self.versions = versions;
             }
@@ -156,7 +157,8 @@ impl RenderGate {
         if self.latch.has_rejected(report.plan) {
             return;
         }
-        let (build, output) = (report.haproxy.as_deref().unwrap_or_default(), report.load_error().unwrap_or_default());
+        let build = report.haproxy.as_deref().unwrap_or_default();
+        let output = report.load_error().unwrap_or_default();
         let Some(result) = ConfigCheckResult::of_failed_load(build, output, &render.output.rendered.files) else {
             return;
         };
@@ -233,7 +235,9 @@ impl RenderGate {
     async fn check_change(&self, render: &Arc<Render>) -> Option<CheckedRender> {
         let compiled = self.compiled.get();
         let pause = self.pause.as_ref().filter(|_| compiled.settings.gate_enabled && !self.latch.is_closed())?;
-        let (before, after, started) = (pause.baseline()?.clone(), render.clone(), Instant::now());
+        let before = pause.baseline()?.clone();
+        let after = render.clone();
+        let started = Instant::now();
         let mut results = BTreeMap::new();
         if before.plan() != after.plan() {
             let renderer = compiled.pipeline.renderer.clone();
@@ -244,7 +248,9 @@ impl RenderGate {
             results = scoped.map(|(version, result)| Some((version, result?))).collect::<Option<_>>()?;
         }
         let checked = CheckedRender { render: render.clone(), results, duration: started.elapsed() };
-        let (correlation, duration, rejected) = (render.correlation, checked.duration, checked.is_rejected());
+        let correlation = render.correlation;
+        let duration = checked.duration;
+        let rejected = checked.is_rejected();
         if !checked.results.is_empty() {
             tracing::debug!(%correlation, ?duration, rejected, "checked the scope of a change");
         }
@@ -252,7 +258,8 @@ impl RenderGate {
     }
 
     async fn check_all(&self, render: Arc<Render>) -> CheckedRender {
-        let (files, started) = (render.output.rendered.files.clone(), Instant::now());
+        let files = render.output.rendered.files.clone();
+        let started = Instant::now();
         let mut results = BTreeMap::new();
         if self.compiled.get().settings.gate_enabled {
             results = self.run_checks(move |check| check(&files)).await.unwrap_or_else(|error| {
@@ -273,7 +280,8 @@ impl RenderGate {
             versions.insert(self.fallback);
         }
         let cancellation = Cancellation::new();
-        let (checker, cancelled) = (self.checker.clone(), cancellation.clone());
+        let checker = self.checker.clone();
+        let cancelled = cancellation.clone();
         let budget = self.compiled.get().settings.check_budget;
         let mut task = tokio::task::spawn_blocking(move || {
             let request = |haproxy| ConfigCheckRequest { haproxy, budget };

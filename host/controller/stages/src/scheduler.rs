@@ -63,7 +63,9 @@ impl DeploymentScheduler {
         match event {
             Event::BecameLeader { .. } => {
                 self.latch = Latch::closed();
-                (self.admitted, self.passed, self.held) = (None, None, None);
+                self.admitted = None;
+                self.passed = None;
+                self.held = None;
             }
             Event::TemplateRendered { render, .. } => self.handle_render(render),
             Event::RenderGateCompleted { outcome, render, .. } => self.handle_verdict(render, &outcome.verdict),

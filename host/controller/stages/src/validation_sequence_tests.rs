@@ -111,7 +111,8 @@ impl ConfigCheck for Recorder {
 fn strict_path_calls_every_validator_in_order_even_for_repeats() {
     for version in VERSIONS {
         let recorder = Arc::new(Recorder::with_haproxy(version));
-        let (compiled, mut memo) = (recorder.compiled(VALID), Memo::default());
+        let compiled = recorder.compiled(VALID);
+        let mut memo = Memo::default();
         let outputs = [(); 3].map(|()| recorder.strict(&compiled, version, &mut memo).unwrap());
         let digest = outputs[0].rendered.files[CONFIG_PATH].digest;
         let once = [Phase::Auxiliary, Phase::Semantic, Phase::External].map(|phase| (phase, digest));

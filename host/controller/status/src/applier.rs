@@ -118,7 +118,8 @@ impl Reporter {
 impl WriteSettings {
     /// Returns the defaults.
     pub fn new(jitter: Jitter) -> Self {
-        let (min_interval, grace) = (Duration::from_secs(1), Duration::from_secs(2));
+        let min_interval = Duration::from_secs(1);
+        let grace = Duration::from_secs(2);
         Self { min_interval, grace, backoff: Backoff::default(), jitter }
     }
 
@@ -196,7 +197,8 @@ impl ClusterStatusApplier {
             settings,
             ..
         } = self;
-        let (subscribe, min_interval) = (|| inputs.subscribe(), settings.min_interval);
+        let subscribe = || inputs.subscribe();
+        let min_interval = settings.min_interval;
         let writers = (
             run_pass(self.config, subscribe(), min_interval, settings.failures()),
             run_pass(self.plugin, subscribe(), min_interval, settings.failures()),
@@ -213,8 +215,10 @@ impl ClusterStatusApplier {
             run_pass(self.library, subscribe(), min_interval, settings.failures()),
         );
         let collector = async {
-            let (mut config_state_open, mut manifests_open, mut plugins_open, mut rejected_open) =
-                (true, true, true, true);
+            let mut config_state_open = true;
+            let mut manifests_open = true;
+            let mut plugins_open = true;
+            let mut rejected_open = true;
             loop {
                 inputs.send_modify(|inputs| {
                     inputs.config_state = config_state.borrow_and_update().clone();
@@ -267,10 +271,11 @@ pub async fn report_config_state(
     reporter: Reporter,
     settings: WriteSettings,
 ) -> Infallible {
-    let (inputs, certificates) =
-        (watch::Sender::new(StatusInputs::default()), watch::Sender::new(StatusInputs::default()));
+    let inputs = watch::Sender::new(StatusInputs::default());
+    let certificates = watch::Sender::new(StatusInputs::default());
     let collector = async {
-        let (mut config_state_open, mut plugins_open) = (true, true);
+        let mut config_state_open = true;
+        let mut plugins_open = true;
         loop {
             inputs.send_modify(|inputs| {
                 inputs.config_state = config_state.borrow_and_update().clone();

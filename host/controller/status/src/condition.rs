@@ -33,7 +33,8 @@ impl ConditionDraft {
         generation: Option<i64>,
     ) -> Self {
         let message = truncate(&message.into(), MAX_MESSAGE_BYTES);
-        let (kind, reason) = (kind.to_string(), reason.to_string());
+        let kind = kind.to_string();
+        let reason = reason.to_string();
         Self { kind, status, reason, message, generation, tentative: false }
     }
 

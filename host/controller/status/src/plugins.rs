@@ -64,7 +64,8 @@ impl PluginStatuses {
                     _ => now,
                 };
                 known.insert(key, (found.status, since));
-                let (kind, reason) = (found.kind.to_string(), found.reason.to_string());
+                let kind = found.kind.to_string();
+                let reason = found.reason.to_string();
                 status.conditions.push(condition(
                     &kind,
                     found.status,

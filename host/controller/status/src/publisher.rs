@@ -129,7 +129,8 @@ impl ConfigPublisher {
         let desired = watch::Sender::new(DesiredState::default());
         let publisher = publish(api, desired.subscribe(), clock.clone(), settings);
         let collector = async {
-            let (mut config_state_open, mut rejected_open) = (true, true);
+            let mut config_state_open = true;
+            let mut rejected_open = true;
             loop {
                 let owner = config_state.borrow_and_update().owner.clone();
                 let pods = rejected.borrow_and_update().clone();

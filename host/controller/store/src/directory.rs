@@ -186,7 +186,8 @@ impl DirectorySource {
     /// Checks only the notified paths for changes.
     pub fn rescan(&mut self, notified: &Notified) -> Scan {
         let Notified::Paths(paths) = notified else { return self.scan() };
-        let (mut locations, mut outside) = (Vec::new(), Vec::new());
+        let mut locations = Vec::new();
+        let mut outside = Vec::new();
         for path in paths {
             let Some((root, below)) = self.locate(path) else {
                 // The path is beside a file that is a root, or it is the target of a symlink. A replaced symlink or

@@ -108,7 +108,8 @@ impl fmt::Display for HttpRequest {
         // The URL may be invalid, so everything before an `@` counts as credentials, even if it is in the query.
         let query = self.url.find(['?', '#']).unwrap_or(self.url.len());
         let start = self.url.rfind('@').unwrap_or(0);
-        let (prefix, suffix) = (if start > 0 { "…" } else { "" }, if query < self.url.len() { "?…" } else { "" });
+        let prefix = if start > 0 { "…" } else { "" };
+        let suffix = if query < self.url.len() { "?…" } else { "" };
         write!(f, "{prefix}{}{suffix}", self.url.get(start..query).unwrap_or_default())
     }
 }

@@ -104,7 +104,8 @@ impl Packed {
     /// Returns `None` unless the node is a list or a map.
     fn table(&self, range: Range<usize>) -> Option<Table> {
         let [rest @ .., width, tag @ (LIST | MAP)] = &self.bytes[range.clone()] else { return None };
-        let (width, is_map) = (usize::from(*width), *tag == MAP);
+        let width = usize::from(*width);
+        let is_map = *tag == MAP;
         let count = index(&rest[rest.len() - width..]);
         let ends = range.start + rest.len() - width - count * width * if is_map { 2 } else { 1 };
         Some(Table { start: range.start, ends, count, width, is_map })
@@ -124,7 +125,8 @@ impl Packed {
     }
 
     fn field(&self, table: Table, name: &str) -> Option<Range<usize>> {
-        let (mut low, mut high) = (0, if table.is_map { table.count } else { 0 });
+        let mut low = 0;
+        let mut high = if table.is_map { table.count } else { 0 };
         while low < high {
             let middle = low.midpoint(high);
             match (**self.name(table, middle)).cmp(name) {
@@ -158,7 +160,8 @@ impl Node {
 
     /// Returns the fields of a map, sorted by name.
     pub(crate) fn pairs(&self) -> impl Iterator<Item = (Value, Value)> + use<> {
-        let (packed, table) = (Arc::clone(&self.packed), self.table);
+        let packed = Arc::clone(&self.packed);
+        let table = self.table;
         (0..table.count).map(move |position| {
             (Value::from(Arc::clone(packed.name(table, position))), packed.value_in(packed.child(table, position)))
         })

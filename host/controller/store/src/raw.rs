@@ -131,7 +131,8 @@ impl RawObject {
             if let Some(fields) = value.as_object_mut() {
                 fields.retain(|name, field| name == "metadata" || !(field.is_object() || field.is_array()));
             }
-            (self.json, self.extent) = (value.to_string().into(), Extent::Metadata);
+            self.json = value.to_string().into();
+            self.extent = Extent::Metadata;
         }
         self
     }

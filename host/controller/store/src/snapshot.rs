@@ -239,7 +239,9 @@ impl Snapshot {
         let mut mixed = self.clone();
         for (name, state) in &mut mixed.resources {
             let Some(theirs) = other.resources.get(name).filter(|it| it.revision != state.revision) else { continue };
-            let (mut objects, mut has_own, mut has_theirs) = (state.objects.clone(), false, false);
+            let mut objects = state.objects.clone();
+            let mut has_own = false;
+            let mut has_theirs = false;
             for difference in state.objects.diff(&theirs.objects) {
                 let (key, object) = match difference {
                     DiffItem::Add(key, object) | DiffItem::Update { new: (key, object), .. } => (key, Some(object)),
@@ -259,7 +261,8 @@ impl Snapshot {
             if !has_own {
                 *state = Arc::clone(theirs);
             } else if has_theirs {
-                let (arity, on_demand) = (state.arity, state.on_demand);
+                let arity = state.arity;
+                let on_demand = state.on_demand;
                 *state = Arc::new(ResourceState { arity, on_demand, revision: crate::store::next(), objects });
             }
         }
@@ -381,7 +384,8 @@ impl Snapshot {
             return Err(ReadError::NoKeys { resource: resource.to_owned() });
         }
         if keys.len() > state.arity {
-            let (given, arity) = (keys.len(), state.arity);
+            let given = keys.len();
+            let arity = state.arity;
             return Err(ReadError::TooManyKeys { resource: resource.to_owned(), given, arity });
         }
         state.find(keys).filter_map(|object| self.full_object(resource, object).transpose()).collect()

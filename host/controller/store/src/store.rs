@@ -491,7 +491,8 @@ impl Resource {
     }
 
     fn key(&self, reference: &ObjectRef, value: &Value) -> Result<Key, String> {
-        let (namespace, name) = (Arc::clone(&reference.namespace), Arc::clone(&reference.name));
+        let namespace = Arc::clone(&reference.namespace);
+        let name = Arc::clone(&reference.name);
         if self.spec.index_by.is_empty() {
             return Ok(Key::new([Arc::clone(&namespace), Arc::clone(&name)], namespace, name));
         }

@@ -36,7 +36,9 @@ pub(crate) fn run_as_child() -> anyhow::Result<ExitCode> {
         // Install the handlers before spawning, so that no signal is missed.
         let mut signals = Signals::new().context("listening for signals")?;
         let mut child = spawn().context("starting the agent as a child of PID 1")?;
-        let (started, mut crashes, mut is_stopping) = (Instant::now(), Vec::new(), false);
+        let started = Instant::now();
+        let mut crashes = Vec::new();
+        let mut is_stopping = false;
         loop {
             match signals.next().await {
                 Received::Forward(forwarded) => {

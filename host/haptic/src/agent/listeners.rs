@@ -126,7 +126,8 @@ impl Listeners {
         shutdown: &CancellationToken,
     ) {
         if let Some((listener, security)) = self.api {
-            let (agent, stop) = (agent.clone(), stop.clone());
+            let agent = agent.clone();
+            let stop = stop.clone();
             api.spawn(async move {
                 match security {
                     ApiSecurity::Tls(certificates) => agent.serve_tls(listener, &certificates, stop).await,
@@ -141,7 +142,8 @@ impl Listeners {
             });
         }
         if let Some(listener) = self.probes {
-            let (agent, shutdown) = (agent.clone(), shutdown.clone());
+            let agent = agent.clone();
+            let shutdown = shutdown.clone();
             probes.spawn(async move {
                 agent.serve_probes(listener, shutdown).await;
                 Ok(())

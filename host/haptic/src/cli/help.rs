@@ -26,13 +26,15 @@ haproxy-VERSION, used when there is none in PATH.";
 
 /// Returns the help template of the top-level command.
 pub(super) fn template(haptic: &Command) -> String {
-    let (header, literal) = (haptic.get_styles().get_header(), haptic.get_styles().get_literal());
+    let header = haptic.get_styles().get_header();
+    let literal = haptic.get_styles().get_literal();
     let width = GROUPS.iter().flat_map(|(_, names)| *names).map(|name| name.len()).max().unwrap_or_default();
     let mut template = String::from("{about-with-newline}\n{usage-heading} {usage}\n\n");
     for (heading, names) in GROUPS {
         template += &format!("{header}{heading}:{header:#}\n");
         for command in names.iter().filter_map(|name| haptic.find_subcommand(name)) {
-            let (name, summary) = (command.get_name(), command.get_about().cloned().unwrap_or_default());
+            let name = command.get_name();
+            let summary = command.get_about().cloned().unwrap_or_default();
             template += &format!("  {literal}{name:width$}{literal:#}  {summary}\n");
         }
         template.push('\n');

@@ -88,7 +88,8 @@ impl Page {
     /// Returns the section with this anchor, or the whole page if the anchor is empty.
     pub(super) fn section(self, anchor: &str) -> Option<Section> {
         if anchor.is_empty() {
-            let (title, text) = (self.title(), self.text);
+            let title = self.title();
+            let text = self.text;
             return Some(Section { page: self, title, anchor: String::new(), text, own_text: text });
         }
         let anchor = markdown::anchor(anchor);
@@ -102,7 +103,8 @@ impl Page {
                 let next = headings[index + 1..].iter().find(|next| next.level <= level);
                 &self.text[heading.offset..next.map_or(self.text.len(), |next| next.offset)]
             };
-            let (text, own_text) = (up_to(heading.level), up_to(usize::MAX));
+            let text = up_to(heading.level);
+            let own_text = up_to(usize::MAX);
             Section { page: self, title: heading.title, anchor: heading.anchor.clone(), text, own_text }
         };
         headings.iter().enumerate().map(section).collect()

@@ -120,7 +120,8 @@ fn flag<'a>(pod: &'a Value, name: &str) -> Option<&'a str> {
 
 impl<'a> Installation<'a> {
     fn new(api: &'a Api, config: &'a Value, pods: &'a [Value]) -> Self {
-        let (namespace, name) = (text(&config["metadata"]["namespace"]), name_of(config));
+        let namespace = text(&config["metadata"]["namespace"]);
+        let name = name_of(config);
         let is_current = |pod: &&Value| {
             pod["metadata"]["deletionTimestamp"].is_null()
                 && !matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed")

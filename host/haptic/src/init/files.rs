@@ -371,7 +371,8 @@ impl ImportedFiles {
             used.rsplit_once('.').filter(|(_, end)| BUNDLE_TYPES.contains(end)).map(|(start, _)| start.to_owned())
         };
         let is_taken = |name: &str| used_names().any(|used| used == name || bundle_name(used).as_deref() == Some(name));
-        let (mut name, mut number) = (file_name(source), 1);
+        let mut name = file_name(source);
+        let mut number = 1;
         while name.is_empty() || is_taken(&name) {
             number += 1;
             name = format!("{number}-{}", file_name(source));

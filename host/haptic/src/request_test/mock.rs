@@ -41,7 +41,8 @@ struct State {
 
 impl Mocks {
     pub(super) fn start(servers: &BTreeSet<SocketAddr>) -> anyhow::Result<Self> {
-        let (state, tls) = (Arc::default(), acceptor()?);
+        let state = Arc::default();
+        let tls = acceptor()?;
         let mut listeners = JoinSet::new();
         for &address in servers {
             let listener = socket_for(address.ip()).and_then(|socket| {
@@ -109,7 +110,8 @@ async fn respond(
     let mut state = state.lock();
     if state.received.len() < MAX_RECEIVED {
         let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
-        let (method, headers) = (head.method.to_string(), headers_of(&head.headers));
+        let method = head.method.to_string();
+        let headers = headers_of(&head.headers);
         state.received.push(ReceivedRequest { server, method, path, headers });
     }
     let BackendResponse { status, headers, body } = state.response.clone();

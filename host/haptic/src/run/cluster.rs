@@ -97,7 +97,9 @@ impl ClusterArgs {
         let newest = binaries.last().context("no HAProxy binary found")?.minor;
         let client = connect(&access, CONNECT_TIMEOUT).await.context("connecting to the API server")?;
         let host = plugin_host::with_cache(Some(state.join("plugin-cache"))).context("setting up the plugin host")?;
-        let (health, debug_state, history) = (Health::default(), DebugState::default(), History::default());
+        let health = Health::default();
+        let debug_state = DebugState::default();
+        let history = History::default();
         let registry = SharedRegistry::default();
         process_metrics::register(&mut registry.write());
         let (traces, exporter) = otlp::traces(otlp_endpoint.as_deref(), &identity, &mut registry.write())?;

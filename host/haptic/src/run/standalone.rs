@@ -114,7 +114,8 @@ impl StandaloneArgs {
         let exited = CancellationToken::new();
         let mut servers = JoinSet::new();
         if let Some(address) = debug_listen {
-            let (health, history) = (options.health.clone(), options.history.clone());
+            let health = options.health.clone();
+            let history = options.history.clone();
             let server = DebugServer::bind(address, health, history, options.debugged.clone(), registry.clone()).await;
             let server = ports::name_holder(server, address, "--debug-listen")?;
             tracing::info!("status page: http://{}/", server.address());
@@ -216,7 +217,8 @@ impl LocalAgent {
         let shutdown = CancellationToken::new();
         let mut tasks = JoinSet::new();
         tasks.spawn(work(task, shutdown.clone()));
-        let (server, stopped) = (agent.clone(), shutdown.clone());
+        let server = agent.clone();
+        let stopped = shutdown.clone();
         tasks.spawn(async move {
             server.serve_unix(&socket, stopped).await.with_context(|| format!("serving {}", socket.display()))
         });

@@ -127,7 +127,8 @@ impl<'a> Report<'a> {
             results.duration.as_secs_f64()
         );
         for test in &results.tests {
-            let (name, seconds) = (escaped(&test.test_name), test.duration.as_secs_f64());
+            let name = escaped(&test.test_name);
+            let seconds = test.duration.as_secs_f64();
             let _ = write!(xml, "  <testcase name=\"{name}\" time=\"{seconds:.3}\"");
             let _ = match (test.passed, skip_note(test)) {
                 (true, None) => writeln!(xml, "/>"),

@@ -287,7 +287,10 @@ impl AgentTask {
     }
 
     async fn wake(&mut self, shutdown: &CancellationToken) -> Wake {
-        let (exit, load_at, delete_at, start_at) = (&self.exit, self.load_at, self.delete_at, self.start_at);
+        let exit = &self.exit;
+        let load_at = self.load_at;
+        let delete_at = self.delete_at;
+        let start_at = self.start_at;
         let exited = async {
             match exit {
                 Some(exit) => exit.wait().await,

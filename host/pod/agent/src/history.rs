@@ -121,7 +121,8 @@ mod tests {
 
     #[test]
     fn promotion_releases_only_the_backups_of_older_sets() {
-        let (mut history, mut to_lkg) = (History::default(), Journal::default());
+        let mut history = History::default();
+        let mut to_lkg = Journal::default();
         for (number, file) in [(0, "a"), (1, "a"), (2, "a"), (3, "b"), (4, "a")] {
             assert!(history.push(undo(number, file), 1, &mut to_lkg).is_empty());
         }
@@ -133,7 +134,8 @@ mod tests {
 
     #[test]
     fn a_full_history_keeps_the_backups_of_the_last_known_good_set() {
-        let (mut history, mut to_lkg) = (History::default(), Journal::default());
+        let mut history = History::default();
+        let mut to_lkg = Journal::default();
         let released: Vec<_> =
             (0..5).flat_map(|number| history.push(undo(number, "a"), MAX_BYTES / 2, &mut to_lkg)).collect();
         assert_eq!((released, to_lkg.backups().collect::<Vec<_>>()), (vec![1, 2], vec![0]));

@@ -34,7 +34,8 @@ impl Listing {
     pub(crate) fn check(&self, delta: &FileDelta) -> Result<(), LimitError> {
         let changed = || delta.changed.iter().map(|file| (&file.path, file.size));
         let mut named = BTreeMap::new();
-        let (mut files, mut bytes) = (self.files(), self.bytes);
+        let mut files = self.files();
+        let mut bytes = self.bytes;
         for path in changed().map(|(path, _)| path).chain(&delta.removed) {
             if named.insert(path.as_str(), self.sizes.contains_key(path)).is_some() {
                 return Err(LimitError::Duplicate(path.clone()));

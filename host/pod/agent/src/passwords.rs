@@ -95,7 +95,8 @@ impl PasswordServer {
 async fn serve(listener: UnixListener, scheduler: Arc<Scheduler>) {
     let connections = ConnectionLimit::new(MAX_CONNECTIONS);
     let handle = |mut stream: UnixStream, _| {
-        let (slot, scheduler) = (connections.admit(), scheduler.clone());
+        let slot = connections.admit();
+        let scheduler = scheduler.clone();
         async move {
             let verdict = match &slot {
                 Some(slot) => verify(&mut stream, slot, &scheduler).await,
@@ -109,7 +110,8 @@ async fn serve(listener: UnixListener, scheduler: Arc<Scheduler>) {
 }
 
 async fn verify(stream: &mut UnixStream, slot: &ConnectionSlot, scheduler: &Scheduler) -> PasswordVerdict {
-    let (mut reader, mut line) = (BufReader::new(stream.take(MAX_REQUEST_BYTES)), Vec::new());
+    let mut reader = BufReader::new(stream.take(MAX_REQUEST_BYTES));
+    let mut line = Vec::new();
     // Clients cache `invalid`, so a request that is merely late must not get it.
     tokio::select! {
         biased;

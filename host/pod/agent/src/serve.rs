@@ -100,7 +100,9 @@ impl Agent {
         let handshakes = ConnectionLimit::new(MAX_HANDSHAKES);
         let log_limiter = Arc::new(LogRateLimiter::default());
         let handle = |stream: TcpStream, peer: String| {
-            let (service, pending, log_limiter) = (service.clone(), handshakes.admit(), log_limiter.clone());
+            let service = service.clone();
+            let pending = handshakes.admit();
+            let log_limiter = log_limiter.clone();
             let acceptor = TlsAcceptor::from(certificates.current());
             async move {
                 let Some(pending) = pending else { return };

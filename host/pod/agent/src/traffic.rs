@@ -77,7 +77,8 @@ impl Readings {
     }
 
     fn figures(&self, name: &str) -> Option<BackendTraffic> {
-        let ((start, first), (end, last)) = (self.0.front()?, self.0.back()?);
+        let (start, first) = self.0.front()?;
+        let (end, last) = self.0.back()?;
         let seconds = (*end - *start).as_secs_f64();
         #[expect(clippy::cast_precision_loss, reason = "a rate is approximate")]
         let rate = |count: u64| count as f64 / seconds;
@@ -97,7 +98,8 @@ mod tests {
 
     /// Returns the window and the request rate after readings at these seconds.
     fn rate(readings: &[(u64, u64)]) -> Option<(f64, f64)> {
-        let (start, mut all) = (Instant::now(), Readings::default());
+        let start = Instant::now();
+        let mut all = Readings::default();
         for &(second, requests) in readings {
             all.push(start + Duration::from_secs(second), BackendCounters { healthy: 1, requests, errors: 0 });
         }

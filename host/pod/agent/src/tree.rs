@@ -79,7 +79,8 @@ impl Tree {
     /// Creates the directories, empties the staging area and hashes every file.
     pub(crate) fn open(base: &Path) -> Result<Self, AgentError> {
         let agent_dir = base.join(".haptic");
-        let (stage, backup) = (agent_dir.join("stage"), agent_dir.join("backup"));
+        let stage = agent_dir.join("stage");
+        let backup = agent_dir.join("backup");
         if stage.exists() {
             fs::remove_dir_all(&stage).map_err(file_error("empty", &stage))?;
         }
@@ -217,7 +218,8 @@ impl Tree {
 
     fn content(&self, file: &ManifestFile, part: &Bytes) -> Result<FileWrite, ContentError> {
         let verified = |content: Content, base: Option<Content>| {
-            let (digest, ManifestFile { path, kind, sensitive, .. }) = (content.digest(), file);
+            let digest = content.digest();
+            let ManifestFile { path, kind, sensitive, .. } = file;
             (content.len() as u64 == file.size && is_named(&content, digest, file.digest)).then(|| FileWrite {
                 path: path.clone(),
                 kind: *kind,
@@ -231,7 +233,8 @@ impl Tree {
             return verified(part.clone().into(), None).ok_or_else(|| ContentError::Digest(file.path.clone()));
         };
         let patched = || {
-            let (digest, base) = (*self.files.get(&file.path)?, self.patches.read(&self.base, &file.path).ok()?);
+            let digest = *self.files.get(&file.path)?;
+            let base = self.patches.read(&self.base, &file.path).ok()?;
             let base = Some(base).filter(|base| is_named(base, digest, patch.base))?;
             verified(base.spliced(&splices(file, part)?)?, Some(base))
         };
@@ -458,7 +461,8 @@ fn is_named(content: &Content, digest: Digest, named: Digest) -> bool {
 fn splices(file: &ManifestFile, part: &Bytes) -> Option<Vec<Splice>> {
     let mut rest = part.clone();
     let splice = |range: PatchRange| {
-        let (start, length) = (usize::try_from(range.offset).ok()?, usize::try_from(range.length).ok()?);
+        let start = usize::try_from(range.offset).ok()?;
+        let length = usize::try_from(range.length).ok()?;
         let end = start.checked_add(usize::try_from(range.replaced).ok()?)?;
         (length <= rest.len()).then(|| Splice { range: start..end, text: rest.split_to(length) })
     };
@@ -501,7 +505,8 @@ mod tests {
             fs::write(base.path().join(number.to_string()), &content).unwrap();
             framer.field(number.to_string()).field(Digest::of(&content).as_bytes());
         }
-        let (tree, recorded) = (Tree::open(base.path()).unwrap(), framer.finish());
+        let tree = Tree::open(base.path()).unwrap();
+        let recorded = framer.finish();
         assert!(tree.has_digest(recorded) && !tree.has_digest(Digest::of(b"")));
     }
 

@@ -31,7 +31,8 @@ impl Scan {
         let end = if self.remaining == 0 { table_size().unwrap_or(0) } else { self.remaining };
         self.remaining = (end - DESCRIPTORS_PER_STEP).max(0);
         // The odd value tells this timeout from one that the configuration sets.
-        let (own, unset) = ((timeout_ms | 1).to_ne_bytes(), [0; 4]);
+        let own = (timeout_ms | 1).to_ne_bytes();
+        let unset = [0; 4];
         for socket in self.remaining..end {
             let timeout = || option(socket, IPPROTO_TCP, TCP_USER_TIMEOUT);
             // `tcp_info` starts with the state, the congestion state and the number of retransmissions.
@@ -73,7 +74,8 @@ fn table_size() -> Option<RawFd> {
 /// Reads the first four bytes of an option.
 #[expect(unsafe_code, reason = "see the crate's documentation")]
 fn option(socket: RawFd, level: c_int, name: c_int) -> Option<[u8; 4]> {
-    let (mut value, mut length): ([u8; 4], socklen_t) = ([0; 4], 4);
+    let mut value: [u8; 4] = [0; 4];
+    let mut length: socklen_t = 4;
     // SAFETY: The kernel writes at most `length` bytes. It rejects a descriptor that is closed or no socket.
     let result = unsafe { libc::getsockopt(socket, level, name, value.as_mut_ptr().cast(), &raw mut length) };
     (result == 0).then_some(value)

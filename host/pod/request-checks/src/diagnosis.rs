@@ -24,7 +24,8 @@ pub enum Observation {
 
 /// Fetches the provider's documents. `origins` are those of the check's routes, such as `https://shop.example`.
 pub async fn diagnose(spec: &CheckSpec, origins: &BTreeSet<String>) -> Result<Vec<Observation>, CheckError> {
-    let (providers, mut found) = (&mut Providers::default(), Vec::new());
+    let providers = &mut Providers::default();
+    let mut found = Vec::new();
     match spec.kind {
         CheckKind::Jwt { .. } => check_tokens(&Jwt::new(spec, providers)?, &mut found).await,
         CheckKind::Oidc { .. } => {
@@ -131,7 +132,8 @@ fn check_capabilities(oidc: &Oidc, metadata: &Metadata, keys: &KeySet, found: &m
             found.push(Observation::Warning(format!("`{list}` does not have {value}"), remedy.to_owned()));
         }
     }
-    let (mut usable, signed) = (algorithms_of(keys, found), metadata.list("id_token_signing_alg_values_supported"));
+    let mut usable = algorithms_of(keys, found);
+    let signed = metadata.list("id_token_signing_alg_values_supported");
     usable.extend(signed.iter().filter(|name| name.starts_with("HS")).map(|name| (*name).to_owned()));
     usable.retain(|name| signed.is_empty() || signed.contains(&name.as_str()));
     found.push(if usable.is_empty() {

@@ -142,7 +142,8 @@ impl Jwt {
         } else {
             challenge(403, "insufficient_scope", "the token lacks a required claim")
         };
-        let (key, verified) = (self.cache_key(token, keys), Verified { decision: decision.clone(), valid_until });
+        let key = self.cache_key(token, keys);
+        let verified = Verified { decision: decision.clone(), valid_until };
         VERIFIED.lock().insert(key, Arc::new(verified), bytes);
         decision
     }

@@ -213,7 +213,8 @@ impl Provider {
     /// Fetches in a task of its own, which outlasts the deadline of the request that needed it. Returns the start of
     /// that fetch, or of the one that is already running.
     pub(crate) fn start_fetch(&self) -> Instant {
-        let (mut start, mut was_fetching) = (Instant::now(), false);
+        let mut start = Instant::now();
+        let mut was_fetching = false;
         self.state.send_if_modified(|state| {
             was_fetching = std::mem::replace(&mut state.is_fetching, true);
             start = match state.attempted_at.filter(|_| was_fetching) {
@@ -240,15 +241,18 @@ async fn refresh(source: Arc<Source>, state: watch::Sender<State>, start: Instan
             Ok(((keys, metadata), fetched)) => {
                 let is_new = state.snapshot.as_ref().is_none_or(|known| known.keys.digest != keys.digest);
                 for reason in keys.skipped.iter().filter(|_| is_new) {
-                    let (namespace, provider) = (&source.tenant, source.origin());
+                    let namespace = &source.tenant;
+                    let provider = source.origin();
                     tracing::warn!(namespace, provider, reason, "skipping a key of the identity provider");
                 }
                 state.snapshot = Some(Arc::new(Snapshot { keys, metadata, requested_at }));
-                (state.failure, state.unreported) = (None, Some(fetched));
+                state.failure = None;
+                state.unreported = Some(fetched);
             }
             Err(error) => {
                 if state.failure.is_none() {
-                    let (namespace, provider) = (&source.tenant, source.origin());
+                    let namespace = &source.tenant;
+                    let provider = source.origin();
                     tracing::warn!(namespace, provider, %error, "cannot fetch the identity provider's keys");
                 }
                 state.failure = Some((Instant::now(), error));

@@ -49,7 +49,8 @@ impl Providers {
         let providers: Vec<_> = self.providers.values().filter_map(Weak::upgrade).collect();
         start_due_fetches(&providers);
 
-        let (mut report, mut bytes) = (KeyReport::default(), 0);
+        let mut report = KeyReport::default();
+        let mut bytes = 0;
         for provider in &providers {
             if bytes < MAX_REPORT_BYTES
                 && let Some(keys) = provider.take_unreported()

@@ -77,7 +77,8 @@ enum Link {
 impl Store {
     /// Registers the metrics. It connects once a check needs it.
     pub fn new(settings: &StoreSettings, registry: &mut Registry) -> Result<Self, CheckError> {
-        let (mut store, is_up) = (Self::default(), Gauge::default());
+        let mut store = Self::default();
+        let is_up = Gauge::default();
         let failed_connections = Counter::default();
         registry.register(
             "haptic_store_connection_failures",

@@ -51,7 +51,8 @@ pub(crate) fn parse_pem(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
 }
 
 pub(crate) fn client_config(private_cas: &[CertificateDer<'static>]) -> Result<ClientConfig, Error> {
-    let (provider, mut roots) = (crypto::ring::default_provider(), RootCertStore::empty());
+    let provider = crypto::ring::default_provider();
+    let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(PROCESS_CAS.iter().chain(private_cas).map(|it| CertificateDer::from(&**it)));
     let algorithms = provider.signature_verification_algorithms;
     let verifier = Arc::new(Verifier { roots, private_cas: private_cas.to_vec(), algorithms });

@@ -123,7 +123,8 @@ async fn a_claim_may_be_nested_or_have_dots_in_its_name() {
 
 #[tokio::test]
 async fn a_full_table_forgets_idle_clients_but_not_active_ones() {
-    let (store, settings) = (Store::default(), json!({ "rates": [rate(1, HOUR_MS, 1)], "key": { "header": "x-key" } }));
+    let store = Store::default();
+    let settings = json!({ "rates": [rate(1, HOUR_MS, 1)], "key": { "header": "x-key" } });
     let limit = limit_with("shop", settings.clone(), store.clone()).unwrap();
     // Another tenant's limits do not shrink the table.
     let _others: Vec<_> = (0..300).map(|_| limit_with("other", settings.clone(), store.clone()).unwrap()).collect();
@@ -138,7 +139,8 @@ async fn a_full_table_forgets_idle_clients_but_not_active_ones() {
 
 #[tokio::test]
 async fn metrics_report_that_there_is_no_store() {
-    let (mut registry, mut text) = (Registry::default(), String::new());
+    let mut registry = Registry::default();
+    let mut text = String::new();
     let store = Store::new(&StoreSettings::default(), &mut registry).unwrap();
     let limit = limit_with("shop", json!({ "rates": [rate(1, HOUR_MS, 1)] }), store).unwrap();
     let request = request("192.0.2.1", &[]);

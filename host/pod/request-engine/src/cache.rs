@@ -54,6 +54,7 @@ impl<T> Cache<T> {
     /// Drops the values that have not been used since the previous call.
     pub fn age(&self) {
         let mut generations = self.generations.borrow_mut();
-        (generations.previous, generations.current_bytes) = (take(&mut generations.current), 0);
+        generations.previous = take(&mut generations.current);
+        generations.current_bytes = 0;
     }
 }

@@ -68,7 +68,8 @@ pub(crate) fn is_ambiguous(path: &[u8]) -> bool {
 /// Returns the distinct paths for which a backend may take this one, except `routed`.
 pub(crate) fn other_readings(path: &[u8], routed: &[u8]) -> Vec<Vec<u8>> {
     let path = escape_non_ascii(path);
-    let (decoded, forward) = (decode_path_characters(&path), path.replace("\\", "/"));
+    let decoded = decode_path_characters(&path);
+    let forward = path.replace("\\", "/");
     // A URL parser takes `//a/b` and `/\a/b` for the host `a`.
     let authority = forward.starts_with(b"//").then(|| forward.trim_start_with(|c| c == '/'));
     let without_host = authority.map(|rest| rest.find_byte(b'/').map(|at| rest[at..].to_vec()));

@@ -91,7 +91,8 @@ impl Engine {
         };
         // The rules send the route's own header, unless only the engine knows that the client has used HTTPS.
         let of_route = evaluation.filters.hsts.as_ref().filter(|_| evaluation.is_https && !request.is_https);
-        let (hsts, is_silent) = (evaluation.response.hsts.take().or(of_route.cloned()), target.model.policy.silent);
+        let hsts = evaluation.response.hsts.take().or(of_route.cloned());
+        let is_silent = target.model.policy.silent;
         let mut response = evaluation.response_plan();
         let action = match outcome {
             Ok(()) => Ok(Action::Forward(Box::new(evaluation.take_forward()))),
@@ -186,7 +187,9 @@ impl<'a> Evaluation<'a> {
             return Ok(());
         }
         let level = &self.target.levels[index];
-        (self.level, self.entered, self.reached) = (level, index + 1, index + 1);
+        self.level = level;
+        self.entered = index + 1;
+        self.reached = index + 1;
         self.rules.enter(level);
         self.environment.note(format_args!("policy {} of {} applies", index + 1, self.target.levels.len()));
         let address = self.client_for(&level.policy, self.client)?;
@@ -215,7 +218,8 @@ impl<'a> Evaluation<'a> {
             return Ok(());
         }
         self.environment.note(format_args!("the request is redirected to HTTPS"));
-        let (host, port) = (filters::without_port(self.best_host()), https_port.as_deref().unwrap_or_default());
+        let host = filters::without_port(self.best_host());
+        let port = https_port.as_deref().unwrap_or_default();
         let location = [b"https://", host, port.as_bytes(), self.sent_target()].concat();
         Err(self.redirect(status, &location))
     }

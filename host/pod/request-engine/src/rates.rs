@@ -45,11 +45,13 @@ impl RateLimiter {
         for rate in rates.split(',') {
             let numbers = rate.split_once(':').map(|(interval, burst)| (interval.parse::<u64>(), burst.parse()));
             let Some((Ok(interval), Ok(burst))) = numbers else { return false };
-            let (name, tolerance) = (format!("{route} {level} {rate}"), interval.saturating_mul(burst));
+            let name = format!("{route} {level} {rate}");
+            let tolerance = interval.saturating_mul(burst);
             let zone = self.zones.entry(name.clone()).or_default();
             let lifetime = tolerance.saturating_add(interval);
             if zone.current.len() >= MAX_CLIENTS || now.saturating_sub(zone.started_at) > lifetime {
-                (zone.previous, zone.started_at) = (take(&mut zone.current), now);
+                zone.previous = take(&mut zone.current);
+                zone.started_at = now;
             }
             zone.expires_at = now.saturating_add(lifetime);
             let due = zone.current.get(&client).or(zone.previous.get(&client)).map_or(now, |due| now.max(*due));

@@ -139,7 +139,8 @@ impl<'a> Router<'a> {
         environment: &'a mut dyn Environment,
         request: &'a Request<'a>,
     ) -> Self {
-        let (method, query) = (request.method, paths::split_target(request.target).1);
+        let method = request.method;
+        let query = paths::split_target(request.target).1;
         Self { method, query, ..Self::new(engine, environment, request.host, &request.headers) }
     }
 

@@ -43,7 +43,8 @@ impl ParsedTarget {
         let outer_access = model.policy.guards.iter().cloned().map(Policy::from);
         let policies = outer_access.chain([Policy { guards: Vec::new(), ..model.policy.clone() }]);
         let mut levels: Vec<_> = policies.map(|policy| Level::new(policy, &model.filters)).collect();
-        let (outer_count, route) = (model.levels.len(), levels.len() - 1);
+        let outer_count = model.levels.len();
+        let route = levels.len() - 1;
         if outer_count > route {
             return None;
         }
@@ -51,7 +52,9 @@ impl ParsedTarget {
         let mut inner_claims: Vec<_> = inner_checks.iter().flat_map(|check| check.headers.clone()).collect();
         for (level, outer) in levels.iter_mut().zip(&model.levels) {
             let Target { filters, checks, .. } = outer.decode()?;
-            (level.filters, level.request, level.response) = (filters, outer.request.clone(), outer.response.clone());
+            level.filters = filters;
+            level.request = outer.request.clone();
+            level.response = outer.response.clone();
             level.default_copy.clone_from(&outer.copy);
             level.claim_headers = checks.iter().flat_map(|check| check.headers.clone()).collect();
             inner_claims.retain(|name| !level.claim_headers.contains(name));
@@ -64,7 +67,8 @@ impl ParsedTarget {
             levels[route].default_copy = levels[0].policy.auth.as_mut()?.copy.replace(own);
         }
         if model.levels.iter().any(|level| level.has_blocks) {
-            (levels[0].server, levels[0].location) = (levels[route].server.take(), levels[route].location.take());
+            levels[0].server = levels[route].server.take();
+            levels[0].location = levels[route].location.take();
         }
         let check_level = if outer_count > 0 { route } else { model.check_level().saturating_sub(1).min(route) };
         levels[check_level].claim_headers = inner_claims;

@@ -91,7 +91,8 @@ impl World {
     /// Decides on `METHOD TARGET` followed by header lines.
     fn decide(&mut self, target: &Target, text: &str) -> Result<Decision, Pending> {
         let (line, headers) = text.split_once('\n').unwrap_or((text, ""));
-        let ((method, path), headers) = (line.split_once(' ').unwrap(), format!("host: shop.test\n{headers}"));
+        let (method, path) = line.split_once(' ').unwrap();
+        let headers = format!("host: shop.test\n{headers}");
         let encoded = target.encode("shop/web");
         let request = Request {
             route: "shop/web",

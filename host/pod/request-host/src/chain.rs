@@ -130,7 +130,8 @@ impl Checks {
 
     /// Runs every plugin's response phase. Each sees the response as the previous one has left it.
     async fn review(&self, call: Call, mut head: ResponseHead, record: &mut Record) -> Verdict {
-        let (mut replacement, mut edits) = (None, Vec::new());
+        let mut replacement = None;
+        let mut edits = Vec::new();
         for id in call.check_ids.split(',') {
             let decision = match self.get_for_response(id) {
                 Some(check) => {
@@ -150,8 +151,10 @@ impl Checks {
                 }
                 Decision::Respond(mut response) => {
                     response.headers = apply(response.headers, Vec::new());
-                    (head.status, head.headers) = (response.status, response.headers.clone());
-                    (replacement, edits) = (Some(response), Vec::new());
+                    head.status = response.status;
+                    head.headers = response.headers.clone();
+                    replacement = Some(response);
+                    edits = Vec::new();
                 }
             }
         }

@@ -88,7 +88,8 @@ impl LoadedCheck {
         if self.spec.kind == CheckKind::RateLimit {
             return check.check(request).await.map_err(Failure::of);
         }
-        let (check, request) = (Arc::clone(check), Arc::clone(request));
+        let check = Arc::clone(check);
+        let request = Arc::clone(request);
         let checking = Box::pin(async move { check.check(&request).await });
         metered::run(&self.tenant.builtin, checking).await?.map_err(Failure::from)
     }

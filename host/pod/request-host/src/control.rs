@@ -117,10 +117,12 @@ impl Control {
     fn execute(&mut self, command: Command, input: &mut BufReader<&UnixStream>) -> io::Result<Reply> {
         let result = match command {
             Command::AddModule { sha256, bytes, image_bytes, in_background } => {
-                let (mut module, mut image) = (Vec::new(), Vec::new());
+                let mut module = Vec::new();
+                let mut image = Vec::new();
                 input.take(bytes).read_to_end(&mut module)?;
                 input.take(image_bytes).read_to_end(&mut image)?;
-                let (engine, thread) = (Arc::clone(&self.engine), thread::Builder::new().name("compiler".to_owned()));
+                let engine = Arc::clone(&self.engine);
+                let thread = thread::Builder::new().name("compiler".to_owned());
                 self.compilation = Some(thread.spawn(move || compile(&engine, &sha256, &module, image))?);
                 if in_background { Ok(()) } else { self.finish_compilation() }
             }

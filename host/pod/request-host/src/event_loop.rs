@@ -126,7 +126,8 @@ impl EventLoop {
             let seen = state.started_jobs;
             self.job_started.wait_for(&mut state, WATCH_INTERVAL);
             if state.running == Some(seen) {
-                (state.running, state.standby) = (None, Standby::Absent);
+                state.running = None;
+                state.standby = Standby::Absent;
                 return;
             }
             state.is_standby_asleep = state.started_jobs == seen;

@@ -57,7 +57,8 @@ pub(crate) fn read_call(arguments: &[(&[u8], Value<'_>)], frame_bytes: usize) ->
         fields: text(bytes("fields")).split('&').filter_map(read_field).collect(),
         contexts: if bytes("contexts").is_empty() { Vec::new() } else { spop::parse_headers(bytes("contexts"))? },
     };
-    let (has_more, upload) = (!bytes("more").is_empty(), Some(text(bytes("upload"))).filter(|it| !it.is_empty()));
+    let has_more = !bytes("more").is_empty();
+    let upload = Some(text(bytes("upload"))).filter(|it| !it.is_empty());
     Ok((Call { check_ids: text(bytes("checks")), request, bytes: frame_bytes, has_more, upload }, record))
 }
 

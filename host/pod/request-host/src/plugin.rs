@@ -146,7 +146,8 @@ impl PluginCheck {
         if !self.is_quick() {
             return InlineAttempt::Declined(lease);
         }
-        let (this, request) = (Arc::clone(self), Arc::clone(request));
+        let this = Arc::clone(self);
+        let request = Arc::clone(request);
         let job = move |standby| {
             if standby == Standby::Absent || !this.is_quick() {
                 return InlineAttempt::Declined(lease);

@@ -123,7 +123,8 @@ impl Reports {
         };
         // Neither the access log nor a label escapes its value.
         let plain = |text: &str| text.replace(|c| !matches!(c, 'a'..='z' | '0'..='9' | '.' | '-'), "-");
-        let (namespace, name) = (plain(&spec.tenant), plain(name));
+        let namespace = plain(&spec.tenant);
+        let name = plain(name);
         let report = self.by_labels.entry(labels(&namespace, &name)).or_insert_with_key(|labels| {
             Arc::new(CheckReport {
                 name,
@@ -175,7 +176,9 @@ impl CheckReport {
             && let Some(suppressed) = self.log_limit.admit()
         {
             let error = haptic_util::truncate(&failure.to_string(), MAX_ERROR_BYTES);
-            let (namespace, owner, check) = (&self.namespace, &spec.owner, &self.name);
+            let namespace = &self.namespace;
+            let owner = &spec.owner;
+            let check = &self.name;
             tracing::warn!(namespace, owner, check, error, suppressed, "a check of a request failed");
         }
         outcome
@@ -183,7 +186,8 @@ impl CheckReport {
 
     /// Adds to a counter. All that exceed the number of series add to one more.
     fn count(&self, Count { name, label, amount }: &Count, max_series: usize) {
-        let (mut series, mut event) = (self.event_series.lock(), (name.clone(), label.clone()));
+        let mut series = self.event_series.lock();
+        let mut event = (name.clone(), label.clone());
         if series.len() >= max_series && !series.contains_key(&event) {
             event = (OTHER_EVENTS.to_owned(), String::new());
         }

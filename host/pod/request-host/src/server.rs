@@ -135,7 +135,9 @@ impl Connection {
                 Frame::Notify { id, arguments } => {
                     // The connection also carries the requests of other tenants, so it stays open.
                     let call = message::read_call(&arguments, length);
-                    let (checks, acks, limit) = (Arc::clone(&self.checks), self.acks.clone(), self.max_frame_bytes);
+                    let checks = Arc::clone(&self.checks);
+                    let acks = self.acks.clone();
+                    let limit = self.max_frame_bytes;
                     tokio::spawn(async move {
                         let ack = match call {
                             Ok((call, record)) => answer(&checks, id, call, record, limit).await,

@@ -84,7 +84,8 @@ pub(crate) fn parse(input: &[u8]) -> Result<Option<(Frame<'_>, usize)>, InvalidF
 
 /// Parses the format of `req.hdrs_bin`.
 pub(crate) fn parse_headers(block: &[u8]) -> Result<Vec<(String, Vec<u8>)>, InvalidFrame> {
-    let (mut reader, mut headers) = (Reader(block), Vec::with_capacity(16));
+    let mut reader = Reader(block);
+    let mut headers = Vec::with_capacity(16);
     loop {
         match (reader.string()?, reader.string()?) {
             ([], _) => return Ok(headers),
@@ -178,11 +179,13 @@ fn push_string(output: &mut Vec<u8>, string: &[u8]) {
 
 /// Appends HAProxy's variable-length integer, whose first byte holds values below 240.
 fn push_integer(output: &mut Vec<u8>, mut number: u64) {
-    let (mut limit, mut bits) = (0xf0, 4);
+    let mut limit = 0xf0;
+    let mut bits = 4;
     while number >= u64::from(limit) {
         output.push(number.to_le_bytes()[0] | limit);
         number = (number - u64::from(limit)) >> bits;
-        (limit, bits) = (0x80, 7);
+        limit = 0x80;
+        bits = 7;
     }
     output.push(number.to_le_bytes()[0]);
 }

@@ -23,7 +23,8 @@ struct StoredBody {
 impl Uploads {
     /// Reads one body, and keeps it until a check takes it or the agent closes the connection.
     pub(crate) async fn receive(&self, stream: UnixStream) -> io::Result<()> {
-        let (mut stream, mut line) = (BufReader::new(stream), Vec::new());
+        let mut stream = BufReader::new(stream);
+        let mut line = Vec::new();
         stream.read_until(b'\n', &mut line).await?;
         let Upload { ticket, bytes, is_complete } = serde_json::from_slice(&line)?;
         let mut content = vec![0; bytes];

@@ -18,7 +18,8 @@ use rustix::process::{getpid, test_kill_process};
 #[test]
 fn confined_thread_reaches_servers_but_no_key() -> io::Result<()> {
     let directory = tempfile::tempdir()?;
-    let (key, socket) = (directory.path().join("tls.key"), directory.path().join("master.sock"));
+    let key = directory.path().join("tls.key");
+    let socket = directory.path().join("master.sock");
     fs::write(&key, "private")?;
     let open_key = fs::File::open(&key)?;
     let _master = UnixListener::bind(&socket)?;

@@ -53,14 +53,16 @@ impl Budgets {
     }
 
     pub(crate) fn charge(&self, tenant: &str, work: Duration) {
-        let (mut all, now) = (self.busy_until.borrow_mut(), Instant::now());
+        let mut all = self.busy_until.borrow_mut();
+        let now = Instant::now();
         all.retain(|_, until| *until > now);
         *all.entry(tenant.to_owned()).or_insert(now) += work * self.divisor;
     }
 
     /// Returns the time until the tenant's turn, or an error if that is after the request's deadline.
     pub(crate) fn delay(&self, tenant: &str, deadline: &mut Option<Instant>) -> Result<Option<Duration>, EngineError> {
-        let (until, now) = (self.busy_until.borrow().get(tenant).copied(), Instant::now());
+        let until = self.busy_until.borrow().get(tenant).copied();
+        let now = Instant::now();
         let Some(until) = until.filter(|until| *until > now + TICK) else { return Ok(None) };
         if until < *deadline.get_or_insert(now + self.max_wait) {
             Ok(Some(until - now))
@@ -86,7 +88,8 @@ impl CpuClock {
     }
 
     fn work_between(&self, start: Instant, now: Instant) -> Duration {
-        let (elapsed, previous) = (now - start, self.reading.get());
+        let elapsed = now - start;
+        let previous = self.reading.get();
         if previous.is_some_and(|(at, _)| now - at < TICK) {
             return elapsed;
         }
@@ -107,7 +110,9 @@ impl Meter {
     /// Starts a run, whose slice has room for the work that it must repeat. Returns the time.
     pub(crate) fn start_run(&mut self, clock: &CpuClock) -> Instant {
         self.slice = self.slice.max(self.total.saturating_sub(self.spared) * 2).min(MAX_SLICE);
-        (self.measured_until, self.total, self.spared) = (clock.start(), Duration::ZERO, Duration::ZERO);
+        self.measured_until = clock.start();
+        self.total = Duration::ZERO;
+        self.spared = Duration::ZERO;
         self.measured_until
     }
 

@@ -118,7 +118,8 @@ impl<'a> Host<'a> {
     }
 
     pub(crate) fn pause(&mut self, wait: Wait, awaited: Option<Awaited>) -> Interrupt {
-        (self.wait, self.session.awaited) = (wait, awaited);
+        self.wait = wait;
+        self.session.awaited = awaited;
         Interrupt::Pending
     }
 
@@ -203,7 +204,8 @@ impl Environment for Host<'_> {
                 (0..groups.len().min(MAX_GROUPS)).map(|index| groups.get(index).map(|(start, end)| start..end));
             Ok(found.map(|_| ranges.collect()))
         });
-        let (work, result) = (self.record(tenant), result?);
+        let work = self.record(tenant);
+        let result = result?;
         if work > SLOW_SEARCH {
             self.session.searches.insert(key(), result.clone());
             self.session.meter.spare(work);

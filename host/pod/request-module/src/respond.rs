@@ -69,11 +69,13 @@ pub(crate) fn replace_error(lua: &Lua, worker: &Worker, (txn, _, result): (Txn, 
 pub(crate) fn edit_response(lua: &Lua, worker: &Worker, txn: Txn) -> Result<()> {
     let mut session = Session::of(&txn)?;
     let admitted = session.admitted.as_mut().ok_or_else(undecided)?;
-    let (plan, reply) = (std::mem::take(&mut admitted.response), admitted.reply.take());
+    let plan = std::mem::take(&mut admitted.response);
+    let reply = admitted.reply.take();
     let edits = match reply.map(|reply| plan.edits_of_reply(&reply)).or_else(|| plan.fixed_edits()) {
         Some(edits) => edits,
         None => {
-            let (status, headers) = (status_of(&txn)?, txn.fetch("res_hdrs", ())?);
+            let status = status_of(&txn)?;
+            let headers = txn.fetch("res_hdrs", ())?;
             let mut host = Host::new(lua, worker, Some(&txn), &mut session);
             plan.edits_of_response(&mut host, status, Headers::parse(&headers)).map_err(
                 |interrupt| match interrupt {

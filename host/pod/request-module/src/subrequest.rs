@@ -46,8 +46,8 @@ fn max_subrequests(worker: &Worker) -> Result<u64> {
 
 pub(crate) fn fetch(lua: &Lua, worker: &Worker, txn: &Txn, request: &Subrequest) -> Result<(Wait, Awaited)> {
     let Subrequest { backend, method, .. } = request;
-    let (route, filters) =
-        (txn.get::<String>("txn.route")?.unwrap_or_default(), if request.reads_body { "page=1" } else { "-" });
+    let route = txn.get::<String>("txn.route")?.unwrap_or_default();
+    let filters = if request.reads_body { "page=1" } else { "-" };
     let internal =
         format!("{}|{backend}|{method}|{filters}|{}/|{}", token(txn)?, tenant_of(&route), max_subrequests(worker)?);
     let unresolved = request.remote.as_ref().filter(|remote| address_of(worker, remote).is_none());

@@ -185,7 +185,8 @@ impl AgentClient {
     ///
     /// Fails if the agent is unreachable or its response is unexpected.
     pub async fn exchange_keys(&self, request: &KeyExchange) -> Result<Option<KeyExchange>, ClientError> {
-        let (path, body) = ("/v1/keys", serde_json::to_vec(request).expect("a digest is a valid key"));
+        let path = "/v1/keys";
+        let body = serde_json::to_vec(request).expect("a digest is a valid key");
         match self.request(&Method::POST, path, "application/json", body.into(), self.timeouts.read).await? {
             (StatusCode::OK, response) => decode("POST", path, &response).map(Some),
             (StatusCode::NOT_FOUND, _) => Ok(None),
@@ -208,7 +209,8 @@ impl AgentClient {
     ///
     /// Fails if the agent is unreachable or cannot query its worker.
     pub async fn backend_traffic(&self, names: &[String]) -> Result<Option<Vec<BackendTraffic>>, ClientError> {
-        let (path, body) = ("/v1/backends", serde_json::Value::from(names).to_string());
+        let path = "/v1/backends";
+        let body = serde_json::Value::from(names).to_string();
         match self.request(&Method::POST, path, "application/json", body.into(), self.timeouts.read).await? {
             (StatusCode::OK, response) => decode("POST", path, &response).map(Some),
             (StatusCode::NOT_FOUND, _) => Ok(None),

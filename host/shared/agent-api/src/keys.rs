@@ -58,7 +58,8 @@ impl ProviderKeys {
     }
 
     fn is_current(&self) -> bool {
-        let (now, fetched_at) = (SystemTime::now(), UNIX_EPOCH.checked_add(Duration::from_millis(self.fetched_at_ms)));
+        let now = SystemTime::now();
+        let fetched_at = UNIX_EPOCH.checked_add(Duration::from_millis(self.fetched_at_ms));
         fetched_at.is_some_and(|at| now - MAX_AGE < at && at <= now + MAX_CLOCK_SKEW)
     }
 }
@@ -125,7 +126,8 @@ mod tests {
 
     #[test]
     fn keeps_the_newest_keys_unless_they_are_expired_or_from_the_future() {
-        let (mut ring, newest) = (KeyRing::default(), keys("shop", 1, 60, 0));
+        let mut ring = KeyRing::default();
+        let newest = keys("shop", 1, 60, 0);
         assert!(ring.merge(vec![keys("shop", 1, 600, 0)]) && ring.merge(vec![newest.clone()]));
         assert!(!ring.merge(vec![keys("shop", 1, 120, 0), keys("shop", 1, -120, 0), keys("shop", 2, 25 * 3600, 0)]));
         assert_eq!(ring.message(|_| true).keys, [newest]);

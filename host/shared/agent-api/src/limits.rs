@@ -100,8 +100,11 @@ where
 /// Returns whether the files are sorted and meet every limit, in one pass and without allocating.
 fn is_sorted_and_valid<'a>(files: impl Iterator<Item = (&'a FilePath, u64)>) -> bool {
     // A stack with the lengths of the paths that are prefixes of `previous`. Only these can be a later path's directory.
-    let (mut prefixes, mut depth) = ([0; FilePath::MAX_BYTES], 0);
-    let (mut previous, mut bytes, mut has_config) = ("", 0_u64, false);
+    let mut prefixes = [0; FilePath::MAX_BYTES];
+    let mut depth = 0;
+    let mut previous = "";
+    let mut bytes = 0_u64;
+    let mut has_config = false;
     for (index, (path, size)) in files.enumerate() {
         let path = path.as_str();
         if index == MAX_FILES || path <= previous {
@@ -186,7 +189,8 @@ mod tests {
 
     #[test]
     fn error_names_the_largest_file_of_an_oversized_set() {
-        let (config, file) = (path(CONFIG_PATH), path("maps/large.map"));
+        let config = path(CONFIG_PATH);
+        let file = path("maps/large.map");
         let file_bytes = MAX_SET_BYTES as u64;
         assert_eq!(check_sizes([(&config, 0), (&file, file_bytes)].into_iter()), Ok(()));
         let error = check_sizes([(&config, 1), (&file, file_bytes)].into_iter());

@@ -40,7 +40,8 @@ pub struct Violation {
 /// the names of the fields.
 pub fn validate(object: &Value) -> Vec<Violation> {
     let text = |field: &str| object[field].as_str().unwrap_or_default();
-    let (api_version, kind) = (text("apiVersion"), text("kind"));
+    let api_version = text("apiVersion");
+    let kind = text("kind");
     if let Some(schemas) = schemas::of_kind(api_version, kind) {
         let mut validator = Validator::new(schemas);
         validator.value(schemas.root(), object, &[]);

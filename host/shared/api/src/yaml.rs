@@ -117,7 +117,8 @@ impl Document {
                 _ => None,
             };
             let Some((found, inner)) = next else { break };
-            (position, node) = (found, inner);
+            position = found;
+            node = inner;
         }
         position
     }

@@ -90,7 +90,8 @@ fn every_field_is_used_by_another_crate_or_documented_as_unsupported() {
     }
     fn find_unused(schema: &Value, path: &str, words: &BTreeSet<String>, unused: &mut Vec<String>) {
         for (name, inner) in schema["properties"].as_object().into_iter().flatten() {
-            let (path, description) = (format!("{path}.{name}"), inner["description"].as_str().unwrap_or_default());
+            let path = format!("{path}.{name}");
+            let description = inner["description"].as_str().unwrap_or_default();
             if description.starts_with("Not supported: ") || description.starts_with("Not used: ") {
                 continue;
             }

@@ -180,7 +180,8 @@ impl ConfigChecker {
             let banner = banner.lines().next().unwrap_or_default().chars().take(200).collect();
             return Err(ConfigCheckError::NotHaproxy { binary, banner });
         };
-        let (scratch, starter) = (tree::scratch_directory(), Starter::InProcess);
+        let scratch = tree::scratch_directory();
+        let starter = Starter::InProcess;
         Ok(Self { binary, version, minor, limits, scratch, starter, engine: None })
     }
 

@@ -159,7 +159,8 @@ impl Launch {
     pub async fn configure(&self, settings: &ProcessSettings) -> Result<(), StartError> {
         // HAProxy reports a missing or unreadable configuration itself.
         let config = std::fs::read(&self.config).unwrap_or_default();
-        let (config, script) = (String::from_utf8_lossy(&config), self.run_dir.join("agent.lua"));
+        let config = String::from_utf8_lossy(&config);
+        let script = self.run_dir.join("agent.lua");
         let previous = std::fs::read_to_string(self.agent_config()).unwrap_or_default();
         let hosts = hosts::assignments(&config, &previous).await;
         for (path, text) in [

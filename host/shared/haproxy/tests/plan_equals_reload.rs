@@ -78,7 +78,8 @@ impl Shape {
         for (name, servers) in &self.backends {
             let servers = servers.iter().map(|(name, &(last, weight, disabled))| {
                 let mut server = server(&format!("s{name}"), last);
-                (server.weight, server.disabled) = (weight, disabled);
+                server.weight = weight;
+                server.disabled = disabled;
                 // Keywords depend only on the server's name, because changing them always requires a reload.
                 if *name > 2 {
                     server.keywords = vec![Keyword::with("maxconn", &format!("{}", 100 + u16::from(*name)))];
@@ -107,7 +108,8 @@ impl Worker {
         let directory = tempfile::Builder::new().prefix("h").tempdir_in("/tmp").unwrap();
         let root = directory.path();
         write(root, build);
-        let (socket, agent) = (root.join("s"), root.join("agent.cfg"));
+        let socket = root.join("s");
+        let agent = root.join("agent.cfg");
         fs::write(&agent, format!("global\n  stats socket {} mode 600 level admin\n", socket.display())).unwrap();
         let child = Command::new(tools::haproxy(version))
             .args(["-db", "-f"])
@@ -213,12 +215,15 @@ fn operations_equal_a_load(version: MinorVersion, cases: u32) {
     let config = Config { cases, max_shrink_iters: 16, failure_persistence: None, ..Config::default() };
     let applied = std::cell::Cell::new(0);
     let outcome = TestRunner::new(config).run(&changes(), |(old, next)| {
-        let (old, next) = (old.build(), next.build());
-        let (before, after) = (old.plan(), next.plan());
+        let old = old.build();
+        let next = next.build();
+        let before = old.plan();
+        let after = next.plan();
         let haproxy = version;
         let decided = diff(&after, &settled(&before, haproxy, &inventory(&before)));
         if decided.verdict == Verdict::Reload {
-            let (old, next) = (names(&old), names(&next));
+            let old = names(&old);
+            let next = names(&next);
             let needs_reload =
                 old.symmetric_difference(&next).any(|name| haproxy < MinorVersion::new(3, 4) || *name == "b1");
             prop_assert!(needs_reload, "{:?}", decided.reasons);

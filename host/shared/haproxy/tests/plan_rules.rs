@@ -97,7 +97,8 @@ fn reload(diff: &Diff, code: ReasonCode, words: &str) {
 #[test]
 fn reloads_without_a_usable_baseline() {
     let next = Build::sample().plan();
-    let (inventory, pending) = (Inventory::default(), BTreeSet::new());
+    let inventory = Inventory::default();
+    let pending = BTreeSet::new();
     let baseline = Baseline {
         plan: None,
         haproxy: MinorVersion::new(3, 4),
@@ -548,8 +549,11 @@ fn in_place_operations_start_from_the_pending_plan() {
     next.backends[1].body = "  timeout server 5s\n".into();
     next.backends[1].servers.push(server("s5", 5));
     next.map("maps/path.map").push(("/e", "b2"));
-    let (old, pending, next) = (old.plan(), pending.plan(), next.plan());
-    let (loaded, none) = (inventory(&old), BTreeSet::new());
+    let old = old.plan();
+    let pending = pending.plan();
+    let next = next.plan();
+    let loaded = inventory(&old);
+    let none = BTreeSet::new();
     let baseline = Baseline {
         plan: Some(&old),
         haproxy: MinorVersion::new(3, 0),

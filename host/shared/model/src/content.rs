@@ -135,13 +135,15 @@ impl Content {
             }
         };
         let mut writer = ChunkWriter::default();
-        let (mut index, mut start) = (0, 0);
+        let mut index = 0;
+        let mut start = 0;
         for (mut kept, text) in steps {
             while kept.start < kept.end {
                 let chunk = &large.chunks[index];
                 let end = start + chunk.bytes.len();
                 if end <= kept.start {
-                    (index, start) = (index + 1, end);
+                    index = index + 1;
+                    start = end;
                     continue;
                 }
                 // The last chunk need not end with a selected line.
@@ -162,13 +164,18 @@ impl Content {
         let (Storage::Large(before), Storage::Large(after)) = (&self.0, &new.0) else {
             return difference(0, self, new).into_iter().collect();
         };
-        let (before, after) = (&before.chunks, &after.chunks);
+        let before = &before.chunks;
+        let after = &after.chunks;
         let positions: HashMap<Digest, usize> = before.iter().map(|chunk| chunk.digest).zip(0..).collect();
         let mut splices = Vec::new();
-        let (mut old, mut next, mut offset) = (0, 0, 0);
+        let mut old = 0;
+        let mut next = 0;
+        let mut offset = 0;
         while old < before.len() || next < after.len() {
             if before.get(old).zip(after.get(next)).is_some_and(|(a, b)| a.digest == b.digest) {
-                (old, next, offset) = (old + 1, next + 1, offset + before[old].bytes.len());
+                offset += before[old].bytes.len();
+                old += 1;
+                next += 1;
                 continue;
             }
             let common = (next..after.len()).find_map(|index| {
@@ -177,7 +184,9 @@ impl Content {
             let (old_end, next_end) = common.unwrap_or((before.len(), after.len()));
             let replaced = join(&before[old..old_end]);
             splices.extend(difference(offset, &replaced, &join(&after[next..next_end])));
-            (old, next, offset) = (old_end, next_end, offset + replaced.len());
+            old = old_end;
+            next = next_end;
+            offset = offset + replaced.len();
         }
         splices
     }
@@ -200,7 +209,8 @@ impl From<Bytes> for Content {
         if bytes.len() < Self::LARGE_BYTES {
             return Self(Storage::Small(bytes));
         }
-        let (mut chunks, mut start) = (Vec::new(), 0);
+        let mut chunks = Vec::new();
+        let mut start = 0;
         while start < bytes.len() {
             let end = chunk_len(&bytes[start..]).map_or(bytes.len(), |len| start + len);
             chunks.push(Chunk::new(bytes.slice(start..end)));
@@ -328,7 +338,8 @@ fn difference(offset: usize, old: &[u8], new: &[u8]) -> Option<Splice> {
     let equal = |(a, b): &(&[u8], &[u8])| a == b;
     let mut start: usize = old.chunks(BLOCK).zip(new.chunks(BLOCK)).take_while(equal).map(|(a, _)| a.len()).sum();
     start += old[start..].iter().zip(&new[start..]).take_while(|(a, b)| a == b).count();
-    let (old, new) = (&old[start..], &new[start..]);
+    let old = &old[start..];
+    let new = &new[start..];
     let mut end: usize = old.rchunks(BLOCK).zip(new.rchunks(BLOCK)).take_while(equal).map(|(a, _)| a.len()).sum();
     end += old.iter().rev().skip(end).zip(new.iter().rev().skip(end)).take_while(|(a, b)| a == b).count();
     let range = offset + start..offset + start + old.len() - end;
@@ -373,7 +384,8 @@ mod tests {
             for Splice { range, text } in splices.iter().rev() {
                 expected.splice(range.clone(), text.iter().copied());
             }
-            let (edited, expected) = (content.spliced(&splices).unwrap(), Content::from(Bytes::from(expected)));
+            let edited = content.spliced(&splices).unwrap();
+            let expected = Content::from(Bytes::from(expected));
             assert!(edited.chunks().eq(expected.chunks()), "round {round}");
             assert_eq!((edited.digest(), edited.sha256()), (expected.digest(), Digest::of(&expected)));
             assert!(content.spliced(&content.diff(&edited)).unwrap() == edited, "round {round}");

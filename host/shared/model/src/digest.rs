@@ -174,7 +174,8 @@ mod tests {
 
     #[test]
     fn framer_hashes_each_field_after_its_length() {
-        let (mut framer, mut framed) = (Framer::default(), Vec::new());
+        let mut framer = Framer::default();
+        let mut framed = Vec::new();
         for length in [0, 1, 100, MAX_PENDING - 200, 150, 3 * MAX_PENDING, 7] {
             let field = vec![b'x'; length];
             framer.field(&field);

@@ -94,7 +94,9 @@ mod tests {
     use crate::{Digest, Entries, FileKind, Plan};
 
     fn put(files: &mut Records, path: &str, text: &str) {
-        let (digest, size, kind) = (Digest::of(text.as_bytes()), text.len() as u64, FileKind::General);
+        let digest = Digest::of(text.as_bytes());
+        let size = text.len() as u64;
+        let kind = FileKind::General;
         let record =
             FileRecord { digest, size, kind, reload_on_change: false, sensitive: false, entries: Entries::Opaque };
         files.insert(FilePath::new(path).unwrap(), Arc::new(record));
@@ -102,7 +104,9 @@ mod tests {
 
     #[test]
     fn updated_summary_equals_a_new_one() {
-        let (mut files, mut summary, mut ids) = (Records::new(), FileSummary::default(), BTreeSet::new());
+        let mut files = Records::new();
+        let mut summary = FileSummary::default();
+        let mut ids = BTreeSet::new();
         (1..SetHash::MAX_LISTED).for_each(|number| put(&mut files, &format!("d/{number}"), "x"));
         for (path, text, is_nested) in [
             ("a", Some("1"), false),

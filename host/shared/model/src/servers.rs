@@ -103,7 +103,8 @@ pub fn is_server_setting(line: &str) -> bool {
 
 /// Parses the words of a server line that follow its address. An unknown keyword is assumed to have a value.
 pub fn parse_keywords(words: &[&str]) -> Vec<Keyword> {
-    let (mut words, mut keywords) = (words.iter().copied(), Vec::new());
+    let mut words = words.iter().copied();
+    let mut keywords = Vec::new();
     while let Some(name) = words.next() {
         let is_flag = FLAGS.contains(&name) || ["no-", "force-", "send-proxy"].iter().any(|it| name.starts_with(it));
         let value = if is_flag { None } else { words.next() };
@@ -123,8 +124,10 @@ impl ServerDefaults {
     /// Reads the inherited lines of a backend, followed by its own. The last value of a setting wins.
     pub fn from_lines<'a>(lines: impl IntoIterator<Item = &'a str>) -> Self {
         // The class of a hash depends on `hash-type`.
-        let (mut unhashed, mut hashed) = (Some(Selection::ByLoad), Selection::Static);
-        let (mut uses_all_backups, mut keywords) = (false, Vec::<Keyword>::new());
+        let mut unhashed = Some(Selection::ByLoad);
+        let mut hashed = Selection::Static;
+        let mut uses_all_backups = false;
+        let mut keywords = Vec::<Keyword>::new();
         for line in lines.into_iter().filter(|line| is_server_setting(line)) {
             match syntax::texts(&syntax::words(line)).as_slice() {
                 ["balance"] => unhashed = Some(Selection::ByLoad),

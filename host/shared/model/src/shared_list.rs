@@ -95,7 +95,8 @@ impl<T: PartialEq> SharedList<T> {
         start += self.range(start..shorter).zip(other.range(start..shorter)).take_while(equal).count();
 
         let count = self.leaves.iter().rev().zip(other.leaves.iter().rev()).take_while(shared).count();
-        let (own, others) = (&self.leaves[..self.leaves.len() - count], &other.leaves[..other.leaves.len() - count]);
+        let own = &self.leaves[..self.leaves.len() - count];
+        let others = &other.leaves[..other.leaves.len() - count];
         let end = self.leaves.get(own.len()).map_or(0, |leaf| self.len() - leaf.start).min(shorter - start);
         let own = own.iter().flat_map(|leaf| leaf.items.iter()).rev();
         let others = others.iter().flat_map(|leaf| leaf.items.iter()).rev();
@@ -244,11 +245,13 @@ mod tests {
             let mut old: Vec<usize> = (0..length).map(|item| item % kinds).collect();
             let mut old_list = SharedList::from(old.clone());
             for round in 0..900 {
-                let (mut new, mut list) = (old.clone(), old_list.clone());
+                let mut new = old.clone();
+                let mut list = old_list.clone();
                 // Edits near the start split leaves first, and empty them later.
                 let place = round * 617 % (old.len().min(if round % 7 == 0 { usize::MAX } else { 40 }) + 1);
                 if place < old.len() && round % 5 == 0 {
-                    (new[place], list[place]) = (round % 2, round % 2);
+                    new[place] = round % 2;
+                    list[place] = round % 2;
                 } else if place < old.len() && round > 400 {
                     assert_eq!(list.remove(place), new.remove(place));
                 } else {
@@ -260,7 +263,8 @@ mod tests {
                 let start = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
                 let rest = old.iter().rev().zip(new.iter().rev()).take(old.len().min(new.len()) - start);
                 assert_eq!(old_list.common_ends(&list), (start, rest.take_while(|(a, b)| a == b).count()));
-                (old, old_list) = (new, list);
+                old = new;
+                old_list = list;
             }
         }
     }

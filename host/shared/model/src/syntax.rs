@@ -80,7 +80,9 @@ pub fn texts(words: &[Word]) -> Vec<&str> {
 
 /// Splits a line into words, and expands the variables in double quotes. Empty words are skipped.
 pub fn expanded_words(line: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Vec<Word> {
-    let (mut words, mut word, mut quote) = (Vec::new(), Word::default(), None);
+    let mut words = Vec::new();
+    let mut word = Word::default();
+    let mut quote = None;
     let mut characters = line.char_indices().peekable();
     while let Some((offset, character)) = characters.next() {
         match (character, quote) {
@@ -131,7 +133,8 @@ fn expand(characters: &mut Peekable<CharIndices<'_>>, lookup: &dyn Fn(&str) -> O
 /// Returns a line in which each word's span is replaced with its text. Of overlapping words, the first counts.
 pub fn replace_words(line: &str, mut replacements: Vec<Word>) -> String {
     replacements.sort_by_key(|word| word.span.start);
-    let (mut replaced, mut position) = (String::new(), 0);
+    let mut replaced = String::new();
+    let mut position = 0;
     for Word { text, span } in replacements {
         if span.start >= position {
             replaced.extend([&line[position..span.start], &text]);

@@ -48,7 +48,8 @@ impl Reservation {
         if bytes > self.bytes && total.saturating_add(own) > self.budget.limit {
             return false;
         }
-        (usage.total, self.bytes) = (total, bytes);
+        usage.total = total;
+        self.bytes = bytes;
         if own == 0 {
             usage.by_tenant.remove(&self.tenant);
         } else {

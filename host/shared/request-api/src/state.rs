@@ -68,7 +68,8 @@ impl LocalState {
             StateOperation::Increment { amount, ttl } => {
                 let number = entry.map_or(Some(0_i64), |entry| str::from_utf8(&entry.value).ok()?.parse().ok());
                 let sum = number.and_then(|number| number.checked_add(amount)).ok_or(StateError::NotACounter)?;
-                let (value, expires_at) = (sum.to_string().into_bytes(), entry.map_or(now + ttl, |it| it.expires_at));
+                let value = sum.to_string().into_bytes();
+                let expires_at = entry.map_or(now + ttl, |it| it.expires_at);
                 self.insert(key, value.clone(), expires_at).map(|()| Some(value))
             }
             StateOperation::Remove => {

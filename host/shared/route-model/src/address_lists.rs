@@ -84,20 +84,24 @@ pub fn store_networks<'a>(networks: impl IntoIterator<Item = &'a str>, fragments
             .into_iter()
             .map(|page| PageItem { first: page[0].first, text: format!("{}={}", page[0].first, store(page)) })
             .collect();
-        (items, prefix) = (index, INDEX_PREFIX);
+        items = index;
+        prefix = INDEX_PREFIX;
     }
 }
 
 /// Cuts the items into pages. An item's own address decides whether it ends one, so an edit leaves other pages as they are.
 fn paginate(items: &[PageItem]) -> Vec<&[PageItem]> {
-    let (mut pages, mut start, mut bytes) = (Vec::new(), 0, NETWORKS_PREFIX.len());
+    let mut pages = Vec::new();
+    let mut start = 0;
+    let mut bytes = NETWORKS_PREFIX.len();
     for (position, item) in items.iter().enumerate() {
         bytes += item.text.len() + 1;
         let is_boundary = bytes >= MIN_PAGE_BYTES && scramble(item.first) % MEAN_EXTRA_BYTES < item.text.len() as u64;
         let has_room = items.get(position + 1).is_some_and(|next| bytes + next.text.len() <= FRAGMENT_BYTES);
         if is_boundary || !has_room {
             pages.push(&items[start..=position]);
-            (start, bytes) = (position + 1, NETWORKS_PREFIX.len());
+            start = position + 1;
+            bytes = NETWORKS_PREFIX.len();
         }
     }
     pages

@@ -25,10 +25,14 @@ pub fn write_block<'a>(texts: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
 
 /// Appends one text of [`write_block`].
 pub fn append_block(block: &mut Vec<u8>, text: &[u8]) {
-    let (mut rest, mut limit, mut bits) = (text.len(), 240, 4);
+    let mut rest = text.len();
+    let mut limit = 240;
+    let mut bits = 4;
     while rest >= limit {
         block.push((rest | limit).to_le_bytes()[0]);
-        (rest, limit, bits) = ((rest - limit) >> bits, 128, 7);
+        rest = (rest - limit) >> bits;
+        limit = 128;
+        bits = 7;
     }
     block.push(rest.to_le_bytes()[0]);
     block.extend_from_slice(text);

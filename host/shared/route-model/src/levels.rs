@@ -143,7 +143,8 @@ impl Target {
             });
         let mut filters = self.filters.clone();
         if Level::covers(&level.response, response) {
-            (filters.response_add, filters.response_remove) = (None, None);
+            filters.response_add = None;
+            filters.response_remove = None;
         }
         let has_checks = !self.checks.is_empty();
         let may_respond = *access != AccessControl::default() || has_checks || !level.filters.is_empty();

@@ -114,7 +114,8 @@ impl Match {
     }
 
     pub fn lookup(&self) -> Lookup {
-        let (path, literal) = (&self.path, text::word_prefix(&self.path, "/_~-"));
+        let path = &self.path;
+        let literal = text::word_prefix(&self.path, "/_~-");
         let pattern =
             |regex, prefix: &str| Some(Pattern { regex, prefix: prefix.to_owned(), rank: path.chars().count() });
         if self.kind == PathType::Root {
@@ -185,7 +186,8 @@ impl Test {
             Subject::Header => ("header", name.to_ascii_lowercase()),
             Subject::Query => ("query", name.clone()),
         };
-        let (name, encoded) = (shorten(text::encode(&name, "")), shorten(text::encode(value, "")));
+        let name = shorten(text::encode(&name, ""));
+        let encoded = shorten(text::encode(value, ""));
         match operator {
             Operator::Matches => format!("{subject}:{name}:matches:{encoded}"),
             Operator::Equals if Fragments::are_in(&encoded) => {

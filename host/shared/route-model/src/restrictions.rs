@@ -57,7 +57,8 @@ impl AccessControl {
 }
 
 fn of_level(access: &AccessControl) -> Vec<Value> {
-    let (mut alternatives, mut required) = (Vec::new(), Vec::new());
+    let mut alternatives = Vec::new();
+    let mut required = Vec::new();
     for (condition, field, value) in access.conditions() {
         let value =
             if field == "addresses" { json!([value, access.address_header, access.trusted_proxies]) } else { value };

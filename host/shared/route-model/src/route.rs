@@ -286,7 +286,8 @@ impl Route {
         let Some(pattern) = &lookup.pattern else { return };
         let (namespace, name) = self.name.split_once('/').unwrap_or_default();
         let owner = format!("{namespace}:{}", text::digest(name, 12));
-        let (regex, prefix) = (text::encode(&pattern.regex, "/()?$*."), pattern.prefix.to_ascii_lowercase());
+        let regex = text::encode(&pattern.regex, "/()?$*.");
+        let prefix = pattern.prefix.to_ascii_lowercase();
         let described = format!("{}:{}:{regex}", pattern.rank, if lookup.kind == PathType::Regex { "" } else { "+" });
         entries.add("path-regex-targets.map", format!("{host}~{regex}"), None);
         entries.join("path-regex-targets.map", format!("{host}{prefix}~{owner}"), Some(described));

@@ -76,15 +76,20 @@ impl Target {
         }
         for target in targets.iter_mut().filter(|it| it.validate().and_then(|()| it.check_size("")).is_ok()) {
             // These depend on the match.
-            let (prefix, cut) = (target.filters.prefix.take(), target.filters.cut.take());
+            let prefix = target.filters.prefix.take();
+            let cut = target.filters.cut.take();
             let stored = StoredSettings {
                 parameters: target.parameters(&mut |value| fragments.shorten(value)),
                 backends: target.backends().skip(1).map(str::to_owned).collect(),
                 needs_policy_rules: target.needs_policy_rules(),
             };
-            (target.guard, target.stored) = (target.restricts_access(), Some(stored));
-            (target.filters, target.policy) = (Filters { prefix, cut, ..Filters::default() }, Policy::default());
-            (target.checks, target.checks_after, target.levels) = (Vec::new(), None, Vec::new());
+            target.guard = target.restricts_access();
+            target.stored = Some(stored);
+            target.filters = Filters { prefix, cut, ..Filters::default() };
+            target.policy = Policy::default();
+            target.checks = Vec::new();
+            target.checks_after = None;
+            target.levels = Vec::new();
         }
         fragments
     }

@@ -221,11 +221,13 @@ fn check(digit: char, name: &str) -> Check {
 
 #[test]
 fn checks_follow_their_level() {
-    let (gateway, own) = (check('a', "jwt"), Check { reads_body: true, is_optional: true, ..check('b', "plugin:x") });
+    let gateway = check('a', "jwt");
+    let own = Check { reads_body: true, is_optional: true, ..check('b', "plugin:x") };
     let ids = format!("checks={},{}&checks_body=1", gateway.id, own.id);
     let encoded = |policy: Value| {
         let mut target = Target { checks: vec![own.clone()], ..Target::new("web") };
-        (target.filters.body, target.policy) = (Some(1), serde_json::from_value(policy).unwrap());
+        target.filters.body = Some(1);
+        target.policy = serde_json::from_value(policy).unwrap();
         let outer = crate::OuterPolicy { checks: vec![gateway.clone()], ..Default::default() };
         target.enclose(&[crate::OuterPolicy::default(), outer]);
         let text = target.encode("shop/web");
@@ -257,10 +259,12 @@ fn a_pattern_wins_only_with_all_restrictions_of_the_prefix() {
         let target = json!({ "backend": "web", "policy": target[0], "checks": target[1] });
         Restrictions::of(&serde_json::from_value(target).unwrap())
     };
-    let (list, basic) = (json!([["deny", "::1"]]), json!({ "secret": "a/b", "realm": "" }));
+    let list = json!([["deny", "::1"]]);
+    let basic = json!({ "secret": "a/b", "realm": "" });
     let both = json!([{ "guards": [{ "addresses": list }], "basic": basic }, []]);
     let either = json!([{ "addresses": list, "basic": basic, "satisfy_any": true }, []]);
-    let (listed, token) = (json!([{ "addresses": list }, []]), json!([{}, [check('a', "jwt")]]));
+    let listed = json!([{ "addresses": list }, []]);
+    let token = json!([{}, [check('a', "jwt")]]);
     let limited = json!([{ "addresses": list }, [check('b', "rate-limit")]]);
     for (pattern, prefix, winner) in [
         (&both, &listed, Winner::Pattern),

@@ -114,12 +114,14 @@ impl OptionName {
 
 /// Returns whether `field` is `name` with `_` for `-`.
 const fn is_field_for(field: &str, name: &str) -> bool {
-    let (mut field, mut name) = (field.as_bytes(), name.as_bytes());
+    let mut field = field.as_bytes();
+    let mut name = name.as_bytes();
     while let ([own, own_rest @ ..], [other, other_rest @ ..]) = (field, name) {
         if *own != *other && (*own != b'_' || *other != b'-') {
             return false;
         }
-        (field, name) = (own_rest, other_rest);
+        field = own_rest;
+        name = other_rest;
     }
     field.is_empty() && name.is_empty()
 }

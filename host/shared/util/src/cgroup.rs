@@ -51,7 +51,8 @@ fn limits_of(memberships: &str, mounts: &str) -> Limits {
 fn directories(mount: &str, memberships: &str, controller: &str) -> Option<Vec<PathBuf>> {
     let (mount, file_system) = mount.split_once(" - ")?;
     let mut fields = mount.split(' ').skip(3);
-    let (root, mount_point) = (fields.next()?, Path::new(fields.next()?));
+    let root = fields.next()?;
+    let mount_point = Path::new(fields.next()?);
     let lists = |list: &str, name: &str| list.split(',').any(|listed| listed == name);
     // The membership line of cgroup v2 names no controller.
     let hierarchy = match file_system.split(' ').collect::<Vec<_>>()[..] {

@@ -99,7 +99,8 @@ mod tests {
     #[tokio::test]
     async fn exceeding_the_limit_evicts_the_oldest_connection() {
         let limit = ConnectionLimit::new(2);
-        let (first, second) = (limit.admit().unwrap(), limit.admit().unwrap());
+        let first = limit.admit().unwrap();
+        let second = limit.admit().unwrap();
         drop(first);
         let third = limit.admit().unwrap();
         assert!(!is_evicted(&second));
@@ -112,7 +113,8 @@ mod tests {
     #[tokio::test]
     async fn busy_connection_is_never_evicted() {
         let limit = ConnectionLimit::new(2);
-        let (first, second) = (limit.admit().unwrap(), limit.admit().unwrap());
+        let first = limit.admit().unwrap();
+        let second = limit.admit().unwrap();
         let request = async {
             let third = limit.admit().unwrap();
             assert!(is_evicted(&second));

@@ -22,7 +22,8 @@ pub enum Multiples {
 
 /// Parses `0`, or numbers with units such as `1h30m`, `1.5s` or `2 days`.
 pub fn duration(text: &str) -> Option<Duration> {
-    let (mut rest, mut nanoseconds) = (text.trim(), 0_u128);
+    let mut rest = text.trim();
+    let mut nanoseconds = 0_u128;
     if rest == "0" {
         return Some(Duration::ZERO);
     }

@@ -236,7 +236,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let cache = Cache::open(dir.path()).unwrap();
         let slots = ["a", "b"].map(|plugin| DataSlot::new("haptic", plugin, "list"));
-        let (old, new) = (Digest::of(b"old"), Digest::of(b"new"));
+        let old = Digest::of(b"old");
+        let new = Digest::of(b"new");
         for slot in &slots {
             assert_eq!(cache.set_last_good(slot, old, b"old").unwrap(), None);
         }

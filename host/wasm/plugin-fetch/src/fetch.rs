@@ -181,7 +181,8 @@ impl Fetcher {
     /// Fetches and verifies a module, and stores it in the cache if there is one. A refreshed data file is only
     /// downloaded.
     pub async fn fetch(&self, wanted: &ModuleRequest) -> Result<Bytes, FetchError> {
-        let (own, redacted) = (self.for_kind(wanted.kind), wanted.source.redacted());
+        let own = self.for_kind(wanted.kind);
+        let redacted = wanted.source.redacted();
         if let (Some(_), Source::Http { url, authorization }) = (wanted.refresh(), &wanted.source) {
             return own.transport.with_timeout(&redacted, own.fetch_http(url, authorization.as_ref())).await;
         }
@@ -192,7 +193,9 @@ impl Fetcher {
         }
         let fetched = own.transport.with_timeout(&redacted, own.get(&wanted.source, pin, key.as_ref())).await?;
         let Some(cache) = self.cache_of(&wanted.source).cloned() else { return Ok(fetched.module) };
-        let (fetcher, request, module) = (self.clone(), wanted.clone(), fetched.module.clone());
+        let fetcher = self.clone();
+        let request = wanted.clone();
+        let module = fetched.module.clone();
         blocking(move || {
             if let Some((image, signed)) = &fetched.signed {
                 cache.store_signatures(pin, image, signed).map_err(|error| cache_failed(&error))?;
@@ -225,7 +228,8 @@ impl Fetcher {
 
     /// Reads a module from the cache and verifies its digest and signature again. Blocks.
     pub fn open(&self, wanted: &ModuleRequest) -> Option<Bytes> {
-        let (pin, key) = (wanted.pin?, wanted.public_key().ok()?);
+        let pin = wanted.pin?;
+        let key = wanted.public_key().ok()?;
         if let (Source::File { path }, None) = (&wanted.source, &key) {
             // Local files are read in place instead of being cached. The cache has those of a restored configuration.
             let module = from_file(path, self.for_kind(wanted.kind).transport.limits.module_bytes).ok();
@@ -263,7 +267,8 @@ impl Fetcher {
     }
 
     async fn cached(&self, wanted: &ModuleRequest) -> Option<Bytes> {
-        let (fetcher, wanted) = (self.clone(), wanted.clone());
+        let fetcher = self.clone();
+        let wanted = wanted.clone();
         blocking(move || fetcher.open(&wanted)).await.ok().flatten()
     }
 
@@ -278,7 +283,8 @@ impl Fetcher {
                 Fetched::plain(self.fetch_http(url, authorization.as_ref()).await?, &source.redacted(), pin)
             }
             Source::File { path } => {
-                let (path, limit) = (path.clone(), self.transport.limits.module_bytes);
+                let path = path.clone();
+                let limit = self.transport.limits.module_bytes;
                 let bytes = blocking(move || from_file(&path, limit)).await??;
                 Fetched::plain(bytes, &source.redacted(), pin)
             }

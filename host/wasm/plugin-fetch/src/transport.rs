@@ -197,7 +197,8 @@ impl HttpResponse {
 
     /// Converts an unsuccessful status into an error.
     pub(crate) fn status_error(&self) -> FetchError {
-        let (redacted, status) = (&self.redacted, self.status.as_u16());
+        let redacted = &self.redacted;
+        let status = self.status.as_u16();
         match status {
             404 | 410 => {
                 let message = format!("{redacted} was not found (HTTP {status})");

@@ -217,7 +217,8 @@ mod tests {
     fn threads_that_open_an_empty_cache_agree_on_one_key() {
         const THREADS: usize = 8;
         for _ in 0..100 {
-            let (directory, start) = (tempfile::tempdir().unwrap(), Barrier::new(THREADS));
+            let directory = tempfile::tempdir().unwrap();
+            let start = Barrier::new(THREADS);
             let open = || {
                 start.wait();
                 key(directory.path()).unwrap()

@@ -144,7 +144,10 @@ impl Cost {
     /// Estimates a function's joins. Each edge into a block merges the block's values (at most those of the widest
     /// block) and every local or parameter that the function uses.
     fn joins_of(&self, body: &FunctionBody<'_>) -> Result<u64, BinaryReaderError> {
-        let (mut edges, mut widest, mut uses, mut highest) = (0_u64, 0_u64, 0_u64, 0_u64);
+        let mut edges = 0_u64;
+        let mut widest = 0_u64;
+        let mut uses = 0_u64;
+        let mut highest = 0_u64;
         let mut operators = body.get_operators_reader()?;
         while !operators.eof() {
             match operators.read()? {

@@ -70,7 +70,8 @@ impl LoadedPlugin {
             validate_report(report, &request.files()).map_err(|message| PluginFailureKind::Contract { message })
         });
         let call = store.data();
-        let (memory_bytes, input_bytes) = (call.limiter.held(), call.input_read);
+        let memory_bytes = call.limiter.held();
+        let input_bytes = call.input_read;
         ProbeResult { report: validate::report(self, request, elapsed, outcome), raw, memory_bytes, input_bytes }
     }
 

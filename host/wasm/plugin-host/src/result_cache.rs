@@ -54,7 +54,8 @@ impl ResultCache {
         };
         self.keys.extend_from_slice(key);
         self.texts.push_str(text);
-        let (keys, hasher) = (&self.keys, &self.hasher);
+        let keys = &self.keys;
+        let hasher = &self.hasher;
         self.entries.insert_unique(hash, entry, |entry| hasher.hash_one(&keys[range(entry.key)]));
     }
 }

@@ -128,7 +128,8 @@ impl PluginSet {
                 let number = u32::try_from(filters.len()).expect("the number of filters is limited");
                 let entry = FilterEntry { plugin: Arc::clone(&plugin), slot: plugins.len(), number };
                 if let Some(first) = filters.insert(declared.name.clone(), entry) {
-                    let (first, second) = (Arc::clone(first.plugin.name()), Arc::clone(name));
+                    let first = Arc::clone(first.plugin.name());
+                    let second = Arc::clone(name);
                     return Err(InvalidPluginSet::DuplicateFilter { filter: declared.name.clone(), first, second });
                 }
             }
@@ -270,7 +271,8 @@ impl Scoped {
 
 impl CompiledScope {
     fn new(plugin: &Arc<str>, scope: &ValidatorScope) -> Result<Self, InvalidPluginSet> {
-        let (checked, data) = (Globs::new(plugin, &scope.files)?, Globs::new(plugin, &scope.data_files)?);
+        let checked = Globs::new(plugin, &scope.files)?;
+        let data = Globs::new(plugin, &scope.data_files)?;
         Ok(Self { checked, data, entry: scope.clone() })
     }
 }

@@ -367,7 +367,9 @@ mod tests {
 
     #[test]
     fn failure_reason_is_the_same_in_metrics_and_status() {
-        let (limit, limit_bytes, message) = (1, 1, String::new());
+        let limit = 1;
+        let limit_bytes = 1;
+        let message = String::new();
         let kinds = [
             PluginFailureKind::Timeout { limit_ms: 1 },
             PluginFailureKind::MemoryLimit { limit_bytes },

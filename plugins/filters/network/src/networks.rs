@@ -19,14 +19,16 @@ pub(crate) fn cidr_contains(_: &Network, value: Value, arguments: Arguments) -> 
 
 pub(crate) fn cidr_collapse(_: &Network, value: Value, arguments: Arguments) -> Result<Value, FilterError> {
     let [] = arguments.bind([])?;
-    let (mut v4, mut v6) = (Vec::new(), Vec::new());
+    let mut v4 = Vec::new();
+    let mut v6 = Vec::new();
     for network in networks(&value)? {
         match network {
             IpNet::V4(network) => v4.push(network),
             IpNet::V6(network) => v6.push(network),
         }
     }
-    let (mut v4, mut v6) = (Ipv4Net::aggregate(&v4), Ipv6Net::aggregate(&v6));
+    let mut v4 = Ipv4Net::aggregate(&v4);
+    let mut v6 = Ipv6Net::aggregate(&v6);
     v4.sort();
     v6.sort();
     let texts = v4.iter().map(ToString::to_string).chain(v6.iter().map(ToString::to_string));

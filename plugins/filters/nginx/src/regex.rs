@@ -162,13 +162,15 @@ impl Reducer<'_> {
         }
         self.eat("^");
         let mut class = String::from("[");
-        let (mut can_start_range, mut in_range) = (false, false);
+        let mut can_start_range = false;
+        let mut in_range = false;
         loop {
             let member = match self.advance().ok_or("it has an unmatched `[`")? {
                 ']' if class.len() > 1 => break,
                 '-' if can_start_range && !self.rest.starts_with(']') => {
                     class.push('-');
-                    (can_start_range, in_range) = (false, true);
+                    can_start_range = false;
+                    in_range = true;
                     continue;
                 }
                 '[' if self.starts_posix_class() => self.posix_class()?,
@@ -179,7 +181,8 @@ impl Reducer<'_> {
                 char => literal(char),
             };
             class.push_str(&member);
-            (can_start_range, in_range) = (!in_range, false);
+            can_start_range = !in_range;
+            in_range = false;
         }
         class.push(']');
         Ok(self.emit(&class, Item::Character))

@@ -91,7 +91,8 @@ impl Translator {
     fn block(&mut self, directives: &[Directive], mut frame: Frame<'_>) -> Block {
         let returns_no_body = directives.iter().any(|it| it.name == "return" && it.arguments.len() == 1);
         for directive in directives {
-            let (line, name) = (directive.line, printable(&directive.name));
+            let line = directive.line;
+            let name = printable(&directive.name);
             let redundant =
                 is_redundant(directive, frame.scope) || (returns_no_body && headers::declares_empty_body(directive));
             if directives::has_no_effect(directive) || (redundant && directive.block.is_none()) {
@@ -127,7 +128,8 @@ impl Translator {
 
     /// Translates a directive without a block.
     fn simple(&self, directive: &Directive, frame: &mut Frame<'_>) -> Result<(), String> {
-        let (variables, block) = (&self.variables, &mut frame.block);
+        let variables = &self.variables;
+        let block = &mut frame.block;
         match (directive.name.as_str(), directive.words().as_slice()) {
             ("return", words) => block.rules.push(rules::respond(words, variables, Extra::Groups(&frame.groups))?),
             ("rewrite", words) => {

@@ -35,7 +35,8 @@ pub(crate) fn password(value: &Value) -> Result<&[u8], FilterError> {
 
 /// Validates a salt against the crypt(3) alphabet and the allowed length.
 pub(crate) fn salt(value: Option<Value>, length: RangeInclusive<usize>) -> Result<String, FilterError> {
-    let (min, max) = (*length.start(), *length.end());
+    let min = *length.start();
+    let max = *length.end();
     let count = if min == max { format!("exactly {max}") } else { format!("{min} to {max}") };
     match value {
         None => Err(FilterError::refused(format!(
@@ -61,7 +62,8 @@ pub(crate) fn number(
     let Some(value) = value else { return Ok(default) };
     let number = value.as_u64().and_then(|number| u32::try_from(number).ok());
     number.filter(|number| bounds.contains(number)).ok_or_else(|| {
-        let (min, max) = (bounds.start(), bounds.end());
+        let min = bounds.start();
+        let max = bounds.end();
         FilterError::refused(format!("`{name}` must be an integer from {min} to {max}"))
     })
 }

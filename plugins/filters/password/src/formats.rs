@@ -24,7 +24,9 @@ pub(crate) fn sha256_crypt(_: &Password, value: Value, arguments: Arguments) -> 
     let (password, salt, rounds, params) = sha_arguments(&value, arguments)?;
     let hash = sha_crypt::sha256_crypt(password, salt.as_bytes(), params);
     let mut out = sha_start('5', rounds, &salt);
-    let (mut first, mut second, mut third) = (0, 10, 20);
+    let mut first = 0;
+    let mut second = 10;
+    let mut third = 20;
     for _ in 0..10 {
         encoding::push_three(&mut out, [hash[first], hash[second], hash[third]]);
         (first, second, third) = (third + 1, first + 1, second + 1);
@@ -37,7 +39,9 @@ pub(crate) fn sha512_crypt(_: &Password, value: Value, arguments: Arguments) -> 
     let (password, salt, rounds, params) = sha_arguments(&value, arguments)?;
     let hash = sha_crypt::sha512_crypt(password, salt.as_bytes(), params);
     let mut out = sha_start('6', rounds, &salt);
-    let (mut first, mut second, mut third) = (0, 21, 42);
+    let mut first = 0;
+    let mut second = 21;
+    let mut third = 42;
     for _ in 0..21 {
         encoding::push_three(&mut out, [hash[first], hash[second], hash[third]]);
         (first, second, third) = (second + 1, third + 1, first + 1);

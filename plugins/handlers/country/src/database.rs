@@ -59,7 +59,8 @@ impl Database {
     pub(crate) fn open() -> Result<Self, PluginError> {
         let metadata = find_metadata()?;
         let number = |key| metadata.value(0)?.find(&[key])?.ok_or_else(damaged)?.number()?.ok_or_else(damaged);
-        let (node_count, record_bits) = (number("node_count")?, number("record_size")?);
+        let node_count = number("node_count")?;
+        let record_bits = number("record_size")?;
         let tree = Tree { node_count, node_bytes: record_bits / 4 };
         let records = Section { start: tree.offset_of(node_count) + u64::from(SEPARATOR_BYTES) };
         if !matches!(record_bits, 24 | 28 | 32) || records.start > metadata.start {
@@ -110,7 +111,8 @@ impl Database {
 
     /// Searches from the lowest address on. In a usable database, one of the first records ends the search.
     fn has_countries(&self) -> Result<bool, PluginError> {
-        let (mut pending, mut seen) = (vec![0], HashSet::new());
+        let mut pending = vec![0];
+        let mut seen = HashSet::new();
         while let Some(node) = pending.pop().filter(|_| seen.len() < MAX_SEARCHED_NODES) {
             if !seen.insert(node) {
                 continue;

@@ -15,7 +15,8 @@ use crate::{Country, value::FILE};
 /// `padding` is the number of unused bytes before the records.
 fn database(padding: usize, networks: impl IntoIterator<Item = (Ipv6Addr, u8, String)>) -> Database {
     let mut database = Database::default();
-    (database.metadata.ip_version, database.metadata.binary_format_major_version) = (IpVersion::V6, 2);
+    database.metadata.ip_version = IpVersion::V6;
+    database.metadata.binary_format_major_version = 2;
     "Invented-Country".clone_into(&mut database.metadata.database_type);
     for _ in 0..padding.div_ceil(1 << 20) {
         database.insert_value("a".repeat(1 << 20)).unwrap();
@@ -39,7 +40,8 @@ fn the_example_database_is_current() {
     ];
     let database =
         database(0, networks.map(|(address, length, code)| (address.parse().unwrap(), length, code.to_owned())));
-    let (path, content) = (format!("data/{FILE}"), database.write_to(Vec::new()).unwrap());
+    let path = format!("data/{FILE}");
+    let content = database.write_to(Vec::new()).unwrap();
     if env::var_os("HAPTIC_BLESS").is_some() {
         fs::write(&path, &content).unwrap();
     }

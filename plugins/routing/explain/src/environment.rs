@@ -129,7 +129,8 @@ impl Environment for OfflineEnvironment<'_, '_> {
             && entry.map == map
             && pattern_of(&entry).as_deref() == Some(search.pattern)
         {
-            let (key, pattern) = (entry.key.clone(), Some(search.pattern.to_owned()));
+            let key = entry.key.clone();
+            let pattern = Some(search.pattern.to_owned());
             self.tried.push(Lookup { map, key, by: MatchKind::Pattern, found: true, entry: Some(entry), pattern });
         }
         Ok(groups)
@@ -153,8 +154,10 @@ impl Environment for OfflineEnvironment<'_, '_> {
         let mut session = TlsSession { protocol: b"TLSv1.3".into(), server_name: name.into(), ..TlsSession::default() };
         if self.scenario.is_some_and(|scenario| scenario.has_certificate) {
             let ca = self.render.entry("maps/client-cas.map", name).map_or("-".to_owned(), |entry| entry.value);
-            (session.verified_cas, session.is_verified_by_listener) = (Some([ca, "-".to_owned()]), true);
-            (session.certificate, session.subject) = (b"certificate".into(), b"CN=client".into());
+            session.verified_cas = Some([ca, "-".to_owned()]);
+            session.is_verified_by_listener = true;
+            session.certificate = b"certificate".into();
+            session.subject = b"CN=client".into();
         }
         Ok(Rc::new(session))
     }
@@ -191,7 +194,8 @@ impl Environment for OfflineEnvironment<'_, '_> {
     fn run_checks(&mut self, call: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
         self.assume("the checks admit the request; the trace does not run them");
         call.ids.iter().for_each(|_| self.details.add("checks", "a check"));
-        let (request, response) = (HeaderEdits::default(), HeaderEdits::default());
+        let request = HeaderEdits::default();
+        let response = HeaderEdits::default();
         Ok(Some(Rc::new(CheckResult::Continue { request, response, target: TargetEdit::default() })))
     }
 

@@ -6,7 +6,8 @@ use crate::words::printable;
 
 /// Returns `None` for a kind that declares no routes, such as an ExternalName Service.
 pub(crate) fn reason(object: Value) -> Option<String> {
-    let (spec, kind) = (&object["spec"], object["kind"].as_str()?);
+    let spec = &object["spec"];
+    let kind = object["kind"].as_str()?;
     let class = spec["ingressClassName"].as_str().or(object["annotations"]["kubernetes.io/ingress.class"].as_str());
     Some(printable(&match (kind, class) {
         ("Service", _) => return None,

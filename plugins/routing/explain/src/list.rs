@@ -105,7 +105,8 @@ pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translati
 
 pub(crate) fn routes(translation: &mut Translation, entries: Vec<Entry>) -> translation::Result<Vec<Row>> {
     let render = &mut Render(translation);
-    let (maps, listeners) = (targets::SideMaps::find(render), listeners::find(render, &entries));
+    let maps = targets::SideMaps::find(render);
+    let listeners = listeners::find(render, &entries);
     render.0.wait()?;
     let mut rows = Vec::new();
     for of_object in entries.chunk_by(|a, b| a.owner == b.owner) {

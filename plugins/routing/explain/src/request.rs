@@ -70,7 +70,8 @@ impl Trace {
     fn add_ingress(&mut self, render: &mut Render<'_>, Run { decision, found, mut tried, .. }: Run) {
         if let Some(position) = selecting_lookup(&tried, &found) {
             tried.truncate(position + 1);
-            (self.entry, self.pattern) = (tried[position].entry.take(), tried[position].pattern.take());
+            self.entry = tried[position].entry.take();
+            self.pattern = tried[position].pattern.take();
         }
         self.tried = tried;
         if let Some(entry) = self.entry.as_ref().filter(|entry| entry.value.starts_with('?')) {

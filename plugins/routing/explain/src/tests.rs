@@ -121,7 +121,8 @@ fn pages_and_fragments_of_the_route_tables_are_read() {
     ];
     let entries = lines.map(|(map, key, value)| ((format!("maps/{map}"), key.to_owned()), value));
     let candidates = trace_with(&entries.into(), json!({}))["listeners"][0]["candidates"].take();
-    let (first, targets) = (&candidates[0], &candidates[0]["targets"]);
+    let first = &candidates[0];
+    let targets = &candidates[0]["targets"];
     assert_eq!((&first["route"], &first["conditions"]), (&json!("K/a/web"), &json!(["header x-a equals b"])));
     assert_eq!((&targets[0]["weight"], &targets[1]["name"]), (&json!(3), &json!("two")));
     assert!(targets[0]["policies"][0].is_string());

@@ -17,7 +17,8 @@ pub(crate) fn of_access(target: &Target) -> Vec<String> {
         counts = vec![0; target.check_level() - 1];
         counts.push(checks.len());
     }
-    let (mut all, mut inner) = (Sentences::default(), target.policy.clone());
+    let mut all = Sentences::default();
+    let mut inner = target.policy.clone();
     let mut checks =
         checks.into_iter().zip(1..).map(|(check, number): (_, u32)| format!("check {number}: {}", of_check(check)));
     let outer_access: Vec<_> = inner.guards.drain(..counts.len().min(inner.guards.len())).collect();
@@ -178,7 +179,8 @@ fn of_filters(filters: &Filters) -> Vec<String> {
 fn of_limits(limits: &Limits) -> String {
     let rate = |rate: &str| {
         let (microseconds, burst) = rate.split_once(':')?;
-        let (at_once, milliseconds) = (burst.parse::<u64>().ok()? + 1, microseconds.parse::<f64>().ok()? / 1000.0);
+        let at_once = burst.parse::<u64>().ok()? + 1;
+        let milliseconds = microseconds.parse::<f64>().ok()? / 1000.0;
         Some(format!("one request every {milliseconds} ms and {at_once} at once"))
     };
     let rates = limits.rates.iter().flat_map(|rates| rates.split(',')).filter_map(rate);

@@ -32,7 +32,8 @@ pub(crate) fn check_key_pair(
     reference: &Reference,
     reason: Reason,
 ) -> Result<KeyPairState> {
-    let (namespace, name) = (reference.namespace_or(referrer.namespace), &reference.name);
+    let namespace = reference.namespace_or(referrer.namespace);
+    let name = &reference.name;
     let missing = |problem| Ok(KeyPairState { exists: false, problem: Some(problem) });
     if !reference.is_core() || reference.kind_or("Secret") != "Secret" {
         return missing(Problem(reason, format!("the certificate {name} is not a Secret; refer to a TLS Secret")));
@@ -56,7 +57,9 @@ pub(crate) fn check_authorities(
 ) -> Result<Authorities> {
     let mut all = Authorities::default();
     for reference in references {
-        let (kind, namespace, name) = (&*reference.kind, reference.namespace_or(referrer.namespace), &reference.name);
+        let kind = &*reference.kind;
+        let namespace = reference.namespace_or(referrer.namespace);
+        let name = &reference.name;
         let label = format!("{kind} {namespace}/{name}");
         let unusable =
             |error: &str| Some(Problem(Reason::InvalidCACertificateRef, format!("{label} is not usable: {error}")));

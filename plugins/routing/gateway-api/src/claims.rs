@@ -46,7 +46,8 @@ pub(crate) struct Owner(pub(crate) u8, pub(crate) String, pub(crate) String);
 
 pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     report_failure(translation);
-    let (metadata, spec): (_, GatewaySpec) = (input.metadata()?, input.spec()?);
+    let metadata = input.metadata()?;
+    let spec: GatewaySpec = input.spec()?;
     let mut gateway = Gateway {
         namespace: metadata.namespace.clone(),
         allowed_sets: spec.allowed_listeners.namespaces("None"),
@@ -104,7 +105,8 @@ pub(crate) fn of_set(translation: &mut Translation, input: GatewayInput) -> Resu
     } else if gateway.problem.is_some() {
         Some(Problem(Reason::ParentNotAccepted, format!("Gateway {id} is not accepted; see its status")))
     } else {
-        let (owner, spec): (_, GatewaySpec) = (Owner::of_set(&metadata), input.spec()?);
+        let owner = Owner::of_set(&metadata);
+        let spec: GatewaySpec = input.spec()?;
         if input.settings.untrusted_tenants && tenants::is_tenant(&id, &metadata.namespace) {
             verdicts = tenants::sets::verdicts(translation, &id, &metadata.namespace, &spec.listeners)?;
         }

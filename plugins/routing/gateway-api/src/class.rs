@@ -48,7 +48,8 @@ pub(crate) fn accept(translation: &mut Translation, input: GatewayInput) -> Resu
 /// Adds `SupportedVersion`. Only the annotations of the CRDs have the version, and the library does not watch them,
 /// because that needs a further permission for the whole cluster.
 fn check_versions(translation: &mut Translation, conditions: &mut Conditions) {
-    let (mut versions, supported) = (BTreeSet::new(), RELEASES.join(" and "));
+    let mut versions = BTreeSet::new();
+    let supported = RELEASES.join(" and ");
     for resource in RESOURCES.split(' ') {
         let query = Query::object("customresourcedefinitions", &[&format!("{resource}.{GROUP}")]);
         let metadata = translation.value(query.field(&["metadata"]));

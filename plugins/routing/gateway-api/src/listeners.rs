@@ -87,7 +87,9 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> 
     let Some(gateway) = Gateway::find(translation, &metadata.id())? else { return Ok(Vec::new()) };
     report_failure(translation);
     let spec: GatewaySpec = input.spec()?;
-    let (id, owner, settings) = (&metadata.id(), Owner::of_gateway(&metadata), &input.settings);
+    let id = &metadata.id();
+    let owner = Owner::of_gateway(&metadata);
+    let settings = &input.settings;
     Listeners { id, gateway: &gateway, owner, all: &spec.listeners, settings, verdicts: None }.program(translation)
 }
 
@@ -97,7 +99,9 @@ pub(crate) fn of_set(translation: &mut Translation, input: GatewayInput) -> Resu
     let Some(gateway) = Gateway::find(translation, &set.gateway)? else { return Ok(Vec::new()) };
     report_failure(translation);
     let spec = if set.problem.is_none() { input.spec()? } else { GatewaySpec::default() };
-    let (owner, settings, verdicts) = (Owner::of_set(&metadata), &input.settings, set.verdicts);
+    let owner = Owner::of_set(&metadata);
+    let settings = &input.settings;
+    let verdicts = set.verdicts;
     Listeners { id: &set.gateway, gateway: &gateway, owner, all: &spec.listeners, settings, verdicts }
         .program(translation)
 }
@@ -164,7 +168,9 @@ impl Listeners<'_> {
             checked.push((listener, port, report));
         }
         self.add_certificates(translation, &mut checked)?;
-        let (mut entries, mut sections, mut reports) = (Vec::new(), Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut sections = Vec::new();
+        let mut reports = Vec::new();
         for (listener, port, mut report) in checked {
             let is_malformed = matches!(report.rejected, Some(Problem(Reason::Invalid, _)));
             let port = port.filter(|port| port.problem.is_none() && report.conflict.is_none() && !is_malformed);
@@ -180,7 +186,8 @@ impl Listeners<'_> {
                 }
             }
             let shared_mode = listener.port.as_u64().and_then(|port| self.settings.sharing.mode_of(self.id, port));
-            let (id, shared) = (report.id.clone(), shared_mode == Some(listener.mode()));
+            let id = report.id.clone();
+            let shared = shared_mode == Some(listener.mode());
             let section = Section { id, valid: report.valid, shared, is_unused, ..Section::of(listener) };
             let may_claim = self.verdicts.is_some() || !tenants::is_tenant(self.id, &self.owner.1);
             if self.settings.untrusted_tenants && may_claim && !is_unused {
@@ -205,7 +212,8 @@ impl Listeners<'_> {
     }
 
     fn request_socket(&self, translation: &mut Translation, listener: &Listener, port: &Port) {
-        let (Owner(rank, namespace, name), mode) = (&self.owner, listener.mode());
+        let Owner(rank, namespace, name) = &self.owner;
+        let mode = listener.mode();
         translation.emit(
             "gateway-sockets",
             json!([self.id, listener.port, mode]),
@@ -236,7 +244,8 @@ fn host_entries(listener: &Listener, port: &Port, id: &str) -> Vec<HostEntry> {
         return vec![entry("", id)];
     }
     // All three sockets get entries, so that the running worker keeps its routes while a reload changes the binds.
-    let (mode, hop) = (listener.mode(), format!("{}/{}", port.socket, listener.mode().name()));
+    let mode = listener.mode();
+    let hop = format!("{}/{}", port.socket, listener.mode().name());
     vec![
         entry("/sni", if mode == Mode::Passthrough { id } else { &hop }),
         entry("/tls", if mode == Mode::Terminate { id } else { "other" }),

@@ -32,7 +32,8 @@ struct Policy {
 
 /// Emits the policy for its Services. An invalid one is emitted too, so that they are not reached without TLS.
 pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let (metadata, validation) = (input.metadata()?, &input.item["spec"]["validation"]);
+    let metadata = input.metadata()?;
+    let validation = &input.item["spec"]["validation"];
     let references: Vec<Reference> =
         match read("spec.validation.caCertificateRefs is skipped", &validation["caCertificateRefs"]) {
             Err(Stop::Failed(finding)) => {
@@ -45,7 +46,8 @@ pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Resul
     let authorities = check_authorities(translation, referrer, &references, Reason::InvalidKind)?;
     let hostname = validation.get("hostname").filter(|it| !it.is_null()).map(text_of).unwrap_or_default();
     let invalid = |message| Some(Problem::new(Reason::Invalid, message));
-    let (well_known, alternatives) = (&validation["wellKnownCACertificates"], &validation["subjectAltNames"]);
+    let well_known = &validation["wellKnownCACertificates"];
+    let alternatives = &validation["subjectAltNames"];
     let verified = verified_name(&hostname, alternatives);
     let problem = if !is_dns_name(&hostname) {
         invalid("validation.hostname must be a lower-case DNS name")
@@ -84,7 +86,10 @@ pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Resul
 /// Reports to each Gateway that has a route to one of the policy's Services.
 pub(crate) fn report(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let (namespace, mut gateways, mut problem, mut own) = (&*metadata.namespace, BTreeSet::new(), None, None);
+    let namespace = &*metadata.namespace;
+    let mut gateways = BTreeSet::new();
+    let mut problem = None;
+    let mut own = None;
     for (service, section) in targets(&input) {
         let policies: Vec<Policy> =
             translation.get(Query::collected("gateway-policies", json!([namespace, service, section])))?;

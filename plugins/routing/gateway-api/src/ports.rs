@@ -213,7 +213,8 @@ fn requests(translation: &mut Translation, settings: &GatewaySettings) -> Result
     translation.wait()?;
     of_sets.sort();
     requests.extend(of_sets.into_iter().map(|(_, request)| request));
-    let (mut seen, mut shared_ports) = (BTreeSet::new(), BTreeMap::new());
+    let mut seen = BTreeSet::new();
+    let mut shared_ports = BTreeMap::new();
     requests.retain(|request| seen.insert(request.clone()));
     requests.retain(|PortRequest(gateway, port, _)| {
         let Some(mode) = settings.sharing.mode_of(gateway, *port) else { return true };

@@ -85,7 +85,9 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
         return Ok(Vec::new());
     }
     parents::find_unusable(translation, &mut parents, &attachments);
-    let (mut problems, mut used, mut routes) = (Problems::default(), Used::default(), Vec::new());
+    let mut problems = Problems::default();
+    let mut used = Used::default();
+    let mut routes = Vec::new();
     let access = route.access(translation, &attachments, &mut problems)?;
     route.check_hostnames()?;
     let mut groups: Vec<Vec<&Attachment>> = Vec::new();
@@ -98,7 +100,8 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
     route.check_policy_bytes(translation, &groups)?;
     // Without a listener, the rules are translated only for the status.
     for group in non_empty(groups).unwrap_or(vec![Vec::new()]) {
-        let (name, kind) = (format!("{}/{}", route.kind, route.metadata.id()), route.rule_kind());
+        let name = format!("{}/{}", route.kind, route.metadata.id());
+        let kind = route.rule_kind();
         let mut scope = Scope { name, kind, route: &route, group: &group, access: &access, used: &mut used };
         routes.extend(scope.rules(translation, &mut problems)?);
     }
@@ -139,8 +142,10 @@ impl RuleRoutes {
 
 impl<'a> Route<'a> {
     fn new(input: &'a GatewayInput) -> Result<Self> {
-        let (kind, metadata) = (input.kind.as_deref().unwrap_or_default(), input.metadata()?);
-        let (spec, settings) = (&input.item["spec"], &input.settings);
+        let kind = input.kind.as_deref().unwrap_or_default();
+        let metadata = input.metadata()?;
+        let spec = &input.item["spec"];
+        let settings = &input.settings;
         let (hostnames, policies, inheritance) = Default::default();
         Ok(Self { kind, metadata, spec, hostnames, settings, policies, inheritance, has_certificate: false })
     }

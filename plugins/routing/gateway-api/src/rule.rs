@@ -145,7 +145,8 @@ fn first_of_each(entries: &[NamedValue], name: fn(&str) -> String) -> Vec<(Strin
 
 impl Translator<'_, '_> {
     fn targets(&mut self) -> Result<Vec<Vec<Target>>> {
-        let (rule, kind) = (self.rule, self.scope.kind);
+        let rule = self.rule;
+        let kind = self.scope.kind;
         let failing = match kind {
             RouteKind::Http => "haptic-invalid",
             RouteKind::Grpc => "haptic-unavailable",
@@ -171,7 +172,8 @@ impl Translator<'_, '_> {
                 Some(0) => {}
                 weight @ Some(..=Target::MAX_WEIGHT) => {
                     for target in &mut targets {
-                        (target.backend, target.weight) = (backend.clone(), weight);
+                        target.backend = backend.clone();
+                        target.weight = weight;
                     }
                     by_backend.push(targets);
                 }

@@ -53,16 +53,20 @@ pub(crate) fn name(translation: &mut Translation, settings: &GatewaySettings, ga
 /// Declares the Service. It keeps the ports of invalid listeners and of a rejected Gateway, so that an error does not
 /// cost the Gateway its address.
 pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let (metadata, settings, services) = (input.metadata()?, &input.settings, Services::read(translation)?);
+    let metadata = input.metadata()?;
+    let settings = &input.settings;
+    let services = Services::read(translation)?;
     let id = metadata.id();
     if settings.sharing.includes(&id) {
         return Ok(());
     }
-    let (name, gateway) = (name(translation, settings, &id)?, Gateway::find(translation, &id)?);
+    let name = name(translation, settings, &id)?;
+    let gateway = Gateway::find(translation, &id)?;
     let mut ports = ports(translation, &id)?;
     translation.wait()?;
     let mut service = translation.value(Query::object("services", &[&settings.namespace, &name]));
-    let (services, existing) = (services.inheriting(&service), service["spec"].take());
+    let services = services.inheriting(&service);
+    let existing = service["spec"].take();
     let mut addresses = usable_addresses(&gateway.unwrap_or_default().addresses).to_vec();
     let mut families = addresses.len();
     if ports.is_empty() {
@@ -142,7 +146,9 @@ fn load_balancer_ip<'a>(addresses: &'a [String], input: &GatewayInput) -> Option
 /// Returns whether a Gateway keeps a Service that it does not declare. One that is not served does, unless it has moved
 /// to another class that exists. A Service that the watch has not delivered is kept as well.
 pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result<bool> {
-    let (metadata, settings, class) = (input.metadata()?, &input.settings, class_of(&input));
+    let metadata = input.metadata()?;
+    let settings = &input.settings;
+    let class = class_of(&input);
     let name = name(translation, settings, &metadata.id())?;
     let has_class =
         !translation.value(Query::object("gatewayclasses", &[class]).field(&["metadata", "name"])).is_null();

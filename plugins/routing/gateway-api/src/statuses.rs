@@ -14,7 +14,8 @@ use crate::{
 
 pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let (id, reports) = (metadata.id(), reports_of(translation, &Owner::of_gateway(&metadata))?);
+    let id = metadata.id();
+    let reports = reports_of(translation, &Owner::of_gateway(&metadata))?;
     let sets: u64 = translation.get(Query::count("gateway-attached-sets", json!([id])))?;
     let (Some(gateway), Some(reports)) = (Gateway::find(translation, &id)?, reports) else { return Ok(()) };
     let serves = sets > 0 || reports.iter().any(|report| report.valid);

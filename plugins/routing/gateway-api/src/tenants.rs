@@ -162,7 +162,8 @@ impl Round {
         input: &GatewayInput,
         mut visit: impl FnMut(&mut Translation, Names<'_>, &Section, &str) -> Result<()>,
     ) -> Result<()> {
-        let (own, spec) = (input.metadata()?.namespace, &input.item["spec"]);
+        let own = input.metadata()?.namespace;
+        let spec = &input.item["spec"];
         let kind = input.item["kind"].as_str().unwrap_or_default();
         // The route's own unit reports fields of the wrong type.
         let Ok(hostnames) = read::<Vec<String>>("spec.hostnames", &spec["hostnames"]) else { return Ok(()) };
@@ -192,7 +193,8 @@ impl Round {
 impl Names<'_> {
     fn add_listener(self, translation: &mut Translation, namespace: &str, listener: &Section) {
         if !listener.host.is_empty() {
-            let (port, allowed) = (listener.port.clone(), listener.namespaces.clone());
+            let port = listener.port.clone();
+            let allowed = listener.namespaces.clone();
             let is_tenant = is_tenant(self.gateway, namespace);
             let named = NamedListener { namespace: namespace.to_owned(), port, allowed, is_tenant };
             translation.emit(self.round.listeners, json!([self.gateway, listener.host]), json!(named));

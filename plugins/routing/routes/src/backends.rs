@@ -296,7 +296,8 @@ impl BackendInput {
         };
         let named = ports().find(|port| wanted == if wanted.is_string() { &port.name } else { &port.port });
         let found = named.or_else(|| ports().find(|port| *by_target_port && port.target_port == *wanted));
-        let (mut port, is_external) = (found.cloned().unwrap_or_default(), service.kind == "ExternalName");
+        let mut port = found.cloned().unwrap_or_default();
+        let is_external = service.kind == "ExternalName";
         if is_external && found.is_none() && !wanted.is_string() {
             port.port = wanted.clone();
         } else if is_external && *by_target_port && port.target_port.is_i64() {

@@ -100,9 +100,11 @@ pub(crate) fn declare(
             continue;
         }
         let mut check = wanted.definition;
-        (check["tenant"], check["owner"]) = (json!(tenant), json!(name));
+        check["tenant"] = json!(tenant);
+        check["owner"] = json!(name);
         if let [first, others @ ..] = wanted.secrets.as_slice() {
-            (check["secret"], check["other_secrets"]) = (json!(first), json!(others));
+            check["secret"] = json!(first);
+            check["other_secrets"] = json!(others);
         }
         let result: Option<std::result::Result<Check, String>> = translation.get(Query::check(&check))?;
         let result = result.unwrap_or(Err("an override of the snippet _lookups does not support it".to_owned()));

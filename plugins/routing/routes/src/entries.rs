@@ -55,7 +55,8 @@ pub(crate) struct Declared {
 
 /// Returns the map entries of a route, or those that close it.
 pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> translation::Result<Vec<Group>> {
-    let (encoder, route) = (input.encoder, input.route.get());
+    let encoder = input.encoder;
+    let route = input.route.get();
     let mut parsed = parse(route);
     if let Ok(parsed) = &mut parsed {
         let checks = input.checks.into_iter().map(|check| encoder.declare_check(translation, &parsed.name, check));

@@ -173,7 +173,8 @@ impl Options {
 
     /// Returns the names of the options that both set, but differently.
     pub(crate) fn conflicts(&self, other: &Self) -> Vec<String> {
-        let (mut names, theirs) = (self.differences(other), other.names());
+        let mut names = self.differences(other);
+        let theirs = other.names();
         names.retain(|name| theirs.contains(name));
         names
     }

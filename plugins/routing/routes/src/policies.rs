@@ -149,13 +149,14 @@ impl Reading {
             let found = translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"]));
             *name = format!("{namespace}/{name}");
             if found.is_null() {
-                let (message, hint) =
-                    (format!("Secret {name} does not exist"), "create it; until then clients get 503");
+                let message = format!("Secret {name} does not exist");
+                let hint = "create it; until then clients get 503";
                 translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
             }
         }
         let mut options = self.options.only(|name| !OptionGroup::ClientCertificate.contains(name));
-        (options.default_auth, options.error_statuses) = (None, None);
+        options.default_auth = None;
+        options.error_statuses = None;
         options.backend_directives = options.backend_snippet.take();
         let references = References { namespace };
         let mut resolved = references.resolve(translation, &options, &["route".to_owned()])?;

@@ -41,7 +41,8 @@ impl Translation {
 
     /// Reports a warning only while a map has an entry with one of the keys.
     pub fn warn_while_entry(&mut self, finding: &Finding, map: &str, keys: &BTreeSet<String>) {
-        let (Finding { message, reason, hint, .. }, entry) = (finding, json!({ "map": map, "keys": keys }));
+        let Finding { message, reason, hint, .. } = finding;
+        let entry = json!({ "map": map, "keys": keys });
         if !keys.is_empty() {
             self.call("warn", message, json!({ "reason": reason, "hint": hint, "while_entry": entry }));
         }

@@ -17,7 +17,8 @@ pub struct Translated {
 ///
 /// Panics if the filter rejects its input.
 pub fn translate<T: TemplateFilters>(filter: &str, input: &Value, world: &Value) -> Translated {
-    let (mut found, mut lookups) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut lookups = Vec::new();
     loop {
         let mut response = call_filter::<T>(json!({}), filter, json!({ "input": input, "found": found }), &[], &[])
             .expect("valid input");
@@ -57,7 +58,8 @@ impl Translated {
     /// Adds the emitted values to `world`, as the results of the lookups in their collections.
     pub fn publish(&self, world: &mut Value) {
         for (collection, arguments) in self.calls("emit") {
-            let (key, value) = (words(&arguments["key"]), &arguments["value"]);
+            let key = words(&arguments["key"]);
+            let value = &arguments["value"];
             for length in 0..=key.len() {
                 let name = [&words(collection), &key[..length]].concat().join(" ");
                 if world[format!("first {name}")].is_null() {

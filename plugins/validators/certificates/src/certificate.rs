@@ -73,7 +73,8 @@ impl<'a> Certificate<'a> {
 
     /// Returns whether this certificate's issuer name matches the subject of `other`.
     pub(crate) fn issuer_matches(&self, other: &Certificate<'_>) -> bool {
-        let (issuer, subject) = (self.x509.issuer(), other.x509.subject());
+        let issuer = self.x509.issuer();
+        let subject = other.x509.subject();
         // Equal names can differ in ASN.1 string type and in case.
         issuer.as_raw() == subject.as_raw() || issuer.to_string().eq_ignore_ascii_case(&subject.to_string())
     }
@@ -94,7 +95,8 @@ impl<'a> Certificate<'a> {
     /// Reports a certificate that has expired, expires soon or is not yet valid.
     pub(crate) fn check_dates(&self, now: i64, warn_days: u32, expired: Expired, findings: &mut Findings) {
         let validity = self.x509.validity();
-        let (from, until) = (validity.not_before.timestamp(), validity.not_after.timestamp());
+        let from = validity.not_before.timestamp();
+        let until = validity.not_after.timestamp();
         let name = self.name();
         if until < now {
             let days = date::days_until(now, until);

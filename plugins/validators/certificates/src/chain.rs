@@ -40,7 +40,8 @@ pub(crate) fn check(config: &Config, certificates: &[Certificate<'_>], findings:
     }
     for (index, pair) in certificates.windows(2).take(MAX_CHAIN_LENGTH).enumerate() {
         let [current, next] = pair else { continue };
-        let (name, next_name) = (current.name(), next.name());
+        let name = current.name();
+        let next_name = next.name();
         if current.issuer_matches(next) {
             if signature::check(current, &next.key) == Signed::No {
                 let message = format!(

@@ -113,7 +113,8 @@ impl Reader<'_> {
             return;
         };
         if open.label.as_bytes() != label {
-            let (line, began) = (open.line, &open.label);
+            let line = open.line;
+            let began = &open.label;
             let message = format!("this `END` label does not match the `{began}` block that begins on line {line}");
             self.findings.error(self.at(number, 1), message);
             self.pem.damaged = true;

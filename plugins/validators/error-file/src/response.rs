@@ -135,7 +135,8 @@ impl Checker<'_> {
             let message = format!("`{text}` is not a header; use `Name: value`, or add an empty line before the body");
             return self.error(line.offset, message);
         };
-        let (name, value) = (&line.text[..colon], &line.text[colon + 1..]);
+        let name = &line.text[..colon];
+        let value = &line.text[colon + 1..];
         if let Some(bad) = name.iter().position(|byte| !is_token(*byte)).or(name.is_empty().then_some(0)) {
             let message =
                 "a header name may contain only letters, digits and `-`, with no space before the colon".to_owned();

@@ -72,7 +72,8 @@ fn members(file: &File, analysis: &Analysis<'_>, findings: &mut Findings) {
         if own.contains(path) || analysis.defined.contains_key(path.base) || api::has_member(path.base, member) {
             continue;
         }
-        let (base, member) = (String::from_utf8_lossy(path.base), String::from_utf8_lossy(member));
+        let base = String::from_utf8_lossy(path.base);
+        let member = String::from_utf8_lossy(member);
         let hint = match (&*base, &*member) {
             ("os", "sleep") => "; use `core.msleep`, which does not block other connections",
             ("table", "getn") => "; use `#`",

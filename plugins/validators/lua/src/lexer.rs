@@ -228,7 +228,8 @@ impl<'a> Lexer<'a> {
 
     /// Scans a number like Lua does: consumes all number-like characters first, then validates them.
     fn number(&mut self) -> Result<Token<'a>, SyntaxError> {
-        let (place, start) = (self.place(), self.offset);
+        let place = self.place();
+        let start = self.offset;
         let hex = self.at(0) == Some(b'0') && matches!(self.at(1), Some(b'x' | b'X'));
         if hex {
             self.offset += 2;

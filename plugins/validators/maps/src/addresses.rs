@@ -74,7 +74,8 @@ pub(crate) fn check(inspection: &mut Inspection<'_>) {
 }
 
 fn host_bits(inspection: &mut Inspection<'_>, entry: Entry, network: IpNet) {
-    let (key, network) = (inspection.key_text(entry), network.trunc());
+    let key = inspection.key_text(entry);
+    let network = network.trunc();
     inspection.warn(
         entry,
         format!("`{key}` matches the whole network {network}; write that instead, or remove the prefix length"),
@@ -109,7 +110,9 @@ fn redundant(inspection: &mut Inspection<'_>, entry: Entry, outer: Entry) {
     let same_value =
         inspection.usage.kind == Kind::List || inspection.entries.value(entry) == inspection.entries.value(outer);
     if same_value && inspection.config.unreachable != Severity::Ignore {
-        let (key, line, other) = (inspection.key_text(entry), outer.line(), inspection.key_text(outer));
+        let key = inspection.key_text(entry);
+        let line = outer.line();
+        let other = inspection.key_text(outer);
         inspection.warn(entry, format!("`{key}` is redundant because `{other}` on line {line} contains it; remove it"));
     }
 }

@@ -38,7 +38,8 @@ fn is_less(mut one: &[u8], mut other: &[u8]) -> bool {
         (one.split_first_chunk::<8>(), other.split_first_chunk::<8>())
         && first == second
     {
-        (one, other) = (one_rest, other_rest);
+        one = one_rest;
+        other = other_rest;
     }
     match (one.first_chunk(), other.first_chunk()) {
         (Some(first), Some(second)) => u64::from_be_bytes(*first) < u64::from_be_bytes(*second),
@@ -72,7 +73,8 @@ pub(crate) fn report(inspection: &mut Inspection<'_>, second: Entry, first: Entr
         severity => severity,
     };
     inspection.report(severity, second, |inspection| {
-        let (key, line) = (inspection.key_text(second), first.line());
+        let key = inspection.key_text(second);
+        let line = first.line();
         if same {
             return format!("`{key}` duplicates line {line}; remove one of them");
         }

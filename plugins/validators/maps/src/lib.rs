@@ -128,7 +128,9 @@ impl Inspection<'_> {
     /// Reports that `shadowed` can never match because `first` matches before it.
     pub(crate) fn unreachable(&mut self, shadowed: Entry, first: Entry, reason: &str) {
         self.report(self.config.unreachable, shadowed, |inspection| {
-            let (key, line, other) = (inspection.key_text(shadowed), first.line(), inspection.key_text(first));
+            let key = inspection.key_text(shadowed);
+            let line = first.line();
+            let other = inspection.key_text(first);
             format!(
                 "`{key}` is unreachable because `{other}` on line {line} {reason}; remove one of them, or move this \
                  one up"
@@ -140,7 +142,8 @@ impl Inspection<'_> {
         let pairs = self.entries.list().windows(2);
         let unsorted = |pair: &&[Entry]| self.entries.key(pair[0]) > self.entries.key(pair[1]);
         let Some(pair) = pairs.into_iter().find(unsorted) else { return };
-        let (before, line) = (self.key_text(pair[0]), pair[0].line());
+        let before = self.key_text(pair[0]);
+        let line = pair[0].line();
         let message =
             format!("the file is not sorted: this key belongs before `{before}` on line {line}; sort it bytewise");
         self.warn(pair[1], message);

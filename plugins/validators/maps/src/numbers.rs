@@ -59,7 +59,8 @@ fn range(key: &[u8]) -> Result<(i64, i64), &'static str> {
     let Some(at) = key.iter().position(|byte| matches!(byte, b':' | b'-')) else {
         return number(key).map(|number| (number, number));
     };
-    let (first, last) = (&key[..at], &key[at + 1..]);
+    let first = &key[..at];
+    let last = &key[at + 1..];
     let first = if first.is_empty() && !last.is_empty() { i64::MIN } else { number(first)? };
     let last = if last.is_empty() { i64::MAX } else { number(last)? };
     if first > last { Err("is a range whose start is greater than its end") } else { Ok((first, last)) }
@@ -77,7 +78,8 @@ impl CoveredRanges {
         }
         // Merge adjacent and overlapping ranges. Each is removed at most once, so the total cost is O(n log n).
         while let Some((start, end)) = self.runs.range(..=last.saturating_add(1)).next_back() {
-            let (start, end) = (*start, *end);
+            let start = *start;
+            let end = *end;
             if end.saturating_add(1) < first {
                 break;
             }

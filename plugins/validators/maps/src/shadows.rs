@@ -92,7 +92,8 @@ fn has_different_value(inspection: &Inspection<'_>, entry: Entry, first: Entry) 
 
 impl<'a> SeenKeys<'a> {
     fn add(&mut self, index: u32) {
-        let (entries, matching) = (self.entries, self.matching);
+        let entries = self.entries;
+        let matching = self.matching;
         let key = |index: &u32| compared(entries.key(entries.list()[*index as usize]), matching);
         let digest = hash(key(&index), matching);
         let (word, bit) = self.bit(digest);
@@ -129,7 +130,8 @@ impl<'a> SeenKeys<'a> {
                 if !whole || self.filter[word] & bit == 0 {
                     continue;
                 }
-                let (entries, matching) = (self.entries, self.matching);
+                let entries = self.entries;
+                let matching = self.matching;
                 let same = |known: &u32| compared(entries.key(entries.list()[*known as usize]), matching) == piece;
                 if let Some(known) = self.table.find(digest, same) {
                     return Some(entries.list()[*known as usize]);

@@ -39,7 +39,8 @@ pub(crate) fn uses(path: &str, data_files: &[File]) -> Vec<Use> {
     let finder = Finder::new(path);
     let mut uses: Vec<Use> = Vec::new();
     let mut words = Words::default();
-    let (mut done, mut references) = (0, 0);
+    let mut done = 0;
+    let mut references = 0;
     for at in finder.find_iter(&content) {
         if at < done {
             continue;

@@ -149,7 +149,8 @@ fn keywords(words: &Words) -> impl Iterator<Item = (usize, &[u8])> {
 /// so that it is reported only once.
 fn versions(words: &Words, minimum: TlsVersion, file: &File, findings: &mut Findings) -> Versions {
     // The last lower and upper bound, each with the index of its word.
-    let (mut lower, mut upper) = (None, None);
+    let mut lower = None;
+    let mut upper = None;
     let mut excludes_tls12 = false;
     for (index, word) in keywords(words) {
         let argument = || words.get(index + 1).and_then(TlsVersion::named).map(|version| (index + 1, version));
@@ -198,7 +199,8 @@ impl TlsVersion {
 
     /// Returns the error message for a version older than `minimum`.
     pub(crate) fn too_old(self, minimum: Self) -> String {
-        let (version, minimum) = (self.name(), minimum.name());
+        let version = self.name();
+        let minimum = minimum.name();
         format!("{version} is older than the minimum allowed version, {minimum}; set `ssl-min-ver {minimum}`")
     }
 

@@ -71,7 +71,8 @@ fn use_backend(line: &mut Line<'_>, agent: &mut Agent) {
         return line.error(2, "expected exactly one backend from haproxy.cfg: `use-backend NAME`");
     }
     if let Some(earlier) = &agent.backend {
-        let (name, number) = (&earlier.text, earlier.place.line());
+        let name = &earlier.text;
+        let number = earlier.place.line();
         line.warn(0, format!("this overrides `use-backend {name}` on line {number}; remove one of them"));
     }
     agent.backend = Some(Name::of(line.words, 1));

@@ -114,7 +114,8 @@ fn event(line: &mut Line<'_>, message: &mut Message) {
         return line.error(1, format!("unknown event `{name}`; {known}{suggestion}"));
     };
     if let Some((earlier, place)) = message.event {
-        let (earlier, number) = (earlier.name(), place.line());
+        let earlier = earlier.name();
+        let number = place.line();
         let advice = "remove one of them, or declare a second message";
         line.warn(1, format!("this overrides `event {earlier}` on line {number}; {advice}"));
     }

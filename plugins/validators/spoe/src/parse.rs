@@ -49,7 +49,8 @@ pub(crate) fn scopes(file: &File, rules: &Rules, report: &mut Findings) -> Vec<S
         if is_scope {
             let next = Line { words: &words, negated, file, rules, report }.scope(&mut scopes);
             if next != scope {
-                (scope, section) = (next, Section::None);
+                scope = next;
+                section = Section::None;
             }
             continue;
         }

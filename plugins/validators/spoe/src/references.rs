@@ -143,7 +143,8 @@ impl<'a> ScopeInspection<'a> {
             for name in group.messages.iter() {
                 let Some(message) = messages.get(name.text.as_str()) else {
                     // HAProxy resolves the messages only of the groups that the agent lists.
-                    let (file, rules) = (self.file, self.rules);
+                    let file = self.file;
+                    let rules = self.rules;
                     let undeclared = |report: &mut Findings| {
                         ScopeInspection { file, scope, rules, report }.undeclared(
                             name,
@@ -172,7 +173,8 @@ impl<'a> ScopeInspection<'a> {
     fn sent_at_event(&mut self, message: &Message, event: Event) {
         for fetch in &message.fetches {
             if let Err(reads) = expression::available(&fetch.text, event) {
-                let (fetch_name, event) = (&fetch.text, event.name());
+                let fetch_name = &fetch.text;
+                let event = event.name();
                 let advice = "use another event or another fetch";
                 self.error(fetch, format!("`{fetch_name}` reads {reads} at `{event}`; {advice}"));
             }

@@ -65,7 +65,8 @@ pub(crate) fn check(file: &File, rules: &Rules, scopes: &[Scope], listed: &[Stri
 }
 
 fn backend(file: &File, usage: Option<&Usage>, backend: &Name, listed: &[String], report: &mut Findings) {
-    let (name, position) = (&backend.text, backend.place.in_file(file));
+    let name = &backend.text;
+    let position = backend.place.in_file(file);
     let known = match (usage, listed) {
         _ if has_variable(name) => return,
         (_, [_, ..]) => listed.contains(name),

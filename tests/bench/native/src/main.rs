@@ -133,7 +133,8 @@ fn time(name: &str, config: &str, path: &str, file: &str, calls: &str) -> Fallib
     let content = fs::read(file)?;
     let mut samples = Vec::new();
     for _ in 0..calls.parse::<usize>()? {
-        let (config, content) = (config.clone(), content.clone());
+        let config = config.clone();
+        let content = content.clone();
         let start = Instant::now();
         let report = validator(config, path, content)?;
         samples.push(start.elapsed());

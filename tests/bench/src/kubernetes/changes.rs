@@ -54,7 +54,8 @@ pub(super) struct ChangeTimes {
 
 pub(super) async fn measure(testbed: &mut Testbed, scenario: &Scenario, options: &Options) -> Result<Measurement> {
     let proxy = proxy::install(testbed, scenario, options).await?;
-    let (env, workload) = (&testbed.env, &mut testbed.workload);
+    let env = &testbed.env;
+    let workload = &mut testbed.workload;
     let probe = Probe::new(env, proxy, scenario)?;
     for number in [0, scenario.routes - 1] {
         probe.wait_for(workload.new_route(env, number)).await?;
@@ -72,14 +73,16 @@ pub(super) async fn measure(testbed: &mut Testbed, scenario: &Scenario, options:
         "",
     );
 
-    let (controller, server) = (probe.proxy.controller.pid, probe.proxy.server.pid);
+    let controller = probe.proxy.controller.pid;
+    let server = probe.proxy.server.pid;
     stats::print(
         "memory (RSS): controller after the start",
         &format!("{} MiB", usage::memory_kib(controller)? / 1024),
         "",
     );
     let reloads_before = probe.reloads().await?;
-    let (cpu_before, own_cpu_before) = (probe.cpu_time(), usage::cpu_time(controller)?.own);
+    let cpu_before = probe.cpu_time();
+    let own_cpu_before = usage::cpu_time(controller)?.own;
     let load = probe.network.load(&Workload::targets());
     let http_routes = workload.http_routes();
     let mut changes = BTreeMap::new();
@@ -132,10 +135,12 @@ async fn time_changes(
     kind: ChangeKind,
     changes: impl Iterator<Item = Result<Change>>,
 ) -> Result<ChangeTimes> {
-    let (controller_start, agent_start) = (probe.controller_log().len(), probe.agent_log().len());
+    let controller_start = probe.controller_log().len();
+    let agent_start = probe.agent_log().len();
     let mut times = ChangeTimes::default();
     for change in changes {
-        let (change, start) = (change?, Instant::now());
+        let change = change?;
+        let start = Instant::now();
         env.objects.apply(&change.object).await?;
         let written = Instant::now();
         times.write.push(written - start);
@@ -144,7 +149,8 @@ async fn time_changes(
     }
     let reconciliations = logged_changes(&probe.controller_log(), controller_start);
     let applies = logged_changes(&probe.agent_log(), agent_start);
-    let (millisecond, microsecond) = (Duration::from_millis(1), Duration::from_micros(1));
+    let millisecond = Duration::from_millis(1);
+    let microsecond = Duration::from_micros(1);
     times.own_share = sum_fields(&reconciliations, &["total_ms"], millisecond);
     times.write.print(&format!("{}: API request", kind.label()), "");
     times.latency.print("  API response to first request served", "");

@@ -15,7 +15,8 @@ use crate::stats::{self, format_duration};
 /// Returns the time from the first write until the last route is served.
 pub(super) async fn measure(testbed: &mut Testbed, scenario: &Scenario, options: &Options) -> Result<Duration> {
     let proxy = proxy::install(testbed, scenario, options).await?;
-    let (env, workload) = (&testbed.env, &mut testbed.workload);
+    let env = &testbed.env;
+    let workload = &mut testbed.workload;
     let probe = Probe::new(env, proxy, scenario)?;
     let objects = workload.extend_to(env, scenario)?;
     if scenario.webhook {
@@ -23,7 +24,8 @@ pub(super) async fn measure(testbed: &mut Testbed, scenario: &Scenario, options:
     }
     probe.wait_until_idle().await;
 
-    let (start, cpu_before) = (Instant::now(), probe.cpu_time());
+    let start = Instant::now();
+    let cpu_before = probe.cpu_time();
     env.objects.create_all(objects).await?;
     stats::print("all writes accepted", &format_duration(start.elapsed()), "");
     probe.wait_for(workload.new_route(env, scenario.routes - 1)).await?;

@@ -90,7 +90,9 @@ pub(super) enum RouteForm {
 }
 
 fn scenarios(routes: usize, large_routes: usize, changes: usize) -> [Scenario; 12] {
-    let (task, product, form) = (Task::Changes, Product::Haptic, RouteForm::PlainIngress);
+    let task = Task::Changes;
+    let product = Product::Haptic;
+    let form = RouteForm::PlainIngress;
     let plain = Scenario { name: "plain", task, product, webhook: true, validator: false, form, routes, changes };
     let large = Scenario { name: "large", routes: large_routes, ..plain };
     let tls = Scenario { name: "tls", task: Task::ChangesAndCpu, form: RouteForm::TlsIngress, ..plain };
@@ -134,8 +136,8 @@ impl Options {
         let path_for = |product, variable| {
             scenarios.iter().any(|scenario| scenario.product == product).then(|| path_in(variable)).transpose()
         };
-        let (traefik, baseline) =
-            (path_for(Product::Traefik, "TRAEFIK")?, path_for(Product::Baseline, "HAPTIC_BASELINE")?);
+        let traefik = path_for(Product::Traefik, "TRAEFIK")?;
+        let baseline = path_for(Product::Baseline, "HAPTIC_BASELINE")?;
         Ok(Self { scenarios, aftermath, page, traefik, baseline })
     }
 }

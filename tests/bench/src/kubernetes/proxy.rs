@@ -125,7 +125,8 @@ fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options) -> R
     };
     let file = directory.path().join("values.json");
     fs::write(&file, values.to_string()).context("writing the values")?;
-    let (release, file) = (release(scenario), file.to_string_lossy());
+    let release = release(scenario);
+    let file = file.to_string_lossy();
     testbed.helm.run(&["install", &release, &chart, "--namespace", env.system(), "--values", &file]).map(|_| ())
 }
 

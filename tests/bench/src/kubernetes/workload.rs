@@ -121,7 +121,8 @@ impl Workload {
 
     /// Returns the Ingress or HTTPRoute of a route.
     pub(super) fn new_route(&self, env: &TestEnv, number: usize) -> Change {
-        let (name, host) = (name(number), host(number));
+        let name = name(number);
+        let host = host(number);
         let [.., mut object] = template(env, number);
         // The route validator admits a route without a login only with this label.
         object["metadata"]["labels"] = json!({ "example.com/public": "true" });

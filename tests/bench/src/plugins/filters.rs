@@ -42,7 +42,9 @@ pub(crate) fn measure(subject: &Subject, host: &PluginHost) -> Result<()> {
 /// session.
 fn calls(set: &PluginSet) -> Result<()> {
     let values: Vec<String> = (0..CALLS).map(|n| format!("\"10.{}.{}.1\"", n / 250, n % 250)).collect();
-    let (mut new, mut memoised, mut native) = (Samples::default(), Samples::default(), Samples::default());
+    let mut new = Samples::default();
+    let mut memoised = Samples::default();
+    let mut native = Samples::default();
     let mut session = set.session();
     let mut call = |value: &String| {
         session.call(FilterCall { filter: "ip_version", value, positional: &[], named: &[] }).map(drop)
@@ -80,7 +82,8 @@ fn render(subject: &Subject, set: &Arc<PluginSet>) -> Result<()> {
     let wasm = renderer("ip_version", set)?;
     for native in ["regex_match(':')", "length"] {
         let with_native = renderer(native, set)?;
-        let (mut wasm_samples, mut native_samples) = (Samples::default(), Samples::default());
+        let mut wasm_samples = Samples::default();
+        let mut native_samples = Samples::default();
         for _ in 0..ROUNDS {
             wasm_samples.push(time_render(subject, &wasm)?);
             native_samples.push(time_render(subject, &with_native)?);

@@ -19,7 +19,8 @@ const PLUGINS: usize = 50;
 
 /// Loads the plugins in a child process, so that nothing else affects the measurement.
 pub(crate) fn measure(subject: &Subject) -> Result<()> {
-    let (cache, variants) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let cache = tempfile::tempdir()?;
+    let variants = tempfile::tempdir()?;
     write_variants(subject, variants.path())?;
     for source in ["compiled", "from the cache"] {
         let mut child = Command::new(env::current_exe()?);

@@ -18,7 +18,8 @@ pub(crate) fn measure(subject: &Subject) -> Result<()> {
     let cache = cache.path();
     let settings = PluginSettings::default();
     for module in modules(subject)? {
-        let (name, bytes) = (name(&module), fs::read(&module)?);
+        let name = name(&module);
+        let bytes = fs::read(&module)?;
         let loaded = PluginHost::new(Some(cache.to_owned()))?.load(&name, &bytes, None, &settings)?;
         ensure!(!loaded.from_cache(), "the first load of `{name}` came from the cache");
         let compiled = stats::format_duration(loaded.load_time());

@@ -47,11 +47,16 @@ pub(crate) fn measure(subject: &Subject, host: &PluginHost) -> Result<()> {
         let hostile = host.load(fault, &bytes, None, &settings(fault))?;
         let (hostile, hostile_files) = validation_inputs(&hostile, "general/x", "x")?;
         let neighbour = Neighbour::new(hostile, hostile_files);
-        let (mut alone, mut contended) = (Samples::default(), Samples::default());
-        let (first, last) = (cores.first().copied(), cores.last().copied());
+        let mut alone = Samples::default();
+        let mut contended = Samples::default();
+        let first = cores.first().copied();
+        let last = cores.last().copied();
         thread::scope(|scope| -> Result<()> {
             let run = scope.spawn(|| pin_to_core(last).and_then(|()| neighbour.run()));
-            let (alone, contended, neighbour, call) = (&mut alone, &mut contended, &neighbour, &call);
+            let alone = &mut alone;
+            let contended = &mut contended;
+            let neighbour = &neighbour;
+            let call = &call;
             let thread = run.thread().clone();
             // Use a separate thread, because the CPU affinity is never reset.
             let measured = scope.spawn(move || -> Result<()> {
@@ -90,7 +95,9 @@ struct Neighbour {
 
 impl Neighbour {
     fn new(hostile: PluginSet, files: haptic_model::FileSet) -> Self {
-        let (running, shutdown, idle) = (AtomicBool::new(false), AtomicBool::new(false), AtomicBool::new(true));
+        let running = AtomicBool::new(false);
+        let shutdown = AtomicBool::new(false);
+        let idle = AtomicBool::new(true);
         Self { hostile, files, running, shutdown, idle, stopped: AtomicU64::new(0) }
     }
 

@@ -105,7 +105,8 @@ impl Comparison {
         for (bytes, calls, target) in SIZES {
             let content = make(bytes);
             let (set, files) = validation_inputs(&plugin, path, &content)?;
-            let (mut wasm, mut socket) = (Samples::default(), Samples::default());
+            let mut wasm = Samples::default();
+            let mut socket = Samples::default();
             for _ in 0..ROUNDS {
                 for _ in 0..calls {
                     let start = Instant::now();

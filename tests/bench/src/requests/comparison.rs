@@ -54,7 +54,8 @@ pub(super) fn print(results: &Results) {
 }
 
 fn cells(results: &Results, haptic: Case) -> [Option<String>; 9] {
-    let (baseline, traefik) = (Case { proxy: Proxy::Baseline, ..haptic }, Case { proxy: Proxy::Traefik, ..haptic });
+    let baseline = Case { proxy: Proxy::Baseline, ..haptic };
+    let traefik = Case { proxy: Proxy::Traefik, ..haptic };
     let micros = |case: Case, figure: Figure| {
         let time = figure(&results.median_of(case)?);
         Some(format!("{:.0}", time.as_secs_f64() * 1e6))

@@ -35,11 +35,13 @@ pub(super) struct Sample {
 
 /// Keeps 32 requests in flight. Fails unless each gets the route's status.
 pub(super) async fn run(testbed: &Testbed, case: Case, requests: usize) -> Result<Sample> {
-    let (log, pid) = (testbed.file("latencies"), testbed.pid(case.instance())?);
+    let log = testbed.file("latencies");
+    let pid = testbed.pid(case.instance())?;
     // h2load appends to the file.
     fs::write(&log, "")?;
     let mut h2load = Command::from(testbed.beside_proxies("h2load"));
-    let (requests, each_its_own) = (case.kind.scale(requests), format!("--clients={}", case.kind.scale(requests)));
+    let requests = case.kind.scale(requests);
+    let each_its_own = format!("--clients={requests}");
     h2load.args(match case.protocol {
         Protocol::Http1 => ["--h1", "--clients=32", "--max-concurrent-streams=1"],
         Protocol::Http2 if case.kind == Kind::Handshake => {
@@ -58,7 +60,8 @@ pub(super) async fn run(testbed: &Testbed, case: Case, requests: usize) -> Resul
     }
     h2load.arg("--log-file").arg(&log).arg(case.protocol.url(&case.kind.host(), PATH));
 
-    let (before, haproxy_before) = (ThreadTimes::read(pid), ThreadTimes::read_haproxy(pid));
+    let before = ThreadTimes::read(pid);
+    let haproxy_before = ThreadTimes::read_haproxy(pid);
     let output = h2load.output().await.context("running h2load")?;
     sleep(AFTERMATH).await;
     let cpu = ThreadTimes::read(pid).since(&before) / u32::try_from(requests)?;

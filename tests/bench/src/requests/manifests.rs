@@ -87,7 +87,8 @@ pub(super) fn routes(backends: &Backends, [certificate, key]: [&str; 2], further
         route["metadata"]["annotations"] = annotations(kind);
         if kind == Kind::Rewrite {
             let path = &mut route["spec"]["rules"][0]["http"]["paths"][0];
-            (path["path"], path["pathType"]) = ("/app(/|$)(.*)".into(), "ImplementationSpecific".into());
+            path["path"] = "/app(/|$)(.*)".into();
+            path["pathType"] = "ImplementationSpecific".into();
         }
         objects.push(format!("{route}\n"));
     }

@@ -132,7 +132,8 @@ impl Testbed {
     /// Starts the backends and these proxies, and waits until they serve. haptic also gets `routes` plain Ingresses.
     pub(super) async fn start(subject: &Subject, instances: &BTreeSet<Instance>, routes: usize) -> Result<Self> {
         // Keep the path short: a Unix socket path is limited to 97 characters.
-        let (directory, network) = (tempfile::Builder::new().prefix("hb").tempdir_in("/tmp")?, Network::claim()?);
+        let directory = tempfile::Builder::new().prefix("hb").tempdir_in("/tmp")?;
+        let network = Network::claim()?;
         let [web, canary, auth, transfers, tls, grpc] =
             [1, 2, 3, 4, 5, 6].map(|last| SocketAddr::from((network.address(last), BACKEND_PORT)));
         let allowed = sched_getaffinity(None)?;
@@ -210,7 +211,9 @@ impl Testbed {
     }
 
     fn command(&self, subject: &Subject, instance: Instance) -> Result<Command> {
-        let (Instance { proxy, variant }, name, ip) = (instance, instance.name(), self.ip(instance));
+        let Instance { proxy, variant } = instance;
+        let name = instance.name();
+        let ip = self.ip(instance);
         let mut command;
         match proxy {
             Proxy::Haproxy | Proxy::HaproxyWithHeaders => {
@@ -223,7 +226,8 @@ impl Testbed {
                     Proxy::Baseline => path_in(BASELINE_VARIABLE)?.join("haptic"),
                     _ => subject.haptic.clone(),
                 };
-                let (manifests, state) = (self.file(&name), self.file(&format!("{name}-state")));
+                let manifests = self.file(&name);
+                let state = self.file(&format!("{name}-state"));
                 // The compiled plugins are kept between runs, as in the end-to-end tests.
                 let cache = binary.with_file_name("e2e-plugin-cache");
                 for directory in [&manifests, &state, &cache] {

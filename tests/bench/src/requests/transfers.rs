@@ -12,7 +12,8 @@ use super::kinds::LARGE_BYTES;
 
 /// Serves until the process exits.
 pub(super) async fn start(address: SocketAddr) -> Result<()> {
-    let (listener, large) = (TcpListener::bind(address).await?, Arc::<[u8]>::from(vec![b'x'; LARGE_BYTES]));
+    let listener = TcpListener::bind(address).await?;
+    let large = Arc::<[u8]>::from(vec![b'x'; LARGE_BYTES]);
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(serve(stream, Arc::clone(&large)));

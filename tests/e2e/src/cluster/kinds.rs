@@ -114,7 +114,8 @@ pub fn gadgets(group: &str) -> Value {
 impl Kind {
     /// Looks up the kind of an object.
     pub fn of(object: &Value) -> Result<Self> {
-        let (api_version, kind) = (object["apiVersion"].as_str(), object["kind"].as_str());
+        let api_version = object["apiVersion"].as_str();
+        let kind = object["kind"].as_str();
         let (group, version) = api_version.map_or(("", ""), |it| it.split_once('/').unwrap_or(("", it)));
         let known =
             ALL.into_iter().find(|known| (known.group, known.version, Some(known.kind)) == (group, version, kind));

@@ -25,7 +25,8 @@ impl Tunnel {
     pub(super) async fn open(proxy: &str, target: &str) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.context("open a tunnel into the cluster")?;
         let address = listener.local_addr().context("read the tunnel's address")?;
-        let (proxy, target): (Arc<str>, Arc<str>) = (proxy.into(), target.into());
+        let proxy: Arc<str> = proxy.into();
+        let target: Arc<str> = target.into();
         let task = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             loop {

@@ -88,7 +88,8 @@ impl<'a> Webhook<'a> {
     /// Registers the webhook by applying the output of `haptic webhook-configuration` for `config`.
     pub async fn register(&self, config: &Value, failure_policy: &str) -> Result<()> {
         let directory = tempfile::tempdir().context("create a temporary directory")?;
-        let (ca, file) = (directory.path().join("ca.crt"), directory.path().join("config.yaml"));
+        let ca = directory.path().join("ca.crt");
+        let file = directory.path().join("config.yaml");
         fs::write(&ca, self.stack.credentials.authority.pem()).context("write the CA")?;
         fs::write(&file, config.to_string()).context("write the configuration")?;
         let mut command = Command::new(binary());

@@ -35,7 +35,8 @@ async fn wait_for_failure(env: &TestEnv, words: &[&str]) {
 async fn doctor_names_each_broken_part() -> Result<()> {
     let env = TestEnv::open_isolated_bare("doctor").await?;
     let release = Release::prepare_in(env, Helm::four()?, &chart("haptic-crds")).await?;
-    let (env, namespace) = (&release.env, release.env.system());
+    let env = &release.env;
+    let namespace = release.env.system();
     wait_for_failure(env, &["has no HAProxyTemplateConfig"]).await;
 
     release.deploy(&chart("haptic"), &json!({ "controller": { "replicas": 1 }, "haproxy": { "replicas": 1 } }))?;

@@ -12,12 +12,14 @@ const AZURE_INTERNAL: &str = "service.beta.kubernetes.io/azure-load-balancer-int
 #[ignore = "make test-cluster"]
 fn gateways_inherit_only_what_restricts_the_ingresses() -> Result<()> {
     let annotated = |annotations: Value| json!({ "service": { "annotations": annotations } });
-    let (cluster_ip, none) = (json!({ "service": { "type": "ClusterIP" } }), Value::Null);
+    let cluster_ip = json!({ "service": { "type": "ClusterIP" } });
+    let none = Value::Null;
     let public = json!({
         format!("{AWS}-type"): "external", format!("{AWS}-scheme"): "internet-facing", AZURE_INTERNAL: "false",
         "external-dns.alpha.kubernetes.io/internal-hostname": "edge.example",
     });
-    let (internal, by_default) = (json!({ AZURE_INTERNAL: "true" }), json!({ format!("{AWS}-type"): "external" }));
+    let internal = json!({ AZURE_INTERNAL: "true" });
+    let by_default = json!({ format!("{AWS}-type"): "external" });
     // The values `haproxy` and `gateway.service`, and the setting `gateway_services.inherited`.
     let cases = [
         (json!({ "service": { "type": "NodePort" } }), json!({}), json!({ "type": "NodePort" })),

@@ -27,7 +27,8 @@ const OWNED: &str = "haptic.rs/owner";
 #[ignore = "make test-cluster, long"]
 async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled() -> Result<()> {
     let release = install().await?;
-    let (env, chart) = (&release.env, chart("haptic"));
+    let env = &release.env;
+    let chart = chart("haptic");
     for name in ["deleted", "edge", "moved", "renamed"] {
         let listeners = json!([{ "name": "http", "protocol": "HTTP", "port": 80 }]);
         let gateway = json!({
@@ -95,8 +96,8 @@ async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled(
     event(env, "HAProxyTemplateConfig", "haptic", "kubectl delete services").await;
     assert_eq!(services(env, &["edge"]).await?[0]["metadata"]["uid"], uid);
     // These are the values that `--reuse-values` takes from the previous release.
-    let (values, reused) =
-        (release.values_file(&renamed)?, "gateway.service.type=LoadBalancer,gateway.service.inherit=null");
+    let values = release.values_file(&renamed)?;
+    let reused = "gateway.service.type=LoadBalancer,gateway.service.inherit=null";
     let upgrade =
         release.helm(&["upgrade", "haptic", &chart, "--values", &values.path().to_string_lossy(), "--set", reused]);
     ensure!(format!("{upgrade:?}").contains("may be public"), "{upgrade:?}");

@@ -69,7 +69,8 @@ async fn kept_clients_survive_a_lost_backend_and_a_full_pod_reports() -> Result<
         &json!({ "controller": { "replicas": 1 }, "config": { "extraContext": settings } }),
     )?;
     release.check_routes().await?;
-    let (env, (pod, tunnel)) = (&release.env, release.port_forwards(HTTP).await?.remove(0));
+    let env = &release.env;
+    let (pod, tunnel) = release.port_forwards(HTTP).await?.remove(0);
     let request = format!("GET / HTTP/1.1\r\nHost: {}\r\n\r\n", HOSTS[0].0);
     let mut clients = try_join_all((0..20).map(|_| Connection::open(tunnel.address()))).await?;
     let mut round = async || try_join_all(clients.iter_mut().map(|client| client.request(&request))).await;

@@ -103,7 +103,8 @@ async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
 fn check_signatures(work: &Path, registry: &str) -> Result<()> {
     let page = root().join("docs/operations/releases.md");
     let text = fs::read_to_string(&page)?;
-    let (cosign, oras) = (tool("cosign"), tool("oras"));
+    let cosign = tool("cosign");
+    let oras = tool("oras");
     let follow = |title: &str| {
         let section = crate::quickstart::section(&text, title)?;
         Guide::parse(&page, &format!("{TOOLS_WITHOUT_TLS}{section}"))?.run(|shell| {

@@ -68,7 +68,8 @@ fn manifests_and_values_have_no_findings() -> Result<()> {
     let runner = Runner::open(&[PROGRAMS, OFFLINE])?;
     let Runner { shell, setup, .. } = &runner;
     let shop = Regex::new(r"\bshop\b")?;
-    let (mut objects, mut values) = (BTreeMap::new(), String::new());
+    let mut objects = BTreeMap::new();
+    let mut values = String::new();
     // `ci` has an error on purpose, `countries` needs a server, the next two a build, and the last three a cluster.
     for recipe in Recipe::all()?.iter().filter(|recipe| {
         !["ci", "countries", "first-plugin", "require-login", "route-rules", "move-a-host", "two-releases"]
@@ -112,7 +113,8 @@ fn manifests_and_values_have_no_findings() -> Result<()> {
 #[test]
 #[ignore = "make test-cluster"]
 fn ci_recipe_runs_without_a_cluster() -> Result<()> {
-    let (runner, recipe) = (Runner::open(&[PROGRAMS, OFFLINE])?, Recipe::read("ci")?);
+    let runner = Runner::open(&[PROGRAMS, OFFLINE])?;
+    let recipe = Recipe::read("ci")?;
     runner.run(&recipe.start())?;
     FORMS.into_iter().try_for_each(|form| runner.run(&recipe.steps(form)))
 }
@@ -226,7 +228,8 @@ impl Recipe {
 impl Runner {
     /// Opens a shell, and runs these sections of the setup.
     fn open(headings: &[&str]) -> Result<Self> {
-        let (index, setup) = (Page::read("docs/recipes/README.md")?, Page::read("tests/cases/recipes/README.md")?);
+        let index = Page::read("docs/recipes/README.md")?;
+        let setup = Page::read("tests/cases/recipes/README.md")?;
         let runner = Self { shell: Shell::open()?, index, setup };
         for heading in headings {
             runner.run(&runner.setup.section(heading))?;

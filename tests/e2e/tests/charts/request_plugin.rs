@@ -96,8 +96,8 @@ async fn add_routes(env: &TestEnv, plugins: &Value) -> Result<()> {
             "apiVersion": version, "kind": kind, "metadata": { "name": "own", "namespace": env.shop() }, field: content,
         })
     };
-    let (version, listener) =
-        ("gateway.networking.k8s.io/v1", json!({ "name": "http", "protocol": "HTTP", "port": 80 }));
+    let version = "gateway.networking.k8s.io/v1";
+    let listener = json!({ "name": "http", "protocol": "HTTP", "port": 80 });
     let policy = json!({ "group": "haptic.rs", "kind": "RoutePolicy", "name": "own" });
     let rule = json!({
         "filters": [{ "type": "ExtensionRef", "extensionRef": policy }], "backendRefs": [{ "name": "web", "port": 80 }],

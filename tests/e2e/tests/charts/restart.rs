@@ -31,7 +31,8 @@ async fn a_restart_of_all_controllers_changes_no_response() -> Result<()> {
     let templating = |raw_text: &str| json!({ "templating": { "unitFailure": "KeepLast", "rawText": raw_text } });
     release.set(&json!({ "plugins": { "remote": plugin }, "config": templating("Allowed"),
         "controller": { "replicas": 1 }, "webhook": { "enabled": false } }));
-    let (env, certificate) = (&release.env, Certificate::issue(HOSTS[0].0)?);
+    let env = &release.env;
+    let certificate = Certificate::issue(HOSTS[0].0)?;
     let route = |name: &str, annotation| ingress(name, &format!("{name}.test"), "/", &[annotation], "web");
     env.apply_text(&certificate.manifest("shop-tls")).await?;
     env.apply_text(&route("raw", ("haptic.rs/backend-snippet", "http-response set-header X-A b"))).await?;

@@ -7,7 +7,8 @@ use crate::{cases::Case, helm::Helm};
 #[test]
 #[ignore = "make test-cluster"]
 fn only_an_upgraded_release_keeps_the_series_per_server() -> Result<()> {
-    let (helm, values) = (Helm::four()?, Case::named("defaults").values());
+    let helm = Helm::four()?;
+    let values = Case::named("defaults").values();
     // Without a cluster, an upgrade finds no setting, as in a release from before that setting.
     let cases: [(&[&str], bool); 4] = [
         (&[], false),

@@ -46,7 +46,8 @@ async fn bad_input_is_reported_and_affects_nothing_else() -> Result<()> {
         }
     };
     let stack = Stack::start("bad-input", &widgets).await?;
-    let (env, objects) = (&stack.env, &stack.env.objects);
+    let env = &stack.env;
+    let objects = &stack.env.objects;
 
     env.apply_text(WIDGETS).await?;
     unknown_field(env).await?;
@@ -178,7 +179,8 @@ async fn crd_removal(stack: &Stack) -> Result<()> {
 
 /// Checks that a pod with HAProxy's labels but no agent is reported and does not block the other pods.
 async fn unresponsive_pod(stack: &Stack) -> Result<()> {
-    let (env, objects) = (&stack.env, &stack.env.objects);
+    let env = &stack.env;
+    let objects = &stack.env.objects;
     let labels = json!({ "app.kubernetes.io/name": "haproxy", "mute": "yes" });
     objects
         .apply(&json!({

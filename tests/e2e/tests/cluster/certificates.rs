@@ -172,7 +172,9 @@ async fn ca_and_certificate_rotation_fails_no_apply_or_request() -> Result<()> {
     let load = Load::start(service.address(), &Stack::targets());
     load.wait_for_requests(100).await;
 
-    let (mut authorities, mut agents, mut changes) = (BTreeSet::new(), BTreeSet::new(), 0_u32);
+    let mut authorities = BTreeSet::new();
+    let mut agents = BTreeSet::new();
+    let mut changes = 0_u32;
     let pods: Vec<_> = env.pods(HAPTIC).await?.into_iter().map(|pod| pod.name).collect();
     let count_in_logs =
         |needles: &str| pods.iter().map(|pod| env.log(pod, "haptic").matches(needles).count()).sum::<usize>();

@@ -151,7 +151,8 @@ fn is_invalid(number: u32) -> bool {
 
 /// Sends requests until stopped, and returns the revisions in the order in which they were seen.
 async fn revisions(address: SocketAddr, stop: watch::Receiver<()>) -> Result<Vec<u32>> {
-    let (mut seen, mut ticks) = (Vec::new(), interval(Duration::from_millis(20)));
+    let mut seen = Vec::new();
+    let mut ticks = interval(Duration::from_millis(20));
     while stop.has_changed().is_ok() {
         ticks.tick().await;
         let response = get(address, HOSTS[0].0, "/").await?;

@@ -21,7 +21,8 @@ const UNIT: &str = "{% set url = (item.metadata.annotations or {})['note'] %}\
 #[ignore = "make test-cluster"]
 async fn content_is_refreshed_and_survives_a_failover_while_its_source_is_down() -> Result<()> {
     let stack = Stack::prepare("fetch").await?;
-    let (env, shop) = (&stack.env, stack.env.shop());
+    let env = &stack.env;
+    let shop = stack.env.shop();
     // The demo pods behind this Service respond with their name.
     let select =
         |app: &str, port: u16| json!({ "selector": { "app": app }, "ports": [{ "port": 80, "targetPort": port }] });
@@ -32,7 +33,8 @@ async fn content_is_refreshed_and_survives_a_failover_while_its_source_is_down()
     let configured = |object: &mut Value| {
         enable_webhook(object);
         if object["kind"] == "HAProxyTemplateConfig" {
-            let (spec, url) = (&mut object["spec"], format!("{origin}/"));
+            let spec = &mut object["spec"];
+            let url = format!("{origin}/");
             spec["httpSources"] = json!([{ "url": url, "interval": "2s", "timeout": "2s" }]);
             spec["validationTests"]["_global"] = json!({ "httpResources": [{ "url": url, "content": "" }] });
             spec["extraContext"]["origin"] = origin.as_str().into();
@@ -50,7 +52,8 @@ async fn content_is_refreshed_and_survives_a_failover_while_its_source_is_down()
 
     let mut config = env.example("cluster/config.yaml")?.remove(0);
     configured(&mut config);
-    (config["spec"]["plugins"], config["spec"]["validators"]) = (json!([]), json!([]));
+    config["spec"]["plugins"] = json!([]);
+    config["spec"]["validators"] = json!([]);
     webhook.register(&config, "fail").await?;
     let noted = |url: &str| env.manifest(&ingress("noted", "noted.localhost", "/", &[("note", url)], "web"));
     webhook.wait_until_enforced(&noted(&format!("{origin}:81/"))?[0]).await?;

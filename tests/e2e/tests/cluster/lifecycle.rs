@@ -138,7 +138,8 @@ async fn failure_after_hand_over_tears_down_both_iterations() -> Result<()> {
 async fn successor_takes_over_or_leaves_the_active_iteration_running() -> Result<()> {
     let stack = Stack::start("successor", &with_steady_leader(watch_widgets)).await?;
     stack.env.apply_text(MAY_WATCH_WIDGETS).await?;
-    let (env, objects) = (&stack.env, &stack.env.objects);
+    let env = &stack.env;
+    let objects = &stack.env.objects;
     let lease = env.watch_lease(LEASE_NAME);
     let holder = lease.until("a leader", |state| state.holder.clone()).await?;
     let service = env.service("haproxy", 80).await?;
@@ -261,7 +262,8 @@ async fn changes_during_iteration_startup_are_not_lost() -> Result<()> {
     };
     // Another test creates and deletes the same CRD in the shared cluster.
     let stack = Stack::prepare_in(TestEnv::open_isolated("meanwhile").await?).await?;
-    let (env, objects) = (&stack.env, &stack.env.objects);
+    let env = &stack.env;
+    let objects = &stack.env.objects;
     create_widget(env).await?;
     stack.finish(&watches).await?;
     let pod =

@@ -132,7 +132,8 @@ async fn serves_the_ingresses_of_ingress_nginx_beside_it() -> Result<()> {
     assert_eq!(serde_json::from_str::<Value>(&dumped)?, report);
 
     // A user who may read only Ingresses, and the ConfigMaps of one namespace.
-    let (user, shop) = (env.system(), env.shop());
+    let user = env.system();
+    let shop = env.shop();
     for command in [
         format!("create clusterrole {user} --verb=list --resource=ingresses"),
         format!("create clusterrolebinding {user} --clusterrole={user} --user={user}"),
@@ -156,7 +157,8 @@ async fn serves_the_ingresses_of_ingress_nginx_beside_it() -> Result<()> {
         command.env("KUBECONFIG", env.cluster().kubeconfig()).args(["--namespace", env.system()]);
         run(command.args(arguments))
     };
-    let (chart, values) = (chart().display().to_string(), values.display().to_string());
+    let chart = chart().display().to_string();
+    let values = values.display().to_string();
     let small = "--set=controller.replicas=1,haproxy.replicas=1,haproxy.service.type=ClusterIP";
     let install =
         ["upgrade", "--install", "haptic", &chart, "-f", &values, small, "--set-string=haproxy.image.tag=3.4"];

@@ -12,9 +12,11 @@ use serde_json::json;
 #[ignore = "make test-cluster"]
 async fn kept_connections_reach_the_new_pods_after_a_reload_and_a_rollout() -> Result<()> {
     let stack = Stack::start("old-workers", &one_controller).await?;
-    let (host, tunnels) = (HOSTS[0].0, stack.tunnels(HTTP).await?);
+    let host = HOSTS[0].0;
+    let tunnels = stack.tunnels(HTTP).await?;
     let request = format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n");
-    let (mut kept, mut old_pods) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut old_pods = Vec::new();
     for (_, tunnel) in tunnels.iter().cycle().take(10) {
         let mut connection = Connection::open(tunnel.address()).await?;
         old_pods.push(connection.request(&request).await?.pod().context("no pod responded")?);
@@ -24,7 +26,8 @@ async fn kept_connections_reach_the_new_pods_after_a_reload_and_a_rollout() -> R
     stack.configure(&json!({ "spec": { "templateSnippets": snippets } })).await?;
     stack.wait_for_header("x-reloaded", "yes").await?;
 
-    let (cluster, shop) = (stack.env.cluster(), stack.env.shop());
+    let cluster = stack.env.cluster();
+    let shop = stack.env.shop();
     cluster.kubectl(&["-n", shop, "rollout", "restart", "deployment/web"]).await?;
     cluster.kubectl(&["-n", shop, "rollout", "status", "deployment/web", "--timeout=60s"]).await?;
     eventually("the old pods to exit", async || {

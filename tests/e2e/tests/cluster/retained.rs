@@ -91,7 +91,8 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
 #[ignore = "make test-cluster, long"]
 async fn a_new_pod_gets_the_modules_of_the_retained_checks() -> Result<()> {
     let stack = Stack::start("modules", &one_controller).await?;
-    let (env, mut plugin) = (&stack.env, RequestPlugin::new("gate")?);
+    let env = &stack.env;
+    let mut plugin = RequestPlugin::new("gate")?;
     let module = fs::read(plugin.spec["module"]["file"]["path"].as_str().context("the module is not a file")?)?;
     plugin.spec["module"] = json!({ "configMap": { "name": "gate", "key": "wasm" } });
     let metadata = json!({ "name": "gate", "namespace": env.system() });

@@ -141,7 +141,8 @@ async fn collect_outputs(stack: &Stack) -> Result<BTreeMap<String, String>> {
 }
 
 async fn written_objects(stack: &Stack) -> Result<String> {
-    let (env, mut objects) = (&stack.env, String::new());
+    let env = &stack.env;
+    let mut objects = String::new();
     for namespace in [env.system(), env.shop()] {
         objects += &env.cluster().kubectl(&["get", WRITTEN, "-n", namespace, "-o", "yaml"]).await?;
     }

@@ -153,7 +153,8 @@ fn assert_flat(samples: &MemorySamples) {
     };
     for (process, sizes) in samples {
         let (middle, last) = sizes.split_at(sizes.len() / 2);
-        let (middle, last) = (median(middle), median(last));
+        let middle = median(middle);
+        let last = median(last);
         let limit = middle + middle * GROWTH_PERCENT / 100 + GROWTH_KIB;
         assert!(last <= limit, "{process} grew from {middle} KiB to {last} KiB: {samples:?}");
     }
@@ -178,7 +179,8 @@ impl<'a> Changer<'a> {
             Some(Backend { pod: pod["metadata"]["name"].as_str()?.to_owned(), address })
         };
         let (first, second) = backend(0).zip(backend(1)).context("the Deployment `web` has fewer than two pods")?;
-        let (http, https) = (env.service("haproxy", 80).await?, env.service("haproxy", 443).await?);
+        let http = env.service("haproxy", 80).await?;
+        let https = env.service("haproxy", 443).await?;
         Ok(Self { env, http, https, backends: [first, second] })
     }
 
@@ -210,7 +212,8 @@ impl<'a> Changer<'a> {
 
     /// Creates a route to the first backend, with its own certificate.
     async fn create(&self, name: &str) -> Result<()> {
-        let (env, host) = (self.env, host(name));
+        let env = self.env;
+        let host = host(name);
         let [service, slice, mut ingress] =
             route(name, &host, env.shop(), env.ingress_class(), &self.backends[0].address);
         ingress["spec"]["tls"] = json!([{ "hosts": [host], "secretName": name }]);

@@ -22,8 +22,8 @@ async fn leader_and_follower_report_status_and_answer_explain_queries() -> Resul
     let holder = stack.env.watch_lease(LEASE_NAME).until("a leader", |state| state.holder.clone()).await?;
     let pods = stack.env.pods(HAPTIC).await?;
     let follower = pods.iter().find(|pod| pod.name != *holder).context("no follower found")?;
-    let (leader, follower) =
-        (stack.env.forward(&holder, DEBUG).await?, stack.env.forward(&follower.name, DEBUG).await?);
+    let leader = stack.env.forward(&holder, DEBUG).await?;
+    let follower = stack.env.forward(&follower.name, DEBUG).await?;
 
     // The leader lists every pod with its plan.
     let status = eventually("the leader to report both pods as serving", async || {

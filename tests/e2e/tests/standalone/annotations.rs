@@ -165,7 +165,8 @@ fn every_key_is_set_in_a_case_with_requests() -> Result<()> {
 #[test]
 fn every_native_key_is_set_in_a_policy_with_requests() -> Result<()> {
     let keys = vocabulary::keys()?;
-    let (translated, written) = (translation::load("", &keys)?, case::load(GATEWAY_CASES, "")?);
+    let translated = translation::load("", &keys)?;
+    let written = case::load(GATEWAY_CASES, "")?;
     let mut untested = Vec::new();
     for key in keys.iter().map(|key| &key.names[0]) {
         let Some(field) = vocabulary::field_name(key).filter(|field| !is_tested_elsewhere(key, field)) else {

@@ -194,7 +194,8 @@ async fn drift(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     shop.edit(CONFIG, "\nspec:\n", "\nspec:\n  deployment: {driftPreventionInterval: 200ms}\n")?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
-    let (set, before) = (haptic.file_set()?, haptic.processes()?);
+    let set = haptic.file_set()?;
+    let before = haptic.processes()?;
     let load = Load::start(shop.http(), &Shop::targets());
     load.wait_for_requests(500).await;
     assert_eq!(haptic.processes()?, before, "a drift check without drift must not cause a reload");

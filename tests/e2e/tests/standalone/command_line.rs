@@ -28,7 +28,8 @@ fn with_manifests() -> Result<Directory> {
 
 /// Creates the same manifests on an address that no other test uses, and the state directories `a` and `b`.
 fn with_own_address() -> Result<(Directory, Network)> {
-    let (directory, network) = (with_manifests()?, Network::claim()?);
+    let directory = with_manifests()?;
+    let network = Network::claim()?;
     directory.ok(&format!("sed -i 's/127.0.0.1/{}/' m/*.yaml", network.address(1)))?;
     // Compiling the plugins would take longer than the rest of a test.
     let cache = scratch_path("plugin-cache");
@@ -77,7 +78,8 @@ fn plain_arguments_mean_the_same_as_the_flags() -> Result<()> {
         ("rbac m", "rbac --config-dir m"),
         ("webhook-configuration m/config.yaml", "webhook-configuration --config-file m/config.yaml"),
     ] {
-        let (plain, flags) = (directory.run(&format!("haptic {plain}"))?, directory.run(&format!("haptic {flags}"))?);
+        let plain = directory.run(&format!("haptic {plain}"))?;
+        let flags = directory.run(&format!("haptic {flags}"))?;
         assert!(plain.code == 0 && !plain.out.is_empty(), "{plain:?}");
         assert_eq!((plain.code, plain.out, plain.err), (flags.code, flags.out, flags.err));
     }

@@ -95,7 +95,8 @@ async fn explain_shows_object_template_and_route_but_no_secrets() -> Result<()> 
 async fn preflight_checks_a_configuration_against_a_resource_dump() -> Result<()> {
     let shop = Shop::open().await?;
     let directory = |name: &str| shop.manifests().join(name).to_string_lossy().into_owned();
-    let (config, slices) = (directory("common"), directory("standalone"));
+    let config = directory("common");
+    let slices = directory("standalone");
     let preflight = || haptic(&["preflight", "--config-dir", &config, "--resources", &config, &slices]);
     let good = preflight()?;
     ensure!(good.code == 0, "{}{}", good.out, good.err);
@@ -190,7 +191,8 @@ async fn render_prints_the_configuration_and_its_files_but_no_key() -> Result<()
 #[tokio::test]
 #[ignore = "make test"]
 async fn diff_prints_the_verdict_first() -> Result<()> {
-    let (old, new) = (Shop::open().await?, Shop::open().await?);
+    let old = Shop::open().await?;
+    let new = Shop::open().await?;
     for (path, text) in [(CONFIG, old.read(CONFIG)?), (haptic_e2e::SLICES, old.read(haptic_e2e::SLICES)?)] {
         new.write(path, &text)?;
     }

@@ -47,7 +47,8 @@ impl Nginx {
             own.push((name, Certificate::issue(host)?));
         }
         for (name, certificate) in own.iter().chain(issued) {
-            let (der, key) = (STANDARD.encode(&certificate.der), certificate.key());
+            let der = STANDARD.encode(&certificate.der);
+            let key = certificate.key();
             let pem = format!("-----BEGIN CERTIFICATE-----\n{der}\n-----END CERTIFICATE-----\n{key}");
             fs::write(directory.path().join(name), pem)?;
             let directives = format!("ssl_certificate {name}; ssl_certificate_key {name};");
@@ -167,8 +168,10 @@ async fn each_cause_is_reported_once_for_its_ingress() -> Result<()> {
         ),
         ("x-own", "add_header X-Own \"a\u{9b}2J\u{202e}\"; return 200;", "return 200;"),
     ];
-    let (mut old, mut new) = ("<certificate a>".to_owned(), "<certificate a>".to_owned());
-    let (mut ingresses, mut expected) = (Vec::new(), Vec::new());
+    let mut old = "<certificate a>".to_owned();
+    let mut new = "<certificate a>".to_owned();
+    let mut ingresses = Vec::new();
+    let mut expected = Vec::new();
     for (number, (aspect, on_old, on_new)) in cases.into_iter().enumerate() {
         old += &format!("location /{number} {{ {on_old} }}");
         new += &format!("location /{number} {{ {on_new} }}");
@@ -248,7 +251,8 @@ async fn requests_are_safe_and_rate_limited() -> Result<()> {
 async fn exits_with_2_if_it_cannot_compare() -> Result<()> {
     let network = Network::claim()?;
     let nginx = Nginx::with_host(&network, PLAIN, PLAIN).await?;
-    let (web, old) = ([ingress("web", "a.example", "/")], nginx.old());
+    let web = [ingress("web", "a.example", "/")];
+    let old = nginx.old();
     let at = |ports: &str| format!("{}{ports}", nginx.ip);
     let silent = at(",http=9081,https=off");
     for (output, message) in [

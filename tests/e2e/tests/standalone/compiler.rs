@@ -89,7 +89,8 @@ fn drops_file_access_and_privileges_before_reading_input() -> Result<()> {
     // This exceeds the pipe buffer, so the child has started reading when the write returns.
     input.write_all(&vec![0; 1 << 20])?;
     let proc = PathBuf::from(format!("/proc/{}", child.id()));
-    let (limits, status) = (fs::read_to_string(proc.join("limits"))?, fs::read_to_string(proc.join("status"))?);
+    let limits = fs::read_to_string(proc.join("limits"))?;
+    let status = fs::read_to_string(proc.join("status"))?;
     drop(input);
     let output = child.wait_with_output()?;
     for limit in ["Max open files            3 ", "Max file size             0 ", "Max core file size        0 "] {

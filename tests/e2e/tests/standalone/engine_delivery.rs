@@ -31,7 +31,8 @@ async fn current_edition_runs_with_a_noexec_run_directory() -> Result<()> {
 #[tokio::test]
 #[ignore = "make test-proxy"]
 async fn rendered_directory_loads_in_a_bare_haproxy() -> Result<()> {
-    let (shop, directory) = (open().await?, Directory::new()?);
+    let shop = open().await?;
+    let directory = Directory::new()?;
     assert!(directory.ok("haptic doctor")?.contains("ok   request engine: "));
     let output =
         directory.run(&format!("haptic render {} --out out && cd out && haproxy -c -f haproxy.cfg", paths(&shop)))?;
@@ -46,7 +47,8 @@ async fn rendered_directory_loads_in_a_bare_haproxy() -> Result<()> {
 #[ignore = "make test-proxy"]
 async fn second_edition_serves_with_a_corrupt_module_and_every_command_gives_the_reason() -> Result<()> {
     const REASON: &str = "undefined symbol";
-    let (shop, directory) = (open().await?, Directory::new()?);
+    let shop = open().await?;
+    let directory = Directory::new()?;
     // Renames the entry point in the embedded module's table of symbols.
     let rename = r"s/luaopen_haptic_engine\x00/luaopen_haptic_broken\x00/g";
     directory.ok(&format!("LC_ALL=C sed '{rename}' .bin/haptic >broken && chmod +x broken"))?;
@@ -81,7 +83,9 @@ async fn agent_with_an_older_interface_gets_its_rules_until_it_is_updated() -> R
 }
 
 async fn update_agent(interface: u32, rename: &str) -> Result<()> {
-    let (shop, directory, haproxy) = (open().await?, Directory::new()?, builds(&["3.4"]).remove(0));
+    let shop = open().await?;
+    let directory = Directory::new()?;
+    let haproxy = builds(&["3.4"]).remove(0);
     directory.ok(&format!("LC_ALL=C sed '{rename}' .bin/haptic >older && chmod +x older"))?;
     let launcher = vec!["sh", "-c", r#"exec "$OLDER" "$@""#];
     let environment = vec![("OLDER", directory.0.path().join("older").display().to_string())];

@@ -38,7 +38,8 @@ on_haproxy!(admin_needs_the_password:
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test"]
 async fn render_and_diff_print_no_password_hash() -> Result<()> {
-    let (before, shop) = (Shop::open().await?, Shop::open_with_admin().await?);
+    let before = Shop::open().await?;
+    let shop = Shop::open_with_admin().await?;
     let secret = shop.read("common/admin/ingress.yaml")?;
     let hash = secret.trim_end().rsplit('$').next().context("the example has no hash")?;
     let haptic = |command: &str, arguments: &[&OsStr]| -> Result<String> {

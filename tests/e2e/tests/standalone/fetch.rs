@@ -42,7 +42,8 @@ async fn wait_for_status(shop: &Shop, host: &str, status: u16) {
 }
 
 async fn refresh(haproxy: HaproxyBuild) -> Result<()> {
-    let (shop, origin) = (Shop::open().await?, Origin::start(None)?);
+    let shop = Shop::open().await?;
+    let origin = Origin::start(None)?;
     let deny = "http-request deny if { src -f {{ file('blocked', http.fetch(origin ~ '/list', token=token)) }} }\n";
     configure(&shop, &origin, &[("frontend/05-blocklist", deny)])?;
 
@@ -82,7 +83,8 @@ async fn refresh(haproxy: HaproxyBuild) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn urls_of_objects_are_isolated_and_dropped() -> Result<()> {
-    let (shop, origin) = (Shop::open().await?, Origin::start(None)?);
+    let shop = Shop::open().await?;
+    let origin = Origin::start(None)?;
     let unit = "{% set path = (item.metadata.annotations or {})['note'] %}\n\
                 {% if path %}{{ map_entry('notes.map', key=item.metadata.name, value=http.fetch(origin ~ path)) }}{% endif %}";
     let each = "{{ render_each('note', resources.ingresses.list()) }}";
@@ -136,7 +138,8 @@ async fn urls_of_objects_are_isolated_and_dropped() -> Result<()> {
 #[ignore = "make test-proxy"]
 async fn refresh_follows_a_moved_redirect_and_honours_retry_after() -> Result<()> {
     const DELAY: Duration = Duration::from_secs(3);
-    let (shop, origin) = (Shop::open().await?, Origin::start(None)?);
+    let shop = Shop::open().await?;
+    let origin = Origin::start(None)?;
     configure(&shop, &origin, &[("units/90-list", "{% set path = file('list', http.fetch(origin ~ '/list')) %}")])?;
     origin.set("/v1", Reply::Dated("Wed, 01 Jan 2020 00:00:00 GMT", "first"));
     origin.set("/v2", Reply::Dated("Fri, 01 Jan 2021 00:00:00 GMT", "second"));

@@ -58,7 +58,8 @@ impl Drop for Directory {
 
 /// Serves the output of `haptic init .`, with the state directory next to the manifests.
 async fn serve_new_configuration(sources: &str) -> Result<()> {
-    let (directory, network) = (Directory::new()?, Network::claim()?);
+    let directory = Directory::new()?;
+    let network = Network::claim()?;
     let ip = network.address(1);
     directory.ok(&format!("haptic init . && sed -i 's/127.0.0.1/{ip}/' config.yaml example.yaml"))?;
     let _backend = Echo::start("app", (ip, 9000).into()).await?;
@@ -183,7 +184,8 @@ error: Ingress default/app: unknown field `hosts` in spec.rules[0]: did you mean
     assert!(piped.err.contains(&expected.replace("m/example.yaml", "<stdin>")), "{}", piped.err);
 
     let on_terminal = |prefix| directory.run(&format!("{prefix} script -qec 'haptic render --standalone m' /dev/null"));
-    let (coloured, plain) = (on_terminal("")?.out, on_terminal("NO_COLOR=1")?.out);
+    let coloured = on_terminal("")?.out;
+    let plain = on_terminal("NO_COLOR=1")?.out;
     assert!(coloured.contains("\x1b[91merror") && coloured.contains("reading the manifests"), "{coloured:?}");
     assert!(plain.contains("error: Ingress") && !plain.contains("\x1b[0m"), "{plain:?}");
     Ok(())

@@ -53,7 +53,10 @@ fn policies() -> impl Iterator<Item = (&'static str, String, &'static str)> {
     POLICIES.lines().map(|line| {
         let columns: Vec<_> = line.split('|').map(str::trim).collect();
         let words: Vec<_> = columns[0].split(' ').collect();
-        let (name, group, kind, spec) = (words[0], words[1], words[2], columns[1]);
+        let name = words[0];
+        let group = words[1];
+        let kind = words[2];
+        let spec = columns[1];
         (
             name,
             format!("{{apiVersion: {group}/v1, kind: {kind}, metadata: {{name: {name}}}, spec: {{{spec}}}}}"),

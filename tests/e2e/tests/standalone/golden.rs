@@ -95,7 +95,8 @@ fn add_sections(parts: &mut Parts, config: &str) {
 
 /// Returns the lines below each section header, without comments.
 fn sections_of(config: &str) -> BTreeMap<&str, Vec<&str>> {
-    let (mut sections, mut header) = (BTreeMap::<_, Vec<_>>::new(), "");
+    let mut sections = BTreeMap::<_, Vec<_>>::new();
+    let mut header = "";
     for line in config.lines().filter(|line| !line.trim().is_empty() && !line.trim_start().starts_with('#')) {
         if line.starts_with(char::is_alphabetic) {
             header = line;

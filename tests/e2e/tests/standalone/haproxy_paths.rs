@@ -12,7 +12,8 @@ use haptic_e2e::{CommandOutput, Shop, binary, builds};
 #[tokio::test]
 #[ignore = "make test-proxy"]
 async fn a_relative_path_works_and_a_script_is_named_as_the_cause() -> Result<()> {
-    let (shop, haproxy) = (Shop::open().await?, builds(&["3.4"]).remove(0));
+    let shop = Shop::open().await?;
+    let haproxy = builds(&["3.4"]).remove(0);
     let directory = tempfile::tempdir()?;
     let bin = directory.path().join("bin");
     fs::create_dir(&bin)?;

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 #[test]
 #[ignore = "make test-proxy"]
 fn commands_of_the_guide_work() -> Result<()> {
-    let (guide, directory) = (LibraryGuide::read(), tempfile::tempdir()?);
+    let guide = LibraryGuide::read();
+    let directory = tempfile::tempdir()?;
     let sites = directory.path().join("sites");
     fs::create_dir(&sites)?;
     for (name, text) in [("site", &guide.site), ("config", &guide.config), ("library", &guide.library)] {
@@ -20,7 +21,8 @@ fn commands_of_the_guide_work() -> Result<()> {
     assert_eq!(guide.commands.len(), expected.len());
     for (command, expected) in guide.commands.iter().zip(expected) {
         let output = Command::new(binary()).args(command.split(' ').skip(1)).current_dir(&directory).output()?;
-        let (printed, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        let printed = String::from_utf8_lossy(&output.stdout);
+        let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success() && printed.contains(expected), "{command}:\n{printed}\n{errors}");
     }
     Ok(())
@@ -29,7 +31,9 @@ fn commands_of_the_guide_work() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn files_follow_phases_failures_restarts_and_deletions() -> Result<()> {
-    let (guide, shop, haproxy) = (LibraryGuide::read(), Shop::open().await?, builds(&["3.4"]).remove(0));
+    let guide = LibraryGuide::read();
+    let shop = Shop::open().await?;
+    let haproxy = builds(&["3.4"]).remove(0);
     // Only HAProxy finds the error in a Site for this Service.
     let quarantined =
         "%}\n          {% if item.spec.service == 'rejected' %}no-such-keyword{% endif %}\n\n          {% for slice";
@@ -62,7 +66,8 @@ async fn files_follow_phases_failures_restarts_and_deletions() -> Result<()> {
 
     // After a restart, the files still hold the transition time and the unit of the Service. Stale files are removed.
     haptic.stop().await;
-    let (path, stale) = (status_path(&shop), shop.state().join("status/statuses/sites/shop/deleted.yaml"));
+    let path = status_path(&shop);
+    let stale = shop.state().join("status/statuses/sites/shop/deleted.yaml");
     let condition = json!({ "type": "Programmed", "status": "False", "lastTransitionTime": "2001-01-01T00:00:00Z" });
     fs::write(&path, json!({ "conditions": [condition] }).to_string())?;
     fs::write(&stale, "{}")?;

@@ -47,7 +47,8 @@ async fn custom_resource_gets_an_address_list_and_a_rewrite_and_a_misspelling_cl
 #[test]
 #[ignore = "make test-proxy"]
 fn packed_library_renders_the_same_and_errors_name_the_source_line() -> Result<()> {
-    let (source, packed) = (Workspace::new()?, Workspace::new()?);
+    let source = Workspace::new()?;
+    let packed = Workspace::new()?;
     fs::create_dir_all(source.path("manifests/apps/snippets/units"))?;
     for (name, text) in example()? {
         source.write_manifest(name, &text)?;

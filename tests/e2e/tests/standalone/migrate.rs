@@ -64,7 +64,8 @@ fn config_map(namespace: &str, name: &str, data: Value) -> Value {
 }
 
 fn workload(namespace: &str, flags: &[&str]) -> Value {
-    let (labels, arguments) = (json!({ "app": "edge" }), [&["/nginx-ingress-controller"], flags].concat());
+    let labels = json!({ "app": "edge" });
+    let arguments = [&["/nginx-ingress-controller"], flags].concat();
     json!({
         "apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": { "name": "edge", "namespace": namespace },
         "spec": { "selector": { "matchLabels": labels }, "template": { "metadata": { "labels": labels }, "spec": {

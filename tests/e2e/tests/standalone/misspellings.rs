@@ -18,7 +18,8 @@ pub(crate) fn findings(workspace: &Workspace) -> Result<(Option<i32>, Vec<String
     let report: Value = serde_json::from_str(&output).with_context(|| output.clone())?;
     let describe = |finding: &Value| {
         let text = |pointer| finding.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-        let (path, line) = (text("/location/file"), finding["location"]["line"].as_u64().unwrap_or_default());
+        let path = text("/location/file");
+        let line = finding["location"]["line"].as_u64().unwrap_or_default();
         let source = std::fs::read_to_string(path).unwrap_or_default();
         let (_, source) = (1..).zip(source.lines()).find(|(number, _)| *number == line).unwrap_or_default();
         let file = path.rsplit('/').next().unwrap_or_default();

@@ -61,7 +61,8 @@ impl Run {
     async fn round(&mut self, steps: u64, fault: Option<Fault>) -> Result<()> {
         // A reload would hide a wrong runtime command, so many rounds have only changes that must not reload.
         let changes = if self.random.u8(..3) == 0 { Changes::Any } else { Changes::RuntimeOnly };
-        let (before, printed) = (self.haptic().processes()?, self.haptic().lines().len());
+        let before = self.haptic().processes()?;
+        let printed = self.haptic().lines().len();
         let fault_at = if fault.is_some_and(Fault::comes_first) { 0 } else { self.random.u64(..steps) };
         let mut ticks = tokio::time::interval(STEP_INTERVAL);
         for step in 0..steps {
@@ -105,8 +106,10 @@ async fn with_paused_gate(haproxy: HaproxyBuild) -> Result<()> {
 
 #[allow(clippy::print_stdout, reason = "the summary is the result of a long run")]
 async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Libraries) -> Result<()> {
-    let (steps, seed) = (setting("HAPTIC_MODEL_STEPS", DEFAULT_STEPS)?, haptic_e2e::seed()?);
-    let (shop, mut random) = (Shop::open().await?, Rng::with_seed(seed));
+    let steps = setting("HAPTIC_MODEL_STEPS", DEFAULT_STEPS)?;
+    let seed = haptic_e2e::seed()?;
+    let shop = Shop::open().await?;
+    let mut random = Rng::with_seed(seed);
     let world = World::create(&shop, &mut random, libraries).await?;
     restart::add_plugin(&shop)?;
     let haptic = Some(Haptic::serve(&shop, &haproxy).await?);
@@ -114,10 +117,13 @@ async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Librari
         Run { haptic, traffic: Traffic::start(shop.http()), kept: None, world, shop, haproxy, random, comparisons: 0 };
     deployed::converge(&mut run).await?;
 
-    let (started, mut schedule) = (Instant::now(), Schedule::default());
-    let (mut done, mut rounds) = (0, 0);
+    let started = Instant::now();
+    let mut schedule = Schedule::default();
+    let mut done = 0;
+    let mut rounds = 0;
     while done < steps || !schedule.has_covered_every_fault() {
-        let (count, fault) = (run.random.u64(STEPS_PER_ROUND), schedule.next(&mut run.random));
+        let count = run.random.u64(STEPS_PER_ROUND);
+        let fault = schedule.next(&mut run.random);
         let printed = run.haptic().lines().len();
         if let Err(error) = run.round(count, fault).await {
             let lines = run.haptic().lines();
@@ -125,7 +131,8 @@ async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Librari
                 lines[printed.min(lines.len().saturating_sub(20)).max(lines.len().saturating_sub(80))..].join("\n");
             return Err(error.context(format!("{log}\nseed {seed}, round {rounds} after step {done}, fault {fault:?}")));
         }
-        (done, rounds) = (done + count, rounds + 1);
+        done = done + count;
+        rounds = rounds + 1;
     }
     println!(
         "HAProxy {}, {libraries:?}, seed {seed}: {done} steps in {rounds} rounds and {:.0?}; {} comparisons; {} requests; faults {:?}",

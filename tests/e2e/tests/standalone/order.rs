@@ -27,7 +27,8 @@ async fn file_order(haproxy: HaproxyBuild) -> Result<()> {
 
     assert_eq!(original.keys().collect::<Vec<_>>(), shuffled.keys().collect::<Vec<_>>());
     for (path, content) in &original {
-        let (one, two) = (String::from_utf8_lossy(content), String::from_utf8_lossy(&shuffled[path]));
+        let one = String::from_utf8_lossy(content);
+        let two = String::from_utf8_lossy(&shuffled[path]);
         assert_eq!(one, two, "{}", path.display());
     }
     Ok(())

@@ -180,7 +180,8 @@ fn a_large_module_is_announced_only_before_it_is_compiled() -> Result<()> {
     ensure!(!plugin(&project, &["inspect"])?.err.contains("compiling"), "a small module needs no hint");
     // A custom section of 4 MiB with an empty name adds no code.
     fs::write(&module, [fs::read(&module)?, vec![0, 0x80, 0x80, 0x80, 2], vec![0; 4 << 20]].concat())?;
-    let (first, second) = (plugin(&project, &["inspect"])?, plugin(&project, &["inspect"])?);
+    let first = plugin(&project, &["inspect"])?;
+    let second = plugin(&project, &["inspect"])?;
     ensure!(first.code == 0 && first.err.contains("compiling a module of 4 MB"), "{first:?}");
     ensure!(second.code == 0 && second.err.is_empty(), "{second:?}");
     Ok(())

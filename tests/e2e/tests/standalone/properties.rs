@@ -74,7 +74,9 @@ impl Stage {
         shop.configure(&json!({ "threads": 1, "access_log": { "enabled": false } }))?;
         shop.configure(settings)?;
         shop.add_gateway(GATEWAY_PORT)?;
-        let (mut echoes, mut mocks, mut services) = (Vec::new(), Mocks::default(), Vec::new());
+        let mut echoes = Vec::new();
+        let mut mocks = Mocks::default();
+        let mut services = Vec::new();
         for (name, last) in SERVICES {
             let address = SocketAddr::new(shop.address(last).parse()?, BACKEND_PORT);
             if name == "login" {

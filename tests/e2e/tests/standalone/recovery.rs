@@ -85,7 +85,8 @@ async fn tampered_worker(haproxy: HaproxyBuild) -> Result<()> {
     ] {
         // The previous repair must be complete, or its reload could undo this change before a check sees it.
         wait_for_drift_checks(&haptic).await;
-        let (printed, worker) = (haptic.lines().len(), haptic.processes()?.worker);
+        let printed = haptic.lines().len();
+        let worker = haptic.processes()?.worker;
         haptic.worker(&command)?;
         haptic.wait_for_message(printed, &["differs from its plan", named]).await;
         if reloads {
@@ -116,7 +117,8 @@ on_haproxy!(tampered_worker:
 async fn stopped_worker(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
-    let (agent, worker) = (agent(&shop), haptic.processes()?.worker);
+    let agent = agent(&shop);
+    let worker = haptic.processes()?.worker;
     let outcome = async |wanted: &str| {
         let wanted = format!("outcome: {wanted}");
         eventually(&wanted, async || haptic.status_text("pods").contains(&wanted).then_some(())).await;
@@ -174,7 +176,8 @@ async fn crash_under_steady_change(haproxy: HaproxyBuild) -> Result<()> {
     add_host(&shop, "deleted")?;
     add_host(&shop, "churn")?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
-    let (agent, before) = (agent(&shop), haptic.processes()?);
+    let agent = agent(&shop);
+    let before = haptic.processes()?;
     wait_for_status(&shop, "deleted", 200).await;
     let changes = async {
         let mut ticks = tokio::time::interval(Duration::from_millis(100));

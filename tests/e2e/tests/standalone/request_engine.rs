@@ -52,7 +52,9 @@ struct Request {
 
 impl Request {
     fn new(host: &str, target: &str) -> Self {
-        let (host, target, client) = (format!("{host}.test"), target.to_owned(), "10.1.2.3".to_owned());
+        let host = format!("{host}.test");
+        let target = target.to_owned();
+        let client = "10.1.2.3".to_owned();
         Self { host, method: "GET", target, client, is_forwarded: false, headers: Vec::new() }
     }
 
@@ -128,7 +130,9 @@ fn replace_prefix(prefix: &str) -> Value {
 
 /// Returns a route of each common kind, which takes the path `/app/x` of its host.
 fn common_routes() -> Result<Vec<Value>> {
-    let (own, list, none) = ("haptic.rs/", "10.0.0.0/8,2001:db8::/32", json!([]));
+    let own = "haptic.rs/";
+    let list = "10.0.0.0/8,2001:db8::/32";
+    let none = json!([]);
     let cors = json!([{ "type": "CORS", "cors": { "allowOrigins": ["https://a.test"], "exposeHeaders": ["a", "b"] } }]);
     Ok(vec![
         route("allow", "/", own, &[("allow-list", list), ("rewrite-target", "/new")])?,
@@ -291,7 +295,8 @@ async fn input_beyond_a_buffer_is_whole_and_errors_close_one_request(haproxy: Ha
     within(Duration::from_mins(1), "a deployment", async || haptic.deployed_plan()).await;
 
     // The facts have the path twice, and the policy or the route beside it.
-    let (long, padding) = (format!("/{}%7E", "a".repeat(18_000)), format!("X-Padding: {}", "b".repeat(13_000)));
+    let long = format!("/{}%7E", "a".repeat(18_000));
+    let padding = format!("X-Padding: {}", "b".repeat(13_000));
     let large = Request { headers: vec![padding, "X-Last: end".to_owned()], ..Request::new("large", &long) };
     let (actions, response) = large.send(&shop).await?;
     assert_eq!((&*actions, response.status), ("decide,decide,decide,decide,", 200));

@@ -77,7 +77,8 @@ async fn send(address: SocketAddr, requests: &[u8]) -> Result<String> {
 }
 
 async fn traces(haproxy: HaproxyBuild) -> Result<()> {
-    let (shop, sink) = (Shop::open().await?, OtlpSink::start().await?);
+    let shop = Shop::open().await?;
+    let sink = OtlpSink::start().await?;
     shop.add_libraries(&["gateway"])?;
     shop.add_gateway(GATEWAY_PORT)?;
     // The timeout makes the request take a hop inside HAProxy, which must not show.
@@ -88,7 +89,8 @@ async fn traces(haproxy: HaproxyBuild) -> Result<()> {
         "spec": { "parentRefs": [{ "name": "edge" }], "rules": [rule] },
     });
     let down = service("down", SocketAddr::new(shop.address(60).parse()?, 9), None);
-    let (site, broken) = (ingress("site", "a.test", "/", &[], "web"), ingress("broken", "b.test", "/", &[], "down"));
+    let site = ingress("site", "a.test", "/", &[], "web");
+    let broken = ingress("broken", "b.test", "/", &[], "down");
     shop.apply("routes", &[route.to_string(), site, broken, down])?;
     shop.configure(&json!({
         "request_tracing": { "enabled": true, "sample_percent": 0, "trusted_sources": [shop.address(TRUSTED)] },

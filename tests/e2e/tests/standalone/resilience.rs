@@ -106,7 +106,8 @@ fn pool(name: &str, distribution: Option<&str>, endpoints: Value) -> [Value; 2] 
 
 /// Waits until exactly these endpoints serve each route to `pool`.
 async fn expect_endpoints(shop: &Shop, expected: &[&str]) {
-    let (http, gateway) = (shop.http(), SocketAddr::new(shop.http().ip(), GATEWAY_PORT));
+    let http = shop.http();
+    let gateway = SocketAddr::new(shop.http().ip(), GATEWAY_PORT);
     for (address, host) in [(http, "own.test"), (http, "hop.test"), (gateway, "route.test")] {
         eventually(&format!("{expected:?} for {host}"), async || {
             let names: BTreeSet<_> = served_by(address, host, 9).await.into_iter().collect();

@@ -14,7 +14,8 @@ async fn wait_for_warning(haptic: &Haptic, text: &str) {
 
 async fn restarts(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let (path, module) = (shop.manifests().join("local.wasm"), fs::read(modules::plugin("error-file"))?);
+    let path = shop.manifests().join("local.wasm");
+    let module = fs::read(modules::plugin("error-file"))?;
     fs::write(&path, &module)?;
     let spec = json!({ "module": { "file": { "path": path } }, "sha256": hex::encode(Sha256::digest(&module)) });
     shop.add_plugin_with("local", &spec)?;

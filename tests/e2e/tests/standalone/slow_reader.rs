@@ -28,7 +28,8 @@ async fn paused_upload(haproxy: HaproxyBuild) -> Result<()> {
     let file = tempfile::NamedTempFile::new()?;
     std::fs::write(&file, vec![b'a'; UPLOAD_BYTES])?;
     let backend = async {
-        let (mut stream, mut reads) = (listener.accept().await?.0, interval(PAUSE));
+        let mut stream = listener.accept().await?.0;
+        let mut reads = interval(PAUSE);
         for length in [1, UPLOAD_BYTES] {
             reads.tick().await;
             stream.read_exact(&mut vec![0; length]).await?;

@@ -76,7 +76,8 @@ async fn traffic_is_unchanged(haproxy: HaproxyBuild) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn only_an_upgraded_installation_keeps_old_ciphers_and_warns() -> Result<()> {
-    let (shop, haproxy) = (Shop::open().await?, builds(&["3.4"]).remove(0));
+    let shop = Shop::open().await?;
+    let haproxy = builds(&["3.4"]).remove(0);
     let old_client = shop.curl_tls("shop.localhost", "/").arguments(&OLD_CIPHER);
     let mut haptic = Haptic::serve(&shop, &haproxy).await?;
     shop.curl_tls("shop.localhost", "/").arguments(&OLD_CIPHER[..3]).until(200).await;

@@ -40,17 +40,17 @@ fn any_case(rng: &mut Rng, text: &str) -> String {
 }
 
 fn spellings(rng: &mut Rng) -> Vec<Spelling> {
-    let (minutes, seconds, count) = (rng.u64(1..50), rng.u64(1..60), rng.u64(1..999));
+    let minutes = rng.u64(1..50);
+    let seconds = rng.u64(1..60);
+    let count = rng.u64(1..999);
     let mut pick = |texts: &[&'static str]| texts[rng.usize(..texts.len())];
     let time = format!("{minutes}{}{seconds}{}", pick(&["m", "min ", " minutes "]), pick(&["s", "S", "sec"]));
     let size = format!("{count}{}", pick(&["m", "M", "Mi", "MB", "mb", " MiB"]));
     let (period, unit) = [("1s", "s"), ("60s", "m"), ("60s", "min"), ("60m", "1h"), ("24h", "d")]
         [usize::try_from(count % 5).unwrap_or(0)];
     let rate = format!("{count}{}/{unit}{}7", pick(&["", "r"]), pick(&[" burst ", " burst=", " BURST "]));
-    let (balance, hsts) = (
-        pick(&["least_conn", "least-conn", "leastconn"]),
-        pick(&["preload;max-age=5 ; includesubdomains", "max-age=\"5\";includesubdomains;preload;"]),
-    );
+    let balance = pick(&["least_conn", "least-conn", "leastconn"]);
+    let hsts = pick(&["preload;max-age=5 ; includesubdomains", "max-age=\"5\";includesubdomains;preload;"]);
     let plain_time = json!(format!("{}ms", (60 * minutes + seconds) * 1000));
     vec![
         ("response-timeout", plain_time.clone(), json!(time)),
@@ -74,7 +74,8 @@ fn spellings(rng: &mut Rng) -> Vec<Spelling> {
 
 /// Returns an Ingress with the options as annotations, and one with a policy.
 fn objects(rng: &mut Rng, number: usize, options: &[(&str, &Value)]) -> [Value; 3] {
-    let (mut annotations, mut fields) = (json!({}), json!({}));
+    let mut annotations = json!({});
+    let mut fields = json!({});
     for (option, value) in options {
         annotations[format!("haptic.rs/{option}")] = match value {
             Value::Array(items) => items
@@ -107,7 +108,8 @@ fn objects(rng: &mut Rng, number: usize, options: &[(&str, &Value)]) -> [Value; 
 #[test]
 #[ignore = "make test-proxy"]
 fn every_spelling_renders_as_its_plain_form_in_annotations_and_policies() -> Result<()> {
-    let (directory, mut rng) = (site()?, Rng::with_seed(1));
+    let directory = site()?;
+    let mut rng = Rng::with_seed(1);
     let cases: Vec<_> = (0..25).map(|_| spellings(&mut rng)).collect();
     for (is_plain, out) in [(true, "plain"), (false, "written")] {
         let mut all = Vec::new();
@@ -142,7 +144,8 @@ fn input_without_effect_gets_a_finding_and_fails_a_strict_validation() -> Result
         policy("misspelt", json!({ "allowList": ["10.0.0.0/8"] })),
     ];
     write(&directory, "warned.yaml", &warned)?;
-    let (lenient, strict) = (directory.run("haptic validate site")?, directory.run("haptic validate --strict site")?);
+    let lenient = directory.run("haptic validate site")?;
+    let strict = directory.run("haptic validate --strict site")?;
     assert_eq!((lenient.code, strict.code), (0, 1), "{}", lenient.err);
     assert!(lenient.out.contains("1 closed routes, 1 policies"), "{}", lenient.out);
     for expected in [

@@ -180,7 +180,8 @@ fn javascript_templates_build_and_pass_unmodified() -> Result<()> {
 #[test]
 #[ignore = "make test-tools, long"]
 fn rust_builds_are_reproducible_and_wasi_is_opt_in() -> Result<()> {
-    let (one, other) = (Author::new()?, Author::new()?);
+    let one = Author::new()?;
+    let other = Author::new()?;
     for author in [&one, &other] {
         author.run_ok(&["new", "same-bytes", "--language", "rust"])?;
         author.run_ok(&["build", "same-bytes"])?;

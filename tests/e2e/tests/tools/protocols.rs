@@ -53,7 +53,8 @@ fn site(name: &str, service: &str, annotations: &[(&str, &str)]) -> String {
 impl Servers {
     /// Also creates the Secrets `ca`, `other-ca` and `client`.
     async fn start(shop: &Shop) -> Result<Self> {
-        let (directory, ca) = (tempfile::tempdir()?, Authority::new("backends")?);
+        let directory = tempfile::tempdir()?;
+        let ca = Authority::new("backends")?;
         fs::write(directory.path().join("ca"), ca.pem())?;
         for (file, name) in [("tls", "tls.shop.svc"), ("mtls", "mtls.example")] {
             let pair = ca.issue(&Subject::agent().named(name))?;

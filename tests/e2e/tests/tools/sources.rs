@@ -62,7 +62,8 @@ async fn from_a_registry(haproxy: HaproxyBuild) -> Result<()> {
     let network = Network::claim()?;
     let directory = RegistryStorage::new((network.address(1), PORT).into(), RegistryAccess::Open)?;
     let shop = Shop::open().await?;
-    let (good, other) = (module("error-file")?, module("policy")?);
+    let good = module("error-file")?;
+    let other = module("policy")?;
     let image = directory.image("acme/error-file:1");
     shop.edit(PLUGINS, BUILTIN, &oci(&image, &sha256(&good), ""))?;
 

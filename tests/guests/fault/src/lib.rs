@@ -213,7 +213,8 @@ fn configure(config: &str) -> Result<(), String> {
 }
 
 fn validate(file: &File) -> Result<Report, PluginError> {
-    let (path, content) = (file.path(), file.read_all());
+    let path = file.path();
+    let content = file.read_all();
     let fault = CONFIG.with_borrow(|config| {
         let is_triggered = config.when.is_empty() || String::from_utf8_lossy(&content).contains(&config.when);
         if is_triggered { config.on_call } else { Fault::None }

@@ -73,7 +73,8 @@ impl Purpose {
         let is_only_cors = matches!(fields[..], [("cors", _)]);
         let may_restrict =
             !is_only_cors && (is_restricting(kind) || fields.iter().any(|(name, value)| restricts(name, value)));
-        let (mut counterparts, mut others) = (BTreeSet::new(), Vec::new());
+        let mut counterparts = BTreeSet::new();
+        let mut others = Vec::new();
         for (name, value) in fields {
             let found = counterparts_of(name, value);
             if found.is_empty() {

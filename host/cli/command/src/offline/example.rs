@@ -51,7 +51,8 @@ impl Example {
             Err(errors) => return Ok(Err(errors)),
         };
 
-        let (snapshot, watched) = (prepared.store.snapshot(), loaded.objects_for(&prepared));
+        let snapshot = prepared.store.snapshot();
+        let watched = loaded.objects_for(&prepared);
         let mut unserved = ignored_class::findings(&prepared.renderer, &snapshot, &rendered);
         unserved.extend(ignored::orphans(&watched, &rendered));
         let mut findings = merged(rendered.findings.clone(), prepared.store.locate(unserved));

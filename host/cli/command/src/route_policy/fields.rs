@@ -61,7 +61,8 @@ pub(super) fn all(forms: &Value) -> Vec<(String, Value)> {
 
 impl Field {
     fn described_schema(&self, forms: &Value, is_key: impl Fn(&str) -> bool) -> Value {
-        let (mut schema, expected) = (self.schema(), self.expected(forms));
+        let mut schema = self.schema();
+        let expected = self.expected(forms);
         if ADDRESS_LISTS.contains(&self.option) {
             schema["maxItems"] = MAX_NETWORKS.into();
         }
@@ -201,7 +202,8 @@ impl Field {
 
     fn duration(&self) -> Value {
         const PATTERN: &str = "[0-9]{1,10}(?:ms|s|m|h|d)";
-        let (min, max) = (self.key.min, self.key.max.unwrap_or(MAX_NUMBER));
+        let min = self.key.min;
+        let max = self.key.max.unwrap_or(MAX_NUMBER);
         let mut schema = self.text(DURATION_PATTERN, 64);
         schema["x-kubernetes-validations"] = json!([{
             "rule": format!("!self.matches('^{PATTERN}$') || [{MILLISECONDS}].all(ms, ms >= {min} && ms <= {max})"),

@@ -38,6 +38,7 @@ fn random_words_are_ignored_but_the_others_are_not() {
 
 #[test]
 fn alternating_values_are_not_taken_for_random_ones() {
-    let (old, new) = (["302 /a", "302 /b", "302 /a"], ["302 /c", "302 /d", "302 /c"]);
+    let old = ["302 /a", "302 /b", "302 /a"];
+    let new = ["302 /c", "302 /d", "302 /c"];
     assert_eq!(compare(&old, &new), [(Aspect::Location, true)]);
 }

@@ -40,7 +40,8 @@ fn a_path_gets_its_neighbours_and_every_transport() {
 
 #[test]
 fn a_path_belongs_to_the_ingress_that_declares_it_in_any_order() {
-    let (web, admin) = (ingress("web", "a.example", "/", json!({})), ingress("admin", "a.example", "/x", json!({})));
+    let web = ingress("web", "a.example", "/", json!({}));
+    let admin = ingress("admin", "a.example", "/x", json!({}));
     for ingresses in [[web.clone(), admin.clone()], [admin, web]] {
         let plan = plan(&ingresses);
         for (request, owners) in plan.requests() {

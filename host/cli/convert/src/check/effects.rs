@@ -53,7 +53,8 @@ impl Effects {
             return before.is_restricted();
         }
         let loses_check = ACCESS_CONTROL.iter().any(|aspect| {
-            let (old, new) = (before.steps(aspect), self.steps(aspect));
+            let old = before.steps(aspect);
+            let new = self.steps(aspect);
             new.len() < old.len() || old.iter().any(|step| !new.contains(step))
         });
         // The backend of a login trusts the headers that the proxy has replaced or removed so far.

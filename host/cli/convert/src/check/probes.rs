@@ -174,7 +174,9 @@ impl Site<'_> {
 impl Probe {
     /// Creates the request of a client without any credentials.
     fn new(host: &str, path: &str) -> Self {
-        let (host, path, client) = (host.to_owned(), path.to_owned(), UNLISTED_CLIENT.to_owned());
+        let host = host.to_owned();
+        let path = path.to_owned();
+        let client = UNLISTED_CLIENT.to_owned();
         Self {
             host,
             path,

@@ -64,7 +64,8 @@ impl Reader<'_> {
                 .flat_map(|rule| items(&rule["principal"]["clientCIDRs"]).to_vec())
                 .collect()
         };
-        let (allowed, mut denied) = (networks("Allow"), networks("Deny"));
+        let allowed = networks("Allow");
+        let mut denied = networks("Deny");
         self.take("authorization/rules");
         if self.take("authorization/defaultAction") != "Allow" {
             if allowed.is_empty() {
@@ -86,8 +87,8 @@ impl Reader<'_> {
     }
 
     fn read_api_key(&mut self) {
-        let (secrets, sources) =
-            (items(self.get("apiKeyAuth/credentialRefs")), items(self.get("apiKeyAuth/extractFrom")));
+        let secrets = items(self.get("apiKeyAuth/credentialRefs"));
+        let sources = items(self.get("apiKeyAuth/extractFrom"));
         let header = match sources {
             [source] if secrets.len() == 1 && items(&source["headers"]).len() == 1 => source["headers"][0].clone(),
             _ => return,

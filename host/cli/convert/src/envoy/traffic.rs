@@ -29,8 +29,8 @@ impl Reader<'_> {
 
     fn read_balancing(&mut self) {
         self.copy("loadBalancer", &[("slowStart/window", "slowStart")]);
-        let (hash, kind) =
-            (self.get("loadBalancer/consistentHash").clone(), text(self.get("loadBalancer/type")).to_owned());
+        let hash = self.get("loadBalancer/consistentHash").clone();
+        let kind = text(self.get("loadBalancer/type")).to_owned();
         let (field, value) = match (&*kind, text(&hash["type"])) {
             ("RoundRobin", _) => ("loadBalance", "roundrobin".to_owned()),
             ("LeastRequest", _) => ("loadBalance", "leastconn".to_owned()),

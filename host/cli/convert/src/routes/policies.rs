@@ -56,7 +56,8 @@ impl<'a> Policies<'a> {
         rules.retain(|rule| rule.origin != Origin::NotFound || changes_not_found(rule));
         let common = common_fields(&rules);
         for rule in &mut rules {
-            let (mut own, mut filters) = (std::mem::take(&mut rule.action.fields), Vec::new());
+            let mut own = std::mem::take(&mut rule.action.fields);
+            let mut filters = Vec::new();
             own.retain(|field, _| {
                 rule.origin != Origin::NotFound || !is_for_backends(field) || common.contains_key(field)
             });

@@ -10,7 +10,8 @@ const MAX_WEIGHT: u64 = 1_000_000;
 
 /// Returns the rules that replace that of the main Service. Those with a header come in the order of their precedence.
 pub(super) fn split(mut main: Rule, canary: &Canary, backend: Option<BackendRef>) -> Vec<Rule> {
-    let (own, other) = (main.action.backends.clone(), Vec::from_iter(backend));
+    let own = main.action.backends.clone();
+    let other = Vec::from_iter(backend);
     let exact = |name: &str, value: &str| HeaderMatch::Exact { name: name.to_owned(), value: value.to_owned() };
     let regex = |name: &str, value: String| HeaderMatch::RegularExpression { name: name.to_owned(), value };
     let mut choices = match (&canary.header, &canary.value, &canary.pattern) {
@@ -33,7 +34,8 @@ pub(super) fn split(mut main: Rule, canary: &Canary, backend: Option<BackendRef>
     };
     let mut rules: Vec<_> = choices.into_iter().map(choose).collect();
     if canary.weight > 0 {
-        let (weight, divisor) = (canary.weight.min(canary.total), canary.total.div_ceil(MAX_WEIGHT));
+        let weight = canary.weight.min(canary.total);
+        let divisor = canary.total.div_ceil(MAX_WEIGHT);
         main.action.backends.extend(other);
         for (backend, weight) in main.action.backends.iter_mut().zip([canary.total - weight, weight]) {
             backend.weight = weight.div_ceil(divisor);

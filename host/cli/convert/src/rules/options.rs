@@ -195,7 +195,8 @@ impl Reader<'_> {
 
     /// Reduces the options to those that a route needs. Returns the client CA.
     fn settle(&mut self, settled: &mut Settled<'_>, inherited: &Options) -> Option<ObjectName> {
-        let (settings, roles) = (&self.installation.settings, &self.outline.roles);
+        let settings = &self.installation.settings;
+        let roles = &self.outline.roles;
         match settled.target {
             Some(target) => settled.apply_target(target, settings),
             None => _ = settled.options.get_or_set(OptionName::HttpsRedirect, settings["https_redirect"].clone()),

@@ -13,9 +13,11 @@ type Position = (usize, usize);
 /// Returns `false` if it has left more Ingresses as they are.
 pub(crate) fn resolve(sources: &mut [Source], installation: &Installation) -> bool {
     remove_shadowed(sources);
-    let (mut is_resolved, mut copies) = (true, BTreeSet::new());
+    let mut is_resolved = true;
+    let mut copies = BTreeSet::new();
     for ((owner, index), (other, at)) in competing_patterns(sources) {
-        let (rule, rival) = (&sources[owner].rules[index], &sources[other].rules[at]);
+        let rule = &sources[owner].rules[index];
+        let rival = &sources[other].rules[at];
         if owner == other || can_share_route(&sources[owner], &sources[other], installation) {
             // Among patterns, a header match counts before the order of the rules.
             if rule.header.is_none() && rule.origin == Origin::Path && rule.path.len() >= rival.path.len() {
@@ -34,7 +36,8 @@ pub(crate) fn resolve(sources: &mut [Source], installation: &Installation) -> bo
     }
     for (owner, index, header) in copies {
         let rules = &mut sources[owner].rules;
-        let (rule, header) = (&rules[index], Some(header));
+        let rule = &rules[index];
+        let header = Some(header);
         if !rules.iter().any(|it| (&it.host, &it.path, &it.header) == (&rule.host, &rule.path, &header)) {
             let matches = rule.matches.iter().filter(|path| path.is_pattern()).cloned().collect();
             rules.push(Rule { matches, header, ..rule.clone() });
@@ -72,7 +75,8 @@ fn competing_patterns(sources: &[Source]) -> Vec<(Position, Position)> {
 
 /// Removes the matches that another rule wins.
 fn remove_shadowed(sources: &mut [Source]) {
-    let (mut claimed, mut with_root) = (BTreeSet::new(), BTreeSet::new());
+    let mut claimed = BTreeSet::new();
+    let mut with_root = BTreeSet::new();
     for origin in [Origin::Path, Origin::DefaultBackend, Origin::Implicit, Origin::NotFound] {
         for Source { attempt, rules, .. } in &mut *sources {
             for Rule { host, matches, header, .. } in rules.iter_mut().filter(|rule| rule.origin == origin) {

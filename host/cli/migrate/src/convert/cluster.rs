@@ -55,7 +55,8 @@ impl<'a> Simulation<'a> {
         let ingresses = ingresses.iter().map(|ingress| (&*ingress.object, INGRESS_CREATED));
         let mut manifests = Manifests::new();
         for (object, created) in ingresses.chain(input.custom().filter(is_served).map(|it| (it, OTHERS_CREATED))) {
-            let (mut manifest, name) = (object.value(), name_of(object));
+            let mut manifest = object.value();
+            let name = name_of(object);
             manifest["metadata"]["namespace"] = json!(name.namespace);
             if manifest["metadata"]["creationTimestamp"].is_null() {
                 manifest["metadata"]["creationTimestamp"] = json!(created);
@@ -68,7 +69,8 @@ impl<'a> Simulation<'a> {
         let mut with_outlines = context.clone();
         with_outlines["_ingress_outlines"] = true.into();
         let before = preview.render(&with_outlines, &objects(surroundings, &manifests))?;
-        let (tracer, plugin_failures) = (RouteTracer::new(&preview.loader), plugin_failures(&before).collect());
+        let tracer = RouteTracer::new(&preview.loader);
+        let plugin_failures = plugin_failures(&before).collect();
         Ok(Self {
             preview,
             context,

@@ -46,7 +46,8 @@ impl<'a> Inspector<'a> {
     pub(super) fn effects(&self, batches: Vec<Vec<Value>>, cache: &mut EffectCache) -> anyhow::Result<Vec<Effects>> {
         let _progress = haptic_command::output::progress("comparing requests");
         let Rendering { rendered, loaded, prepared, .. } = self.rendering;
-        let (renderer, sources) = (&prepared.renderer, &loaded.candidate.sources);
+        let renderer = &prepared.renderer;
+        let sources = &loaded.candidate.sources;
         let results =
             Explainer { rendered, snapshot: &self.snapshot, renderer, sources }.effects(self.tracer, batches, cache)?;
         results.into_iter().map(|result| self.describe(result)).collect()

@@ -58,12 +58,14 @@ impl Surroundings {
             let metadata = json!({ "name": name, "labels": labels });
             manifests.push(json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata }));
         }
-        let (mut ports, mut services) = (installation.service_ports.clone(), BTreeMap::new());
+        let mut ports = installation.service_ports.clone();
+        let mut services = BTreeMap::new();
         let mut unknown = assumed_ports(ingresses);
         unknown.retain(|service, _| !ports.contains_key(service));
         ports.extend(unknown.clone());
         for ((service, ports), number) in ports.into_iter().zip(FIRST_ADDRESS.to_bits()..) {
-            let (ObjectName { namespace, name }, address) = (&service, Ipv4Addr::from_bits(number).to_string());
+            let ObjectName { namespace, name } = &service;
+            let address = Ipv4Addr::from_bits(number).to_string();
             let metadata =
                 json!({ "namespace": namespace, "name": name, "labels": { "kubernetes.io/service-name": name } });
             if unknown.contains_key(&service) {

@@ -17,7 +17,8 @@ pub(super) fn text(costs: &Costs) -> String {
             String::new()
         };
         let ended = ended.as_deref().unwrap_or("-");
-        let (median, p99) = (duration(*median), duration(*p99));
+        let median = duration(*median);
+        let p99 = duration(*p99);
         let _ =
             writeln!(text, "{description:<width$}  {median:>10}  {p99:>10}  {runs:>4}  {memory:>10}  {ended}{over}");
     }

@@ -19,7 +19,8 @@ pub(super) trait Expectation: PartialEq {
 
     /// Returns a line diff: `-` marks missing expected lines, `+` marks unexpected ones.
     fn difference(&self, actual: &Self) -> Vec<String> {
-        let (expected, actual) = (self.lines(), actual.lines());
+        let expected = self.lines();
+        let actual = actual.lines();
         let missing = expected.iter().filter(|line| !actual.contains(line)).map(|line| format!("- {line}"));
         let surplus = actual.iter().filter(|line| !expected.contains(line)).map(|line| format!("+ {line}"));
         let mut lines: Vec<String> = missing.chain(surplus).collect();

@@ -34,7 +34,8 @@ pub type FindOwner = dyn Fn(&Diagnostic) -> Option<ObjectRef> + Send + Sync;
 
 impl CaseFiles {
     pub(super) fn read(case: &Path) -> Result<Self, CaseError> {
-        let (files, manifests) = (case.join("files"), case.join("manifests"));
+        let files = case.join("files");
+        let manifests = case.join("manifests");
         let invalid = |what: &str| Err(CaseError::Invalid { path: case.to_owned(), what: what.to_owned() });
         if !manifests.is_dir() {
             read_files(&files).map(Self::Written)

@@ -61,7 +61,8 @@ pub(super) fn wrong_types(ctx: &Context<'_>) -> TestOutcome {
         0 => String::new(),
         count => format!("; {count} more fields were not tested"),
     };
-    let (tried, accepted) = (variants.len(), variants.len() - rejected);
+    let tried = variants.len();
+    let accepted = variants.len() - rejected;
     TestOutcome::pass(format!(
         "{tried} invalid configs: {rejected} rejected, {accepted} accepted, none trapped{skipped}"
     ))

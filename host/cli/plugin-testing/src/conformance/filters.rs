@@ -141,7 +141,8 @@ pub(super) fn unknown_name(ctx: &Context<'_>) -> TestOutcome {
 pub(super) fn arguments(ctx: &Context<'_>) -> TestOutcome {
     let mut problems = Vec::new();
     let mut lenient = Vec::new();
-    let (mut rejected, mut accepted) = (0, 0);
+    let mut rejected = 0;
+    let mut accepted = 0;
     for sample in one_of_each(&ctx.ready().filters) {
         let accepts = matches!(call_in_new_instance(sample, sample.call.json().borrowed()), CallResult::Returned(_));
         for (description, surplus, call) in invalid_calls(&sample.call) {
@@ -177,7 +178,8 @@ pub(super) fn not_json(ctx: &Context<'_>) -> TestOutcome {
     let mut problems = Vec::new();
     for sample in one_of_each(&ctx.ready().filters) {
         let call = sample.call.json().borrowed().filter.to_owned();
-        let (value, text) = (sample.call.value.to_string(), "{no json".to_owned());
+        let value = sample.call.value.to_string();
+        let text = "{no json".to_owned();
         let positional = [text.clone()];
         let named = [("name".to_owned(), text.clone())];
         for (description, call) in [

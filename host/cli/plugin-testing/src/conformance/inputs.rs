@@ -117,7 +117,8 @@ fn run_variants_limited(
 ) -> TestOutcome {
     let samples: Vec<&Sample> = distinct(&ctx.ready().samples).into_iter().take(max_samples).collect();
     let share = share(ctx.pick(MAX_VARIANTS, MAX_VARIANTS_QUICK), samples.len());
-    let (mut calls, mut plugin_errors) = (0, 0);
+    let mut calls = 0;
+    let mut plugin_errors = 0;
     let mut problems = Vec::new();
     for (index, sample) in samples.iter().enumerate() {
         for (description, subject) in variants(sample, SampleQuota { index, share }) {

@@ -77,7 +77,8 @@ pub(super) fn over_input_limit(ctx: &Context<'_>) -> TestOutcome {
 pub(super) fn cancellation(ctx: &Context<'_>) -> TestOutcome {
     let ready = ctx.ready();
     let mut problems = Vec::new();
-    let (mut stopped, mut in_time) = (0, 0);
+    let mut stopped = 0;
+    let mut in_time = 0;
     for (sample, response) in ready.samples.iter().zip(&ready.answers).take(ctx.pick(4, 1)) {
         let subject = sample.with_content(mutate::filled(sample.content(), CANCELLATION_INPUT_BYTES));
         let baseline = probe::validate(&sample.plugin, &subject.validator_request(sample.now));

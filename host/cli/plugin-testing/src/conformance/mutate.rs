@@ -56,7 +56,8 @@ pub(super) fn bit_flips(content: &[u8], count: usize) -> Vec<Variant> {
             let mut changed = content.to_vec();
             let flips: Vec<String> = (0..=rng.below(4))
                 .map(|_| {
-                    let (byte, bit) = (rng.below(content.len()), rng.below(8));
+                    let byte = rng.below(content.len());
+                    let bit = rng.below(8);
                     changed[byte] ^= 1 << bit;
                     format!("bit {bit} of byte {byte}")
                 })

@@ -69,7 +69,8 @@ pub(super) fn unknown_field(ctx: &Context<'_>) -> TestOutcome {
 }
 
 pub(super) fn wrong_types(ctx: &Context<'_>) -> TestOutcome {
-    let (mut rejected, mut accepted) = (0, 0);
+    let mut rejected = 0;
+    let mut accepted = 0;
     for (name, argument) in ARGUMENTS {
         let valid: Vec<_> = samples(ctx).iter().map(|it| object(argument(&mut it.environment.clone()))).collect();
         for invalid in config::invalid_configs(&valid).variants {
@@ -116,7 +117,9 @@ pub(super) fn responses(ctx: &Context<'_>) -> TestOutcome {
 }
 
 pub(super) fn grants(ctx: &Context<'_>) -> TestOutcome {
-    let (mut problems, mut opened, mut count) = (Vec::new(), Vec::new(), 0);
+    let mut problems = Vec::new();
+    let mut opened = Vec::new();
+    let mut count = 0;
     for sample in samples(ctx) {
         let usual = in_order(ctx, &sample.environment, &sample.requests);
         for (description, environment) in variants::environments(&sample.environment) {
@@ -146,7 +149,9 @@ pub(super) fn state(ctx: &Context<'_>) -> TestOutcome {
         let Grants { clock, random, state, .. } = sample.environment.grants;
         !clock && !random && !state
     };
-    let (mut problems, mut differences, mut count) = (Vec::new(), Vec::new(), 0);
+    let mut problems = Vec::new();
+    let mut differences = Vec::new();
+    let mut count = 0;
     for RequestSample { name, environment, requests } in samples(ctx).iter().filter(is_repeatable) {
         count += requests.len();
         let indices: Vec<usize> = (0..requests.len()).chain((0..requests.len()).rev()).collect();
@@ -226,7 +231,9 @@ fn lasting_growth(ctx: &Context<'_>, sample: &RequestSample) -> Result<Option<u6
 /// Sends the variants of each case's requests to one instance, as a client could.
 fn handle_variants(ctx: &Context<'_>, variants: impl Fn(&CheckRequest) -> Vec<(String, CheckRequest)>) -> TestOutcome {
     let timeout = ctx.probe.project.request.timeout();
-    let (mut problems, mut errors, mut count) = (Vec::new(), Vec::new(), 0);
+    let mut problems = Vec::new();
+    let mut errors = Vec::new();
+    let mut count = 0;
     for RequestSample { name, environment, requests } in samples(ctx) {
         for (request, number) in requests.iter().zip(1..).take(ctx.pick(10, 2)) {
             let mut handler = match start(ctx, environment) {

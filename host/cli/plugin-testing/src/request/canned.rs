@@ -46,7 +46,8 @@ impl CannedHttp {
 
 impl HttpCaller for CannedHttp {
     fn call(&self, method: &str, url: &str, _: &Headers, body: Vec<u8>, _: Instant) -> Result<Response, CheckError> {
-        let (body, mut calls) = (String::from_utf8_lossy(&body), self.calls.lock());
+        let body = String::from_utf8_lossy(&body);
+        let mut calls = self.calls.lock();
         let matches = |call: &CannedCall| {
             (call.url == url && call.method.as_deref().unwrap_or("GET") == method)
                 && call.body.as_ref().is_none_or(|whole| *whole == body)
@@ -76,7 +77,8 @@ mod tests {
     fn calls_answer_in_order_and_by_their_body() {
         let call = |status: u16| json!({ "url": "u", "response": { "status": status } });
         let [mut exact, mut partial] = [call(201), call(202)];
-        (exact["body"], partial["bodyContains"]) = (json!("a"), json!("b"));
+        exact["body"] = json!("a");
+        partial["bodyContains"] = json!("b");
         let http = CannedHttp::new(serde_json::from_value(json!([exact, partial, call(503), call(200)])).unwrap());
         let status = |body: &str| http.call("GET", "u", &Vec::new(), body.into(), Instant::now()).unwrap().status;
         assert_eq!(["", "abc", "", "a", ""].map(status), [503, 202, 200, 201, 200]);

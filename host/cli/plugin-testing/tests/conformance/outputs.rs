@@ -67,7 +67,8 @@ fn bench_measures_filters_uncached_and_cached() {
     let project = Project { cases: Vec::new(), ..project_dir.project() };
     let costs = bench(&project, &options).unwrap();
     let of = |description: &str| costs.rows.iter().find(|row| row.what == description).unwrap();
-    let (new, cached) = (of("filter join (a generic call), uncached"), of("filter join (a generic call), cached"));
+    let new = of("filter join (a generic call), uncached");
+    let cached = of("filter join (a generic call), cached");
     assert!(cached.median <= new.median, "{}", costs.text());
     assert_eq!(new.ended.as_deref(), Some("answered"));
 }

@@ -153,7 +153,8 @@ fn case_fails_with_the_next_step() {
 #[test]
 #[ignore = "make test"]
 fn benchmark_measures_the_start_and_each_request() {
-    let (project, scratch) = (HandlerProject::new(json!({})), tempfile::tempdir().unwrap());
+    let project = HandlerProject::new(json!({}));
+    let scratch = tempfile::tempdir().unwrap();
     let options = BenchOptions { input: None, scratch: scratch.path().to_owned(), cache_dir: quick().cache_dir };
     let costs = bench(&project.open().unwrap(), &options).unwrap();
     let rows: Vec<_> = costs.rows[2..].iter().map(|row| (row.what.as_str(), row.ended.as_deref())).collect();

@@ -98,7 +98,8 @@ pub(super) fn copy(from: &Path, to: &Path, exclude: &[&str]) -> anyhow::Result<(
     let entries = fs::read_dir(from).with_context(|| format!("listing {}", from.display()))?;
     for entry in entries {
         let entry = entry.with_context(|| format!("listing {}", from.display()))?;
-        let (source, target) = (entry.path(), to.join(entry.file_name()));
+        let source = entry.path();
+        let target = to.join(entry.file_name());
         if exclude.iter().any(|name| entry.file_name() == *name) {
             continue;
         }

@@ -14,7 +14,8 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn read(project: &Path) -> anyhow::Result<Self> {
-        let (wit, mut resolve) = (project.join("wit"), Resolve::default());
+        let wit = project.join("wit");
+        let mut resolve = Resolve::default();
         let (package, _) = resolve.push_dir(&wit).with_context(|| format!("reading {}", wit.display()))?;
         let id = resolve.select_world(&[package], Some("component")).context("reading wit/world.wit")?;
         Ok(Self { resolve, id })

@@ -181,7 +181,8 @@ fn files_at(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
-    let (listing, mut files) = (|| format!("listing {}", path.display()), Vec::new());
+    let listing = || format!("listing {}", path.display());
+    let mut files = Vec::new();
     for entry in fs::read_dir(path).with_context(listing)? {
         let name = entry.with_context(listing)?.file_name();
         if name != ENGINE && !name.as_encoded_bytes().starts_with(b".") {

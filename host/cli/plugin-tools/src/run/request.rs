@@ -145,7 +145,8 @@ impl RequestOptions {
         };
         let mut request = text.to_request().map_err(anyhow::Error::msg)?;
         request.body = self.body.as_deref().map(read).transpose()?.unwrap_or_default();
-        let (length, limit) = (request.body.len(), manifest.body_bytes as usize);
+        let length = request.body.len();
+        let limit = manifest.body_bytes as usize;
         request.is_body_complete = limit > 0 && length <= limit;
         ensure!(
             length <= limit || manifest.partial_body == PartialBody::Inspect,

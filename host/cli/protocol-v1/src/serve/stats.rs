@@ -91,7 +91,8 @@ impl Stats {
             longest,
         } = counts;
         let calls = u32::try_from(requests - rejected).unwrap_or(u32::MAX).max(1);
-        let (mean_us, longest_us) = ((busy / calls).as_micros(), longest.as_micros());
+        let mean_us = (busy / calls).as_micros();
+        let longest_us = longest.as_micros();
         tracing::info!(
             connections,
             broken,

@@ -111,7 +111,8 @@ impl Record {
             Event::HAProxyPodsDiscovered { pods, .. } => self.discovered(&pods),
             Event::TemplateRendered { render, .. } => {
                 self.newest = Some(render);
-                (self.warm, self.failure) = (None, None);
+                self.warm = None;
+                self.failure = None;
             }
             Event::ReconciliationFailed { correlation, error, trigger } => {
                 self.failure = Some(Failure { at: now, phase: error.phase, findings: error.findings.clone() });

@@ -102,7 +102,8 @@ struct TargetEntry {
 impl RouteCache {
     /// Returns the list of a render, and calls `on_build` if it is new. This blocks, also while another view builds it.
     pub(super) fn get(&self, render: &Render, tracer: &RouteTracer, on_build: impl FnOnce()) -> Arc<RouteList> {
-        let (rendered, findings) = (&render.output.rendered, &render.output.findings);
+        let rendered = &render.output.rendered;
+        let findings = &render.output.findings;
         let mut cached = self.0.lock();
         let known = cached.take().filter(|(_, list)| list.is_current(rendered, &render.snapshot, findings));
         let list = known.map_or_else(
@@ -170,7 +171,8 @@ impl RoutePage {
             entry.failing = entry.figures.as_ref().is_some_and(Figures::is_failing);
         }
         self.failing = self.shown.iter().filter(|route| route.targets.iter().any(|target| target.failing)).count();
-        (self.pods, self.unknown) = (traffic.pods(), traffic.unknown);
+        self.pods = traffic.pods();
+        self.unknown = traffic.unknown;
     }
 }
 

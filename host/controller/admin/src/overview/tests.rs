@@ -51,7 +51,8 @@ fn report(render: &Render, outcome: PodOutcome) -> PodReport {
 /// Records the events of one reconciliation that ends with `outcome`.
 fn deployed(overview: &Overview, seq: u64, text: &str, outcome: PodOutcome, seconds: u64) {
     let clock = WallClock::fixed(seconds);
-    let (correlation, render) = (Correlation(seq), render(seq, text));
+    let correlation = Correlation(seq);
+    let render = render(seq, text);
     let reports = [report(&render, outcome)].into();
     overview.record_event(Event::TemplateRendered { correlation, render: render.clone() }, &clock);
     overview.record_event(Event::DeploymentCompleted { correlation, render: render.clone(), reports }, &clock);
@@ -202,7 +203,8 @@ fn searches_deployed_render_not_failed_one() {
 
 #[test]
 fn reports_plan_as_active_only_while_a_pod_runs_it() {
-    let (overview, clock) = (overview(None), WallClock::fixed(60));
+    let overview = overview(None);
+    let clock = WallClock::fixed(60);
     let discover = |pod| {
         overview.record_event(Event::HAProxyPodsDiscovered { correlation: Correlation(1), pods: [pod].into() }, &clock);
     };

@@ -52,7 +52,8 @@ struct Rates {
 
 /// Returns the backends of as many targets as one request may name, and whether that is all of them.
 pub(super) fn backend_names<'a>(targets: impl Iterator<Item = &'a ListedTarget>) -> (Vec<String>, bool) {
-    let (mut names, mut is_complete) = (BTreeSet::new(), true);
+    let mut names = BTreeSet::new();
+    let mut is_complete = true;
     for target in targets {
         let new: Vec<_> = target.backend.iter().chain(&target.copies).filter(|name| !names.contains(name)).collect();
         if names.len() + new.len() <= MAX_TRAFFIC_BACKENDS {
@@ -74,7 +75,9 @@ impl FleetTraffic {
     pub(super) async fn read(pods: &[Pod], connect: &Connect, names: &[String]) -> Self {
         let mut reads = JoinSet::new();
         for pod in pods {
-            let (agent, pod, names) = (connect(&pod.endpoint), pod.name.clone(), names.to_vec());
+            let agent = connect(&pod.endpoint);
+            let pod = pod.name.clone();
+            let names = names.to_vec();
             reads.spawn(async move {
                 match timeout(READ_TIMEOUT, agent.backend_traffic(names)).await {
                     Ok(Ok(Some(backends))) => Ok(backends),
@@ -168,7 +171,8 @@ mod tests {
 
     #[test]
     fn figure_is_unknown_unless_every_pod_reports_it() {
-        let (web, good) = (target("web", &[]), || Ok(vec![backend("web", 2, Some(1.0))]));
+        let web = target("web", &[]);
+        let good = || Ok(vec![backend("web", 2, Some(1.0))]);
         for pods in [vec![], vec![good(), Err("no response".to_owned())], vec![good(), Ok(Vec::new())]] {
             assert_eq!(FleetTraffic::of(pods).figures(&web), None);
         }

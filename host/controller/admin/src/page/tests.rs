@@ -40,7 +40,8 @@ impl Fixture {
     async fn new(text: &str, finding: Finding) -> Self {
         let debug_state = DebugState::default();
         let overview = debug_state.overview();
-        let (clock, bus) = (WallClock::fixed(60), EventBus::new());
+        let clock = WallClock::fixed(60);
+        let bus = EventBus::new();
         overview.init(ProcessInfo {
             identity: "standalone".into(),
             clock: clock.clone(),
@@ -63,9 +64,11 @@ impl Fixture {
 
     async fn serve(debug_state: DebugState) -> Self {
         let local = "127.0.0.1:0".parse().unwrap();
-        let (health, history) = (Health::default(), History::default());
+        let health = Health::default();
+        let history = History::default();
         let server = DebugServer::bind(local, health, history, debug_state, SharedRegistry::default()).await.unwrap();
-        let (address, shutdown) = (server.address(), CancellationToken::new());
+        let address = server.address();
+        let shutdown = CancellationToken::new();
         tokio::spawn(server.run(shutdown.clone()));
         Self { address, shutdown }
     }

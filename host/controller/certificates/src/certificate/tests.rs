@@ -6,7 +6,8 @@ use super::*;
 
 fn issue(from_year: i32, until_year: i32) -> rcgen::Certificate {
     let mut params = CertificateParams::new(["a.example".to_owned()]).unwrap();
-    (params.not_before, params.not_after) = (date_time_ymd(from_year, 1, 1), date_time_ymd(until_year, 1, 1));
+    params.not_before = date_time_ymd(from_year, 1, 1);
+    params.not_after = date_time_ymd(until_year, 1, 1);
     params.self_signed(&KeyPair::generate().unwrap()).unwrap()
 }
 

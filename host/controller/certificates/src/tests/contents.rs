@@ -54,7 +54,8 @@ fn fills_empty_secrets_and_then_stops_writing() {
 fn concurrent_replicas_end_up_with_one_ca() {
     let mut world = World::new(settings(90 * DAY, 3650 * DAY), NOW);
     let seen = world.observe();
-    let (mut one, mut other) = (world.decide(&seen, 0.0), world.decide(&seen, 0.9));
+    let mut one = world.decide(&seen, 0.0);
+    let mut other = world.decide(&seen, 0.9);
     assert!(world.apply(one.step.take().unwrap()));
     let authority = world.entry(CertificateRole::Authority, "ca.crt");
     assert!(!world.apply(other.step.take().unwrap()), "the second write conflicts");

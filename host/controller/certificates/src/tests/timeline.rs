@@ -62,7 +62,8 @@ fn run_replicas(world: &mut World, jitter_fractions: &[f64]) -> u64 {
 #[test]
 fn ca_rotation_breaks_no_handshake() {
     let mut world = World::new(settings(90 * DAY, 270 * DAY), START);
-    let (mut changes, mut most) = (0, 0);
+    let mut changes = 0;
+    let mut most = 0;
     while changes < 6 {
         let next = run_replicas(&mut world, &JITTER_FRACTIONS);
         let late = world.settings.lifetimes.propagation_delay() - 1;
@@ -99,8 +100,8 @@ fn rotation_trusts_the_new_ca_then_signs_then_drops_the_old_one() {
         run_replicas(&mut world, &[0.0]);
     }
     let before = world.written.len();
-    let (agent, old) =
-        (world.entry(CertificateRole::Agent, "tls.crt"), world.entry(CertificateRole::Authority, "ca.crt"));
+    let agent = world.entry(CertificateRole::Agent, "tls.crt");
+    let old = world.entry(CertificateRole::Authority, "ca.crt");
     world.now = START + due;
     run_replicas(&mut world, &[0.0]);
     let changed = "the CA bundle changed";

@@ -31,8 +31,10 @@ fn credentials(secret: &Value) -> Credentials {
 pub(super) fn handshake(agent: (&Value, u64), controller: (&Value, u64)) -> Result<(), rustls::Error> {
     let server = credentials(agent.0).server_config(&CONTROLLER_NAME.parse().unwrap()).unwrap();
     let client = credentials(controller.0).client_config(&AGENT_NAME.parse().unwrap()).unwrap();
-    let (mut server, mut client) = ((*server).clone(), (*client).clone());
-    (server.time_provider, client.time_provider) = (Arc::new(At(agent.1)), Arc::new(At(controller.1)));
+    let mut server = (*server).clone();
+    let mut client = (*client).clone();
+    server.time_provider = Arc::new(At(agent.1));
+    client.time_provider = Arc::new(At(controller.1));
     let mut server = ServerConnection::new(Arc::new(server))?;
     let mut client = ClientConnection::new(Arc::new(client), ServerName::try_from(AGENT_NAME).unwrap())?;
     let mut wire = Vec::new();

@@ -44,8 +44,10 @@ impl World {
             "metadata": { "name": "haptic", "resourceVersion": "1" },
             "webhooks": [webhook("configs.haptic.rs"), webhook("ingresses.haptic.rs")],
         });
-        let (configuration, keys) = (Some(configuration), Keys::random());
-        let (versions, written) = (BTreeMap::new(), Vec::new());
+        let configuration = Some(configuration);
+        let keys = Keys::random();
+        let versions = BTreeMap::new();
+        let written = Vec::new();
         Self { settings, now, secrets, configuration, versions, written, version: 1, keys }
     }
 

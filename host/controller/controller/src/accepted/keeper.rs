@@ -46,7 +46,8 @@ impl Keeper {
         last_good: Option<&LastGood>,
     ) -> Result<Option<Instant>, S::Error> {
         if *storage.index() != self.index {
-            (self.config, self.last_good) = (None, None);
+            self.config = None;
+            self.last_good = None;
         }
         if !self.config.as_ref().is_some_and(|known| Arc::ptr_eq(known, config)) {
             self.write_config(storage, config).await?;
@@ -66,7 +67,8 @@ impl Keeper {
             read(storage, section, &mut damaged).await?;
         }
         if !damaged.is_empty() {
-            (self.config, self.last_good) = (None, None);
+            self.config = None;
+            self.last_good = None;
         }
         Ok(())
     }
@@ -88,7 +90,8 @@ impl Keeper {
     }
 
     async fn write_config<S: Storage>(&mut self, storage: &mut S, config: &Arc<ConfigSource>) -> Result<(), S::Error> {
-        let (source, modules) = (config.clone(), self.modules.clone());
+        let source = config.clone();
+        let modules = self.modules.clone();
         let encode = move || (archive::parts(&[&objects::to_file(&source.objects)]), encode_modules(&modules, &source));
         // The task is lost only when the runtime shuts down.
         let Ok((objects, (plugins, omitted))) = spawn_blocking(encode).await else { return Ok(()) };
@@ -118,13 +121,15 @@ impl Keeper {
             }
             return Ok(due);
         }
-        let (mut encoder, current) = (std::mem::take(&mut self.encoder), last_good.clone());
+        let mut encoder = std::mem::take(&mut self.encoder);
+        let current = last_good.clone();
         let encode = move || (encoder.encode(&current.to_files()), encoder);
         let Ok((parts, encoder)) = spawn_blocking(encode).await else { return Ok(None) };
         self.encoder = encoder;
         let parts = self.within_limit(Section::LastGood, parts, "the last good certificates, objects and URL contents");
         write(storage, &[(Section::LastGood, parts)]).await?;
-        (self.last_good, self.next_write) = (Some(last_good.clone()), next_write(started));
+        self.last_good = Some(last_good.clone());
+        self.next_write = next_write(started);
         Ok(None)
     }
 
@@ -150,7 +155,8 @@ fn encode_modules(modules: &Modules, source: &ConfigSource) -> (Vec<Part>, Vec<S
     }
     frames.sort_by_key(|(frame, _)| frame.len());
     let limit = Section::Plugins.part_names().len() * PART_BYTES;
-    let (mut archive, mut omitted) = (Vec::new(), Vec::new());
+    let mut archive = Vec::new();
+    let mut omitted = Vec::new();
     for (frame, plugin) in frames {
         if archive.len() + frame.len() <= limit {
             archive.extend(frame);

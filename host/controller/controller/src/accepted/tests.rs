@@ -86,7 +86,8 @@ async fn unchanged_objects_are_the_live_ones_and_credentials_are_not_stored() {
 
 #[tokio::test]
 async fn an_interrupted_write_never_restores_the_older_configuration() {
-    let (mut storage, mut keeper) = (Memory::default(), Keeper::new(modules().0));
+    let mut storage = Memory::default();
+    let mut keeper = Keeper::new(modules().0);
     keeper.sync(&mut storage, &config("open"), None).await.unwrap();
     storage.is_full = true;
     keeper.sync(&mut storage, &config("protected"), None).await.unwrap_err();
@@ -96,7 +97,9 @@ async fn an_interrupted_write_never_restores_the_older_configuration() {
 
 #[tokio::test(start_paused = true)]
 async fn replaced_and_deleted_keys_are_withdrawn_before_the_next_write() {
-    let (mut storage, mut keeper, config) = (Memory::default(), Keeper::new(modules().0), config(""));
+    let mut storage = Memory::default();
+    let mut keeper = Keeper::new(modules().0);
+    let config = config("");
     let before = certificates(&[("kept", "1"), ("replaced", "1"), ("deleted", "1")]);
     let after = certificates(&[("kept", "1"), ("replaced", "2")]);
     keeper.sync(&mut storage, &config, Some(&before)).await.unwrap();
@@ -117,15 +120,18 @@ async fn replaced_and_deleted_keys_are_withdrawn_before_the_next_write() {
 async fn a_module_that_does_not_fit_is_reported_and_the_others_are_kept() {
     let (first, directory) = modules();
     let requests = [("large", 33_000_000), ("small", 100)].map(|(name, size)| {
-        let (path, mut content) = (directory.path().join(name), vec![0; size]);
+        let path = directory.path().join(name);
+        let mut content = vec![0; size];
         fastrand::Rng::with_seed(1).fill(&mut content);
         std::fs::write(&path, &content).unwrap();
-        let (source, pin) = (Source::File { path }, Some(Digest::of(&content)));
+        let source = Source::File { path };
+        let pin = Some(Digest::of(&content));
         ModuleRequest { name: name.to_owned(), source, pin, cosign_key: None, kind: ContentKind::Data }
     });
     let config =
         Arc::new(ConfigSource { objects: ConfigObjects::default(), modules: requests.to_vec(), data: Vec::new() });
-    let (mut storage, mut keeper) = (Memory::default(), Keeper::new(first));
+    let mut storage = Memory::default();
+    let mut keeper = Keeper::new(first);
     keeper.sync(&mut storage, &config, None).await.unwrap();
     assert!(keeper.warnings()[0].message.contains("plugins `large`, because at most 32 MB"));
 
@@ -137,7 +143,8 @@ async fn a_module_that_does_not_fit_is_reported_and_the_others_are_kept() {
 
 #[tokio::test]
 async fn the_last_good_version_of_a_data_file_survives_a_restart() {
-    let ((first, _directory), slot) = (modules(), DataSlot::new("haptic", "country", "country.mmdb"));
+    let (first, _directory) = modules();
+    let slot = DataSlot::new("haptic", "country", "country.mmdb");
     let digest = Digest::of(b"database");
     first.cache().unwrap().set_last_good(&slot, digest, b"database").unwrap();
     let config = ConfigSource { objects: ConfigObjects::default(), modules: Vec::new(), data: vec![slot.clone()] };

@@ -142,7 +142,8 @@ impl Discovery {
         stop: CancellationToken,
     ) -> (Self, Fleet) {
         let DiscoverySettings { wanted, agent_port, source, metrics } = settings;
-        let (rounds, results) = (watch::Sender::new(1), mpsc::channel(RESULT_CAPACITY));
+        let rounds = watch::Sender::new(1);
+        let results = mpsc::channel(RESULT_CAPACITY);
         let senders = FleetSenders {
             pods: watch::Sender::new([].into()),
             rejected: watch::Sender::new([].into()),

@@ -84,7 +84,8 @@ impl FollowerWarmer {
         // The pods' versions are an input of every render. Discovery times out on unresponsive pods.
         let mut synced = self.fleet.synced();
         let _ = timeout(DISCOVERY_TIMEOUT, synced.wait_for(|synced| *synced)).await;
-        let (mut pending, mut budget) = (None, RenderBudget(Instant::now()));
+        let mut pending = None;
+        let mut budget = RenderBudget(Instant::now());
         loop {
             let due = pending.is_some().then(|| budget.next_render(Instant::now()));
             tokio::select! {

@@ -267,8 +267,10 @@ impl Iteration {
             return;
         };
         let fresh = Arc::new(ApiReader::new(self.shared.api.clone(), prepared.pinned.clone()));
-        let (compiled, quarantine, gate, clock) =
-            (prepared.compiled.clone(), prepared.quarantine.clone(), prepared.gate.clone(), self.shared.clock.clone());
+        let compiled = prepared.compiled.clone();
+        let quarantine = prepared.quarantine.clone();
+        let gate = prepared.gate.clone();
+        let clock = self.shared.clock.clone();
         let checker = webhook.timed(gate.checker.clone());
         let fleet = prepared.fleet.clone();
         let haproxy = move || lowest_version(&fleet).unwrap_or(gate.haproxy);

@@ -66,7 +66,8 @@ impl ClusterMetrics {
         stages: Metrics,
         config_state: watch::Receiver<Arc<ConfigState>>,
     ) -> Self {
-        let (state, buses) = (Arc::new(Mutex::new(ClusterState::default())), BusTotals::default());
+        let state = Arc::new(Mutex::new(ClusterState::default()));
+        let buses = BusTotals::default();
         registry.register_collector(Box::new(ClusterCollector { state: state.clone(), config_state }));
         registry.register_collector(Box::new(buses.clone()));
         let reinitializations: Family<ResultLabel, Counter> = Family::default();

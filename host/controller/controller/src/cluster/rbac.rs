@@ -202,7 +202,8 @@ fn grant_certificates(grants: &mut Grants, own_namespace: &Scope, names: &Certif
         }
     }
     if let Some(configuration) = names.configuration() {
-        let (group, resource) = ("admissionregistration.k8s.io", "validatingwebhookconfigurations");
+        let group = "admissionregistration.k8s.io";
+        let resource = "validatingwebhookconfigurations";
         grants.named(&Scope::Cluster, group, resource, Verbs::GET_PATCH, configuration);
     }
 }

@@ -272,9 +272,12 @@ impl Reinitialization {
         }
         tracing::info!(iteration = successor.number, "the iteration is active");
         self.shared.cluster_metrics.reinitialized(ReinitResult::Served);
-        (self.failures, self.failed, self.retry) = (0, None, None);
+        self.failures = 0;
+        self.failed = None;
+        self.retry = None;
         self.last_active = successor.observed.clone().map(|observed| (observed, Instant::now()));
-        (self.fallback_failed, self.last_good) = (false, LastGood::default());
+        self.fallback_failed = false;
+        self.last_good = LastGood::default();
         self.pending.clear();
         let predecessor = std::mem::replace(&mut self.active_iteration, self.successor.take());
         self.shared.active.send_replace(true);

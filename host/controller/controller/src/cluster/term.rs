@@ -117,7 +117,8 @@ impl TermState {
             Event::ReconciliationFailed { error, .. } => self.failed(|| error.to_string()),
             Event::RenderGateCompleted { outcome, .. } => match &outcome.verdict {
                 GateVerdict::Passed | GateVerdict::Unknown { .. } => {
-                    (self.has_render, self.render_error) = (true, None);
+                    self.has_render = true;
+                    self.render_error = None;
                 }
                 GateVerdict::Rejected { .. } => {
                     // The pods revert, so the rejected plan does not supersede anything.
@@ -138,7 +139,8 @@ impl TermState {
                 let runs = reports.iter().any(|it| it.outcome == PodOutcome::Serving && it.plan == render.plan());
                 if runs && self.acknowledged.as_ref().is_none_or(|known| known.seq <= render.seq) {
                     let rendered = &render.output.rendered;
-                    let (plan, files) = (rendered.plan.clone(), rendered.files.clone());
+                    let plan = rendered.plan.clone();
+                    let files = rendered.files.clone();
                     let modules = rendered.modules.clone();
                     self.acknowledged = Some(Acknowledged { seq: render.seq, plan, files, modules });
                     self.intend(render.seq, render.plan());

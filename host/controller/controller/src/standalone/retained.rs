@@ -95,7 +95,8 @@ impl Storage for RetainedDirectory {
 
     async fn put_part(&self, name: &str, content: &[u8]) -> io::Result<()> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.path).await?;
-        let (file, content) = (AtomicFile::new(self.path.join(name)).single_writer().owner_only(), content.to_vec());
+        let file = AtomicFile::new(self.path.join(name)).single_writer().owner_only();
+        let content = content.to_vec();
         spawn_blocking(move || file.write(&content)).await?
     }
 }

@@ -107,7 +107,8 @@ impl StatusApplier {
 
     /// Runs until the bus is closed, then writes the final state.
     pub(super) async fn run(mut self) {
-        let (mut manifests_open, mut plugins_open) = (true, true);
+        let mut manifests_open = true;
+        let mut plugins_open = true;
         loop {
             let due = self.due;
             tokio::select! {
@@ -214,7 +215,9 @@ impl StatusApplier {
         let compiled = self.compiled.get();
         let states = self.plugins.borrow_and_update().clone();
         let plugins = self.plugin_statuses.list(&states, Some(&compiled.plugins), self.clock.timestamp());
-        let (plan, previous, now) = (self.config.observed_plan, &self.config.deployed, self.clock.timestamp());
+        let plan = self.config.observed_plan;
+        let previous = &self.config.deployed;
+        let now = self.clock.timestamp();
         let rollout = Condition::deployed(plan, &self.pods, previous, now);
         self.config.deployed = match &self.deferred {
             Some(message) if !rollout.is_failure() => previous.pending(message.clone(), now),

@@ -171,7 +171,8 @@ async fn concurrent_replicas_create_one_ca_with_only_named_permissions() -> Resu
         "resourceNames": [configuration], "verbs": ["get", "patch"],
     });
     allow_in_cluster(&fixture.room, rule).await?;
-    let (one, other) = (fixture.replica(api.clone())?, fixture.replica(api)?);
+    let one = fixture.replica(api.clone())?;
+    let other = fixture.replica(api)?;
     let findings = |replica: &Replica| -> Vec<String> {
         replica.config_state.borrow().certificates.iter().map(ToString::to_string).collect()
     };

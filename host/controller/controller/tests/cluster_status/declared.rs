@@ -71,7 +71,8 @@ impl Widgets {
     }
 
     async fn install(&self, kind: &str) -> Result<()> {
-        let (plural, open) = (format!("{}s", kind.to_lowercase()), "x-kubernetes-preserve-unknown-fields");
+        let plural = format!("{}s", kind.to_lowercase());
+        let open = "x-kubernetes-preserve-unknown-fields";
         let conditions = json!({
             "type": "array", "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["type"],
             "items": { "type": "object", open: true, "required": ["type"], "properties": { "type": { "type": "string" } } },

@@ -140,7 +140,8 @@ async fn next_leader_removes_addresses_that_are_no_longer_configured() -> Result
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-cluster"]
 async fn reinstallation_removes_the_released_address_and_keeps_foreign_ones() -> Result<()> {
-    let (released, new) = (json!({ "ip": "192.0.2.1" }), json!({ "ip": "192.0.2.2" }));
+    let released = json!({ "ip": "192.0.2.1" });
+    let new = json!({ "ip": "192.0.2.2" });
     let theirs = json!({ "ip": "198.51.100.7" });
     let fixture = Fixture::new(json!({ "ingressStatus": { "addresses": [released["ip"]] } })).await?;
     let write_as_other = async |fixture: &Fixture, name: &str, entries: Value| {

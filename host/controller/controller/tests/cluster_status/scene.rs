@@ -188,8 +188,9 @@ impl Fixture {
 
     pub(crate) fn write_settings() -> WriteSettings {
         let mut settings = WriteSettings::new(Jitter::random());
-        (settings.min_interval, settings.grace, settings.backoff) =
-            (Duration::from_millis(20), Duration::ZERO, fast_backoff());
+        settings.min_interval = Duration::from_millis(20);
+        settings.grace = Duration::ZERO;
+        settings.backoff = fast_backoff();
         settings
     }
 
@@ -268,7 +269,8 @@ impl Term {
     /// Publishes these pods' reports about the render.
     pub(crate) fn report_outcome(&self, render: &Arc<Render>, pods: &[&str], outcome: PodOutcome) {
         let reports = pods.iter().map(|pod| report(render, pod, outcome)).collect();
-        let (correlation, render) = (render.correlation, render.clone());
+        let correlation = render.correlation;
+        let render = render.clone();
         self.bus.publish(Event::DeploymentCompleted { correlation, render, reports });
     }
 
@@ -411,7 +413,8 @@ pub(crate) fn compiled(object: &Value) -> Result<CompiledConfig> {
 }
 
 fn fast_backoff() -> Backoff {
-    let (first, longest) = (Duration::from_millis(20), Duration::from_millis(200));
+    let first = Duration::from_millis(20);
+    let longest = Duration::from_millis(200);
     Backoff { initial: first, max: longest, max_unreachable: longest }
 }
 

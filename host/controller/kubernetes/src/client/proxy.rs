@@ -77,7 +77,8 @@ impl Proxy {
         tcp: HttpConnector,
         server: Uri,
     ) -> BoxFuture<'static, Result<TokioIo<TcpStream>, BoxError>> {
-        let (proxy, setting) = (self.intercept.uri().clone(), self.setting);
+        let proxy = self.intercept.uri().clone();
+        let setting = self.setting;
         // Both connectors assume port 443 for any scheme.
         let server = format!("{}:{}", server.host().unwrap_or_default(), port(&server)).parse().unwrap_or(server);
         let connecting = if is_plain(&proxy) {

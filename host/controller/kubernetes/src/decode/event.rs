@@ -68,7 +68,8 @@ impl<'de> Visitor<'de> for Line<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Self::Value, A::Error> {
-        let (mut kind, mut object) = (None, None);
+        let mut kind = None;
+        let mut object = None;
         while let Some(name) = fields.next_key()? {
             match name {
                 Field::Type => kind = Some(fields.next_value()?),

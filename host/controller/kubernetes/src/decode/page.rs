@@ -69,7 +69,8 @@ impl<'de> Visitor<'de> for List<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Self::Value, A::Error> {
-        let (mut metadata, mut items) = (None, None);
+        let mut metadata = None;
+        let mut items = None;
         while let Some(name) = fields.next_key()? {
             match name {
                 Field::Metadata => metadata = Some(fields.next_value()?),

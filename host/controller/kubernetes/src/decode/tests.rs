@@ -70,7 +70,9 @@ fn objects_in_one_namespace_share_the_namespace_string() {
         let object = json!({ "metadata": { "name": name, "namespace": namespace } });
         decoder.object(transcribe(&object.to_string()).unwrap()).unwrap()
     };
-    let (a, b, c) = (object("a", "x"), object("b", "x"), object("c", "y"));
+    let a = object("a", "x");
+    let b = object("b", "x");
+    let c = object("c", "y");
     assert!(Arc::ptr_eq(&a.namespace, &b.namespace) && Arc::ptr_eq(&a.kind, &c.kind));
     assert_eq!((&*b.namespace, &*c.namespace, &*c.kind, &*c.api_version), ("x", "y", "Thing", "v1"));
     assert_eq!(c.value()["metadata"]["name"], "c");
@@ -127,7 +129,8 @@ fn rejects_truncated_page() {
 fn skips_only_the_object_that_is_nested_too_deeply() {
     // The object and its `spec` add two levels around the nested lists.
     let object = |name: &str, lists: usize| {
-        let (open, close) = ("[".repeat(lists), "]".repeat(lists));
+        let open = "[".repeat(lists);
+        let close = "]".repeat(lists);
         format!(r#"{{"metadata":{{"name":"{name}","resourceVersion":"5"}},"spec":{{"a":{open}1{close}}}}}"#)
     };
     let objects = [object("a", 1), object("b", 1000), object("c", 118), object("d", 119)].join(",");

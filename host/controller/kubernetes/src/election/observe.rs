@@ -93,7 +93,8 @@ impl Observer {
 
     fn watch_uri(&self, from: &str) -> String {
         let leases = leases(&self.settings);
-        let (name, watch_timeout) = (escaped(&self.settings.name), 300);
+        let name = escaped(&self.settings.name);
+        let watch_timeout = 300;
         format!(
             "{leases}?watch=true&fieldSelector=metadata.name%3D{name}&resourceVersion={from}&timeoutSeconds={watch_timeout}"
         )

@@ -170,7 +170,8 @@ async fn next_leader_has_higher_epoch_after_release() -> Result<()> {
     let env = TestEnv::new().await?;
     let mut candidates: Vec<Running> =
         ["a", "b", "c", "d"].into_iter().map(|identity| start_candidate(env.api(), &env, identity)).collect();
-    let (mut epoch, mut transitions) = (0, None);
+    let mut epoch = 0;
+    let mut transitions = None;
     while !candidates.is_empty() {
         let (index, own) = next_leader(&candidates, epoch).await?;
         let leader = candidates.remove(index);
@@ -184,7 +185,8 @@ async fn next_leader_has_higher_epoch_after_release() -> Result<()> {
             "the epoch is recorded before leadership is reported"
         );
         assert!(own > epoch && transitions.is_none_or(|before| changes > before));
-        (epoch, transitions) = (own, Some(changes));
+        epoch = own;
+        transitions = Some(changes);
         leader.stop(StopMode::Release).await?;
     }
     let (holder, recorded, _) = lease(&env).await?;
@@ -206,7 +208,8 @@ async fn successor_with_same_identity_takes_over_without_a_gap() -> Result<()> {
         let next = successor.leads_after(0).await?;
         assert_eq!(next, epoch + 1);
         assert_eq!(timeout(TIMEOUT, current.task).await??, ElectionExit::Superseded);
-        (current, epoch) = (successor, next);
+        current = successor;
+        epoch = next;
     }
     // An election that stops with `Keep` leaves the Lease to its successor.
     current.stop(StopMode::Keep).await?;

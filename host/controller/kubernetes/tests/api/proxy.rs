@@ -35,7 +35,8 @@ impl Fixture {
     async fn start() -> Result<Self> {
         let env = TestEnv::new().await?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (proxy, upstream) = (listener.local_addr()?, env.address()?);
+        let proxy = listener.local_addr()?;
+        let upstream = env.address()?;
         let tunnels = Arc::new(Mutex::new(Vec::new()));
         let recorded = Arc::clone(&tunnels);
         let mut server = JoinSet::new();

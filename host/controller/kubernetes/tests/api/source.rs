@@ -96,7 +96,9 @@ async fn store_evaluates_field_selectors_that_the_server_rejects() -> Result<()>
 #[tokio::test]
 #[ignore = "make test-cluster"]
 async fn lists_each_namespace_and_syncs_after_the_last() -> Result<()> {
-    let (one, two, other) = (TestEnv::new().await?, TestEnv::new().await?, TestEnv::new().await?);
+    let one = TestEnv::new().await?;
+    let two = TestEnv::new().await?;
+    let other = TestEnv::new().await?;
     one.create_config_map("a", "1").await?;
     two.create_config_map("b", "1").await?;
     other.create_config_map("c", "1").await?;
@@ -106,7 +108,8 @@ async fn lists_each_namespace_and_syncs_after_the_last() -> Result<()> {
         ..spec("v1", "configmaps", "")
     };
     let mut watched = TestSource::start(one.api(), vec![watch_request(&spec)], settings());
-    let (first, second) = (watched.next().await?, watched.next().await?);
+    let first = watched.next().await?;
+    let second = watched.next().await?;
     assert!(!first.synced && second.synced, "{first:?} {second:?}");
     assert_eq!(watched.names("configmaps"), ["a", "b"]);
     other.delete_config_map("c").await?;

@@ -190,7 +190,8 @@ impl Admission {
         after: &Rendered,
         warnings: &mut Vec<Finding>,
     ) -> Result<Option<TrappingUnits>, EarlyExit> {
-        let (renderer, now) = (&review.compiled.pipeline.renderer, self.clock.now());
+        let renderer = &review.compiled.pipeline.renderer;
+        let now = self.clock.now();
         let pipeline = &review.compiled.pipeline;
         let validators = pipeline.validators.for_admission().unwrap_or_else(|| Arc::clone(&pipeline.validators));
         let call = |files: &FileSet| match phase {

@@ -103,7 +103,8 @@ impl Subject {
     ) -> Self {
         if let Some(route) = output.route_at(path, diagnostic.line) {
             let is_proposed = proposals.iter().any(|proposal| route.object() == Some(&proposal.object));
-            let (owner, description) = (route.object().cloned(), route.description());
+            let owner = route.object().cloned();
+            let description = route.description();
             return Self::Route { owner, description, line: is_proposed.then(|| route.text.clone()) };
         }
         match output.part_at(path, diagnostic) {

@@ -211,10 +211,13 @@ impl<'a> Scope<'a> {
             return self.lines.get(path);
         }
         Some(self.config_lines.get_or_init(|| {
-            let (mut lines, mut position, mut next) = (Vec::new(), self.config.core().start, 1);
+            let mut lines = Vec::new();
+            let mut position = self.config.core().start;
+            let mut next = 1;
             for KeptSection { range, is_context } in &self.sections {
                 let first = next + self.config.count_lines(position..range.start);
-                (position, next) = (range.end, first + self.config.count_lines(range.clone()));
+                position = range.end;
+                next = first + self.config.count_lines(range.clone());
                 lines.extend((first..next).map(|number| KeptLine { number, is_context: *is_context }));
             }
             lines

@@ -72,7 +72,8 @@ impl<'a> Linter<'a> {
     fn start_section(&mut self) {
         self.final_rules.clear();
         self.allows.clear();
-        (self.routing, self.default_backend) = (None, None);
+        self.routing = None;
+        self.default_backend = None;
     }
 
     fn default_backend(&mut self, number: u32) {

@@ -15,7 +15,8 @@ use crate::config_check::ConfigCheckMessage;
 /// Returns the next step for an error, if the sandbox is its likely cause.
 pub(super) fn hint(message: &ConfigCheckMessage, rendered: &Rendered) -> Option<String> {
     let config = rendered.files.get(CONFIG_PATH).filter(|_| message.file == CONFIG_PATH)?;
-    let (line, pod) = (text_at(config, message.line)?, PodContents::of(&rendered.files));
+    let line = text_at(config, message.line)?;
+    let pod = PodContents::of(&rendered.files);
     if let Some(hint) = missing_input(&line, &message.text, &pod, rendered) {
         return Some(hint);
     }
@@ -36,7 +37,8 @@ pub(super) fn hint(message: &ConfigCheckMessage, rendered: &Rendered) -> Option<
 /// HAProxy stops at some errors. Returns a warning for each later line that needs something that the sandbox lacks.
 pub(super) fn unread_lines(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
     let Some(config) = rendered.files.get(CONFIG_PATH) else { return Vec::new() };
-    let (config, pod) = (String::from_utf8_lossy(&config.content), PodContents::of(&rendered.files));
+    let config = String::from_utf8_lossy(&config.content);
+    let pod = PodContents::of(&rendered.files);
     let last = messages.iter().filter(|message| message.file == CONFIG_PATH).map(|message| message.line).max();
     let warning = |(number, line): (u32, &str)| {
         // The line stands for the error that would name its files.

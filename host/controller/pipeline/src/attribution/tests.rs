@@ -16,7 +16,8 @@ fn rejected_line_is_located_without_leaking_password() {
     let output = "unmatched quote at position 31:\n  user ann insecure-password \"hunter2 groups a\n        ^";
     let message =
         ConfigCheckMessage { file: CONFIG_PATH.to_owned(), line: 2, text: output.to_owned(), named: Vec::new() };
-    let (render, compiled) = (rendered(text), compile(text));
+    let render = rendered(text);
+    let compiled = compile(text);
     let rejection = rejection(&[message], &render, &compiled.pipeline.renderer);
     let reported = rejection.findings[0].to_string();
     assert!(!reported.contains("hunter2"), "{reported}");
@@ -37,7 +38,8 @@ fn normalized_message_is_independent_of_rendered_line_number() {
         };
         rejection(&[message], &rendered(text), &compiled.pipeline.renderer).findings.remove(0).message
     };
-    let (before, after) = (message_for("global\n  bogus\n", 2), message_for("global\n  daemon\n  bogus\n", 3));
+    let before = message_for("global\n  bogus\n", 2);
+    let after = message_for("global\n  daemon\n  bogus\n", 3);
     assert_ne!(before, after);
     assert_eq!(without_line_numbers(&before), without_line_numbers(&after));
     assert_eq!(
@@ -48,7 +50,8 @@ fn normalized_message_is_independent_of_rendered_line_number() {
 
 #[test]
 fn does_not_quote_lines_of_general_files() {
-    let (render, compiled) = (rendered_with_note("global\n", "token hunter2\n"), compile("global\n"));
+    let render = rendered_with_note("global\n", "token hunter2\n");
+    let compiled = compile("global\n");
     let diagnostic = Diagnostic { path: "general/note".to_owned(), line: 1, column: 0, message: "no".to_owned() };
     let report = PluginReport {
         plugin: "policy".into(),

@@ -91,7 +91,8 @@ fn may_fail_on_content(report: &PluginReport) -> bool {
 /// Returns the pieces outside of units, and those of each unit.
 fn split<'a>(files: &'a FileSet, output: ValidatedOutput<'_>) -> (Vec<Piece<'a>>, Vec<UnitPieces<'a>>) {
     let rendered = output.rendered;
-    let (mut common, mut units) = (Vec::new(), BTreeMap::<&Arc<str>, Vec<Piece>>::new());
+    let mut common = Vec::new();
+    let mut units = BTreeMap::<&Arc<str>, Vec<Piece>>::new();
     for (path, file) in files {
         let has_lines = [CONFIG_PATH, ROUTES_PATH].contains(&path.as_str())
             || rendered.plan.files.get(path).is_some_and(|record| !matches!(record.entries, Entries::Opaque));
@@ -167,7 +168,8 @@ impl<'a> Search<'a> {
 
     /// Returns the units that fail alone, among some that fail together.
     fn bisect(&self, units: &[usize]) -> BTreeSet<usize> {
-        let (mut failing, mut groups) = (BTreeSet::new(), vec![units]);
+        let mut failing = BTreeSet::new();
+        let mut groups = vec![units];
         while let Some(group) = groups.pop() {
             if group.len() < 2 {
                 failing.extend(group.iter().copied());

@@ -112,8 +112,8 @@ impl<'a> ValidatedOutput<'a> {
     pub(crate) fn part_at(self, path: &str, diagnostic: &Diagnostic) -> Option<(&'a str, EntryPart)> {
         let offset = usize::try_from(diagnostic.column).ok()?.checked_sub(1)?;
         let Entries::Map { entries, .. } = &self.rendered.plan.files.get(path)?.entries else { return None };
-        let (entry, owners) =
-            (entries.get((diagnostic.line as usize).checked_sub(1)?)?, self.rendered.owners.as_ref()?);
+        let entry = entries.get((diagnostic.line as usize).checked_sub(1)?)?;
+        let owners = self.rendered.owners.as_ref()?;
         let line = text_at(self.rendered.files.get(path)?, diagnostic.line)?;
         let offset = offset.checked_sub(line.rfind(&*entry.value)?)?;
         // The parts of a long line are on pages. Each is an entry of its own, to which the line refers by key.
@@ -138,8 +138,8 @@ impl<'a> ValidatedOutput<'a> {
         if let Some(route) = self.route_at(path, diagnostic.line) {
             return about_route(finding, route);
         }
-        let (mut source, part) =
-            (LineSource::of(path, diagnostic.line, self.rendered, self.renderer), self.part_at(path, diagnostic));
+        let mut source = LineSource::of(path, diagnostic.line, self.rendered, self.renderer);
+        let part = self.part_at(path, diagnostic);
         source.origin = part.as_ref().map(|(_, part)| &part.origin).or(source.origin);
         source.annotate(finding, diagnostic.column)
     }

@@ -85,7 +85,8 @@ fn select_edition(
         return Err(needs.iter().map(|need| located(need.layer, need.describe(&summary))).collect());
     }
     if edition < needed {
-        let (cause, remedy) = ("spec.templating.libraryEdition names it".to_owned(), "remove the field".to_owned());
+        let cause = "spec.templating.libraryEdition names it".to_owned();
+        let remedy = "remove the field".to_owned();
         needs = vec![Need { edition, layer: config, path: path(&FIELD), cause, remedy }];
     }
     if edition == LibraryEdition::CURRENT {
@@ -211,7 +212,8 @@ fn original_of(library: &Library) -> Option<&'static BundledLibrary> {
 /// Replaces only the bundled templates, because an exported copy may have other settings, watches or files.
 fn replace((_, library): &Library, wanted: &BundledLibrary) -> Library {
     let mut library = library.clone();
-    let (spec, known) = (&mut library.spec, || wanted.versions().into_iter().map(BundledLibrary::spec));
+    let spec = &mut library.spec;
+    let known = || wanted.versions().into_iter().map(BundledLibrary::spec);
     spec.template_snippets.clone_from(&wanted.spec().template_snippets);
     let has_released_main = spec.haproxy_config.as_ref().is_some_and(|main| released::has_text(&main.template));
     if has_released_main || known().any(|it| it.haproxy_config == spec.haproxy_config) {

@@ -47,7 +47,8 @@ const MIN_CHECK_MEMORY: u64 = 64 << 20;
 
 /// Reports settings that the schema allows but that cannot work, so that they are not silently ignored.
 fn invalid_settings(raw: &RawObject, spec: &HAProxyTemplateConfigSpec) -> Vec<Finding> {
-    let (deployment, gate) = (&spec.deployment, &spec.render_gate);
+    let deployment = &spec.deployment;
+    let gate = &spec.render_gate;
     let problems = [
         deployment.deployment_timeout.get().is_zero().then_some((
             "deployment.deploymentTimeout is 0, so every deployment would time out",
@@ -121,7 +122,8 @@ pub(super) fn candidate(
     }
     let http_sources = HttpSources::new(&spec.http_sources).map_err(|(index, message)| {
         let path = vec![Step::Field("spec".to_owned()), Step::Field("httpSources".to_owned()), Step::Item(index)];
-        let (message, hint) = (format!("spec.httpSources[{index}].{message}"), Some("correct the entry".to_owned()));
+        let message = format!("spec.httpSources[{index}].{message}");
+        let hint = Some("correct the entry".to_owned());
         vec![located(raw, FieldError { path, message, hint })]
     })?;
     let layer = Layer::of(raw);

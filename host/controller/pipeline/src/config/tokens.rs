@@ -57,7 +57,8 @@ fn tokens<'a>(source: &'a str, start: usize, close: &[u8]) -> (Vec<Token<'a>>, u
     let bytes = source.as_bytes();
     let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_' || !byte.is_ascii();
     let is_trim_marker = |offset: usize| matches!(bytes.get(offset), Some(b'-' | b'+'));
-    let (mut tokens, mut depth) = (Vec::new(), 0_usize);
+    let mut tokens = Vec::new();
+    let mut depth = 0_usize;
     let mut offset = start + usize::from(is_trim_marker(start));
     while let Some(&byte) = bytes.get(offset) {
         let delimiter = offset + usize::from(is_trim_marker(offset));

@@ -168,7 +168,9 @@ impl<'a> Usage<'a> {
 
 /// Returns how the name at `index` is bound, if the tag binds it.
 fn binding(tag: &Tag<'_>, index: usize) -> Option<Binding> {
-    let (before, after, depth) = (tag.code(index.wrapping_sub(1)), tag.code(index + 1), tag.tokens[index].depth);
+    let before = tag.code(index.wrapping_sub(1));
+    let after = tag.code(index + 1);
+    let depth = tag.tokens[index].depth;
     let is_parameter = |opening: usize| {
         let is_inside = tag.tokens.iter().take(index + 1).skip(opening + 1).all(|token| token.depth > 0);
         tag.code(opening) == "(" && is_inside && depth == 1 && matches!(before, "(" | ",")

@@ -25,7 +25,8 @@ pub fn status_writers<'a>(metadata: &'a Value, field: &str) -> impl Iterator<Ite
 
 /// Returns whether `manager`, and no other controller, wrote a top-level condition.
 pub fn is_only_writer(metadata: &Value, manager: &str, condition: &str) -> bool {
-    let (list, key) = (format!("f:{CONDITIONS}"), format!("k:{}", json!({ "type": condition })));
+    let list = format!("f:{CONDITIONS}");
+    let key = format!("k:{}", json!({ "type": condition }));
     // A list that is not keyed by type has one owner, who is recorded without any entries.
     let has_condition =
         |status: &Value| status[&list].as_object().is_some_and(|it| it.is_empty() || it.contains_key(&key));

@@ -36,11 +36,13 @@ impl Fixture {
     /// Stores these Services and renders. Returns the number of units that were not reused.
     fn render(&mut self, services: &[(&str, &str)], version: u32) -> u64 {
         for (namespace, name) in services {
-            let (metadata, spec) = (json!({ "namespace": namespace, "name": name }), json!({ "version": version }));
+            let metadata = json!({ "namespace": namespace, "name": name });
+            let spec = json!({ "version": version });
             let service = json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec });
             self.compiled.store.lock().sync(&[RawChange::Upsert(raw(&service))]);
         }
-        let (pipeline, mut memo) = (&self.compiled.pipeline, self.compiled.memo.lock());
+        let pipeline = &self.compiled.pipeline;
+        let mut memo = self.compiled.memo.lock();
         let (_, result) = self.deferrals.render(&self.compiled, &mut memo, |snapshot, memo| {
             pipeline.execute(snapshot, HAPROXY, Exclusions::default(), memo, WallClock::fixed(0).now())
         });

@@ -74,7 +74,8 @@ impl EffectCache {
 impl RecordedBatch {
     fn run(plugin: &BuiltinPlugin, batch: Vec<Value>, lookups: &mut CachedLookups<'_>) -> Result<Self, BuiltinError> {
         let mut session = plugin.session()?;
-        let (mut found, mut effects) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut effects = Vec::new();
         for probe in batch {
             let look_up = |query: &Value| lookups.look_up(query);
             effects.push(call_with_lookups(&mut session, "haptic_explain_effects", probe, &mut found, look_up)?);

@@ -55,7 +55,8 @@ impl Explainer<'_> {
         if let Some((file, line)) = self.parse_line_number(query)
             && let Some(line_match) = self.line(file, line)
         {
-            (result.matches, result.total) = (vec![line_match], 1);
+            result.matches = vec![line_match];
+            result.total = 1;
             return result;
         }
         let needle = query.to_ascii_lowercase();

@@ -175,7 +175,8 @@ impl ListedRoute {
         };
         let severity = |finding: &Finding| if finding.severity == Severity::Error { "error" } else { "warning" };
         let codes: BTreeSet<_> = findings.iter().flat_map(|it| [severity(it), it.code.label()]).collect();
-        let (place, object) = (format!("{}{}", self.host, self.path), self.object.as_ref().map(ToString::to_string));
+        let place = format!("{}{}", self.host, self.path);
+        let object = self.object.as_ref().map(ToString::to_string);
         let texts = [&place, &self.matching].into_iter().chain(&object).chain(&self.listener);
         let texts = texts.chain(&self.conditions).chain(&self.policies).map(String::as_str);
         texts.chain(self.backends()).chain([state]).chain(codes).collect::<Vec<_>>().join(" ").to_lowercase()

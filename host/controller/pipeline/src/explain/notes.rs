@@ -52,7 +52,8 @@ impl Explainer<'_> {
         let mut notes: Vec<_> = notes.collect();
         let ignored = objects.iter().filter(|object| !explained.contains(object.reference()));
         for object in ignored.take(MAX_NOTES - notes.len()) {
-            let (spec, annotations) = (field(object, &["spec"]), field(object, &["metadata", "annotations"]));
+            let spec = field(object, &["spec"]);
+            let annotations = field(object, &["metadata", "annotations"]);
             let input = json!({ "kind": &*object.reference().kind, "spec": spec, "annotations": annotations });
             if let Some(message) = plugin.call("haptic_explain_ignored", &input)? {
                 notes.push(Note { kind: "ignored", object: object.reference().to_string(), message, hint: None });

@@ -47,7 +47,8 @@ pub(super) async fn read(
     }
     if is_gzip {
         // The decoded text takes the place of the encoded one in the budget.
-        let (encoded, mut decoded) = (body.bytes, buffer());
+        let encoded = body.bytes;
+        let mut decoded = buffer();
         drop(body.reservation);
         let decode = move || gzip::decode(&encoded, |chunk| decoded.push(chunk)).map(|()| decoded);
         body = tokio::task::spawn_blocking(decode).await.map_err(|error| format!("decoding failed: {error}"))??;
@@ -79,7 +80,8 @@ impl Budget {
 
 impl Buffer {
     fn push(&mut self, chunk: &[u8]) -> Result<(), String> {
-        let (Reservation { budget, bytes }, length) = (&mut self.reservation, chunk.len() as u64);
+        let Reservation { budget, bytes } = &mut self.reservation;
+        let length = chunk.len() as u64;
         if *bytes + length > self.max_size {
             return Err(too_large(self.max_size));
         }

@@ -48,7 +48,8 @@ impl FirstFetches {
     /// Blocks until no entry of `keys` is pending, or until the time of a reconciliation that first waited at `since`
     /// is used up. Returns false if it may not wait at all.
     pub fn wait(&self, store: &Mutex<Store>, keys: &[Arc<str>], since: Instant) -> bool {
-        let (now, deadline) = (Instant::now(), since + WAIT);
+        let now = Instant::now();
+        let deadline = since + WAIT;
         let mut paused_until = self.paused_until.lock();
         if now >= deadline || paused_until.is_some_and(|until| now < until) {
             return false;

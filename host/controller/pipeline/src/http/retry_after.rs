@@ -21,7 +21,8 @@ static WAITS: Mutex<BTreeMap<Arc<str>, (Instant, String)>> = Mutex::new(BTreeMap
 pub(super) fn record(request: &HttpRequest, header: &str, error: &str) {
     let until_date = || httpdate::parse_http_date(header).ok()?.duration_since(SystemTime::now()).ok();
     let Some(delay) = header.parse().ok().map(Duration::from_secs).or_else(until_date) else { return };
-    let (now, mut waits) = (Instant::now(), WAITS.lock());
+    let now = Instant::now();
+    let mut waits = WAITS.lock();
     waits.retain(|_, (end, _)| now < *end);
     waits.insert(request.key().clone(), (now + delay.min(MAX_DELAY), error.to_owned()));
 }

@@ -128,7 +128,8 @@ impl ContentReview<'_> {
 
     /// Fetches the URLs that the templates read only with `updates`, and adds their updates. Returns their content.
     fn fetch_dependent(&self, progress: &mut Progress, updates: &mut Vec<Update>) -> Vec<NewContent> {
-        let (started, mut dependent) = (Instant::now(), Vec::new());
+        let started = Instant::now();
+        let mut dependent = Vec::new();
         while started.elapsed() < DEPENDENT_FETCH_TIME && !self.cancelled.is_cancelled() {
             let snapshot = progress.snapshot_with(updates);
             let mut missing = self.missing(&snapshot, &mut progress.memo);
@@ -167,7 +168,8 @@ impl ContentReview<'_> {
                 return Err(describe(error));
             }
         }
-        (progress.snapshot, progress.baseline) = (snapshot, Some(Ok(errors)));
+        progress.snapshot = snapshot;
+        progress.baseline = Some(Ok(errors));
         for update in updates {
             progress.record(update.clone());
         }

@@ -91,12 +91,14 @@ impl Update {
     }
 
     fn succeeded(previous: &HttpEntry, content: HttpContent, outcome: FetchOutcome) -> Self {
-        let (content, attempted) = (Some(content), Some(Instant::now()));
+        let content = Some(content);
+        let attempted = Some(Instant::now());
         Self { entry: HttpEntry { content, attempted, ..HttpEntry::pending(previous.request.clone()) }, outcome }
     }
 
     fn failed(previous: HttpEntry, error: &str, outcome: FetchOutcome) -> Self {
-        let (error, failures) = (Some(error.into()), previous.failures.saturating_add(1));
+        let error = Some(error.into());
+        let failures = previous.failures.saturating_add(1);
         Self { entry: HttpEntry { error, attempted: Some(Instant::now()), failures, ..previous }, outcome }
     }
 }

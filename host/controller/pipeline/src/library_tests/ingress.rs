@@ -91,7 +91,8 @@ fn malicious_objects_are_skipped_and_reported_without_injection() {
     let good = ingress("good", &rule("good.example", "/", "Prefix"));
     let config =
         |more: &str| text(&Fixture::libraries().render(&format!("{SHOP}ingresses:\n{good}{more}")), "haproxy.cfg");
-    let (without_object, without_option) = (config(""), config(&ingress("evil", &rule("evil.example", "/", "Exact"))));
+    let without_object = config("");
+    let without_option = config(&ingress("evil", &rule("evil.example", "/", "Exact")));
     let options = [
         annotated("timeout-server", "30s\\n  http-request deny"),
         annotated("timeout-server", "30s # x"),
@@ -163,7 +164,8 @@ fn uses_terminating_endpoints_when_none_are_ready() {
 #[test]
 fn tls_hosts_get_their_certificates_after_the_default_one() {
     let pair = rcgen::generate_simple_self_signed(["b.example".to_owned()]).unwrap();
-    let (pem, key) = (serde_json::json!(pair.cert.pem()), serde_json::json!(pair.signing_key.serialize_pem()));
+    let pem = serde_json::json!(pair.cert.pem());
+    let key = serde_json::json!(pair.signing_key.serialize_pem());
     let secret = |name: &str| {
         format!("- {{metadata: {{name: {name}, namespace: shop}}, stringData: {{tls.crt: {pem}, tls.key: {key}}}}}\n")
     };

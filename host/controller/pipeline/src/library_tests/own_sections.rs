@@ -72,7 +72,8 @@ fn endpoints_change_at_run_time_unless_their_order_matters() {
 #[test]
 fn the_first_and_the_last_server_need_no_reload() {
     let fixture = own(&format!("backend app\n{PODS}\n\nbackend other\n{{{{ backend('declared') }}}}"));
-    let (renderer, mut memo) = (fixture.renderer(), Memo::default());
+    let renderer = fixture.renderer();
+    let mut memo = Memo::default();
     let mut previous = fixture.render(&pods(&[]));
     for numbers in [&[1][..], &[1, 2], &[]] {
         let next = renderer.render(&fixture.inputs(&pods(numbers)), &mut memo).unwrap();

@@ -128,7 +128,8 @@ impl Installation {
 
     /// Lists the routes without validating them.
     fn list_with(&self, lister: &RouteLister) -> String {
-        let (snapshot, renderer) = (self.0.store.lock().snapshot(), &self.0.pipeline.renderer);
+        let snapshot = self.0.store.lock().snapshot();
+        let renderer = &self.0.pipeline.renderer;
         let inputs = Inputs { snapshot: snapshot.clone(), quarantined: Quarantined::default(), haproxy: HAPROXY };
         let rendered = renderer.render(&inputs, &mut self.0.memo.lock()).unwrap();
         String::from_utf8(lister.list(&rendered, &snapshot, renderer).unwrap().file().content.to_vec()).unwrap()
@@ -151,7 +152,8 @@ impl Installation {
     }
 
     fn review_change(&self, resource: &str, object: &Value, change: RawChange) -> Vec<String> {
-        let (active, checker) = (ActiveConfig::new(self.0.clone()), ScriptedChecker::new([passed()]));
+        let active = ActiveConfig::new(self.0.clone());
+        let checker = ScriptedChecker::new([passed()]);
         let admission =
             Admission::new(active, Arc::default(), checker, WallClock::fixed(0), || HAPROXY, Arc::new(NoObjects));
         let proposal =
@@ -299,7 +301,8 @@ fn routes_of_a_users_library_are_listed() {
 
 #[test]
 fn an_updated_list_equals_a_new_one() {
-    let (installation, lister) = (Installation::new(Rule::LOGIN), LOADER.route_lister(RouteListOptions::default()));
+    let installation = Installation::new(Rule::LOGIN);
+    let lister = LOADER.route_lister(RouteListOptions::default());
     let mut changes = random_changes(1);
     for step in 0..120 {
         installation.change(&[changes()]);
@@ -317,7 +320,8 @@ fn random_changes(mut state: u64) -> impl FnMut() -> RawChange {
         usize::try_from(state >> 33).unwrap() % limit
     };
     move || {
-        let (name, path) = (["a", "b", "c", "d"][draw(4)], ["/", "/a", "/m", "/z/(x|y)"][draw(4)]);
+        let name = ["a", "b", "c", "d"][draw(4)];
+        let path = ["/", "/a", "/m", "/z/(x|y)"][draw(4)];
         let mut object = match draw(9) {
             0 => secret.clone(),
             1 => gateway(8000 + draw(2)),
@@ -398,7 +402,8 @@ fn the_webhook_denies_only_the_write_that_causes_a_violation() {
 
 #[test]
 fn an_uncovered_route_does_not_deny_a_deletion() {
-    let (installation, holder) = (Installation::new(Rule::LOGIN), ingress("a", "/shared", &[PASSWORD]));
+    let installation = Installation::new(Rule::LOGIN);
+    let holder = ingress("a", "/shared", &[PASSWORD]);
     installation.apply([holder.clone(), ingress("b", "/shared", &[])]);
     let deletion = RawChange::Delete(raw(&holder).key());
     assert_eq!(installation.review_change("ingresses", &holder, deletion.clone()), [""; 0]);
@@ -408,7 +413,8 @@ fn an_uncovered_route_does_not_deny_a_deletion() {
 
 #[test]
 fn a_mirror_is_a_backend_even_if_the_routes_own_is_missing() {
-    let (installation, mut route) = (Installation::new(Rule::LOGIN), http_route("mirrored", "GET", None));
+    let installation = Installation::new(Rule::LOGIN);
+    let mut route = http_route("mirrored", "GET", None);
     let rule = &mut route["spec"]["rules"][0];
     rule["filters"] =
         json!([{ "type": "RequestMirror", "requestMirror": { "backendRef": { "name": "web", "port": 80 } } }]);
@@ -420,7 +426,8 @@ fn a_mirror_is_a_backend_even_if_the_routes_own_is_missing() {
 
 #[test]
 fn a_listeners_required_client_certificate_is_a_login() {
-    let (installation, lister) = (Installation::new(Rule::LOGIN), LOADER.route_lister(RouteListOptions::default()));
+    let installation = Installation::new(Rule::LOGIN);
+    let lister = LOADER.route_lister(RouteListOptions::default());
     let ca = rcgen::generate_simple_self_signed(["ca.test".to_owned()]).unwrap().cert.pem();
     let ca = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "ca", "namespace": "shop" }, "data": { "ca.crt": ca } });
     installation.apply([ca, tls_secret(), http_route("inner", "GET", None)]);

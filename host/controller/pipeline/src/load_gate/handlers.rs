@@ -47,8 +47,8 @@ pub(super) fn broken_handlers(
         errors.remove(plugin);
     }
     let findings = candidate.plugins.iter().filter_map(|named| {
-        let (finding, source) =
-            (Finding::error(FindingCode::PluginFailed, errors.remove(&*named.raw.name)?), &named.raw.source);
+        let finding = Finding::error(FindingCode::PluginFailed, errors.remove(&*named.raw.name)?);
+        let source = &named.raw.source;
         let finding = finding.about(Some(named.raw.reference())).at(source.file.clone(), source.line, 0);
         Some(finding.hint("fix the HAProxyPlugin, or change that object; the previous version stays active until then"))
     });

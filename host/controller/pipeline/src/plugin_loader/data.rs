@@ -189,7 +189,8 @@ impl<'a> Choice<'a> {
             Ok(_) => {}
             Err(error) => {
                 let error: &(dyn std::error::Error + 'static) = &error;
-                let (plugin, file) = (&self.slot.plugin, &self.file.name);
+                let plugin = &self.slot.plugin;
+                let file = &self.file.name;
                 tracing::warn!(%plugin, %file, error, "cannot store the last good version of a data file");
             }
         }

@@ -76,7 +76,8 @@ impl Module {
             (_, _, None, Some(file)) => Source::File { path: Path::new(named.directory.as_ref()).join(&file.path) },
             _ => return Ok(None),
         };
-        let (name, cosign_key) = (named.raw.name.to_string(), spec.cosign_key.clone());
+        let name = named.raw.name.to_string();
+        let cosign_key = spec.cosign_key.clone();
         Ok(Some(ModuleRequest { name, source, pin: pin(named), cosign_key, kind: ContentKind::Module }))
     }
 
@@ -115,7 +116,8 @@ impl Module {
                 return Ok(Self::Local(content));
             }
         };
-        let (name, pin) = (named.raw.name.to_string(), pin.parse().ok());
+        let name = named.raw.name.to_string();
+        let pin = pin.parse().ok();
         Ok(Self::Remote(ModuleRequest { name, source, pin, cosign_key: None, kind }))
     }
 }

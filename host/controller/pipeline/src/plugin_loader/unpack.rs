@@ -24,7 +24,8 @@ pub(super) fn unpack(packed: &[u8], format: ArchiveFormat, entry: &str, limit: u
 }
 
 fn decompress(packed: &[u8], limit: u64) -> Result<Vec<u8>, PluginError> {
-    let (mut content, mut is_too_large) = (Vec::new(), false);
+    let mut content = Vec::new();
+    let mut is_too_large = false;
     let decoded = gzip::decode(packed, |chunk| {
         is_too_large = (content.len() + chunk.len()) as u64 > limit;
         if is_too_large {
@@ -45,7 +46,9 @@ fn decompress(packed: &[u8], limit: u64) -> Result<Vec<u8>, PluginError> {
 
 fn extract(archive: &[u8], wanted: &str) -> Result<Vec<u8>, PluginError> {
     let malformed = |_: io::Error| wrong_format("it is not a valid tar archive");
-    let (mut archive, mut found, mut others) = (tar::Archive::new(archive), None, Vec::new());
+    let mut archive = tar::Archive::new(archive);
+    let mut found = None;
+    let mut others = Vec::new();
     for entry in archive.entries().map_err(malformed)? {
         let mut entry = entry.map_err(malformed)?;
         if !entry.header().entry_type().is_file() {

@@ -125,7 +125,8 @@ impl Handler {
     }
 
     fn limits(&self, loaded: &LoadedPlugin) -> TrialLimits {
-        let (start, body_bytes) = (loaded.limits().timeout, self.spec.body_bytes);
+        let start = loaded.limits().timeout;
+        let body_bytes = self.spec.body_bytes;
         if self.data.is_empty() {
             TrialLimits { start, call: self.timeout, body_bytes }
         } else {

@@ -99,8 +99,8 @@ impl<'a> RenderedMap<'a> {
     /// Returns the numbers of the first and of the last lines that have the same entries and origins in both maps.
     fn common_ends(self, other: Self) -> (usize, usize) {
         let (Some(own_origins), Some(other_origins)) = (self.origins(), other.origins()) else { return (0, 0) };
-        let (of_entries, of_origins) =
-            (self.entries.common_ends(other.entries), own_origins.common_ends(other_origins));
+        let of_entries = self.entries.common_ends(other.entries);
+        let of_origins = own_origins.common_ends(other_origins);
         let start = of_entries.0.min(of_origins.0);
         // A common end is counted only after the common start, so a list that is equal has none.
         let end = |(own_start, end): (usize, usize)| {
@@ -127,7 +127,9 @@ impl<'a> RenderedMap<'a> {
         for (entry, origin) in lines.into_iter().filter(|(entry, _)| !MapEntry::is_fragment(&entry.key)) {
             let mut add = |origin: Option<&Arc<Origin>>, value: &Arc<str>| {
                 let owner = origin.map(|it| Owner { object: it.object.clone(), unit: it.unit.clone() });
-                let (key, map, value) = (Arc::clone(&entry.key), self.path.clone(), Arc::clone(value));
+                let key = Arc::clone(&entry.key);
+                let map = self.path.clone();
+                let value = Arc::clone(value);
                 declarations.insert((
                     Arc::new(owner.unwrap_or_default()),
                     Arc::new(Declaration { key, map, value, is_lost: false }),

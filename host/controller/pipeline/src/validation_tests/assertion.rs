@@ -209,7 +209,8 @@ impl<'a> Subject<'a> {
         if second.declarations != first.declarations {
             return Err("the statuses or owned objects differ between two renders of the same input".to_owned());
         }
-        let (first, second) = (&first.files, second.files);
+        let first = &first.files;
+        let second = second.files;
         for path in first.keys().chain(second.keys()) {
             if first.get(path).map(|file| file.digest) != second.get(path).map(|file| file.digest) {
                 return Err(format!(
@@ -356,8 +357,10 @@ fn line_of(text: &str, offset: usize) -> usize {
 
 fn first_difference(left: Option<&[u8]>, right: Option<&[u8]>, quoting: Quoting) -> String {
     let (Some(left), Some(right)) = (left, right) else { return ": it is missing in one of them".to_owned() };
-    let (left, right) = (String::from_utf8_lossy(left), String::from_utf8_lossy(right));
-    let (mut left, mut right) = (left.lines(), right.lines());
+    let left = String::from_utf8_lossy(left);
+    let right = String::from_utf8_lossy(right);
+    let mut left = left.lines();
+    let mut right = right.lines();
     for line in 1.. {
         match (left.next(), right.next()) {
             (None, None) => return String::new(),

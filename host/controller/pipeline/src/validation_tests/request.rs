@@ -110,7 +110,8 @@ pub(super) fn evaluate(
     assertions: &[Assertion],
 ) -> BTreeMap<usize, AssertionResult> {
     let mut results = BTreeMap::new();
-    let (mut indexes, mut requests) = (Vec::new(), Vec::new());
+    let mut indexes = Vec::new();
+    let mut requests = Vec::new();
     for (index, assertion) in assertions.iter().enumerate() {
         if assertion.kind != AssertionType::Request {
             continue;

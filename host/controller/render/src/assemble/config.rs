@@ -168,7 +168,8 @@ impl ConfigText {
         let positions: Vec<usize> = edits.iter().map(position).collect();
         let changes = || edits.iter().zip(&positions);
 
-        let (mut offset, mut passed) = (self.head.bytes, 0);
+        let mut offset = self.head.bytes;
+        let mut passed = 0;
         let splice = |(edit, position): (&Edit, &usize)| {
             offset += self.sizes[passed..*position].iter().map(|size| size.bytes).sum::<usize>();
             passed = *position;
@@ -228,9 +229,11 @@ impl ConfigText {
 impl CoreText {
     fn new(core: &Core) -> Self {
         let mut printed = Self { text: String::new(), spans: vec![(1, None)], sections: Vec::new() };
-        let (mut number, mut server_sections) = (0, Vec::new());
+        let mut number = 0;
+        let mut server_sections = Vec::new();
         for current in core.sections.iter().filter(|section| !section.lines.is_empty()) {
-            let (mut plain, mut servers) = (String::new(), String::new());
+            let mut plain = String::new();
+            let mut servers = String::new();
             for line in &current.lines {
                 number += 1;
                 if printed.spans.last().is_some_and(|(_, unit)| *unit != line.unit) {

@@ -150,7 +150,8 @@ impl Core {
         if keyword == "defaults" {
             self.last_defaults = Some(self.sections.len());
         }
-        let (keyword, name) = (keyword.to_owned(), name.to_owned());
+        let keyword = keyword.to_owned();
+        let name = name.to_owned();
         self.sections.push(Section { keyword, name, parent, names_parent: from.is_some(), lines: Vec::new() });
     }
 
@@ -184,7 +185,8 @@ fn with_host_variable(section: &str, line: &str) -> String {
         // The agent prefers IPv4, so an address such as `ipv6@NAME` stays as it is.
         let address = Some(&line[span.clone()]).filter(|address| !address.contains("6@"))?;
         let host = host_names::find(address)?;
-        let (before, after) = (&line[..span.start + host.start], &line[span.start + host.end..]);
+        let before = &line[..span.start + host.start];
+        let after = &line[span.start + host.end..];
         Some([before, &host_names::reference(&address[host]), after].concat())
     };
     replaced().unwrap_or_else(|| line.to_owned())

@@ -17,7 +17,8 @@ pub(super) fn add(
     if losers.is_empty() {
         return Ok(None);
     }
-    let (mut amended, mut steps) = (units.clone(), Vec::new());
+    let mut amended = units.clone();
+    let mut steps = Vec::new();
     for (index, unit) in units.iter().enumerate() {
         if !unit.fallback.is_empty() && unit.origin.unit.as_ref().is_some_and(|key| losers.contains(key)) {
             amended[index] = Arc::new(unit.with_fallback());

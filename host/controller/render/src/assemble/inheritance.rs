@@ -116,7 +116,8 @@ impl Inheritance {
         let mut text = blocks::backend_text(&record).expect("the declared values were written before");
         if is_tcp {
             // This is not part of the body, because `add backend` takes a mode.
-            (record.mode, text) = (ProxyMode::Tcp, text.replacen('\n', "\n  mode tcp\n", 1));
+            record.mode = ProxyMode::Tcp;
+            text = text.replacen('\n', "\n  mode tcp\n", 1);
         }
         let digest = Digest::of(text.as_bytes());
         Arc::new(BackendSection {
@@ -176,7 +177,8 @@ fn is_rule(line: &Line) -> bool {
 /// Makes a profile inherit from a copy of the section `parent`, and returns the copy.
 fn inherit_from_copy(core: &Core, parent: usize, profile: &mut ProfileSection) -> ProfileSection {
     let original = &core.sections[parent];
-    let (mut settings, mut rules) = (String::new(), String::new());
+    let mut settings = String::new();
+    let mut rules = String::new();
     for line in with_closed_conditions(&original.lines[1..]).iter().filter(|line| !line.keyword().is_empty()) {
         let belongs_to_rules = is_rule(line) || line.keyword() == "acl";
         if belongs_to_rules || line.keyword().starts_with('.') {

@@ -173,7 +173,8 @@ impl Layout {
         if !edits.is_empty() {
             self.config_text.edit(&edits);
         }
-        (self.core, self.units) = (outcome.core, outcome.units);
+        self.core = outcome.core;
+        self.units = outcome.units;
         Ok((self, changed))
     }
 
@@ -240,7 +241,8 @@ impl Layout {
                 if self.backends.contains_key(&section.record.name) {
                     return None;
                 }
-                let (section, origin) = (self.inheritance.complete(section), Arc::clone(&output.origin));
+                let section = self.inheritance.complete(section);
+                let origin = Arc::clone(&output.origin);
                 edits.push(Edit::Inserted { section, origin });
             }
         }
@@ -252,7 +254,8 @@ impl Layout {
         let declared = |unit: Option<&UnitOutput>, name: &str| {
             unit.is_some_and(|unit| unit.profiles.iter().any(|it| *it.record.name == *name))
         };
-        let (old, new) = (versions.old.map(|(_, unit)| unit), versions.new.map(|(_, unit)| unit));
+        let old = versions.old.map(|(_, unit)| unit);
+        let new = versions.new.map(|(_, unit)| unit);
         let owner = |name: &str| self.profiles.get(name).and_then(|used| used.owner);
         let lost =
             |name: &str| versions.old.is_some_and(|(index, _)| owner(name) == Some(index)) && !declared(new, name);

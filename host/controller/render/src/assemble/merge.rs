@@ -137,7 +137,8 @@ fn merge_maps(
             by_age.sort_by(|a, b| a.precedence.cmp(&b.precedence));
             merged.set_key(path, &claims[0].0.key, Some(&Arc::new(ResolvedKey::new(by_age, top_level))));
         }
-        let (keys, outside) = (merged.resolved_keys.get(path).cloned().unwrap_or_default(), top_level_origin(path));
+        let keys = merged.resolved_keys.get(path).cloned().unwrap_or_default();
+        let outside = top_level_origin(path);
         let mut resolved = keys.values();
         let lines = by_key.filter_map(|claims| {
             if needs_resolving(claims) {

@@ -75,7 +75,8 @@ fn is_describable(core: &Core, index: usize) -> bool {
 
 fn record(core: &mut Core, index: usize) -> Option<BackendRecord> {
     let defaults = ServerDefaults::from_lines(core.effective_lines(Some(index)).map(|line| line.text.as_str()));
-    let (mut servers, mut lines) = (Vec::new(), Vec::new());
+    let mut servers = Vec::new();
+    let mut lines = Vec::new();
     for line in core.sections[index].lines.iter_mut().filter(|line| line.kind != LineKind::Text) {
         if let Some(server) = parse_server(line, &defaults) {
             servers.push(server);
@@ -107,7 +108,8 @@ fn record(core: &mut Core, index: usize) -> Option<BackendRecord> {
 fn parse_server(line: &Line, defaults: &ServerDefaults) -> Option<ServerRecord> {
     let words = syntax::words(&line.text);
     let [_, name, address, ref keywords @ ..] = syntax::texts(&words)[..] else { return None };
-    let (address, mut keywords) = (address.parse::<SocketAddr>().ok()?, parse_keywords(keywords));
+    let address = address.parse::<SocketAddr>().ok()?;
+    let mut keywords = parse_keywords(keywords);
     let weight = match defaults.find(&keywords, "weight") {
         Some(weight) => weight.value.as_deref()?.parse().ok()?,
         None => 1,
@@ -115,6 +117,7 @@ fn parse_server(line: &Line, defaults: &ServerDefaults) -> Option<ServerRecord> 
     let is_state = |keyword: &&Keyword| matches!(&*keyword.name, "disabled" | "enabled");
     let disabled = defaults.keywords.iter().chain(&keywords).rfind(is_state).is_some_and(|it| &*it.name == "disabled");
     keywords.retain(|keyword| !is_state(&keyword) && &*keyword.name != "weight");
-    let (address, port) = (ServerAddress::Ip(address.ip()), address.port());
+    let port = address.port();
+    let address = ServerAddress::Ip(address.ip());
     (!line.is_conditional).then(|| ServerRecord { name: name.into(), address, port, weight, disabled, keywords })
 }

@@ -35,7 +35,9 @@ impl ConstantBinds {
 
     /// Returns the sockets of such lines in the main template's text, outside of units.
     pub(crate) fn sockets(&self, core: &str) -> Vec<BindLine> {
-        let (mut binds, mut frontend, mut conditions) = (Vec::new(), Arc::from(""), 0);
+        let mut binds = Vec::new();
+        let mut frontend = Arc::from("");
+        let mut conditions = 0;
         if self.0.is_empty() {
             return binds;
         }

@@ -51,7 +51,8 @@ pub(super) fn call(state: &mut State, value: &Value, method: &str, args: &[Value
     if resources::is_handle(value) {
         return Err(resources::unknown_method(method));
     }
-    let (of_strings, of_maps) = (STRING_METHODS.contains(&method), MAP_METHODS.contains(&method));
+    let of_strings = STRING_METHODS.contains(&method);
+    let of_maps = MAP_METHODS.contains(&method);
     if !(of_strings || of_maps) || has_macro(value, method) {
         return Err(ErrorKind::UnknownMethod.into());
     }

@@ -133,7 +133,8 @@ impl DeclarationIndex {
 
     /// Returns the failure of each unit that declares a status. Its message is masked like the finding itself.
     fn find_failures(&self, losses: &Losses<'_>, sensitive: &SensitivePaths) -> BTreeMap<Arc<str>, Failure> {
-        let (mut failures, emptied) = (BTreeMap::new(), self.emptied_units(losses));
+        let mut failures = BTreeMap::new();
+        let emptied = self.emptied_units(losses);
         let failed = self.failed_units.iter().map(|unit| (unit, None, false));
         let dropped = losses.dropped.iter().map(|(unit, finding)| (*unit, Some(*finding), false));
         let shadowed = losses.shadowed.iter().map(|(unit, finding)| (*unit, Some(*finding), true));
@@ -226,7 +227,8 @@ impl DeclarationIndex {
     }
 
     fn status(&self, key: &ObjectKey) -> Option<DeclaredStatus> {
-        let (mut subject, mut layers) = (None, Vec::new());
+        let mut subject = None;
+        let mut layers = Vec::new();
         for (unit, claimant) in self.in_order(&self.status_claimants, key) {
             let failure = self.failures.get(unit);
             for claim in claimant.declared.statuses.iter().filter(|claim| claim.key == *key) {
@@ -246,7 +248,8 @@ impl DeclarationIndex {
 
     /// Returns the winning declaration of an object, and a finding for each one that differs from it.
     fn object(&self, key: &ObjectKey) -> (Option<DeclaredObject>, Vec<Finding>) {
-        let (mut winner, mut conflicts) = (None::<DeclaredObject>, Vec::new());
+        let mut winner = None::<DeclaredObject>;
+        let mut conflicts = Vec::new();
         for (unit, claimant) in self.in_order(&self.object_claimants, key) {
             for claim in claimant.declared.objects.iter().filter(|claim| claim.key == *key) {
                 let winner = winner.get_or_insert_with(|| DeclaredObject {

@@ -23,7 +23,8 @@ pub(super) fn invalid(message: impl AsRef<str>) -> Cause {
 }
 
 fn map(value: &Value, path: &mut String, depth: usize) -> Result<Map<String, Json>, Error> {
-    let (mut fields, parent) = (Map::new(), path.len());
+    let mut fields = Map::new();
+    let parent = path.len();
     for key in value.try_iter()? {
         let Some(name) = key.as_str() else {
             return Err(invalid(format!("{path} has a key that is not a string")).into());
@@ -46,7 +47,8 @@ fn convert(value: &Value, path: &mut String, depth: usize) -> Result<Json, Error
     match value.kind() {
         ValueKind::Map => map(value, path, depth).map(Json::Object),
         ValueKind::Seq | ValueKind::Iterable => {
-            let (mut items, parent) = (Vec::new(), path.len());
+            let mut items = Vec::new();
+            let parent = path.len();
             for item in value.try_iter()? {
                 path.push_str(&format!("[{}]", items.len()));
                 items.push(convert(&item, path, depth + 1)?);

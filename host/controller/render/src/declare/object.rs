@@ -23,7 +23,8 @@ const METADATA: [&str; 6] = ["name", "namespace", "labels", "annotations", "owne
 pub(super) fn resource(access: &WriteAccess, manifest: &Value) -> Result<Value, Error> {
     let mut manifest = json::fields(manifest, "manifest")?;
     manifest.retain(|_, value| !value.is_null());
-    let (api_version, kind) = (text(&manifest, "apiVersion")?, text(&manifest, "kind")?);
+    let api_version = text(&manifest, "apiVersion")?;
+    let kind = text(&manifest, "kind")?;
     let Some(owned) = access.owned.iter().find(|owned| owned.resource.serves(&api_version, &kind)) else {
         return Err(Cause::usage(format!("{kind} of {api_version} is not an owned resource"))
             .hint("add it to ownedResources")

@@ -128,7 +128,8 @@ fn bad_input_skips_only_the_unit() {
 
 #[test]
 fn certificate_checks_return_a_message_instead_of_failing() {
-    let ((certificate, key), (_, other)) = (pair("a.example"), pair("b.example"));
+    let (certificate, key) = pair("a.example");
+    let (_, other) = pair("b.example");
     let input = json!({ "crt": certificate, "key": key, "other": other });
     let valid =
         "[certificate_error(v.crt, v.key), v.crt | certificate_error(v.key), ca_error(v.crt), v.crt | ca_error]";

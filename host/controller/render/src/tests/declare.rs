@@ -90,7 +90,9 @@ fn skipped_unit_keeps_only_its_failed_status() {
 fn kept_version_keeps_its_objects_but_reports_the_failure() {
     let mut fixture = fixture(&format!("{PHASES}{CONFIG_MAP}{{{{ fail('broken') if item.mode else warn('fine') }}}}"));
     fixture.set.unit_failure = UnitFailure::KeepLast;
-    let (renderer, mut store, mut memo) = (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+    let renderer = fixture.renderer();
+    let mut store = Store::new(fixture.resources.clone());
+    let mut memo = Memo::default();
     renderer.render(&inputs(&mut store, &[thing("a", 0)]), &mut memo).unwrap();
     let kept = renderer.render(&inputs(&mut store, &[thing("a", 1)]), &mut memo).unwrap();
     assert_eq!((layers(&kept), kept.declarations.objects.len()), (failed("broken").to_vec(), 1));
@@ -109,7 +111,9 @@ fn failed_status_does_not_quote_a_sensitive_map() {
 #[test]
 fn failed_status_applies_while_a_joined_claim_is_dropped() {
     let fixture = fixture(&format!("{PHASES}{{{{ map_entry('m.map', key='k', value='x' * 8000, join='^') }}}}"));
-    let (renderer, mut store, mut memo) = (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+    let renderer = fixture.renderer();
+    let mut store = Store::new(fixture.resources.clone());
+    let mut memo = Memo::default();
     let mut last_phase = |things: &[Value]| {
         let rendered = renderer.render(&inputs(&mut store, things), &mut memo).unwrap();
         rendered.declarations.statuses.get_max().unwrap().1.layers.last().unwrap().phase
@@ -125,12 +129,15 @@ fn partial_status_replaces_the_failed_one_while_other_joined_claims_remain() {
     let claims =
         "{% for key in item.entries %}{{ map_entry('m.map', key=key, value='x' * 8000, join='^') }}{% endfor %}";
     let fixture = fixture(&format!("{PHASES}{partial}{claims}"));
-    let (renderer, mut store, mut memo) = (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+    let renderer = fixture.renderer();
+    let mut store = Store::new(fixture.resources.clone());
+    let mut memo = Memo::default();
     for (keys, expected) in
         [(json!(["k", "l"]), &["partial"][..]), (json!(["k"]), &["conditions"]), (json!(["l"]), &[])]
     {
         let mut things = [thing("a", 0), thing("b", 0)];
-        (things[0]["entries"], things[1]["entries"]) = (json!(["k"]), keys);
+        things[0]["entries"] = json!(["k"]);
+        things[1]["entries"] = keys;
         let rendered = renderer.render(&inputs(&mut store, &things), &mut memo).unwrap();
         let layers = &rendered.declarations.statuses.get_max().unwrap().1.layers;
         let failed = layers.iter().filter(|layer| layer.phase == StatusPhase::Failed);
@@ -211,11 +218,14 @@ proptest! {
              {{{{ keep_resources('unit', other) }}}}{{% endfor %}}{{% endif %}}"
         );
         let fixture = fixture(&unit);
-        let (renderer, mut store, mut memo) = (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+        let renderer = fixture.renderer();
+        let mut store = Store::new(fixture.resources.clone());
+        let mut memo = Memo::default();
         for world in worlds {
             let things: Vec<_> = world.iter().map(|(name, mode)| thing(&format!("t{name}"), *mode)).collect();
             let inputs = inputs(&mut store, &things);
-            let (warm, cold) = (renderer.render(&inputs, &mut memo).unwrap(), renderer.render(&inputs, &mut Memo::default()).unwrap());
+            let warm = renderer.render(&inputs, &mut memo).unwrap();
+            let cold = renderer.render(&inputs, &mut Memo::default()).unwrap();
             prop_assert_eq!(warm.declarations.statuses.len(), things.len());
             prop_assert_eq!((warm.declarations, warm.findings), (cold.declarations, cold.findings));
         }

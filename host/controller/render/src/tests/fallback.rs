@@ -42,7 +42,8 @@ fn fallback_holds_when_the_unit_runs_out_of_fuel() {
 #[test]
 fn fallback_holds_while_a_joined_line_has_no_room_for_the_unit() {
     let rest = "{{ map_entry('joined.map', key='k', value=item.value, join='^') }}";
-    let (a, b) = (thing("a", &"x".repeat(9000)), thing("b", &"y".repeat(9000)));
+    let a = thing("a", &"x".repeat(9000));
+    let b = thing("b", &"y".repeat(9000));
     let only = std::slice::from_ref;
     assert_eq!(maps(rest, &[only(&a), &[a.clone(), b.clone()], only(&b)]), ["", "b closed\n", ""]);
 }

@@ -234,7 +234,8 @@ fn sockets_conflict_only_within_their_transport() {
     let unit = "frontend {{ item.metadata.name }}\n  {{ bind('x', item.port, **item.options) }}\n";
     let socket = |port: serde_json::Value, options| json!({ "port": port, "options": options });
     let local = |address| socket(json!(null), json!({ "address": address }));
-    let (tcp, quic) = (socket(json!(9001), json!({})), socket(json!(9001), json!({ "quic": true })));
+    let tcp = socket(json!(9001), json!({}));
+    let quic = socket(json!(9001), json!({ "quic": true }));
     for (one, other, conflict) in [
         (&tcp, &quic, false),
         (&tcp, &socket(json!("9000-9002"), json!({})), true),

@@ -29,7 +29,8 @@ fn any_declaration_marks_the_file_and_changes_the_plan() {
         fixture.set.maps.get_mut("n").unwrap().sensitive = on;
         fixture.render("{}")
     };
-    let (on, off) = (render(true), render(false));
+    let on = render(true);
+    let off = render(false);
     assert_eq!((marked(&on), marked(&off)), (vec!["general/a", "general/b", "maps/m", "maps/n"], vec![]));
     assert_ne!(on.plan.id, off.plan.id);
 }
@@ -39,7 +40,8 @@ fn incremental_renders_follow_the_declarations_of_units() {
     let unit =
         format!("{{% if item.key == 'mark' %}}{{% do map_file('keys.map', sensitive=true) %}}{{% endif %}}{ENTRY}");
     let fixture = Fixture::new(UNITS, &[("unit", &unit)]);
-    let (renderer, mut memo) = (fixture.renderer(), Memo::default());
+    let renderer = fixture.renderer();
+    let mut memo = Memo::default();
     for keys in [&["a"][..], &["a", "mark"], &["hunter2", "mark"], &["a"]] {
         let rendered = renderer.render(&fixture.inputs(&things(keys)), &mut memo).unwrap();
         assert_eq!(marked(&rendered).len(), keys.len() - 1, "{keys:?}");

@@ -72,7 +72,8 @@ fn string_operations_do_not_bypass_escaping() {
 #[test]
 fn rejects_invalid_map_keys_and_values() {
     for (key, value) in [("a b", "v"), ("#a", "v"), ("", "v"), ("k", "v\nw x"), ("k", " v"), ("k", "")] {
-        let (key, value) = (serde_json::to_string(key).unwrap(), serde_json::to_string(value).unwrap());
+        let key = serde_json::to_string(key).unwrap();
+        let value = serde_json::to_string(value).unwrap();
         let fixture = Fixture::new(
             r#"{{ render_each("unit", resources.things.list()) }}"#,
             &[("unit", "{{ map_entry('m.map', key=item.key, value=item.value) }}")],

@@ -32,7 +32,8 @@ fn matches_common_key_types_and_encodings_against_the_certificate() {
             let (key, certificate) = both.split_at(both.find("-----BEGIN CERTIFICATE").unwrap());
             (certificate.to_owned(), key.to_owned())
         };
-        let ((certificate, key), (other, _)) = (issue(), issue());
+        let (certificate, key) = issue();
+        let (other, _) = issue();
         let convert = |options: &str| openssl(&format!("printf %s '{key}' | openssl pkey {options}"));
         let mut keys = vec![key.clone(), key.replace('\n', "\r\n")];
         keys.extend((kind != "ed25519").then(|| convert("-traditional")));
@@ -68,7 +69,8 @@ fn site(name: &'static str, (crt, key): &(String, String), sni: &[String]) -> (&
 
 #[test]
 fn keeps_last_valid_certificate_while_the_new_one_is_broken_or_rejected() {
-    let (first, second) = (pair("a.example"), pair("a.example"));
+    let first = pair("a.example");
+    let second = pair("a.example");
     let mut harness = Harness::new(SITE, UnitFailure::LeaveOut);
     let good = harness.render(&[site("a", &first, &[])]);
     let mismatched = [site("a", &(second.0.clone(), first.1.clone()), &[])];

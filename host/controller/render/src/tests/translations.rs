@@ -29,7 +29,8 @@ impl TemplateFilters for Scripted {
 impl FilterSession for Scripted {
     fn call(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
         let request: Value = serde_json::from_str(call.value).unwrap();
-        let (input, found) = (&request["input"], request["found"].as_array().unwrap());
+        let input = &request["input"];
+        let found = request["found"].as_array().unwrap();
         if input["lookups"].is_array() && (found.is_empty() || call.filter == "greedy") {
             return Ok(json!({ "lookups": input["lookups"] }).to_string());
         }

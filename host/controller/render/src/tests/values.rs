@@ -121,15 +121,18 @@ fn emitted_anywhere_sees_later_units_in_warm_and_cold_renders() {
     let reader = "# unit {{ emitted_anywhere('c') }}\n";
     let snippets = [("early/a", early), ("reader", reader), ("late/a", EACH), ("unit", "{{ emit('c') }}")];
     let fixture = Fixture::new(main, &snippets);
-    let (renderer, mut memo) = (fixture.renderer(), crate::Memo::default());
-    let (some, none) = (fixture.inputs(THINGS), fixture.inputs("things: []"));
+    let renderer = fixture.renderer();
+    let mut memo = crate::Memo::default();
+    let some = fixture.inputs(THINGS);
+    let none = fixture.inputs("things: []");
     for (inputs, expected) in [(&some, 3), (&some, 3), (&none, 0), (&none, 0), (&some, 3)] {
         let warm = renderer.render(inputs, &mut memo).unwrap();
         assert_eq!(text(&warm, "haproxy.cfg").matches("true").count(), expected);
         assert_eq!(warm.plan, renderer.render(inputs, &mut crate::Memo::default()).unwrap().plan);
     }
     let failing = format!("{EACH}{{{{ emitted_anywhere('c') and not resources.things.list() and fail('stale') }}}}");
-    let (renderer, mut memo) = (Fixture::new(&failing, &snippets).renderer(), crate::Memo::default());
+    let renderer = Fixture::new(&failing, &snippets).renderer();
+    let mut memo = crate::Memo::default();
     assert!(renderer.render(&some, &mut memo).is_ok() && renderer.render(&none, &mut memo).is_ok());
     let paradox = Fixture::new("{% if not emitted_anywhere('c') %}{{ emit('c') }}{% endif %}", &[]);
     assert!(paradox.failure(THINGS)[0].contains("emitted_anywhere"));

@@ -113,7 +113,8 @@ impl UnitList {
     /// Compares every item. Only objects and keys are recognized without converting them.
     fn compare(&self, session: &mut Session, items: &Value, limit: usize) -> Option<Vec<Change>> {
         let removal = |position| Change { position, removes: true, item: None };
-        let (mut changes, mut next) = (Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut next = 0;
         for item in items.try_iter().ok()? {
             session.memo.visited += 1;
             match (next..self.order.len()).take(SEARCH_WINDOW).find(|old| is_same(&self.unit(*old).item, &item)) {

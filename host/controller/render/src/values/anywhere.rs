@@ -19,7 +19,8 @@ pub(crate) fn emitted_anywhere(collection: &str) -> Result<bool, Error> {
 impl Collections {
     /// Sets the assumptions to the result of a finished render. Returns the name of a collection for which it was wrong.
     pub(crate) fn correct_assumptions(&mut self) -> Option<Arc<str>> {
-        let (mut assumed, mut wrong) = (Vec::new(), None);
+        let mut assumed = Vec::new();
+        let mut wrong = None;
         for companion in self.ids().map(|id| self.get(id)) {
             let Some(name) = companion.name.strip_prefix(COMPANION_PREFIX) else { continue };
             let is_emitted = self.find(name).is_some_and(|collection| !collection.values.is_empty());

@@ -76,7 +76,9 @@ impl Collections {
     /// Prepares for a render.
     pub(crate) fn begin(&mut self) {
         for collection in &mut self.list {
-            (collection.phase, collection.present, collection.changed) = (Phase::Open, 0, Vec::new());
+            collection.phase = Phase::Open;
+            collection.present = 0;
+            collection.changed = Vec::new();
         }
     }
 
@@ -140,13 +142,15 @@ impl Collections {
 
     /// Replaces the emissions of a unit with those of this version.
     pub(crate) fn update(&mut self, version: &Unit) {
-        let (unit, output) = (version.key(), &version.output);
+        let unit = version.key();
+        let output = &version.output;
         let before = self.writers.remove(unit);
         let access = version.access().map(|id| &self.accesses[id]).filter(|access| !access.writes.is_empty());
         let now = access.map(|access| {
             let emitter = before.as_ref().map(|it| &it.emitter).filter(|it| it.precedence == output.precedence);
             let new = || Arc::new(Emitter { precedence: output.precedence.clone(), unit: Arc::clone(unit) });
-            let (access, emissions) = (Arc::clone(access), Arc::clone(&output.emissions));
+            let access = Arc::clone(access);
+            let emissions = Arc::clone(&output.emissions);
             Writer { emitter: emitter.map_or_else(new, Arc::clone), access, emissions }
         });
         if let Some(before) = &before {

@@ -100,7 +100,8 @@ async fn subscribers_drain_mailbox_after_close() {
 async fn closing_scope_ends_only_its_subscriptions() {
     let bus = EventBus::new();
     let term = bus.scope();
-    let (mut all, mut of_term) = (bus.subscribe("all", ALL), term.subscribe("term", ALL));
+    let mut all = bus.subscribe("all", ALL);
+    let mut of_term = term.subscribe("term", ALL);
     bus.start();
     term.publish(Event::IndexSynchronized { correlation: bus.correlate() });
     term.close();

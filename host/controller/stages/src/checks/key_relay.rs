@@ -33,7 +33,8 @@ impl KeyRelay {
 
     /// Runs until the bus is closed.
     pub(crate) async fn run(mut self) {
-        let (mut ticks, mut exchanges) = (interval(INTERVAL), JoinSet::new());
+        let mut ticks = interval(INTERVAL);
+        let mut exchanges = JoinSet::new();
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {

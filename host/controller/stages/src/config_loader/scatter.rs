@@ -28,7 +28,8 @@ pub(super) async fn scatter(
 ) -> Result<ValidatedConfig, Rejection> {
     let scope = RequestScope(bus.scope());
     let mut responses = scope.0.subscribe("LoadGate", &[EventKind::ConfigValidationResponse]);
-    let (request_id, started) = (bus.correlate(), Instant::now());
+    let request_id = bus.correlate();
+    let started = Instant::now();
     bus.publish(Event::ConfigValidationRequest { correlation: request_id, request: request.clone() });
 
     let mut results: BTreeMap<ConfigValidator, Vec<Finding>> = BTreeMap::new();
@@ -74,7 +75,9 @@ fn timeout(request: &ConfigValidationRequest, validator: ConfigValidator) -> Dur
 }
 
 fn timed_out(request: &ConfigValidationRequest, validator: ConfigValidator) -> Finding {
-    let (config, name, seconds) = (&request.candidate.name, validator.name(), timeout(request, validator).as_secs());
+    let config = &request.candidate.name;
+    let name = validator.name();
+    let seconds = timeout(request, validator).as_secs();
     let hint = match validator {
         ConfigValidator::ValidationTests => "find the slow test with `haptic validate`, or raise renderGate.timeout",
         _ => "check that the controller has enough CPU, and run `haptic validate` on the configuration",

@@ -83,7 +83,8 @@ async fn one_attempt_reports_the_findings_of_several_validators() {
 #[tokio::test]
 async fn concurrent_requests_get_their_own_responses() {
     let bus = bus_with(ConfigValidator::ALL);
-    let (good, bad) = (request(expecting("global")), request(expecting("absent")));
+    let good = request(expecting("global"));
+    let bad = request(expecting("absent"));
     let (good, bad) = tokio::join!(scatter(&good, &bus), scatter(&bad, &bus));
     assert!(good.is_ok());
     let findings = bad.err().unwrap().findings;
@@ -94,7 +95,8 @@ async fn concurrent_requests_get_their_own_responses() {
 async fn timeout_names_the_unresponsive_validator() {
     for silent in ConfigValidator::ALL {
         let bus = bus_with(ConfigValidator::ALL.into_iter().filter(|validator| *validator != silent));
-        let (request, started) = (request(expecting("global")), Instant::now());
+        let request = request(expecting("global"));
+        let started = Instant::now();
         let rejection = scatter(&request, &bus).await.err().unwrap();
 
         let mut limit = Duration::from_mins(1);

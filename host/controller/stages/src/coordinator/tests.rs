@@ -71,7 +71,8 @@ async fn completes_once_for_deployment_and_superseded_renders() {
     }
     let render = newest.unwrap();
     for _ in 0..2 {
-        let (correlation, render) = (render.correlation, render.clone());
+        let correlation = render.correlation;
+        let render = render.clone();
         bus.publish(Event::DeploymentCompleted { correlation, render, reports: [].into() });
     }
     let Event::ReconciliationCompleted { correlation, .. } = next(&mut events).await else { panic!() };
@@ -112,7 +113,8 @@ async fn changes_of_others_go_before_those_of_a_namespace_over_its_budget() {
     let mut rendered = async || -> (String, Arc<Render>) {
         assert!(matches!(next(&mut events).await, Event::ReconciliationStarted { .. }));
         let Event::TemplateRendered { render, .. } = next(&mut events).await else { panic!() };
-        let (haproxy, now) = (MinorVersion::new(3, 2), WallClock::fixed(0).now());
+        let haproxy = MinorVersion::new(3, 2);
+        let now = WallClock::fixed(0).now();
         let cold =
             compiled.pipeline.execute(&render.snapshot, haproxy, Exclusions::default(), &mut Memo::default(), now);
         assert_eq!(cold.unwrap().rendered.plan.id, render.plan());

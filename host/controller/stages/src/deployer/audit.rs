@@ -231,7 +231,8 @@ mod tests {
     fn count(body: &str, servers: &[(&str, LiveServer)]) -> usize {
         let address = ServerAddress::Ip(LIVE.address.unwrap());
         let server = ServerRecord { name: "a".into(), address, port: 80, weight: 1, disabled: false, keywords: vec![] };
-        let (name, profile) = (Arc::<str>::from("web"), "p".into());
+        let name = Arc::<str>::from("web");
+        let profile = "p".into();
         let backend = BackendRecord {
             name: name.clone(),
             profile,

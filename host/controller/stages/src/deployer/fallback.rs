@@ -32,7 +32,9 @@ impl Fallback {
         }
         match &outcome.verdict {
             GateVerdict::Passed => {
-                (self.verified, self.is_rejected, self.reverted_since) = (Some(render.clone()), false, None);
+                self.verified = Some(render.clone());
+                self.is_rejected = false;
+                self.reverted_since = None;
             }
             GateVerdict::Unknown { .. } => (self.is_rejected, self.reverted_since) = (false, None),
             GateVerdict::Unfinished { .. } => {}
@@ -112,7 +114,8 @@ fn with_runtime_files(old: &Rendered, new: &Rendered) -> Option<Rendered> {
     }
     // The origins of `old` would blame the wrong objects for lines of the new files.
     let mut mixed = Rendered { sources: Arc::default(), owners: None, ..old.clone() };
-    let (plan, files) = (Arc::make_mut(&mut mixed.plan), Arc::make_mut(&mut mixed.files));
+    let plan = Arc::make_mut(&mut mixed.plan);
+    let files = Arc::make_mut(&mut mixed.files);
     for item in old.plan.files.diff(&new.plan.files) {
         if let DiffItem::Add(path, record) | DiffItem::Update { new: (path, record), .. } = item
             && is_read_at_run_time(path, record)

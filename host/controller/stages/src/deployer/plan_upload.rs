@@ -56,7 +56,8 @@ impl PlanUpload {
             return;
         }
         let Some((plan, _)) = self.next.take() else { return };
-        let (agent, pause) = (self.agent.clone(), self.pause.clone());
+        let agent = self.agent.clone();
+        let pause = self.pause.clone();
         self.running.spawn(async move {
             let started = Instant::now();
             let stored = agent.put_plan(plan.clone()).await;

@@ -304,7 +304,9 @@ impl PodActor {
             report.unbound = bind_records(&last.render.output.rendered.plan, &result.unbound);
         }
         if applied == Some(last.render.plan()) && running == applied {
-            (report.outcome, report.mode, report.error) = (PodOutcome::Serving, Some(Mode::Reload), None);
+            report.outcome = PodOutcome::Serving;
+            report.mode = Some(Mode::Reload);
+            report.error = None;
         } else {
             // HAProxy rejected the render, or the agent restored another set. Deploy it again.
             let failure = if report.error.is_some() { Failure::RejectedByHaproxy } else { Failure::Transient };

@@ -77,7 +77,8 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
         manifest.parts.push(entry.path.clone());
         let Some(file) = render.output.rendered.files.get(&entry.path) else { continue };
         if let Some(Patch { first, further_ranges, part }) = inputs.file_patch(file, baseline) {
-            (entry.patch, entry.further_ranges) = (Some(first), further_ranges);
+            entry.patch = Some(first);
+            entry.further_ranges = further_ranges;
             content.push(part);
         } else {
             content.push(file.content.bytes().clone());

@@ -29,7 +29,8 @@ struct Fixture {
 #[tokio::test(start_paused = true)]
 async fn first_apply_sends_full_set_and_later_ones_name_baseline() {
     let mut fixture = Fixture::new();
-    let (first, second) = (render(1, "a"), render(2, "b"));
+    let first = render(1, "a");
+    let second = render(2, "b");
     fixture.schedule(&first);
     assert_eq!(fixture.report().await.outcome, PodOutcome::Serving);
     fixture.schedule(&second);
@@ -63,7 +64,8 @@ async fn checks_need_a_new_agent_and_are_reported_while_they_fail() {
     assert_eq!(fixture.report().await.error.as_deref(), Some(crate::checks::AGENT_TOO_OLD));
     assert!(fixture.agent.applies().is_empty());
 
-    let (tenant, owner) = ("shop".to_owned(), "Ingress/web".to_owned());
+    let tenant = "shop".to_owned();
+    let owner = "Ingress/web".to_owned();
     fixture.agent.modify_state(|state| {
         state.features.push(FEATURE_REQUEST_HOST.to_owned());
         let check =
@@ -154,7 +156,8 @@ async fn rereads_state_after_lost_response() {
 #[tokio::test(start_paused = true)]
 async fn redeploys_after_pod_falls_back() {
     let mut fixture = Fixture::new();
-    let (first, second) = (render(1, "a"), render(2, "b"));
+    let first = render(1, "a");
+    let second = render(2, "b");
     for one in [&first, &second] {
         fixture.schedule(one);
         fixture.report().await;
@@ -277,7 +280,8 @@ async fn reload_request_names_expected_worker() {
 #[tokio::test(start_paused = true)]
 async fn redeploys_scheduled_reload_lost_in_crash() {
     let mut fixture = Fixture::new();
-    let (first, second) = (render(1, "a"), render(2, "b"));
+    let first = render(1, "a");
+    let second = render(2, "b");
     fixture.schedule(&first);
     fixture.report().await;
     fixture.agent.fail_next(Fault::Schedule);
@@ -513,7 +517,8 @@ async fn an_agent_without_map_retain_replaces_a_sensitive_map_first() {
     let renders = [(1, "/a"), (2, "/b")].map(|(seq, key)| {
         let mut render = Render::clone(&with_map(seq, &routes, &[(key, true)]));
         let rendered = &mut render.output.rendered;
-        let (plan, files) = (Arc::make_mut(&mut rendered.plan), Arc::make_mut(&mut rendered.files));
+        let plan = Arc::make_mut(&mut rendered.plan);
+        let files = Arc::make_mut(&mut rendered.files);
         plan.files.insert(keys.clone(), Arc::new(FileRecord { sensitive: true, ..(*plan.files[&routes]).clone() }));
         files.insert(keys.clone(), File { path: keys.clone(), sensitive: true, ..files[&routes].clone() });
         plan.id = Plan::identify(&plan.files);
@@ -536,12 +541,15 @@ async fn an_agent_without_map_retain_replaces_a_sensitive_map_first() {
 fn with_map(seq: u64, path: &FilePath, keys: &[(&str, bool)]) -> Arc<Render> {
     let mut render = Render::clone(&render(seq, "a"));
     let rendered = &mut render.output.rendered;
-    let (plan, files) = (Arc::make_mut(&mut rendered.plan), Arc::make_mut(&mut rendered.files));
+    let plan = Arc::make_mut(&mut rendered.plan);
+    let files = Arc::make_mut(&mut rendered.files);
     let file =
         File::new(path.clone(), FileKind::Map, keys.iter().flat_map(|(key, _)| [*key, " v\n"]).collect::<String>());
     let entry = |&(key, guard): &(&str, bool)| MapEntry { key: key.into(), value: "v".into(), backends: None, guard };
     let entries = haptic_model::Entries::Map { ordered: false, entries: keys.iter().map(entry).collect() };
-    let (digest, size, kind) = (file.digest, file.content.len() as u64, file.kind);
+    let digest = file.digest;
+    let size = file.content.len() as u64;
+    let kind = file.kind;
     let record = FileRecord { digest, size, kind, reload_on_change: false, sensitive: false, entries };
     plan.files.insert(path.clone(), Arc::new(record));
     files.insert(path.clone(), file);
@@ -553,10 +561,13 @@ fn with_map(seq: u64, path: &FilePath, keys: &[(&str, bool)]) -> Arc<Render> {
 fn with_files(seq: u64, numbers: std::ops::Range<usize>) -> Arc<Render> {
     let mut render = Render::clone(&render(seq, "a"));
     let rendered = &mut render.output.rendered;
-    let (plan, files) = (Arc::make_mut(&mut rendered.plan), Arc::make_mut(&mut rendered.files));
+    let plan = Arc::make_mut(&mut rendered.plan);
+    let files = Arc::make_mut(&mut rendered.files);
     for number in numbers {
         let file = File::new(FilePath::new(&format!("general/{number:05}")).unwrap(), FileKind::General, "");
-        let (digest, kind, entries) = (file.digest, file.kind, haptic_model::Entries::Opaque);
+        let digest = file.digest;
+        let kind = file.kind;
+        let entries = haptic_model::Entries::Opaque;
         let record = FileRecord { digest, size: 0, kind, reload_on_change: false, sensitive: false, entries };
         plan.files.insert(file.path.clone(), Arc::new(record));
         files.insert(file.path.clone(), file);
@@ -602,7 +613,8 @@ impl Fixture {
     }
 
     fn schedule_to(&self, render: &Arc<Render>, pods: &[&str]) {
-        let (correlation, render) = (render.correlation, render.clone());
+        let correlation = render.correlation;
+        let render = render.clone();
         let pods = pods.iter().map(|name| pod(name)).collect();
         self.bus.publish(Event::DeploymentScheduled { correlation, render, pods });
     }
@@ -618,7 +630,9 @@ impl Fixture {
             duration: Duration::ZERO,
             quarantined: 0,
         };
-        let (correlation, outcome, render) = (render.correlation, Arc::new(outcome), render.clone());
+        let correlation = render.correlation;
+        let outcome = Arc::new(outcome);
+        let render = render.clone();
         self.bus.publish(Event::RenderGateCompleted { correlation, outcome, render });
     }
 

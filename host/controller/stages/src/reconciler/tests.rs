@@ -49,7 +49,8 @@ async fn retries_api_read_failure_with_backoff_until_rendered() {
     bus.start();
     let fail = |code| {
         let error = PipelineError { phase: Phase::Render, findings: vec![Finding::error(code, "no answer")] };
-        let (correlation, error) = (Correlation(7), Arc::new(error));
+        let correlation = Correlation(7);
+        let error = Arc::new(error);
         bus.publish(Event::ReconciliationFailed { correlation, error, trigger: trigger() });
     };
     let mut delays = Vec::new();

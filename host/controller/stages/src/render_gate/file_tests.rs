@@ -80,7 +80,8 @@ fn edited(text: &str, edit: impl FnOnce(&mut Vec<u8>)) -> String {
 fn expired() -> Pair {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec!["a.example".to_owned()]).unwrap();
-    (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2021, 1, 1));
+    params.not_before = date_time_ymd(2020, 1, 1);
+    params.not_after = date_time_ymd(2021, 1, 1);
     (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
 }
 
@@ -146,7 +147,8 @@ fn about<'a>(findings: &'a [Finding], object: &str) -> Vec<&'a Finding> {
 #[test]
 #[ignore = "make test"]
 fn strict_validation_excludes_only_users_of_bad_certificate() {
-    let (own, other) = (pair(), pair());
+    let own = pair();
+    let other = pair();
     let cut = own.0.lines().enumerate().filter(|(number, _)| *number != 3).map(|(_, line)| format!("{line}\n"));
     let mangled = own.0.lines().map(|line| if line.len() == 64 { line.replace('M', "!") } else { line.to_owned() });
     let header = "PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-256-CBC,00112233445566778899AABBCCDDEEFF\n\n";
@@ -164,7 +166,8 @@ fn strict_validation_excludes_only_users_of_bad_certificate() {
         objects.extend([secret(name, pair), site(name, name), site(&format!("{name}-too"), name)]);
     }
     for version in VERSIONS {
-        let (compiled, (checker, haproxy)) = (compiled(&objects), real_checker(version));
+        let compiled = compiled(&objects);
+        let (checker, haproxy) = real_checker(version);
         let snapshot = compiled.store.lock().snapshot();
         let output = compiled
             .pipeline
@@ -197,7 +200,8 @@ fn strict_validation_excludes_many_certificates_that_haproxy_rejects() {
     for name in (0..200).map(|number| format!("bad{number}")) {
         objects.extend([secret(&name, &off_curve()), site(&name, &name)]);
     }
-    let (compiled, (checker, haproxy)) = (compiled(&objects), real_checker("3.4"));
+    let compiled = compiled(&objects);
+    let (checker, haproxy) = real_checker("3.4");
     let snapshot = compiled.store.lock().snapshot();
     let output = compiled.pipeline.execute_strict(
         &snapshot,
@@ -219,8 +223,8 @@ fn rejected_options_exclude_only_their_crt_list_entry() {
     {
         let mut bad = site("bad", "good");
         bad["spec"]["options"] = options.into();
-        let (compiled, (checker, haproxy)) =
-            (compiled(&[secret("good", &pair()), site("good", "good"), bad]), real_checker(version));
+        let compiled = compiled(&[secret("good", &pair()), site("good", "good"), bad]);
+        let (checker, haproxy) = real_checker(version);
         let snapshot = compiled.store.lock().snapshot();
         let output = compiled
             .pipeline
@@ -233,7 +237,8 @@ fn rejected_options_exclude_only_their_crt_list_entry() {
 #[tokio::test]
 #[ignore = "make test"]
 async fn gate_quarantines_users_of_bad_certificate_until_secret_is_fixed() {
-    let (own, other) = (pair(), pair());
+    let own = pair();
+    let other = pair();
     let wrong_key = secret("bad", &off_curve());
     // The version is no longer an INTEGER.
     let invalid_ca = with_ca(
@@ -293,8 +298,9 @@ struct Fixture {
 impl Fixture {
     fn new(compiled: CompiledConfig, version: &str) -> Self {
         let (checker, haproxy) = real_checker(version);
-        let (bus, compiled, quarantine) =
-            (EventBus::new(), ActiveConfig::new(Arc::new(compiled)), Arc::new(Quarantine::default()));
+        let bus = EventBus::new();
+        let compiled = ActiveConfig::new(Arc::new(compiled));
+        let quarantine = Arc::new(Quarantine::default());
         let verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
         let stop = CancellationToken::new();
         tokio::spawn(
@@ -308,7 +314,9 @@ impl Fixture {
 
     /// Renders the current state and returns the render with the gate's outcome.
     async fn render_and_check(&mut self, seq: u64) -> (Arc<Render>, Arc<GateOutcome>) {
-        let (compiled, quarantine, correlation) = (self.compiled.get(), self.quarantine.clone(), Correlation(seq));
+        let compiled = self.compiled.get();
+        let quarantine = self.quarantine.clone();
+        let correlation = Correlation(seq);
         let render = render_once(compiled, quarantine, WallClock::fixed(0), seq, self.haproxy, correlation, trigger());
         let render = Arc::new(render().unwrap());
         self.bus.publish(Event::TemplateRendered { correlation, render: render.clone() });

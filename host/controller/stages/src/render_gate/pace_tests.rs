@@ -293,7 +293,8 @@ impl Fixture {
             },
         });
         let compiled = compile_candidate(&ConfigObjects::select([raw(&config)]).candidate().unwrap());
-        let (bus, compiled) = (EventBus::new(), ActiveConfig::new(Arc::new(compiled)));
+        let bus = EventBus::new();
+        let compiled = ActiveConfig::new(Arc::new(compiled));
         let (checkers, haproxy) = real_checker("3.4");
         let checker = Arc::new(CountingChecker {
             haproxy: checkers,
@@ -301,14 +302,16 @@ impl Fixture {
             times_out: AtomicBool::new(false),
             checks: Mutex::default(),
         });
-        let (quarantine, stop) = (Arc::new(Quarantine::default()), CancellationToken::new());
+        let quarantine = Arc::new(Quarantine::default());
+        let stop = CancellationToken::new();
         let verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
         tokio::spawn(RenderGate::new(&bus, compiled.clone(), checker.clone(), quarantine.clone(), haproxy, stop).run());
         bus.start();
         let mut fixture = Self { bus, verdicts, compiled, quarantine, checker, haproxy, seq: 0 };
 
         let issued = rcgen::generate_simple_self_signed(["site.example".to_owned()]).unwrap();
-        let (crt, key) = (issued.cert.pem(), issued.signing_key.serialize_pem());
+        let crt = issued.cert.pem();
+        let key = issued.signing_key.serialize_pem();
         fixture.put(
             "tls",
             &json!({ "certificates": certificates, "crt": crt, "key": key, "keyword": "retries", "value": "1" }),
@@ -341,7 +344,9 @@ impl Fixture {
     }
 
     fn rendered(&self) -> Arc<Render> {
-        let (compiled, quarantine, correlation) = (self.compiled.get(), self.quarantine.clone(), Correlation(self.seq));
+        let compiled = self.compiled.get();
+        let quarantine = self.quarantine.clone();
+        let correlation = Correlation(self.seq);
         let clock = WallClock::fixed(0);
         Arc::new(render_once(compiled, quarantine, clock, self.seq, self.haproxy, correlation, trigger())().unwrap())
     }

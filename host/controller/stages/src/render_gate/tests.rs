@@ -82,7 +82,8 @@ impl Fixture {
         let verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
         let quarantine = Arc::new(Quarantine::default());
         let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
-        let (checker, stop) = (ScriptedChecker::new(results), CancellationToken::new());
+        let checker = ScriptedChecker::new(results);
+        let stop = CancellationToken::new();
         tokio::spawn(RenderGate::new(&bus, compiled, checker, quarantine.clone(), MinorVersion::new(3, 2), stop).run());
         bus.start();
         bus.publish(Event::HAProxyPodsDiscovered { correlation: Correlation(0), pods: [pod("a")].into() });

@@ -38,7 +38,8 @@ async fn schedules_once_render_has_passed_and_pods_exist() {
 #[tokio::test(start_paused = true)]
 async fn pod_joining_after_rejection_gets_last_passed_render() {
     let (bus, mut scheduled) = fixture();
-    let (first, bad) = (render(1, "a"), render(2, "bad"));
+    let first = render(1, "a");
+    let bad = render(2, "bad");
     discovered(&bus, &["a"]);
     rendered(&bus, &first);
     checked(&bus, &first, GateVerdict::Passed);
@@ -61,7 +62,8 @@ async fn pod_joining_after_rejection_gets_last_passed_render() {
 #[tokio::test(start_paused = true)]
 async fn pod_whose_first_render_is_rejected_gets_last_passed_render() {
     let (bus, mut scheduled) = fixture();
-    let (first, bad) = (render(1, "a"), render(2, "bad"));
+    let first = render(1, "a");
+    let bad = render(2, "bad");
     discovered(&bus, &["a"]);
     rendered(&bus, &first);
     checked(&bus, &first, GateVerdict::Passed);
@@ -119,7 +121,8 @@ async fn schedules_only_passed_renders_until_latch_opens() {
 #[tokio::test(start_paused = true)]
 async fn verdict_releases_held_render_with_same_content() {
     let (bus, mut scheduled) = fixture();
-    let (first, same) = (render(1, "a"), render(2, "a"));
+    let first = render(1, "a");
+    let same = render(2, "a");
     discovered(&bus, &["a"]);
     rendered(&bus, &first);
     rendered(&bus, &same);
@@ -184,7 +187,8 @@ fn discovered(bus: &EventBus, pods: &[&str]) {
 
 fn deployed(bus: &EventBus, render: &Arc<Render>, pod: &str) {
     let report = pod_report(pod, render.plan(), PodOutcome::Serving);
-    let (correlation, render) = (render.correlation, render.clone());
+    let correlation = render.correlation;
+    let render = render.clone();
     bus.publish(Event::DeploymentCompleted { correlation, render, reports: [report].into() });
 }
 
@@ -204,7 +208,9 @@ fn checked(bus: &EventBus, render: &Arc<Render>, verdict: GateVerdict) {
         duration: Duration::ZERO,
         quarantined: 0,
     };
-    let (correlation, outcome, render) = (render.correlation, Arc::new(outcome), render.clone());
+    let correlation = render.correlation;
+    let outcome = Arc::new(outcome);
+    let render = render.clone();
     bus.publish(Event::RenderGateCompleted { correlation, outcome, render });
 }
 

@@ -182,8 +182,10 @@ fn log_completed(correlation: Correlation, duration: Duration, render: &Render, 
     let findings = &render.output.findings;
     let failed = reports.iter().filter(|report| report.outcome == PodOutcome::Failed).count();
     let fields = tracing::field::display(verdict.map_or_else(|| "none".to_owned(), |mode| mode.to_string()));
-    let (plan, seq) = (render.plan().0.short(), render.seq);
-    let (total_ms, render_ms) = (millis(duration), millis(render.output.timing.render));
+    let plan = render.plan().0.short();
+    let seq = render.seq;
+    let total_ms = millis(duration);
+    let render_ms = millis(render.output.timing.render);
     if failed > 0 {
         tracing::error!(
             target: "haptic::reconciliation", %correlation, plan, seq, mode = fields, total_ms, render_ms,

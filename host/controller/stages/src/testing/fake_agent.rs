@@ -336,7 +336,8 @@ impl Inner {
         state.applied_plan = Some(manifest.plan_id);
         state.files.retain(|path, _| manifest.delta.as_ref().is_some_and(|delta| !delta.removed.contains(path)));
         state.files.extend(manifest.listed_files().iter().map(|file| (file.path.clone(), file.digest)));
-        let (mut mode, mut error) = (Mode::Runtime, None);
+        let mut mode = Mode::Runtime;
+        let mut error = None;
         match (manifest.mode, fault) {
             (ApplyMode::RevertLkg, _) => unreachable!("only earlier controllers request a revert"),
             (ApplyMode::Reload, Some(Fault::RejectReload(output))) => {

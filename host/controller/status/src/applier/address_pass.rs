@@ -106,8 +106,12 @@ struct StatusUpdate {
 
 impl AddressPass {
     pub(super) fn new(api: Api, compiled: ActiveConfig, own_writes: OwnWrites) -> Self {
-        let (service, synced, rejected) = (PublishService::default(), BTreeMap::new(), BTreeMap::new());
-        let (own_addresses, served, complete) = (None, ServedObjects::default(), None);
+        let service = PublishService::default();
+        let synced = BTreeMap::new();
+        let rejected = BTreeMap::new();
+        let own_addresses = None;
+        let served = ServedObjects::default();
+        let complete = None;
         Self {
             api,
             compiled,
@@ -138,7 +142,8 @@ impl AddressPass {
 
     /// Returns the objects that have changed since a complete pass, or else all of them.
     fn candidates(&mut self, render: &Render, wanted: &BTreeSet<Arc<str>>) -> Candidates {
-        let (snapshot, reporting) = (&render.snapshot, self.compiled.get().reporting.clone());
+        let snapshot = &render.snapshot;
+        let reporting = self.compiled.get().reporting.clone();
         let lists = &reporting.address_lists;
         let toggled = self.served.update(&render.output.rendered.sources);
         // An object that leaves one watch may stay in another of the same resource.
@@ -248,7 +253,8 @@ impl AddressPass {
 
     /// Returns the addresses that an earlier installation wrote. Its record was deleted with its configuration.
     async fn earlier_addresses(&self, snapshot: &Snapshot, manager: &str) -> Result<BTreeSet<Arc<str>>, ApiError> {
-        let (mut found, reporting) = (BTreeSet::new(), self.compiled.get().reporting.clone());
+        let mut found = BTreeSet::new();
+        let reporting = self.compiled.get().reporting.clone();
         if reporting.ingress_status.is_none() {
             return Ok(found);
         }
@@ -326,7 +332,8 @@ impl Pass for AddressPass {
         let Some(Addresses { all: wanted, recheck_after }) = self.wanted(owner).await? else {
             return Ok(Some(MISSING_SERVICE_RETRY));
         };
-        let (manager, recorded) = (&field_manager(owner), own_addresses.len());
+        let manager = &field_manager(owner);
+        let recorded = own_addresses.len();
         if self.own_addresses.is_none() && own_addresses.is_empty() {
             own_addresses = self.earlier_addresses(&render.snapshot, manager).await?;
         }
@@ -337,7 +344,8 @@ impl Pass for AddressPass {
         }
         self.own_addresses = Some(own_addresses.clone());
         if own_addresses.is_empty() {
-            (self.served, self.complete) = (ServedObjects::default(), None);
+            self.served = ServedObjects::default();
+            self.complete = None;
             return Ok(recheck_after);
         }
         let wanted = Arc::new(wanted);
@@ -386,7 +394,8 @@ impl Candidates {
         select: impl Fn(&str) -> Vec<Arc<Object>>,
         known: impl IntoIterator<Item = &'a ObjectRef>,
     ) -> Self {
-        let (mut stored, mut present) = (Vec::new(), HashSet::new());
+        let mut stored = Vec::new();
+        let mut present = HashSet::new();
         for list in lists {
             let first = snapshot.of_resource(&list.watch).next();
             let Some(location) = first.and_then(|first| ListLocation::new(list, first)).map(Arc::new) else { continue };

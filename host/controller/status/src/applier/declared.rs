@@ -168,11 +168,14 @@ impl<W: Writer> Driver<W> {
         report: impl Fn(Arc<[Finding]>),
     ) -> Infallible {
         let mut requests = FuturesUnordered::new();
-        let (mut is_active, mut recheck, mut must_advance) = (false, None, true);
+        let mut is_active = false;
+        let mut recheck = None;
+        let mut must_advance = true;
         loop {
             if std::mem::take(&mut must_advance) {
                 let changes = self.writer.advance(&inputs.borrow_and_update());
-                (is_active, recheck) = (changes.is_some(), changes.as_ref().and_then(|changes| changes.recheck));
+                is_active = changes.is_some();
+                recheck = changes.as_ref().and_then(|changes| changes.recheck);
                 self.enqueue(changes.unwrap_or_default());
             }
             let now = Instant::now();

@@ -121,7 +121,8 @@ impl StatusInputs {
         if let Some(settled) =
             settled.filter(|render| self.settled.as_ref().is_none_or(|known| known.seq <= render.seq))
         {
-            (self.settled, self.is_unserved) = (Some(settled.clone()), false);
+            self.settled = Some(settled.clone());
+            self.is_unserved = false;
         }
     }
 }

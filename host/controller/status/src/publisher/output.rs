@@ -164,11 +164,14 @@ impl PublishedFile {
     ) -> Value {
         let count = encoded.parts.len();
         let metadata = self.metadata(owner, part, count);
-        let (path, checksum) = (self.path.to_string(), redacted_text.checksum.clone());
-        let (text, compressed) = (encoded.parts[part].clone(), encoded.compressed);
+        let path = self.path.to_string();
+        let checksum = redacted_text.checksum.clone();
+        let text = encoded.parts[part].clone();
+        let compressed = encoded.compressed;
         let name = self.path.rsplit('/').next().unwrap_or(&self.path).to_owned();
         let if_split = |number: usize| i32::try_from(number).ok().filter(|_| count > 1);
-        let (part, parts) = (if_split(part + 1), if_split(count));
+        let part = if_split(part + 1);
+        let parts = if_split(count);
         match self.key.kind {
             MAP_FILE => {
                 let spec =

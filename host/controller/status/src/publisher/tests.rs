@@ -22,7 +22,8 @@ fn completed(render: &Arc<Render>, name: &str, outcome: PodOutcome) -> Event {
 
 #[tokio::test]
 async fn publishes_only_renders_that_a_pod_runs_and_never_goes_back() {
-    let (first, second) = (render(1, "a"), render(2, "b"));
+    let first = render(1, "a");
+    let second = render(2, "b");
     let mut desired = DesiredState::default();
     let mut after = |event| {
         desired.apply_event(event, Timestamp(0));

@@ -16,7 +16,8 @@ fn report(name: &str, plan: PlanId, outcome: PodOutcome) -> PodReport {
 
 #[test]
 fn render_is_rolled_out_only_when_every_pod_runs_it() {
-    let (old, new) = (render(1, "old").plan(), render(2, "new").plan());
+    let old = render(1, "old").plan();
+    let new = render(2, "new").plan();
     let mut rollout = Rollout::default();
     assert_eq!(rollout.state_of(new), RolloutState::Unknown);
     rollout.discovered(&[]);
@@ -42,7 +43,8 @@ fn render_is_rolled_out_only_when_every_pod_runs_it() {
 
 #[test]
 fn rejected_pod_is_out_of_sync_and_keeps_its_previous_plan() {
-    let (old, new) = (render(1, "old").plan(), render(2, "new").plan());
+    let old = render(1, "old").plan();
+    let new = render(2, "new").plan();
     let reason = "its agent is old";
     let mut rollout = Rollout::default();
     assert!(rollout.reject([RejectedPod { name: "b".into(), reason: reason.into() }].into()));
@@ -71,7 +73,8 @@ fn rejected_pod_is_out_of_sync_and_keeps_its_previous_plan() {
 
 #[test]
 fn failure_keeps_the_last_success_and_its_first_seen_time() {
-    let (old, new) = (render(1, "old").plan(), render(2, "new").plan());
+    let old = render(1, "old").plan();
+    let new = render(2, "new").plan();
     let mut rollout = Rollout::default();
     rollout.discovered(&[pod("a")]);
     rollout.reported(&report("a", old, PodOutcome::Serving), Timestamp(1));

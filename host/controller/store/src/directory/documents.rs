@@ -46,7 +46,8 @@ fn yaml_finding(file: &Arc<str>, text: &str, error: &InvalidYaml) -> Finding {
 /// Reads a sequence of JSON values. The YAML reader adds what `serde_json` lacks: positions and duplicate fields.
 fn read_json(file: &Arc<str>, text: &str, mut visit: impl FnMut(Document)) -> Result<(), Box<Finding>> {
     let mut stream = serde_json::Deserializer::from_str(text).into_iter::<Value>();
-    let (mut offset, mut lines_before) = (0, 0);
+    let mut offset = 0;
+    let mut lines_before = 0;
     while let Some(value) = stream.next() {
         let value = value.map_err(|error| {
             let clamp = |number| u32::try_from(number).unwrap_or(u32::MAX);

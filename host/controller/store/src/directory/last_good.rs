@@ -113,7 +113,8 @@ fn read_record(record: &Path, roots: &[PathBuf]) -> io::Result<Option<Record>> {
 
 fn read_object(file: &Arc<str>, text: &str) -> Option<RawObject> {
     let mut parts = text.splitn(3, ' ');
-    let (line, column) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+    let line = parts.next()?.parse().ok()?;
+    let column = parts.next()?.parse().ok()?;
     let value: Value = serde_json::from_str(parts.next()?).ok()?;
     let namespace = value.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default();
     RawObject::new(&value, namespace, SourceLocation { file: Arc::clone(file), line, column })

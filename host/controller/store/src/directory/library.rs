@@ -57,7 +57,8 @@ fn with_templates(manifest: &Path, library: &RawObject) -> Result<RawObject, Box
     let files = tree::library_files(manifest).map_err(|cause| {
         error(manifest, 0, format!("failed to read the library: {cause}"), "keep only readable files in its directory")
     })?;
-    let (mut value, mut bytes) = (library.value(), 0);
+    let mut value = library.value();
+    let mut bytes = 0;
     for relative in files.keys() {
         let file = manifest.with_file_name(relative);
         if relative.starts_with("tests") {

@@ -415,7 +415,8 @@ async fn assert_held(watcher: &mut Watcher, change: impl FnOnce()) {
     // A paused clock does not advance while a blocking task runs.
     let (done, is_done) = std::sync::mpsc::channel::<()>();
     let frozen = tokio::task::spawn_blocking(move || is_done.recv_timeout(Duration::from_secs(10)));
-    let (mut next, mut change) = (std::pin::pin!(watcher.next()), Some(change));
+    let mut next = std::pin::pin!(watcher.next());
+    let mut change = Some(change);
     std::future::poll_fn(|context| {
         assert_eq!(next.as_mut().poll(context), Poll::Pending, "a scan would see the replacement");
         let Some(change) = change.take() else { return Poll::Ready(()) };

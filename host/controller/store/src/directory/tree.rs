@@ -117,7 +117,9 @@ pub(super) fn library_files(manifest: &Path) -> io::Result<BTreeMap<PathBuf, Fil
             && !(is_manifest(path) && manifest.with_file_name(path).is_file());
         !is_document && !is_test_data && path != Path::new("LICENSE") && Some(path.as_os_str()) != manifest.file_name()
     };
-    let (mut files, mut pending, mut entries) = (BTreeMap::new(), vec![PathBuf::new()], 0);
+    let mut files = BTreeMap::new();
+    let mut pending = vec![PathBuf::new()];
+    let mut entries = 0;
     while let Some(directory) = pending.pop() {
         for entry in manifest.with_file_name(".").join(&directory).read_dir()? {
             let entry = entry?;

@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn large_unused_sets_do_not_accumulate() {
-        let (mut interner, mut live) = (Interner::default(), None);
+        let mut interner = Interner::default();
+        let mut live = None;
         for round in 0..50 {
             let value: Json = (round..round + 5_000).map(|name| (name.to_string(), Json::Null)).collect();
             live.replace(interner.pack(&value));

@@ -60,7 +60,8 @@ impl Writer<'_> {
     }
 
     fn children<'j>(&mut self, children: impl ExactSizeIterator<Item = &'j Json>, names: impl Iterator<Item = usize>) {
-        let (start, mut table) = (self.bytes.len(), Vec::with_capacity(2 * children.len() + 1));
+        let start = self.bytes.len();
+        let mut table = Vec::with_capacity(2 * children.len() + 1);
         for child in children {
             self.node(child);
             table.push(self.bytes.len() - start);

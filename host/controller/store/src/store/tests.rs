@@ -223,7 +223,8 @@ fn incremental_selection_matches_fresh_selection() {
         vec![upsert(&slice("a", "w", "web", 2))],
     ];
     let found = ["x z", "y z", "z", "z", "z"];
-    let (path, wanted) = (["port"], [1.into(), 7.into()]);
+    let path = ["port"];
+    let wanted = [1.into(), 7.into()];
     for (changes, found) in steps.iter().zip(found) {
         store.sync(changes);
         let snapshot = store.snapshot();

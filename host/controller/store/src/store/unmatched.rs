@@ -78,7 +78,8 @@ impl Unmatched {
         let subject = format!("watchedResources.{} ({} in {})", spec.name, spec.resources, spec.versions.join(" or "));
         let about = |finding: Finding, (key, source): (&RawKey, &SourceLocation)| {
             let group = if key.group.is_empty() { "the core group" } else { &*key.group };
-            let (kind, plural) = (&key.kind, plural_of(&key.kind));
+            let kind = &key.kind;
+            let plural = plural_of(&key.kind);
             finding
                 .about(Some(ObjectRef::new(kind, &key.namespace, &key.name)))
                 .at(Arc::clone(&source.file), source.line, source.column)

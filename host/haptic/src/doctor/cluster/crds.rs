@@ -10,7 +10,8 @@ use crate::doctor::Report;
 
 pub(super) async fn check(api: &Api, report: &mut Report) -> Result<(), ApiError> {
     let definitions = Objects::in_cluster(api, "apiextensions.k8s.io/v1", "customresourcedefinitions");
-    let (mut missing, mut outdated) = (Vec::new(), Vec::new());
+    let mut missing = Vec::new();
+    let mut outdated = Vec::new();
     let next_step = "install or upgrade the chart haptic-crds, or run `haptic crds | kubectl apply --server-side -f -`";
     for own in haptic_api::crds().iter().map(|definition| json!(definition)).chain([route_policy::definition()]) {
         let name = name_of(&own);

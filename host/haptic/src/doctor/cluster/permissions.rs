@@ -43,7 +43,8 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
     let reviews = Objects::in_cluster(installation.api, "authorization.k8s.io/v1", "subjectaccessreviews");
     let user = format!("system:serviceaccount:{namespace}:{account}");
     let groups = ["system:authenticated", "system:serviceaccounts", &format!("system:serviceaccounts:{namespace}")];
-    let (needed, mut missing) = (attributes(&json!(access.manifests())), BTreeSet::new());
+    let needed = attributes(&json!(access.manifests()));
+    let mut missing = BTreeSet::new();
     for attributes in &needed {
         let spec = json!({ "user": user, "groups": groups, "resourceAttributes": attributes });
         let review = json!({ "apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec });

@@ -33,7 +33,8 @@ pub(super) fn check(installation: &Installation<'_>, report: &mut Report) {
 
 fn check_pod(pod: &Value, namespace: &str, report: &mut Report) {
     let name = name_of(pod);
-    let (conditions, containers) = (items(&pod["status"]["conditions"]), items(&pod["status"]["containerStatuses"]));
+    let conditions = items(&pod["status"]["conditions"]);
+    let containers = items(&pod["status"]["containerStatuses"]);
     if !conditions.iter().any(|condition| condition["type"] == "Ready" && condition["status"] == "True") {
         let waiting = containers.iter().map(|container| &container["state"]["waiting"]);
         let mut causes = waiting.chain(conditions.iter().filter(|condition| condition["status"] == "False"));

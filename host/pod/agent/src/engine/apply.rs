@@ -397,8 +397,10 @@ impl AgentTask {
         // A revert lists no files.
         let (files, file_bytes) =
             if *mode == ApplyMode::RevertLkg { (0, 0) } else { (self.listing.files(), self.listing.bytes()) };
-        let (plan, correlation) = (plan.0.short(), correlation.as_deref());
-        let (epoch, seq) = (token.leader_epoch, token.render_seq);
+        let plan = plan.0.short();
+        let correlation = correlation.as_deref();
+        let epoch = token.leader_epoch;
+        let seq = token.render_seq;
         let metrics = &self.config.metrics;
         match outcome {
             Ok(result) if !result.ok => {

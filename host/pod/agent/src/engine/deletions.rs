@@ -92,8 +92,11 @@ impl AgentTask {
     /// Rewrites `ops` so that adding a server that is pending deletion updates that server and cancels its deletion.
     /// The reused server is in maintenance mode, and a reused backend is unpublished, like newly added ones.
     pub(crate) fn reuse_pending(&mut self, ops: &[Op]) -> Vec<Op> {
-        let (pending, pending_backends) = (servers(&self.deletions), backends(&self.deletions));
-        let (mut rewritten, mut reused, mut kept) = (Vec::with_capacity(ops.len()), Vec::new(), Vec::new());
+        let pending = servers(&self.deletions);
+        let pending_backends = backends(&self.deletions);
+        let mut rewritten = Vec::with_capacity(ops.len());
+        let mut reused = Vec::new();
+        let mut kept = Vec::new();
         for op in ops {
             match op {
                 Op::BackendAdd { name, profile, .. } if pending_backends.get(&**name) == Some(&Some(&**profile)) => {
@@ -103,7 +106,8 @@ impl AgentTask {
                     if pending.contains_key(&(backend, server)) =>
                 {
                     reused.push((&**backend, &**server));
-                    let (backend, server) = (|| backend.clone(), || server.clone());
+                    let backend = || backend.clone();
+                    let server = || server.clone();
                     rewritten.push(Op::ServerSetAddr {
                         backend: backend(),
                         server: server(),
@@ -126,7 +130,8 @@ impl AgentTask {
 
 /// Finds the first operation that adds a name still held by a server or backend that cannot be reused.
 fn find_conflict(deletions: &[Deletion], ops: &[Op]) -> Option<Reason> {
-    let (pending, pending_backends) = (servers(deletions), backends(deletions));
+    let pending = servers(deletions);
+    let pending_backends = backends(deletions);
     ops.iter().find_map(|op| match op {
         Op::ServerAdd { backend, server, keywords, .. } if *pending.get(&(backend, server))? != Some(keywords) => {
             let message = format!(

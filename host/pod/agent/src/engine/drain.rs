@@ -52,7 +52,9 @@ impl Drain {
 /// Returns the frontends that have the clients' connections, if the configuration also has internal ones. An abstract
 /// socket with TLS gets such connections from a frontend that routes by SNI.
 fn frontends_before_hops(config: &str) -> BTreeSet<String> {
-    let (mut frontends, mut current, mut has_hops) = (BTreeSet::new(), "", false);
+    let mut frontends = BTreeSet::new();
+    let mut current = "";
+    let mut has_hops = false;
     for (_, line) in syntax::lines_in_sections(config).filter(|(section, _)| ["frontend", "listen"].contains(section)) {
         let argument = line.split_whitespace().nth(1).unwrap_or_default().trim_matches(['"', '\'']);
         match syntax::keyword(line) {
@@ -117,7 +119,10 @@ impl AgentTask {
     pub(crate) fn end_supervision(&mut self) {
         self.stopped = true;
         self.exit = None;
-        (self.start_at, self.load_at, self.delete_at, self.old_worker_check_at) = (None, None, None, None);
+        self.start_at = None;
+        self.load_at = None;
+        self.delete_at = None;
+        self.old_worker_check_at = None;
         self.deletions.clear();
         self.watched.send_replace(None);
     }

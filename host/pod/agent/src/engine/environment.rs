@@ -143,7 +143,8 @@ fn read_output(
     sensitive: &SensitiveFiles,
 ) -> Result<OutputReader, AgentError> {
     let stdout = config.console.as_ref().map(|console| console.stdout.clone());
-    let (spans, metrics) = (config.spans.clone(), config.metrics.clone());
+    let spans = config.spans.clone();
+    let metrics = config.metrics.clone();
     OutputReader::spawn(launch.open_pipes()?, log_file, stdout, spans, metrics, sensitive.clone())
         .map_err(file_error("start a reader for the pipes in", &config.run_dir))
 }

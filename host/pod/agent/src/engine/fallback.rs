@@ -70,7 +70,8 @@ impl AgentTask {
         }
         match self.load_newest().await? {
             Ok(()) => {
-                (self.restarts.failures, self.restarts.last_success) = (0, self.running.map(|_| Instant::now()));
+                self.restarts.failures = 0;
+                self.restarts.last_success = self.running.map(|_| Instant::now());
                 // The controller may have a newer plan, whose reload must not wait for the minimum reload interval.
                 self.last_load = None;
             }
@@ -107,7 +108,9 @@ impl AgentTask {
         // The worker's state is a mix of two sets, so neither is a valid baseline.
         warn!(%output, "failed to load any file set");
         self.config.metrics.violated(Invariant::WorkerStateIsKnown);
-        (self.record.applied, self.record.running, self.record.worker_ahead) = (None, None, true);
+        self.record.applied = None;
+        self.record.running = None;
+        self.record.worker_ahead = true;
         self.save()
     }
 
@@ -149,7 +152,9 @@ impl AgentTask {
     fn commit_restarted(&mut self) -> Result<(), AgentError> {
         self.record.running = self.record.applied.map(|set| set.plan);
         self.record.worker = self.running.map(|running| identity(running.worker));
-        (self.record.reload_pending, self.record.worker_ahead, self.load_at) = (false, false, None);
+        self.record.reload_pending = false;
+        self.record.worker_ahead = false;
+        self.load_at = None;
         self.save()
     }
 

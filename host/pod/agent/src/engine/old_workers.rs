@@ -56,9 +56,11 @@ impl AgentTask {
             && !self.old_workers.is_empty()
             && let Some(reason) = self.exceeded_limit(running, occasion)
         {
-            let (oldest, old_workers) = (self.old_workers[0], self.old_workers.len());
+            let oldest = self.old_workers[0];
+            let old_workers = self.old_workers.len();
             self.old_workers.remove(0);
-            let (worker, advice) = (oldest.pid, reason.advice());
+            let worker = oldest.pid;
+            let advice = reason.advice();
             warn!(worker, old_workers, "stopping the oldest HAProxy worker, which closes its connections; {advice}");
             self.config.metrics.stopped_old_worker(reason);
             stop(oldest).await;

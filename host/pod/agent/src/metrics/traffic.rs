@@ -69,12 +69,14 @@ impl Collector for Traffic {
                 family.encode_family(&labels)?.encode_counter::<NoLabelSet, _, u64>(requests, None)?;
             }
         }
-        let (name, help) = ("haptic_http_request_duration_seconds", "Duration of HTTP requests, by route.");
+        let name = "haptic_http_request_duration_seconds";
+        let help = "Duration of HTTP requests, by route.";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
         for route in &routes {
             let bounds = BUCKET_MILLISECONDS.into_iter().map(|bound| f64::from(bound) / 1e3).chain([f64::INFINITY]);
             let buckets: Vec<_> = bounds.zip(route.buckets).collect();
-            let (sum, count) = (Duration::from_millis(route.milliseconds).as_secs_f64(), route.buckets.iter().sum());
+            let sum = Duration::from_millis(route.milliseconds).as_secs_f64();
+            let count = route.buckets.iter().sum();
             family.encode_family(&*route.labels)?.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;
         }
         Ok(())
@@ -145,7 +147,8 @@ mod tests {
 
     #[test]
     fn counts_additional_routes_together_until_idle_ones_expire() {
-        let (mut table, start) = (RouteTable::default(), Instant::now());
+        let mut table = RouteTable::default();
+        let start = Instant::now();
         for route in 0..MAX_ROUTES + 10 {
             table.observe(format!("a={route}").as_bytes(), 200, Some(1), start);
         }
@@ -158,7 +161,8 @@ mod tests {
 
     #[test]
     fn never_exports_invalid_or_duplicate_series() {
-        let (mut table, now) = (RouteTable::default(), Instant::now());
+        let mut table = RouteTable::default();
+        let now = Instant::now();
         for labels in ["a=1,b=2", "b=2,a=1", "", "-", "le=1", "a=1,a=2", "1a=1", "a-b=1"] {
             table.observe(labels.as_bytes(), 200, Some(5), now);
         }

@@ -49,7 +49,9 @@ impl<'a> StructuredRecord<'a> {
         // The header has six fields.
         let data = message.strip_prefix(b"<")?.splitn(7, |byte| *byte == b' ').nth(6)?;
         let mut parts = data.strip_prefix(b"[haptic@32473 record=\"")?.splitn(4, |byte| *byte == b'"');
-        let (fields, print, rest) = (parts.next()?, parts.nth(1)?, parts.next()?);
+        let fields = parts.next()?;
+        let print = parts.nth(1)?;
+        let rest = parts.next()?;
         Some(Self { fields, line: rest.strip_prefix(b"] ").filter(|_| print == b"yes") })
     }
 
@@ -83,8 +85,10 @@ impl Records {
     fn parse(&mut self, bytes: &[u8]) -> Vec<u8> {
         self.unfinished.extend_from_slice(bytes);
         let mut printed = Vec::with_capacity(self.unfinished.len());
-        let (mut routes, now) = (self.metrics.routes(), Instant::now());
-        let (mut start, mut truncated) = (0, 0);
+        let mut routes = self.metrics.routes();
+        let now = Instant::now();
+        let mut start = 0;
+        let mut truncated = 0;
         for end in memchr_iter(b'\n', &self.unfinished) {
             let line = &self.unfinished[start..end];
             start = end + 1;

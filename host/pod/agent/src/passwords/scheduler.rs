@@ -80,7 +80,8 @@ impl Scheduler {
             Some((thread, turn))
         };
         let permits = timeout(MAX_WAIT, wait).await.ok()??;
-        let (started, (reply, result)) = (Instant::now(), oneshot::channel());
+        let started = Instant::now();
+        let (reply, result) = oneshot::channel();
         // A thread cannot raise its priority again, so Tokio's blocking threads are not usable. The permits pass through
         // the thread, because it continues if this future is dropped.
         let spawned = thread::Builder::new().name("password".to_owned()).spawn(move || {
@@ -152,7 +153,8 @@ mod tests {
 
     /// Occupies a thread for `namespace` until the returned sender is dropped.
     async fn occupy(scheduler: &Arc<Scheduler>, namespace: &'static str) -> mpsc::Sender<()> {
-        let (scheduler, (release, released)) = (scheduler.clone(), mpsc::channel::<()>());
+        let scheduler = scheduler.clone();
+        let (release, released) = mpsc::channel::<()>();
         tokio::spawn(async move { scheduler.run(namespace, move || released.recv()).await });
         yield_now().await;
         release
@@ -161,10 +163,13 @@ mod tests {
     #[tokio::test]
     async fn namespaces_take_turns() {
         let scheduler = Arc::new(Scheduler::new(1, None));
-        let (_held, first) = (occupy(&scheduler, "held").await, occupy(&scheduler, "a").await);
-        let (order, mut jobs) = (Arc::new(Mutex::new(String::new())), JoinSet::new());
+        let _held = occupy(&scheduler, "held").await;
+        let first = occupy(&scheduler, "a").await;
+        let order = Arc::new(Mutex::new(String::new()));
+        let mut jobs = JoinSet::new();
         for namespace in ["a", "a", "a", "b", "b", "c"] {
-            let (scheduler, order) = (scheduler.clone(), order.clone());
+            let scheduler = scheduler.clone();
+            let order = order.clone();
             jobs.spawn(async move { scheduler.run(namespace, move || order.lock().push_str(namespace)).await });
             yield_now().await;
         }
@@ -196,7 +201,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn jobs_use_half_of_the_cpu_limit() {
-        let (scheduler, start) = (Scheduler::new(1, Some(500)), Instant::now());
+        let scheduler = Scheduler::new(1, Some(500));
+        let start = Instant::now();
         scheduler.charge(start, Duration::from_millis(250));
         scheduler.charge(start, Duration::from_millis(250));
         assert_eq!(scheduler.run("a", || ()).await, Some(()));

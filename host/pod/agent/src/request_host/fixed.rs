@@ -26,7 +26,8 @@ impl FixedHost {
         modules: &RequestModules,
     ) -> Result<Self, HostFailure> {
         let mut process = HostProcess::start(command, socket, None).map_err(HostFailure::Start)?;
-        let (mut added, mut rejections) = (BTreeSet::new(), Vec::new());
+        let mut added = BTreeSet::new();
+        let mut rejections = Vec::new();
         for (id, file) in files.values().filter_map(|file| Some((check_id(&file.path)?, file))) {
             let check = CheckFile::parse(&file.path, file.digest, &file.content);
             let Some(spec) = &check.spec else { continue };

@@ -139,7 +139,9 @@ mod tests {
     fn image_survives_a_restart_and_counts_only_intact_and_for_its_module() {
         let directory = tempfile::tempdir().unwrap();
         let open = || ModuleStore::open(directory.path().to_owned()).unwrap();
-        let (store, digest, other) = (open(), Digest::of(b"module"), Digest::of(b"other"));
+        let store = open();
+        let digest = Digest::of(b"module");
+        let other = Digest::of(b"other");
         store.put_image(digest, b"code").unwrap();
         store.put(digest, b"module").unwrap();
         assert_eq!(open().read_image(digest).unwrap(), b"code");

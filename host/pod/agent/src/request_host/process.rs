@@ -116,7 +116,9 @@ impl HostProcess {
 
     pub(super) async fn add_module(&mut self, digest: Digest, code: &ModuleCode) -> Result<Verdict, HostFailure> {
         let image = code.compiled.as_ref().and_then(|compiled| compiled.image()).unwrap_or_default();
-        let (sha256, bytes, image_bytes) = (digest.to_string(), code.wasm.len() as u64, image.len() as u64);
+        let sha256 = digest.to_string();
+        let bytes = code.wasm.len() as u64;
+        let image_bytes = image.len() as u64;
         let command = Command::AddModule { sha256, bytes, image_bytes, in_background: false };
         self.run(&command, &[&code.wasm[..], &image].concat(), COMPILE_TIMEOUT).await
     }
@@ -133,7 +135,9 @@ impl HostProcess {
         mut module: Vec<u8>,
         image: Vec<u8>,
     ) -> Result<(), HostFailure> {
-        let (sha256, bytes, image_bytes) = (digest.to_string(), module.len() as u64, image.len() as u64);
+        let sha256 = digest.to_string();
+        let bytes = module.len() as u64;
+        let image_bytes = image.len() as u64;
         let command = Command::AddModule { sha256, bytes, image_bytes, in_background: true };
         module.extend(image);
         self.run(&command, &module, COMMAND_TIMEOUT).await.map(drop)
@@ -232,7 +236,8 @@ fn hidden(socket: &Path) -> PathBuf {
 }
 
 async fn forward_log(stderr: ChildStderr, log: LineQueue) {
-    let (mut stderr, mut line) = (BufReader::new(stderr), Vec::new());
+    let mut stderr = BufReader::new(stderr);
+    let mut line = Vec::new();
     while (&mut stderr).take(MAX_LOG_LINE_BYTES).read_until(b'\n', &mut line).await.is_ok_and(|bytes| bytes > 0) {
         if !line.ends_with(b"\n") {
             line.push(b'\n');

@@ -145,7 +145,9 @@ impl Supervisor {
 
     async fn supervise(&mut self, host: &mut HostProcess) -> Result<(), HostFailure> {
         self.listen(host).await?;
-        let (started, mut probe_at, mut key_poll_at) = (Instant::now(), Instant::now(), Instant::now());
+        let started = Instant::now();
+        let mut probe_at = Instant::now();
+        let mut key_poll_at = Instant::now();
         while !self.changes.borrow_and_update().is_empty() {
             let is_probe_due = probe_at <= Instant::now();
             if is_probe_due || (self.keys.wait.is_fetching() && key_poll_at <= Instant::now()) {
@@ -256,7 +258,8 @@ impl Supervisor {
         // Without its module the check is set too, so that an outdated version does not stay active.
         let verdict = compiled.and(self.set_check(host, &file).await?);
         if let Err(error) = &verdict {
-            let (namespace, owner) = (&file.owner.tenant, &file.owner.object);
+            let namespace = &file.owner.tenant;
+            let owner = &file.owner.object;
             warn!(check = check_id(path), namespace, owner, error, "failed to load a check");
         }
         self.table.send_modify(|table| table.complete(path, Some(file.digest), verdict));

@@ -116,7 +116,8 @@ impl Table {
     /// Returns `None` for a check that the file set no longer has.
     fn describe(&self, path: &FilePath, error: &str) -> Option<FailedCheck> {
         let owner = self.files.get(path).filter(|_| !self.retired.contains_key(path))?.owner.clone();
-        let (id, error) = (check_id(path)?.to_owned(), error.to_owned());
+        let id = check_id(path)?.to_owned();
+        let error = error.to_owned();
         Some(FailedCheck { id, tenant: owner.tenant, owner: owner.object, error, lacks_keys: false })
     }
 
@@ -176,7 +177,9 @@ impl Table {
 
     /// Removes and returns the retired checks that no worker uses any more.
     pub(super) fn expire(&mut self, old_workers: &[ProcessIdentity]) -> Vec<FilePath> {
-        let (now, mut expired, mut kept) = (Instant::now(), Vec::new(), Vec::new());
+        let now = Instant::now();
+        let mut expired = Vec::new();
+        let mut kept = Vec::new();
         for (path, retirement) in &mut self.retired {
             let retirement = retirement.get_or_insert_with(|| Retirement { since: now, workers: old_workers.to_vec() });
             if self.oldest_upload.unwrap_or(now) < retirement.since + GRACE {
@@ -247,7 +250,8 @@ impl Table {
         self.pending = self.files.keys().cloned().collect();
         self.postponed.clear();
         self.host_modules.clear();
-        (self.pid, self.outage) = (None, Some(outage));
+        self.pid = None;
+        self.outage = Some(outage);
     }
 
     /// Records that no host will ever run.
@@ -298,7 +302,9 @@ mod tests {
 
     #[test]
     fn reply_to_a_replaced_file_leaves_the_check_pending() {
-        let (mut table, old, new) = (Table::default(), file(1, "old"), file(1, "new"));
+        let mut table = Table::default();
+        let old = file(1, "old");
+        let new = file(1, "new");
         table.set(old.clone());
         table.set(new.clone());
         table.complete(&old.path, Some(old.digest), Ok(()));
@@ -320,7 +326,9 @@ mod tests {
             });
             file(id, &spec.to_string())
         };
-        let (mut table, old, new) = (Table::default(), Digest::of(b"old"), Digest::of(b"new"));
+        let mut table = Table::default();
+        let old = Digest::of(b"old");
+        let new = Digest::of(b"new");
         let upgraded = check(2, new, "{}");
         table.set(check(1, old, "{}"));
         table.set(upgraded.clone());
@@ -333,7 +341,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn keeps_removed_checks_for_the_grace_period_and_a_limited_number_for_old_workers() {
-        let (mut table, worker) = (Table::default(), |pid| ProcessIdentity { pid, start_ticks: 0 });
+        let mut table = Table::default();
+        let worker = |pid| ProcessIdentity { pid, start_ticks: 0 };
         for id in 0..=MAX_KEPT_FOR_OLD_WORKERS {
             table.set(file(id, ""));
             table.retire(&file(id, "").path);

@@ -17,7 +17,8 @@ pub(crate) fn check_totals(metrics: &str) -> Vec<CheckTotals> {
             let value = labels.split(',').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
             value.unwrap_or_default().trim_matches('"').to_owned()
         };
-        let (namespace, check) = (label("namespace"), label("check"));
+        let namespace = label("namespace");
+        let check = label("check");
         let new = CheckTotals { namespace: namespace.clone(), check: check.clone(), ..CheckTotals::default() };
         let row = totals.entry((namespace, check)).or_insert(new);
         if name == DECISIONS {

@@ -74,9 +74,11 @@ impl UploadServer {
 
     /// Ensures that the socket exists.
     pub(super) fn listen(self: &Arc<Self>) -> io::Result<()> {
-        let (socket, mut task) = (self.host_socket.with_file_name(UPLOAD_SOCKET_NAME), self.listener.lock());
+        let socket = self.host_socket.with_file_name(UPLOAD_SOCKET_NAME);
+        let mut task = self.listener.lock();
         if task.is_empty() || !socket.exists() {
-            let (listener, server) = (bind_owner_only(&socket)?, Arc::downgrade(self));
+            let listener = bind_owner_only(&socket)?;
+            let server = Arc::downgrade(self);
             let serve = move |stream, _| {
                 let server = server.upgrade();
                 async move {

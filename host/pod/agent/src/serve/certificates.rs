@@ -65,7 +65,8 @@ impl ServerCertificates {
             return Err(error);
         }
         let loaded = Self { files, reloader };
-        let (file, not_after) = (loaded.files.certificate.display(), loaded.not_after());
+        let file = loaded.files.certificate.display();
+        let not_after = loaded.not_after();
         info!(%file, %not_after, %client_name, "loaded the server certificate");
         Ok(loaded)
     }
@@ -77,7 +78,8 @@ impl ServerCertificates {
         let mut poll = interval(POLL_INTERVAL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut watched = true;
-        let (started, mut last_logged) = (Instant::now(), String::new());
+        let started = Instant::now();
+        let mut last_logged = String::new();
         let mut announced = false;
         loop {
             match Self::load(files.clone(), client_name.clone()) {
@@ -139,7 +141,8 @@ impl ServerCertificates {
             }
             Reload::Failed { error, repeated } => {
                 if !repeated {
-                    let (error, end) = (ErrorChain(&error), self.not_after());
+                    let error = ErrorChain(&error);
+                    let end = self.not_after();
                     warn!(%error, %end, "failed to reload the TLS files; keeping the current certificate");
                 }
                 RefreshOutcome::Rejected

@@ -60,7 +60,9 @@ impl Agent {
             reuse: ConnectionReuse::OneRequest,
         };
         let handle = |stream: TcpStream, _| {
-            let (slot, router, shutdown) = (connections.admit(), router.clone(), shutdown.clone());
+            let slot = connections.admit();
+            let router = router.clone();
+            let shutdown = shutdown.clone();
             async move {
                 let Some(slot) = slot else { return };
                 slot.run(settings.serve(stream, router, shutdown.cancelled())).await;

@@ -30,7 +30,8 @@ impl FileDigests {
 
     /// Returns the digest that the tree has after these changes, each of which names another path.
     pub(super) fn digest_after(&self, changes: &[(&FilePath, Option<Digest>)]) -> Digest {
-        let (mut hash, mut count) = (self.hash.clone(), self.files.len());
+        let mut hash = self.hash.clone();
+        let mut count = self.files.len();
         for &(path, new) in changes {
             let old = self.files.get(path).copied();
             exchange(&mut hash, path, old, new);
@@ -96,9 +97,11 @@ mod tests {
     #[test]
     fn predicts_the_digest_of_the_changed_tree_without_hashing_a_long_list() {
         let path = |number: usize| FilePath::new(&number.to_string()).unwrap();
-        let (old, new) = (Digest::of(b"old"), Digest::of(b"new"));
+        let old = Digest::of(b"old");
+        let new = Digest::of(b"new");
         let hashed = [5, SetHash::MAX_LISTED, 200, 900].map(|size| {
-            let (mut before, mut after) = (FileDigests::default(), FileDigests::default());
+            let mut before = FileDigests::default();
+            let mut after = FileDigests::default();
             before.replace((2..size + 2).map(|number| (path(number), old)).collect());
             let paths = [0, 1, 2, 3].map(path);
             let changes: Vec<_> = paths.iter().zip([Some(new), Some(new), None, Some(new)]).collect();

@@ -72,7 +72,8 @@ mod tests {
     #[test]
     fn reads_a_large_file_again_only_after_an_external_write() {
         let base = tempfile::tempdir().unwrap();
-        let (path, file) = (FilePath::new("large").unwrap(), base.path().join("large"));
+        let path = FilePath::new("large").unwrap();
+        let file = base.path().join("large");
         fs::write(&file, vec![b'x'; Content::LARGE_BYTES]).unwrap();
         let mut cache = PatchCache::default();
         let content = cache.read(base.path(), &path).unwrap();

@@ -80,7 +80,8 @@ impl Tree {
         };
         let patches: Vec<_> = versions.iter().map_while(patch_of).collect();
         let Some(&(number, oldest)) = patches.first() else { return Ok(()) };
-        let (staged, target) = (self.stage.join("backup"), self.backup_path(number));
+        let staged = self.stage.join("backup");
+        let target = self.backup_path(number);
         let newest = match versions.get(patches.len()) {
             Some(Before::Kept(number)) => patch_cache::read(&self.backup_path(*number)),
             _ => self.patches.read(&self.base, path),

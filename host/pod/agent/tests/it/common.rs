@@ -71,7 +71,8 @@ impl Pod {
     }
 
     pub(crate) fn stopped_in(version: &str, interval: Duration, directory: tempfile::TempDir) -> Self {
-        let ((http, http_port), (https, https_port)) = (reserve_port(), reserve_port());
+        let (http, http_port) = reserve_port();
+        let (https, https_port) = reserve_port();
         Self {
             directory,
             binary: binary(version),
@@ -87,7 +88,9 @@ impl Pod {
     }
 
     pub(crate) async fn open(&mut self, hook: Option<Arc<dyn FaultHook>>) {
-        let (base, state, run) = (self.base(), self.path("state"), self.path("r"));
+        let base = self.base();
+        let state = self.path("state");
+        let run = self.path("r");
         let mut config = AgentConfig::new(&base, &state, &run, self.binary.clone());
         config.reload_interval_min = self.interval;
         config.fault_hook = hook;
@@ -100,7 +103,8 @@ impl Pod {
         let socket = self.path("a.sock");
         let handle = agent.clone();
         let served = {
-            let (socket, shutdown) = (socket.clone(), shutdown.clone());
+            let socket = socket.clone();
+            let shutdown = shutdown.clone();
             async move { agent.serve_unix(&socket, shutdown).await }
         };
         let server = tokio::spawn(served);
@@ -290,7 +294,8 @@ pub(crate) struct Set {
 impl Set {
     /// Builds a configuration with the given `backends`, whose frontends route by host through `maps/hosts.map`.
     pub(crate) fn new(pod: &Pod, backends: &str, hosts: &str) -> Self {
-        let (http, https) = (pod.http_port, pod.https_port);
+        let http = pod.http_port;
+        let https = pod.https_port;
         let config = format!(
             "global\n    default-path config\n    hard-stop-after 5s\n\
              defaults web\n    mode http\n    balance roundrobin\n    timeout connect 2s\n    timeout client 10s\n    \

@@ -43,7 +43,8 @@ async fn audit_finds_no_drift_after_the_agents_own_changes() {
         let fresh = audit(&pod).await;
         assert_eq!((fresh.differing, fresh.reordered), (vec![], vec![]), "{version}");
 
-        let (list, new) = (path("lists/certs.list"), path("ssl/new.pem"));
+        let list = path("lists/certs.list");
+        let new = path("ssl/new.pem");
         let entry = CrtListEntry { certificate: new.clone(), options: "alpn h2".into(), sni: vec!["new.test".into()] };
         let next = set
             .with("ssl/new.pem", FileKind::Cert, certificate("new.test"))

@@ -101,7 +101,8 @@ async fn own_ports_follow_the_binds_and_the_agent() {
         let mut pod = Pod::stopped(version, Duration::ZERO);
         pod.configure = |config| config.own_ports = [1, 2].into();
         pod.open(None).await;
-        let (http, other) = (pod.http_port, pod.https_port);
+        let http = pod.http_port;
+        let other = pod.https_port;
         pod.reload(&set(&pod, "", &format!("  bind ipv4@127.0.0.1:{other}"))).await;
         assert_eq!(pod.get("ports").await, format!("1|2|{}|{}", http.min(other), http.max(other)), "{version}");
         pod.reload(&set(&pod, "", "")).await;
@@ -119,7 +120,8 @@ async fn connect(pod: &Pod) -> UnixStream {
 }
 
 async fn exchange(pod: &Pod, request: &str) -> String {
-    let (mut stream, mut response) = (connect(pod).await, [0; 16]);
+    let mut stream = connect(pod).await;
+    let mut response = [0; 16];
     stream.write_all(request.as_bytes()).await.unwrap();
     stream.shutdown().await.unwrap();
     let length = stream.read(&mut response).await.unwrap();

@@ -30,7 +30,8 @@ impl Kept {
     /// Returns the value that the maps have for `target`, or `None` if the connection is closed.
     async fn route(&mut self, target: &str) -> Option<String> {
         self.0.write_all(format!("GET {target} HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes()).await.ok()?;
-        let (mut lines, mut route) = ((&mut self.0).lines(), None);
+        let mut lines = (&mut self.0).lines();
+        let mut route = None;
         loop {
             let line = tokio::time::timeout(TIMEOUT, lines.next_line()).await.unwrap().ok()??;
             if line.is_empty() {
@@ -220,7 +221,9 @@ async fn served_by(connection: &mut TcpStream) -> String {
 }
 
 fn serving(address: SocketAddr) -> GuardChanges {
-    let (name, port, address) = ("pod".into(), address.port(), ServerAddress::Ip(address.ip()));
+    let name = "pod".into();
+    let port = address.port();
+    let address = ServerAddress::Ip(address.ip());
     let server = ServerRecord { name, address, port, weight: 1, disabled: false, keywords: Vec::new() };
     let servers = [("be".into(), vec![server.clone()]), ("unknown".into(), vec![server])].into();
     GuardChanges { servers, ..GuardChanges::default() }
@@ -229,7 +232,9 @@ fn serving(address: SocketAddr) -> GuardChanges {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test"]
 async fn old_worker_gets_the_servers_of_reloads_and_of_runtime_changes() {
-    let (one, two, six) = (echo("one").await, echo("two").await, echo("six").await);
+    let one = echo("one").await;
+    let two = echo("two").await;
+    let six = echo("six").await;
     for version in VERSIONS {
         let mut pod = Pod::new(version).await;
         let set = |pod: &Pod, address| Set::new(pod, &backend("be", &[("pod", address)]), "a.test be\n");

@@ -33,7 +33,8 @@ async fn patching(
     let (mut manifest, mut parts) = pod.manifest(new, ApplyMode::Auto, ops).await;
     for (name, part) in manifest.parts.iter().zip(&mut parts) {
         let Some((.., before)) = old.files.iter().find(|(known, ..)| known == name) else { continue };
-        let (before, after) = (Content::from(before.clone()), Content::from(part.clone()));
+        let before = Content::from(before.clone());
+        let after = Content::from(part.clone());
         let splices = before.diff(&after);
         let mut ranges = splices.iter().map(|it| PatchRange {
             offset: it.range.start as u64,
@@ -43,7 +44,8 @@ async fn patching(
         let PatchRange { offset, replaced, length } = ranges.next().unwrap();
         let file = manifest.files.iter_mut().find(|file| file.path == *name).unwrap();
         file.patch = Some(FilePatch { base: digest(&before), offset, replaced, length });
-        (file.digest, file.further_ranges) = (digest(&after), ranges.collect());
+        file.digest = digest(&after);
+        file.further_ranges = ranges.collect();
         *part = splices.iter().flat_map(|splice| splice.text.clone()).collect();
     }
     (manifest, parts)
@@ -171,9 +173,11 @@ async fn set_whose_backup_is_a_patch_can_become_the_last_known_good_one() {
     }
     let (mut manifest, _) = pod.manifest(&sets[13], ApplyMode::Auto, Vec::new()).await;
     assert_eq!(pod.base().join(".haptic/backup").read_dir().unwrap().count(), 8, "the others are patches");
-    (manifest.validated_plan, manifest.parts) = (Some(sets[10].plan()), Vec::new());
+    manifest.validated_plan = Some(sets[10].plan());
+    manifest.parts = Vec::new();
     assert_eq!(pod.client().apply(&manifest, &[]).await.unwrap().lkg_plan, Some(sets[10].plan()));
-    (manifest.mode, manifest.validated_plan) = (ApplyMode::RevertLkg, None);
+    manifest.mode = ApplyMode::RevertLkg;
+    manifest.validated_plan = None;
     assert!(pod.client().apply(&manifest, &[]).await.unwrap().ok);
     pod.until_state("the promoted set", |state| state.running_plan == Some(sets[10].plan())).await;
     pod.assert_on_disk(&sets[10]);

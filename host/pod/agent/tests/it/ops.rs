@@ -13,7 +13,8 @@ use crate::common::{Pod, Set, TIMEOUT, VERSIONS, backend, certificate, echo, get
 
 async fn serving(version: &str) -> (Pod, Set, WorkerIdentity) {
     let mut pod = Pod::new(version).await;
-    let (one, two) = (echo("one").await, echo("two").await);
+    let one = echo("one").await;
+    let two = echo("two").await;
     let backends = format!("{}{}", backend("be_one", &[("s1", one)]), backend("be_two", &[("s1", two)]));
     let set = Set::new(&pod, &backends, "one.test be_one\n");
     let result = pod.reload(&set).await;
@@ -32,7 +33,8 @@ async fn servers_are_added_changed_and_deleted_in_the_same_worker() {
     for version in VERSIONS {
         let (mut pod, set, worker) = serving(version).await;
         let three = echo("three").await;
-        let (b, s) = (name("be_one"), name("s2"));
+        let b = name("be_one");
+        let s = name("s2");
         let add = Op::ServerAdd {
             backend: b.clone(),
             server: s.clone(),
@@ -80,7 +82,8 @@ async fn servers_are_added_changed_and_deleted_in_the_same_worker() {
 async fn servers_are_deleted_under_continuous_change() {
     let (mut pod, set, _) = serving("3.4").await;
     for number in 1..MAX_PENDING_SERVERS {
-        let (old, new) = (name(&format!("s{number}")), name(&format!("s{}", number + 1)));
+        let old = name(&format!("s{number}"));
+        let new = name(&format!("s{}", number + 1));
         let address = [127, 0, 0, 1].into();
         let ops = vec![
             Op::ServerAdd { backend: name("be_one"), server: new, address, port: 1, weight: 1, keywords: Vec::new() },
@@ -175,7 +178,8 @@ async fn draining_server_readded_with_other_keywords_serves_until_scheduled_relo
     let mut draining_server = draining_server("3.4").await;
     let ops = readd_server(vec![Keyword::with("maxconn", "5")]).await;
     let (mut manifest, parts) = draining_server.pod.manifest(&draining_server.set, ApplyMode::Auto, ops.clone()).await;
-    (manifest.in_place_ops, manifest.reload_interval_ms) = (ops, Some(3_600_000));
+    manifest.in_place_ops = ops;
+    manifest.reload_interval_ms = Some(3_600_000);
     let result = draining_server.pod.client().apply(&manifest, &parts).await.unwrap();
     assert!(result.ok && result.mode == Mode::Scheduled, "{result:?}");
     assert!(result.reasons[0].message.contains("be/s: a removed server with the same name"), "{result:?}");
@@ -325,7 +329,8 @@ async fn backend_is_added_and_removed_at_run_time_on_3_4() {
         "one.test be_one\nnew.test be_new\n",
     );
     let hosts = path("maps/hosts.map");
-    let (b, s) = (name("be_new"), name("s1"));
+    let b = name("be_new");
+    let s = name("s1");
     let ops = vec![
         Op::BackendAdd { name: b.clone(), profile: name("web"), mode: haptic_model::ProxyMode::Http },
         Op::ServerAdd {

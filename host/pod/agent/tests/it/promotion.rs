@@ -123,7 +123,8 @@ async fn revert_by_an_earlier_controller_keeps_the_newest_maps() {
     let (mut pod, sets) = steady_change("3.4").await;
     let newest = apply_newest(&mut pod, &sets[10], "").await;
     let (mut manifest, _) = pod.manifest(&newest, ApplyMode::RevertLkg, Vec::new()).await;
-    (manifest.validated_plan, manifest.parts) = (Some(sets[9].plan()), Vec::new());
+    manifest.validated_plan = Some(sets[9].plan());
+    manifest.parts = Vec::new();
     assert!(pod.client().apply(&manifest, &[]).await.unwrap().ok);
     assert_fell_back(&pod, &sets[9], &newest).await;
 }

@@ -28,10 +28,13 @@ struct Load {
 
 impl Load {
     fn start(client: &(impl Fn() -> AgentClient + Clone + Send + Sync + 'static)) -> Self {
-        let (stop, responses) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let responses = Arc::new(AtomicUsize::new(0));
         let mut clients = JoinSet::new();
         for number in 0..4 {
-            let (make, stop, responses) = (client.clone(), stop.clone(), responses.clone());
+            let make = client.clone();
+            let stop = stop.clone();
+            let responses = responses.clone();
             clients.spawn(async move {
                 let mut failed = Vec::new();
                 let mut client = make();
@@ -88,11 +91,13 @@ async fn until_presented(service: &Service, agent: &Issued, trusts: &str, contro
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test"]
 async fn certificate_and_ca_rotation_under_load_fail_no_request() {
-    let (old, new) = (Authority::new("old CA").unwrap(), Authority::new("new CA").unwrap());
+    let old = Authority::new("old CA").unwrap();
+    let new = Authority::new("new CA").unwrap();
     let mut service = Service::of(&old).await;
     let mut controller = old.issue(&Subject::controller()).unwrap();
     let identity = identity(&controller, old.pem());
-    let (address, shared) = (service.address, identity.clone());
+    let address = service.address;
+    let shared = identity.clone();
     let timeouts = ClientTimeouts { read: Duration::from_mins(1), ..ClientTimeouts::default() };
     let load = Load::start(&move || AgentClient::tls_with_timeouts(address, shared.clone(), timeouts));
     load.wait_for_traffic().await;

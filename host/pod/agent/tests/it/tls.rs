@@ -291,7 +291,8 @@ fn agent_does_not_start_with_an_invalid_certificate() {
 fn invalid_files_keep_the_current_certificate_and_valid_ones_replace_it() {
     let ca = test_ca();
     let directory = tempfile::tempdir().unwrap();
-    let (first, second) = (ca.issue(&Subject::agent()).unwrap(), ca.issue(&Subject::agent()).unwrap());
+    let first = ca.issue(&Subject::agent()).unwrap();
+    let second = ca.issue(&Subject::agent()).unwrap();
     let mut volume = SecretVolume::mount(directory.path(), &first, ca.pem()).unwrap();
     let served = ServerCertificates::load(files(&volume), "haptic-controller".parse().unwrap()).unwrap();
     assert_eq!(served.refresh(), RefreshOutcome::Unchanged);

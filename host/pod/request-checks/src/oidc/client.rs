@@ -94,7 +94,8 @@ impl Client {
         }
         let rules = json!([spec.settings["required_claims"], spec.settings["claim_headers"]]).to_string();
         let scopes = settings.scopes.iter().map(String::as_str).filter(|scope| *scope != "openid");
-        let (policy, shares_sessions) = (format!("{}/{}", spec.tenant, spec.owner), settings.cookie_domain.is_some());
+        let policy = format!("{}/{}", spec.tenant, spec.owner);
+        let shares_sessions = settings.cookie_domain.is_some();
         let id_of = |text: &[u8]| URL_SAFE_NO_PAD.encode(&cache_key(&[text])[..9]);
         let needs = Needs {
             claims: claim_rules.names().map(str::to_owned).collect(),
@@ -162,7 +163,8 @@ impl Client {
         if claims.get("nonce").and_then(Value::as_str) != Some(&login.nonce) {
             return Err(invalid_id_token("its nonce is from another login"));
         }
-        let (now, expires_at) = (now_ms(), expiry(&claims).saturating_mul(1000));
+        let now = now_ms();
+        let expires_at = expiry(&claims).saturating_mul(1000);
         let mut session = Session { logged_in_at: now, issued_at: now, expires_at, ..Session::default() };
         let needs = login.needs.as_ref().unwrap_or(&self.needs);
         tokens.apply(&mut session, needs)?;
@@ -183,7 +185,8 @@ impl Client {
                 return Err(invalid_id_token("it is for another user"));
             }
         }
-        let (previous, needs) = (session.details.clone(), self.needs_at_refresh(&session));
+        let previous = session.details.clone();
+        let needs = self.needs_at_refresh(&session);
         tokens.apply(&mut session, &needs)?;
         let added = self.add_missing_claims(&mut session, &tokens, &needs).await;
         let is_unavailable = matches!(added, Err(LoginError::Unavailable(_)));
@@ -379,7 +382,8 @@ impl Client {
 
     /// Returns no claims if the provider has no UserInfo, or if the operator does not allow its URL.
     async fn user_info(&self, access_token: &str, known: &Claims) -> Result<Claims, LoginError> {
-        let (metadata, http) = (&self.provider.snapshot().await?.metadata, &self.provider.source.http);
+        let metadata = &self.provider.snapshot().await?.metadata;
+        let http = &self.provider.source.http;
         if !metadata.has("userinfo_endpoint") {
             return Ok(Claims::new());
         }
@@ -431,7 +435,8 @@ impl Tokens {
         }
         session.expires_at = expires_at.max(session.issued_at + MIN_TOKEN_MS);
         if !session.id_token.is_empty() {
-            (session.details.claims, session.details.reduced_for) = (Claims::new(), None);
+            session.details.claims = Claims::new();
+            session.details.reduced_for = None;
         }
         session.details.needs = Some(needs.clone());
         Ok(())

@@ -130,7 +130,8 @@ impl<'a> Cookies<'a> {
 
     /// `session` must not be larger than [`MAX_SESSION_BYTES`].
     pub(super) fn set_session(&self, session: &[u8], lifetime: Duration) -> Result<Headers, CheckError> {
-        let (sealed, seconds) = (self.cipher.seal("session", session)?, lifetime.as_secs() + 1);
+        let sealed = self.cipher.seal("session", session)?;
+        let seconds = lifetime.as_secs() + 1;
         // With the count, a chunk that remains from a larger session is harmless.
         let count = (sealed.len() + 1).div_ceil(CHUNK_BYTES);
         let text = format!("{count}{sealed}");

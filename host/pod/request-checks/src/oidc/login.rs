@@ -77,7 +77,8 @@ impl Visit<'_> {
         let other_bytes = needs.as_ref().map_or(0, |needs| json!([needs, origin]).to_string().len());
         let is_usable = |it: &&str| json!(it).to_string().len() + other_bytes <= MAX_TARGET_BYTES;
         let target = [target, path].into_iter().find(is_usable).unwrap_or("/").to_owned();
-        let (nonce, verifier) = (random_text::<16>()?, random_text::<32>()?);
+        let nonce = random_text::<16>()?;
+        let verifier = random_text::<32>()?;
         let login = Login { nonce, verifier, began_at: now_ms(), target, loops, needs, origin };
         let short_path = URL_SAFE_NO_PAD.encode(if path.len() <= MAX_STATE_PATH_BYTES { path } else { "/" });
         let state = format!("{}.{}.{short_path}", self.oidc.cookie_key.name, random_text::<16>()?);
@@ -90,7 +91,8 @@ impl Visit<'_> {
     fn redirect_uri(&self) -> Url {
         let central = self.oidc.redirect_host.as_ref().filter(|_| self.cookies.has_domain).and_then(|host| {
             let port = self.callback.port().filter(|_| !host.contains(':')).map(|port| format!(":{port}"));
-            let (scheme, port) = (self.callback.scheme(), port.unwrap_or_default());
+            let scheme = self.callback.scheme();
+            let port = port.unwrap_or_default();
             Url::parse(&format!("{scheme}://{host}{port}{}", self.oidc.redirect_path)).ok()
         });
         central.unwrap_or_else(|| self.callback.clone())
@@ -139,7 +141,8 @@ impl Visit<'_> {
             let cause = format!("The identity provider has denied the login: {error}");
             return Ok(self.deny(&login, 403, &cause, &url, cookies).await);
         };
-        let (redirect_uri, issuer) = (self.redirect_uri(), self.parameter("iss"));
+        let redirect_uri = self.redirect_uri();
+        let issuer = self.parameter("iss");
         let mut session = match self.oidc.client.finish_login(&redirect_uri, &login, &code, issuer.as_deref()).await {
             Err(error @ LoginError::Rejected(_)) => {
                 return Ok(self.deny(&login, 400, &format!("The login has failed: {error}."), &url, cookies).await);

@@ -22,8 +22,10 @@ impl Visit<'_> {
             let page = Page::new(self.request, 403, "Another site cannot log you out.");
             return page.link("Log out", self.oidc.logout_path.clone()).respond(Vec::new());
         }
-        let (client, storage) = (&self.oidc.client, &self.oidc.storage);
-        let (mut session, mut cookies) = (storage.remove(&self.cookies).await, self.cookies.clear_session());
+        let client = &self.oidc.client;
+        let storage = &self.oidc.storage;
+        let mut session = storage.remove(&self.cookies).await;
+        let mut cookies = self.cookies.clear_session();
         if let Some(unshared) = &self.unshared {
             session = session.or(storage.remove(unshared).await);
             cookies.extend(unshared.clear_session());

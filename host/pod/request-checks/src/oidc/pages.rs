@@ -47,7 +47,8 @@ pub(super) fn submit(url: Url, fields: &[(&str, String)], cookies: Headers) -> D
     let input = |(name, value): &(&str, String)| {
         format!(r#"<input type="hidden" name="{name}" value="{}">"#, html_escape(value))
     };
-    let (action, inputs) = (html_escape(&String::from(url)), fields.iter().map(input).collect::<String>());
+    let action = html_escape(&String::from(url));
+    let inputs = fields.iter().map(input).collect::<String>();
     let form = format!(r#"<form method="post" action="{action}">{inputs}<button>Continue</button></form>"#);
     Decision::Respond(html(200, &(form + "<script>document.forms[0].submit()</script>"), cookies))
 }

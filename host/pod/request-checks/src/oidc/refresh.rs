@@ -119,7 +119,10 @@ async fn refresh_once(client: &Arc<Client>, storage: &Storage, cipher: &Cipher, 
         recent.get(&key).filter(is_kept).unwrap_or_else(|| {
             let (sender, refresh) = watch::channel(None);
             recent.insert(key, refresh.clone(), 1024);
-            let (client, storage, cipher, session) = (client.clone(), storage.clone(), cipher.clone(), session.clone());
+            let client = client.clone();
+            let storage = storage.clone();
+            let cipher = cipher.clone();
+            let session = session.clone();
             // The new refresh token must not get lost when the request is cancelled.
             tokio::spawn(async move {
                 let began = Instant::now();

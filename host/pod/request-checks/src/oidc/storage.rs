@@ -120,7 +120,8 @@ impl Storage {
             }
         }
         if place.is_none() {
-            let (content, bytes) = ([&[STORED], &random::<32>()?[..]].concat(), stored()?);
+            let content = [&[STORED], &random::<32>()?[..]].concat();
+            let bytes = stored()?;
             let id = cache_key(&[&content]);
             if self.entry("session", &id, &cookies.cipher).set(&bytes, lifetime, None).await.is_ok() {
                 self.remember(&id, Some(&bytes));
@@ -134,7 +135,9 @@ impl Storage {
     pub(super) async fn remove(&self, cookies: &Cookies<'_>) -> Option<Session> {
         let loaded = self.load(cookies).await.transpose()?;
         if let Some(content) = cookies.session().filter(|content| content.first() == Some(&STORED)) {
-            let (id, storage, cipher) = (cache_key(&[&content]), self.clone(), cookies.cipher.clone());
+            let id = cache_key(&[&content]);
+            let storage = self.clone();
+            let cipher = cookies.cipher.clone();
             self.caches.sessions.lock().insert(id, None, 128);
             if self.entry("session", &id, &cipher).delete().await.is_err() {
                 tokio::spawn(async move { storage.entry("session", &id, &cipher).delete_later().await });
@@ -162,7 +165,8 @@ impl Storage {
 /// Encodes a session within a limit. If it must, it replaces the ID token with the claims that policies read. If these
 /// are too large too, it keeps only what counts for this policy.
 fn fit(session: &Session, client: &Client, limit: usize) -> Result<Vec<u8>, LoginError> {
-    let (mut bytes, needs) = (session.to_bytes(), session.details.needs.as_ref().unwrap_or(&client.needs));
+    let mut bytes = session.to_bytes();
+    let needs = session.details.needs.as_ref().unwrap_or(&client.needs);
     if bytes.len() > limit && !needs.id_token {
         let mut reduced = Session { id_token: String::new(), ..session.clone() };
         reduced.details.claims = session.claims();

@@ -45,7 +45,8 @@ impl<'a> Visit<'a> {
     }
 
     pub(super) async fn decide(&self) -> Result<Decision, LoginError> {
-        let (oidc, path) = (self.oidc, self.request.path());
+        let oidc = self.oidc;
+        let path = self.request.path();
         let passes_preflight = oidc.passes_preflight || oidc.bearer.as_ref().is_some_and(|jwt| jwt.passes_preflight);
         if path == oidc.redirect_path && !self.is_for_another_login() {
             return self.continue_login().await;

@@ -102,7 +102,8 @@ impl StoreSettings {
             let info = text.into_connection_info().ok()?.set_tcp_settings(TcpSettings::default().set_nodelay(true));
             for password in &passwords {
                 let settings = password.iter().fold(info.redis_settings().clone(), RedisConnectionInfo::set_password);
-                let (info, tls_directory) = (info.clone().set_redis_settings(settings), self.tls_directory.clone());
+                let info = info.clone().set_redis_settings(settings);
+                let tls_directory = self.tls_directory.clone();
                 addresses.push(Address { position, info, primary: primary.clone(), tls_directory });
             }
         }
@@ -112,7 +113,8 @@ impl StoreSettings {
 
 /// Splits only before another URL, because a password in a URL may have a comma.
 fn split_urls(list: &str) -> Vec<&str> {
-    let (mut urls, mut start) = (Vec::new(), 0);
+    let mut urls = Vec::new();
+    let mut start = 0;
     for (comma, _) in list.match_indices(',') {
         if list[comma + 1..].trim_start().split_once("://").is_some_and(|(it, _)| matches!(it, "redis" | "rediss")) {
             urls.push(&list[start..comma]);

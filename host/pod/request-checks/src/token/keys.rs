@@ -45,7 +45,8 @@ impl KeySet {
             None if document.is_empty() => Vec::new(),
             _ => return Err(NO_KEY_SET),
         };
-        let (mut keys, mut skipped) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut skipped = Vec::new();
         for key in listed.into_iter().filter(is_for_signatures) {
             let id = haptic_util::truncate(&text(&key["kid"]), 64);
             match Key::parse(key) {
@@ -86,7 +87,8 @@ impl Key {
         const INVALID: &str = "is not a JSON Web Key of a supported type";
         normalize(json.as_object_mut().ok_or(INVALID)?);
         let jwk: Jwk = serde_json::from_value(json).map_err(|_| INVALID)?;
-        let (material, common) = (DecodingKey::from_jwk(&jwk).map_err(|_| INVALID)?, jwk.common);
+        let material = DecodingKey::from_jwk(&jwk).map_err(|_| INVALID)?;
+        let common = jwk.common;
         let mut algorithms = match (&jwk.algorithm, material.kind()) {
             (AlgorithmParameters::RSA(_), DecodingKeyKind::RsaModulusExponent { n, .. })
                 if (256..=1024).contains(&without_leading_zeros(n).len()) =>

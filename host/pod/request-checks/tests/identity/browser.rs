@@ -54,7 +54,8 @@ pub(crate) fn body(decision: &Decision) -> &str {
 
 /// Starts a provider, and logs in with the changed settings.
 pub(crate) async fn logged_in(settings: &Value, prepare: impl FnOnce(&mut Behaviour)) -> (Provider, Oidc, Browser) {
-    let (provider, mut browser) = (Provider::start().await, Browser::default());
+    let provider = Provider::start().await;
+    let mut browser = Browser::default();
     prepare(&mut provider.behaviour());
     let oidc = load(&policy(&provider.url, settings)).unwrap();
     let callback = browser.begin_login(&provider, &oidc, "/").await;

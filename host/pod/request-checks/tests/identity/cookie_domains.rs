@@ -37,7 +37,8 @@ fn parameter(decision: &Decision, name: &str) -> String {
 
 #[tokio::test]
 async fn the_policies_of_a_namespace_share_one_session_and_keep_their_requirements() {
-    let (provider, mut browser) = (Provider::start().await, Browser::default());
+    let provider = Provider::start().await;
+    let mut browser = Browser::default();
     provider.behaviour().claims = json!({ "groups": ["staff"] });
     browser.log_in(&provider, &application(&provider, "first", &json!({}))).await;
     for (group, expected) in [("staff", 0), ("admins", 403)] {
@@ -54,7 +55,8 @@ async fn the_policies_of_a_namespace_share_one_session_and_keep_their_requiremen
         other_secret,
     ] {
         // The cookie gets the name that the other check reads.
-        let (other, mut renamed) = (load(&other).unwrap(), Browser::default());
+        let other = load(&other).unwrap();
+        let mut renamed = Browser::default();
         renamed.open(&other, "/").await;
         let name = format!("{}0", renamed.0[0].0.split("login-").next().unwrap());
         assert_ne!(name, browser.0[0].0);
@@ -66,7 +68,8 @@ async fn the_policies_of_a_namespace_share_one_session_and_keep_their_requiremen
 
 #[tokio::test]
 async fn logins_with_different_parameters_do_not_end_each_other() {
-    let (provider, mut browser) = (Provider::start().await, Browser::default());
+    let provider = Provider::start().await;
+    let mut browser = Browser::default();
     let policies = [("outer", "prompt=login"), ("inner", "acr_values=mfa")]
         .map(|(name, parameters)| application(&provider, name, &json!({ "login_parameters": parameters })));
     for oidc in &policies {
@@ -79,7 +82,8 @@ async fn logins_with_different_parameters_do_not_end_each_other() {
 
 #[tokio::test]
 async fn a_central_callback_logs_in_for_the_application_and_returns_to_it() {
-    let (provider, mut browser) = (Provider::start().await, Browser::default());
+    let provider = Provider::start().await;
+    let mut browser = Browser::default();
     provider.behaviour().user_info = json!({ "sub": "ada", "team": "a", "role": "b" });
     provider.behaviour().claims = json!({ "unused": group_ids(400) });
     let central = json!({ "redirect_host": "login.shop.example" });
@@ -107,7 +111,8 @@ async fn a_central_callback_logs_in_for_the_application_and_returns_to_it() {
 
 #[tokio::test]
 async fn a_refresh_by_one_policy_keeps_what_the_others_need() {
-    let (provider, mut browser) = (Provider::start().await, Browser::default());
+    let provider = Provider::start().await;
+    let mut browser = Browser::default();
     provider.behaviour().user_info = json!({ "sub": "ada", "team": "a" });
     provider.behaviour().tokens = json!({ "expires_in": 1 });
     let team = application(&provider, "team", &json!({ "required_claims": [["team", "a"]] }));
@@ -147,12 +152,14 @@ fn released_cookie(issuer: &str, age_ms: u64) -> (String, String) {
     let parts = ["shop", "Ingress/old", issuer, "shop", "shop.example"];
     let identity = digest(&SHA256, &parts.map(|it| [&it.len().to_le_bytes()[..], it.as_bytes()].concat()).concat());
     let prefix = format!("__Secure-haptic-{:08x}-", u32::from_be_bytes(identity.as_ref()[..4].try_into().unwrap()));
-    let (issued_at, id_token) = (get_current_timestamp() * 1000 - age_ms, token(issuer, 1, &json!({})));
+    let issued_at = get_current_timestamp() * 1000 - age_ms;
+    let id_token = token(issuer, 1, &json!({}));
     let times = [issued_at, issued_at, issued_at + 600_000].map(u64::to_be_bytes).concat();
     let length = u16::try_from(id_token.len()).unwrap().to_be_bytes();
     let mut session = [&[1][..], &times, b"t", &length, id_token.as_bytes(), b"\0t\0\x07refresh\0\0"].concat();
 
-    let (salt, purpose) = ([7; 24], format!("{prefix}shop.example\0session\0"));
+    let salt = [7; 24];
+    let purpose = format!("{prefix}shop.example\0session\0");
     let secret = Salt::new(HKDF_SHA256, identity.as_ref()).extract(SECRET.as_bytes());
     let key = LessSafeKey::new(UnboundKey::from(secret.expand(&[purpose.as_bytes(), &salt], &AES_256_GCM).unwrap()));
     key.seal_in_place_append_tag(Nonce::assume_unique_for_key([0; 12]), Aad::empty(), &mut session).unwrap();

@@ -101,8 +101,9 @@ async fn a_refresh_that_fails_or_loses_a_claim_begins_a_new_login() {
         let (provider, oidc, mut browser) = log_in().await;
         {
             let mut behaviour = provider.behaviour();
-            (behaviour.claims, behaviour.error, behaviour.error_status) =
-                (claims, error, Some(StatusCode::INTERNAL_SERVER_ERROR));
+            behaviour.claims = claims;
+            behaviour.error = error;
+            behaviour.error_status = Some(StatusCode::INTERNAL_SERVER_ERROR);
             behaviour.refresh_token.take_if(|_| error.is_some());
         }
         let denied = eventually(async || {
@@ -172,7 +173,8 @@ async fn a_logout_ends_on_a_page_although_the_login_covers_it() {
 
 #[tokio::test]
 async fn a_login_without_user_info_leaves_no_session_and_links_to_a_new_one() {
-    let (provider, mut browser) = (Provider::start().await, Browser::default());
+    let provider = Provider::start().await;
+    let mut browser = Browser::default();
     let oidc = load(&policy(&provider.url, &json!({ "claim_headers": [["x-mail", "email"]] }))).unwrap();
     provider.behaviour().user_info = json!({});
     let callback = browser.begin_login(&provider, &oidc, "/").await;
@@ -193,7 +195,8 @@ async fn a_claim_that_the_login_did_not_look_for_begins_one_new_login() {
         (json!({ "claim_headers": [["x-team", "team"]] }), 0),
         (json!({ "required_claims": [["role", "a"]] }), 403),
     ] {
-        let (oidc, mut browser) = (load(&policy(&provider.url, &changes)).unwrap(), browser.clone());
+        let oidc = load(&policy(&provider.url, &changes)).unwrap();
+        let mut browser = browser.clone();
         assert_eq!((browser.log_in(&provider, &oidc).await, browser.status(&oidc, "/").await), (303, expected));
     }
 }

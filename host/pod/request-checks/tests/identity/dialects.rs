@@ -31,7 +31,8 @@ async fn user_info_adds_only_missing_claims_of_the_same_user() {
     let settings = json!({ "required_claims": [["groups", "staff"]], "claim_headers": [["x-mail", "email"]] });
     let info = |user: &str, group: &str| json!({ "sub": user, "groups": [group], "email": "other@shop.example" });
     let (provider, oidc, mut browser) = logged_in(&settings, |it| {
-        (it.claims, it.tokens) = (json!({ "email": "ada@shop.example" }), json!({ "expires_in": 1 }));
+        it.claims = json!({ "email": "ada@shop.example" });
+        it.tokens = json!({ "expires_in": 1 });
         it.user_info = info("ada", "staff");
     })
     .await;
@@ -78,7 +79,8 @@ async fn a_login_needs_an_access_token_only_to_forward_it() {
 async fn a_logout_at_cognito_is_a_get_whatever_the_size_of_the_token() {
     for (claim, metadata) in [("cognito:groups", json!({})), ("groups", json!({ "claims_supported": null }))] {
         let (provider, oidc, mut browser) = logged_in(&json!({ "post_logout_url": "/bye" }), |it| {
-            (it.claims, it.metadata) = (json!({ claim: group_ids(80) }), metadata);
+            it.claims = json!({ claim: group_ids(80) });
+            it.metadata = metadata;
         })
         .await;
         let target = "https%3A%2F%2Fshop.example%2Fbye";
@@ -90,7 +92,8 @@ async fn a_logout_at_cognito_is_a_get_whatever_the_size_of_the_token() {
 #[tokio::test]
 async fn a_session_outlasts_one_refresh_without_user_info() {
     let (provider, oidc, mut browser) = logged_in(&json!({ "required_claims": [["team", null]] }), |it| {
-        (it.user_info, it.tokens) = (json!({ "sub": "ada", "team": "a" }), json!({ "expires_in": 1 }));
+        it.user_info = json!({ "sub": "ada", "team": "a" });
+        it.tokens = json!({ "expires_in": 1 });
     })
     .await;
     provider.behaviour().user_info = json!({});

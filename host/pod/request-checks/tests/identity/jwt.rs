@@ -76,7 +76,8 @@ async fn each_algorithm_accepts_only_its_kind_of_key() {
 
 #[tokio::test]
 async fn invalid_tokens_get_a_challenge() {
-    let (key, other) = (Signer::ed25519(1), Signer::ed25519(2));
+    let key = Signer::ed25519(1);
+    let other = Signer::ed25519(2);
     let jwt = with_keys(&[key.jwk("1")], &json!({ "algorithms": ["EdDSA", "HS256"] })).unwrap();
     let now = get_current_timestamp();
     let valid = claims(ISSUER, &json!({}));
@@ -207,7 +208,8 @@ async fn unknown_keys_share_one_fetch_per_second_and_hide_no_new_key() {
         provider.behaviour().keys.push(key);
         let mut requests = JoinSet::new();
         for (key, expected) in (10..60).flat_map(|unknown| [(unknown, 401), (key, 0)]) {
-            let (jwt, token) = (jwt.clone(), token(&provider.url, key, &json!({})));
+            let jwt = jwt.clone();
+            let token = token(&provider.url, key, &json!({}));
             requests.spawn(async move { assert_eq!(status_of(&jwt, &token).await, expected) });
         }
         requests.join_all().await;
@@ -253,7 +255,8 @@ async fn keys_outlast_an_outage_but_not_their_removal() {
 
 #[tokio::test]
 async fn discovery_must_name_the_issuer_and_allowed_keys() {
-    let (provider, other) = (Provider::start().await, Provider::start().await);
+    let provider = Provider::start().await;
+    let other = Provider::start().await;
     for metadata in [json!({ "issuer": other.url }), json!({ "jwks_uri": format!("{}/keys", other.url) })] {
         provider.behaviour().metadata = metadata;
         let jwt = with_provider(&provider.url, &json!({})).unwrap();
@@ -275,7 +278,8 @@ async fn one_of_several_values_is_enough() {
 
 #[tokio::test]
 async fn each_issuer_signs_only_for_itself() {
-    let (first, second) = (Provider::start().await, Provider::start().await);
+    let first = Provider::start().await;
+    let second = Provider::start().await;
     second.behaviour().keys = vec![2];
     let kind = CheckKind::Jwt { urls: vec![first.url.clone(), second.url.clone()] };
     let both = spec(kind, settings(&first.url, &json!({ "other_issuers": [second.url] })), &[("token", "a")]);
@@ -293,7 +297,8 @@ async fn each_issuer_signs_only_for_itself() {
 async fn the_type_and_the_client_count_only_where_the_policy_names_them() {
     let key = Signer::ed25519(1);
     let event = json!({ "events": { "http://schemas.openid.net/event/backchannel-logout": {} } });
-    let (typed, by_client) = (json!({ "token_type": "at+jwt" }), json!({ "audiences": ["client_id=app"] }));
+    let typed = json!({ "token_type": "at+jwt" });
+    let by_client = json!({ "audiences": ["client_id=app"] });
     for (changes, kind, changed_claims, expected) in [
         (&typed, "application/AT+JWT", json!({}), 0),
         (&typed, "JWT", json!({}), 401),

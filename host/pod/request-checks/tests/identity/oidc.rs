@@ -33,7 +33,8 @@ async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host()
         other_secret,
     ] {
         // The cookie gets the name that the other check reads.
-        let (other, mut renamed) = (load(&other).unwrap(), Browser::default());
+        let other = load(&other).unwrap();
+        let mut renamed = Browser::default();
         renamed.open(&other, "/").await;
         renamed.0 = vec![(format!("{}0", renamed.0[0].0.split("login-").next().unwrap()), browser.0[0].1.clone())];
         assert_eq!(renamed.status(&other, "/").await, 303);
@@ -169,7 +170,8 @@ async fn parallel_and_late_requests_use_a_rotating_refresh_token_once() {
     eventually(async || {
         let mut requests = JoinSet::new();
         for _ in 0..20 {
-            let (oidc, mut browser) = (oidc.clone(), browser.clone());
+            let oidc = oidc.clone();
+            let mut browser = browser.clone();
             requests.spawn(async move { browser.open(&oidc, "/").await });
         }
         let decisions = requests.join_all().await;

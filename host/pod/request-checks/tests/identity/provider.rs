@@ -69,7 +69,9 @@ impl Provider {
     pub(crate) async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let (metadata, claims, tokens) = (json!({}), json!({}), json!({}));
+        let metadata = json!({});
+        let claims = json!({});
+        let tokens = json!({});
         let behaviour = Behaviour { url: url.clone(), keys: vec![1], metadata, claims, tokens, ..Behaviour::default() };
         let state = Arc::new(Mutex::new(behaviour));
         let serve = async |State(state): State<Arc<Mutex<Behaviour>>>, uri: Uri, headers: HeaderMap, body: String| {

@@ -32,7 +32,8 @@ fn with_offer(spec: &CheckSpec, keys: &FetchedKeys) -> Jwt {
 
 #[tokio::test]
 async fn checks_of_a_namespace_share_keys_that_stay_fresh_without_requests() {
-    let (provider, mut providers) = (Provider::start().await, Providers::default());
+    let provider = Provider::start().await;
+    let mut providers = Providers::default();
     provider.behaviour().is_down = true;
     let specs = [policy(&provider.url), CheckSpec { owner: "Ingress/other".to_owned(), ..policy(&provider.url) }];
     let checks = specs.map(|spec| Jwt::new(&spec, &mut providers).unwrap());
@@ -53,8 +54,10 @@ async fn checks_of_a_namespace_share_keys_that_stay_fresh_without_requests() {
 
 #[tokio::test]
 async fn offered_keys_keep_their_age_their_tenant_and_the_allowed_urls() {
-    let (provider, mut providers) = (Provider::start().await, Providers::default());
-    let (policy, token) = (policy(&provider.url), token(&provider.url, 1, &json!({})));
+    let provider = Provider::start().await;
+    let mut providers = Providers::default();
+    let policy = policy(&provider.url);
+    let token = token(&provider.url, 1, &json!({}));
     let _first = Jwt::new(&policy, &mut providers).unwrap();
     let keys = next_keys(&mut providers).await;
     let fetched_at = |fetched_at_ms| FetchedKeys { fetched_at_ms, ..keys.clone() };

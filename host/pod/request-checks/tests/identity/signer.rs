@@ -55,7 +55,9 @@ impl Signer {
 
     pub(crate) fn sign(&self, header: &Value, claims: &Value) -> String {
         let message = format!("{}.{}", encode(header.to_string()), encode(claims.to_string()));
-        let (bytes, random, algorithm) = (message.as_bytes(), SystemRandom::new(), header["alg"].as_str().unwrap());
+        let bytes = message.as_bytes();
+        let random = SystemRandom::new();
+        let algorithm = header["alg"].as_str().unwrap();
         let signature = match self {
             Self::Rsa(key) => {
                 let padding: &dyn RsaEncoding = match algorithm {

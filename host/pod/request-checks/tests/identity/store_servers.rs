@@ -19,7 +19,8 @@ struct Server {
 #[tokio::test]
 #[ignore = "make test-proxy, core"]
 async fn a_pod_returns_to_the_first_url() {
-    let (mut first, mut second) = (Server::new(), Server::new());
+    let mut first = Server::new();
+    let mut second = Server::new();
     second.start("", &[]).await;
     let store = store_at(&[&first, &second]);
     eventually(async || second.gets_writes_of(&store).await).await;

@@ -28,7 +28,8 @@ async fn start(provider: &Provider, tenant: &str) -> (Child, Oidc) {
     };
     let server =
         spawn("valkey-server").or_else(|_| spawn("redis-server")).expect("install valkey-server or redis-server");
-    let (urls, mut registry) = (Some(format!("redis://127.0.0.1:{port}")), Registry::default());
+    let urls = Some(format!("redis://127.0.0.1:{port}"));
+    let mut registry = Registry::default();
     let settings = StoreSettings { urls, password: Some("hunter2\n".to_owned()), tls_directory: None };
     let changes = json!({ "claim_headers": [["x-groups", "groups"]] });
     let spec = CheckSpec { tenant: tenant.to_owned(), ..policy(&provider.url, &changes) };
@@ -45,7 +46,9 @@ async fn start(provider: &Provider, tenant: &str) -> (Child, Oidc) {
 #[tokio::test]
 #[ignore = "make test-proxy, core"]
 async fn a_stored_session_needs_one_small_cookie_and_ends_with_its_logout() {
-    let (provider, groups, mut browser) = (Provider::start().await, group_ids(250), Browser::default());
+    let provider = Provider::start().await;
+    let groups = group_ids(250);
+    let mut browser = Browser::default();
     let (_server, oidc) = start(&provider, "logout").await;
     provider.behaviour().claims = json!({ "groups": groups, "unused": group_ids(900) });
     provider.behaviour().tokens = json!({ "expires_in": 1 });
@@ -66,7 +69,9 @@ async fn a_stored_session_needs_one_small_cookie_and_ends_with_its_logout() {
 #[tokio::test]
 #[ignore = "make test-proxy, core"]
 async fn sessions_and_logins_continue_while_the_store_is_down() {
-    let (provider, mut browser, mut later) = (Provider::start().await, Browser::default(), Browser::default());
+    let provider = Provider::start().await;
+    let mut browser = Browser::default();
+    let mut later = Browser::default();
     let (mut server, oidc) = start(&provider, "outage").await;
     browser.log_in(&provider, &oidc).await;
     server.kill().await.unwrap();

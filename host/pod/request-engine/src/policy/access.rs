@@ -118,7 +118,8 @@ impl Evaluation<'_> {
     }
 
     fn check_addresses(&mut self) -> Step<Verdict> {
-        let (engine, client) = (self.engine, self.client);
+        let engine = self.engine;
+        let client = self.client;
         let of_snippet = self.rules.blocks.iter().map(|block| &block.access).rfind(|list| !list.is_empty());
         let of_snippet = of_snippet.into_iter().flatten().map(|[access, list]| (access == "allow", list));
         let by_snippet = first_rule(engine, self.environment, client, of_snippet)?;

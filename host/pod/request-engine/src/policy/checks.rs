@@ -7,7 +7,8 @@ use crate::{CheckCall, CheckResult, FirewallVerdict, HeaderEdits, Reply, respons
 
 impl Evaluation<'_> {
     pub(super) fn run_checks(&mut self) -> Step {
-        let (checks, is_outer) = (&self.level.checks, self.entered <= self.target.outer_count);
+        let checks = &self.level.checks;
+        let is_outer = self.entered <= self.target.outer_count;
         if checks.is_empty() {
             return Ok(());
         }

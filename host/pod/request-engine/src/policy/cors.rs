@@ -51,7 +51,8 @@ impl Evaluation<'_> {
             return Ok(Some(b"*".to_vec()));
         }
         let Some(origin) = self.headers.last("origin").map(<[u8]>::to_vec) else { return Ok(None) };
-        let (lower, others) = (origin.to_ascii_lowercase(), if has_mode { &b"_-"[..] } else { b"._-" });
+        let lower = origin.to_ascii_lowercase();
+        let others = if has_mode { &b"_-"[..] } else { b"._-" };
         let is_granted = origins.iter().any(|allowed| is_allowed(allowed, &lower, others))
             || self
                 .filters

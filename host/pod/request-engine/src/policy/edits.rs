@@ -79,14 +79,16 @@ impl Evaluation<'_> {
         if self.response.policy.is_some() {
             return Ok(());
         }
-        let (blocks, mut edits) = (self.rules.blocks.clone(), Vec::new());
+        let blocks = self.rules.blocks.clone();
+        let mut edits = Vec::new();
         for kinds in [&["hide"][..], &["add", "always"], &["set"]] {
             let is_of_kind = |[kind, ..]: &&[String; 3]| kinds.contains(&kind.as_str());
             let innermost = blocks.iter().rposition(|block: &&Block| block.response.iter().any(|it| is_of_kind(&it)));
             let Some(innermost) = innermost else { continue };
             let first = if kinds == ["set"] { 0 } else { innermost };
             for [kind, name, text] in blocks[first..].iter().flat_map(|block| &block.response).filter(is_of_kind) {
-                let (name, value) = (name.to_ascii_lowercase().into_bytes(), escape_value(&self.expand(text)?));
+                let name = name.to_ascii_lowercase().into_bytes();
+                let value = escape_value(&self.expand(text)?);
                 match kind.as_str() {
                     "set" => edits.push(Edit::remove(&name)),
                     "hide" => edits.push(Edit::Hide(name.clone())),
@@ -105,7 +107,8 @@ impl Evaluation<'_> {
     /// Prepares the rewrites of the backend's cookies and redirects.
     pub(super) fn prepare_backend_edits(&mut self, variables: Vec<(String, Vec<u8>)>, stickiness: Option<Stickiness>) {
         if stickiness.is_some() || self.level.policy.replace.is_some() {
-            let (target, tenant) = (Rc::clone(self.target), self.tenant().to_owned());
+            let target = Rc::clone(self.target);
+            let tenant = self.tenant().to_owned();
             self.response.backend = Some(Box::new(BackendEdits { target, tenant, stickiness, variables }));
         }
     }

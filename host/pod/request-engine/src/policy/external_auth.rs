@@ -73,8 +73,8 @@ impl<'a> Evaluation<'a> {
             return Ok(Some(Rc::new(Subresponse { status, ..Subresponse::default() })));
         }
         // Each call adds this pod's mark.
-        let (marks, mark) =
-            (self.headers.last("x-haptic-depth").unwrap_or_default().to_vec(), self.environment.mark("depth")?);
+        let marks = self.headers.last("x-haptic-depth").unwrap_or_default().to_vec();
+        let mark = self.environment.mark("depth")?;
         if marks.find_iter(&mark).count() >= MAX_DEPTH {
             return Ok(None);
         }
@@ -127,7 +127,8 @@ impl<'a> Evaluation<'a> {
     }
 
     fn describe_request(&self, headers: &mut Headers<'_>) {
-        let (scheme, target) = (self.scheme(), self.request.target);
+        let scheme = self.scheme();
+        let target = self.request.target;
         let url = [scheme, b"://", self.headers.last("host").unwrap_or_default(), target].concat();
         for (name, value) in [
             ("x-original-url", &url[..]),
@@ -166,7 +167,8 @@ impl<'a> Evaluation<'a> {
                 Some(Remote { name, port: destination.port, address: destination.address.clone() })
             }
         };
-        let (backend, method) = (destination.backend.clone(), "GET".to_owned());
+        let backend = destination.backend.clone();
+        let method = "GET".to_owned();
         Ok(Subrequest { backend, remote, method, target, headers: headers.to_fields(), reads_body: false })
     }
 }

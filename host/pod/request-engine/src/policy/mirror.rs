@@ -44,7 +44,8 @@ impl Evaluation<'_> {
                 .iter()
                 .filter(|(name, _)| name == b"host")
                 .for_each(|(name, host)| headers.set(name, host));
-            (copy.target, copy.remote) = (destination.target.clone(), destination.remote.clone());
+            copy.target = destination.target.clone();
+            copy.remote = destination.remote.clone();
         }
         copy.headers = headers.to_fields();
         for mirror in mirrors {

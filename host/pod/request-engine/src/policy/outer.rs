@@ -38,7 +38,8 @@ impl Evaluation<'_> {
             self.leave_outer(index)?;
         }
         self.run_firewalls(&outer.iter().flat_map(|level| &level.firewalls).map(String::as_str).collect::<Vec<_>>())?;
-        (self.filters, self.response.hsts) = (&self.target.model.filters, None);
+        self.filters = &self.target.model.filters;
+        self.response.hsts = None;
         self.start_object(self.target.levels.len() - 1)
     }
 
@@ -53,7 +54,8 @@ impl Evaluation<'_> {
         if self.entered > index {
             return Ok(());
         }
-        (self.filters, self.reached) = (&self.target.levels[index].filters, index + 1);
+        self.filters = &self.target.levels[index].filters;
+        self.reached = index + 1;
         self.response.hsts = self.filters.hsts.clone().filter(|_| self.is_https);
         self.start_object(index)?;
         self.prepare_outer_response(index)?;
@@ -84,7 +86,8 @@ impl Evaluation<'_> {
         self.prepare_outer_response(index)?;
         let of_policy = self.response.policy.take().unwrap_or_default();
         self.response.outer[index].extend(of_policy.into_iter().chain(take(&mut self.response.checks)));
-        (self.response.cookies, self.response.always_sets_cookies) = (Vec::new(), false);
+        self.response.cookies = Vec::new();
+        self.response.always_sets_cookies = false;
         self.edit_outer_request()?;
         if self.level.policy.address_header.is_some() || self.level.policy.trusted_proxies.is_some() {
             self.identity.reserve(b"x-forwarded-for");

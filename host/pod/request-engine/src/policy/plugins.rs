@@ -34,7 +34,8 @@ impl Evaluation<'_> {
             _ => length.unwrap_or(u64::MAX).min(check.body_bytes),
         };
         let bytes = readers.map(needed).max().unwrap_or(0);
-        let (headers, capacity) = (buffered_size(self.headers.iter()), self.engine.settings.buffer_bytes());
+        let headers = buffered_size(self.headers.iter());
+        let capacity = self.engine.settings.buffer_bytes();
         if bytes <= capacity.saturating_sub(headers + self.request.target.len()) as u64
             || !self.environment.may_upload()?
         {
@@ -78,7 +79,8 @@ impl Evaluation<'_> {
 
     /// Returns whether a client that has sent this target could meet access control which this request has not met.
     fn bypasses_access_control(&mut self, target: &[u8]) -> Step<bool> {
-        let (request, (path, query)) = (self.request, paths::split_target(target));
+        let request = self.request;
+        let (path, query) = paths::split_target(target);
         // Snippets have tested the original path and query.
         if self.target.levels.iter().any(Level::has_blocks) {
             return Ok(true);

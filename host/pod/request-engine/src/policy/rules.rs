@@ -82,7 +82,8 @@ impl<'a> RuleState<'a> {
     pub(super) fn enter(&mut self, level: &'a Level) {
         self.leave();
         self.blocks.push(&level.block);
-        (self.auth_response, self.is_in_location) = (None, false);
+        self.auth_response = None;
+        self.is_in_location = false;
     }
 
     pub(super) fn leave(&mut self) {
@@ -126,12 +127,13 @@ impl<'a> Evaluation<'a> {
     /// Runs the rules of a location. After a rewrite, it selects a location again. A path that has left the route keeps
     /// the route's backend.
     fn run_locations(&mut self) -> Step<Flow> {
-        let (level, outer) = (self.level, self.rules.blocks.len());
+        let level = self.level;
+        let outer = self.rules.blocks.len();
         for round in 0..MAX_REWRITE_ROUNDS {
             self.rules.blocks.truncate(outer);
             let location = self.select_location()?;
-            (self.rules.is_in_location, self.rules.is_not_found) =
-                (location.is_some(), location.is_some_and(|it| !it.proxy));
+            self.rules.is_in_location = location.is_some();
+            self.rules.is_not_found = location.is_some_and(|it| !it.proxy);
             if round > 0 && location.is_none() && !self.is_on_route()? {
                 return Ok(Flow::Break);
             }
@@ -253,8 +255,10 @@ impl<'a> Evaluation<'a> {
             return Ok(Flow::Return(if flag == "permanent" { 301 } else { 302 }, location));
         }
         self.environment.note(format_args!("a rewrite with the pattern {pattern} changes the path"));
-        (self.rules.path, self.rules.query) = (self.expand(path)?.into(), query.into());
-        (self.rules.is_rewritten, self.rules.has_moved) = (true, true);
+        self.rules.path = self.expand(path)?.into();
+        self.rules.query = query.into();
+        self.rules.is_rewritten = true;
+        self.rules.has_moved = true;
         Ok(match flag {
             "" => Flow::Continue,
             "break" => Flow::Break,
@@ -311,8 +315,10 @@ impl<'a> Evaluation<'a> {
         fn covers<T: PartialEq>(own: &[T], wanted: &[T]) -> bool {
             wanted.is_empty() || own == wanted
         }
-        let (own, wanted) = (&self.target.model, &other.policy);
-        let (block, wanted_block) = (&own.policy.location, &wanted.location);
+        let own = &self.target.model;
+        let wanted = &other.policy;
+        let block = &own.policy.location;
+        let wanted_block = &wanted.location;
         other.checks.iter().all(|check| own.checks.iter().any(|it| it.id == check.id))
             && covers(&own.policy.guards, &wanted.guards)
             && covers(&block.access, &wanted_block.access)

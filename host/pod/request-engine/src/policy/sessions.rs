@@ -71,7 +71,8 @@ fn take_cookies(headers: &mut Headers<'_>) -> Vec<Vec<u8>> {
     if of_logins.is_empty() {
         return Vec::new();
     }
-    let (taken, others) = (of_logins.into_iter().map(<[u8]>::to_vec).collect(), bstr::join("; ", others));
+    let taken = of_logins.into_iter().map(<[u8]>::to_vec).collect();
+    let others = bstr::join("; ", others);
     headers.set("cookie", &others);
     taken
 }

@@ -68,7 +68,8 @@ impl Evaluation<'_> {
     }
 
     pub(super) fn variable(&mut self, name: &str) -> Step<Vec<u8>> {
-        let (request, header) = (self.request, |name| self.headers.last(name).unwrap_or_default());
+        let request = self.request;
+        let header = |name| self.headers.last(name).unwrap_or_default();
         let target = if self.rules.is_returning { self.sent_target() } else { request.target };
         let text = match name {
             "host" => request.host,
@@ -154,7 +155,8 @@ impl Evaluation<'_> {
     }
 
     fn tls_variable(&self, name: &str, session: &TlsSession) -> Option<Vec<u8>> {
-        let (is_verified, certificate) = (self.identity.has_verified_certificate, &session.certificate);
+        let is_verified = self.identity.has_verified_certificate;
+        let certificate = &session.certificate;
         let of_certificate = match name {
             "protocol" => return Some(session.protocol.clone()),
             "cipher" => return Some(session.cipher.clone()),

@@ -114,7 +114,8 @@ impl Router<'_> {
         let page = self.engine.routes.pages.get_sized(line, || {
             let mut own = TableLookup::new(&[], None);
             let text = if line.starts_with('@') { self.expand(&mut own, line)? } else { line.to_owned() };
-            let (mut candidates, mut shares) = (Vec::new(), HashMap::<String, usize>::default());
+            let mut candidates = Vec::new();
+            let mut shares = HashMap::<String, usize>::default();
             for part in text.split('^').filter(|part| !["", "?"].contains(part)) {
                 let candidate = self.parse_candidate(&mut own, part)?;
                 if let Candidate::Conditional(conditional) = &candidate {

@@ -85,7 +85,9 @@ impl Router<'_> {
         subject: fn(&[u8]) -> Vec<u8>,
         found: Option<&str>,
     ) -> Result<(FoundRoute, usize), Interrupt> {
-        let (hosts, mut tried, mut plain) = (self.ingress_hosts(), 0, None);
+        let hosts = self.ingress_hosts();
+        let mut tried = 0;
+        let mut plain = None;
         while plain.is_none() && tried < hosts.len() {
             plain = self.find_plain(&hosts[tried], path)?;
             tried += 1;

@@ -93,7 +93,8 @@ impl Router<'_> {
         let mut full_path = [lookup.path, b"/?"].concat();
         full_path.truncate(MAX_KEY_PATH_BYTES);
         for name in host_names(self.host) {
-            let (host, mut path) = ([listener.as_bytes(), b"|", &name, b"|"].concat(), &full_path[..]);
+            let host = [listener.as_bytes(), b"|", &name, b"|"].concat();
+            let mut path = &full_path[..];
             while !path.is_empty()
                 && let Some(line) = self.lookup(MapName::Routes, &[&host, path])?
             {
@@ -109,7 +110,8 @@ impl Router<'_> {
 
     /// Selects a target of the first candidate that passes its tests.
     fn choose(&mut self, lookup: &mut TableLookup<'_>, line: &str, among: Among) -> Result<Choice, Interrupt> {
-        let (mut choice, mut open) = (Choice::default(), vec![(self.read_page(lookup, line)?, 0)]);
+        let mut choice = Choice::default();
+        let mut open = vec![(self.read_page(lookup, line)?, 0)];
         while let Some((page, start)) = open.pop() {
             for (position, candidate) in page.candidates.iter().enumerate().skip(start) {
                 match candidate {
@@ -169,7 +171,8 @@ impl Router<'_> {
 
     /// Returns the target for a request that both match. It has the access control of both, or rejects the request.
     fn select_stricter(&mut self, pattern: Rc<str>, prefix: Rc<str>) -> Result<Rc<str>, Interrupt> {
-        let (of_pattern, of_prefix) = (TargetText::split(&pattern), TargetText::split(&prefix));
+        let of_pattern = TargetText::split(&pattern);
+        let of_prefix = TargetText::split(&prefix);
         let restrictions =
             |text| Target::decode(text).map(|(it, _)| Restrictions::of(&it)).ok_or(EngineError::InvalidTarget);
         let winner = if !of_prefix.is_guarded() || of_pattern.is_closed() {

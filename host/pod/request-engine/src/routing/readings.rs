@@ -76,7 +76,8 @@ impl Router<'_> {
         };
         // On a half-moved host, only the Gateway's tables have the policy. The entry's name starts with the Gateway.
         let gateway = text.route.rsplit('/').next().unwrap_or_default().split('_').take(2);
-        let (gateway, mut targets) = (gateway.collect::<Vec<_>>().join("/"), Vec::new());
+        let gateway = gateway.collect::<Vec<_>>().join("/");
+        let mut targets = Vec::new();
         for scheme in ["http", "https"] {
             let listener = self.find_listener(&format!("routes:{gateway}:{scheme}"), self.host)?;
             targets.extend(self.search_tables(&listener, path, Some(&routed))?);
@@ -111,7 +112,8 @@ impl Router<'_> {
             if protection.is_some() && of_other != Protection::Closed {
                 return Ok(AMBIGUOUS_BACKEND.into());
             }
-            (target, protection) = (other, Some(of_other));
+            target = other;
+            protection = Some(of_other);
         }
         Ok(target)
     }
@@ -138,7 +140,8 @@ impl Protection {
 }
 
 fn may_return<'a>(rules: &'a [Rule], blocks: [&'a Block; 2]) -> bool {
-    let (mut rules, mut blocks) = (Vec::from_iter(rules), blocks.to_vec());
+    let mut rules = Vec::from_iter(rules);
+    let mut blocks = blocks.to_vec();
     while !(rules.is_empty() && blocks.is_empty()) {
         if let Some(block) = blocks.pop() {
             rules.extend(&block.rules);
@@ -159,7 +162,9 @@ impl PartialEq for Protection {
             (Self::Closed, Self::Closed) => true,
             (Self::Unknown(own), Self::Unknown(other)) => own == other,
             (Self::Enforced(own), Self::Enforced(other)) => {
-                let (own, other, id) = (&own.model, &other.model, |check: &Check| check.id.clone());
+                let own = &own.model;
+                let other = &other.model;
+                let id = |check: &Check| check.id.clone();
                 (own.policy == other.policy || own.policy.is_empty() && other.policy.is_empty())
                     && own.checks.iter().map(id).eq(other.checks.iter().map(id))
             }

@@ -20,7 +20,8 @@ impl Random {
 
     /// Returns a network with host bits. The ranges are small enough for many to overlap.
     fn network(&mut self) -> IpNet {
-        let (bits, shortening) = (self.draw() >> 12, u8::try_from(self.draw() % 11).unwrap());
+        let bits = self.draw() >> 12;
+        let shortening = u8::try_from(self.draw() % 11).unwrap();
         if self.draw().is_multiple_of(2) {
             IpNet::new(Ipv4Addr::from_bits(!bits).into(), 32 - shortening).unwrap()
         } else {
@@ -31,7 +32,8 @@ impl Random {
 
 /// Returns maps with the pages of a list, and its reference.
 fn store(networks: &[String]) -> (World, String) {
-    let (mut world, mut fragments) = (World::default(), Fragments::default());
+    let mut world = World::default();
+    let mut fragments = Fragments::default();
     let reference = store_networks(networks.iter().map(String::as_str), &mut fragments).unwrap();
     for (key, page) in fragments {
         world.add(MapName::Routes, &key, &page);

@@ -110,8 +110,8 @@ fn with_satisfy_any_one_kind_of_access_control_suffices() {
     let world = &mut World::default();
     world.add(MapName::Credentials, "shop/users|ann", "%7BPLAIN%7Dsecret");
     let policy = |network: &str, satisfy_any: bool| {
-        let (addresses, basic) =
-            (json!([["allow", network], ["deny", "all"]]), json!({ "secret": "shop/users", "realm": "a" }));
+        let addresses = json!([["allow", network], ["deny", "all"]]);
+        let basic = json!({ "secret": "shop/users", "realm": "a" });
         target(json!({}), json!({ "addresses": addresses, "basic": basic, "satisfy_any": satisfy_any }))
     };
     let login = "GET /\nauthorization: Basic YW5uOnNlY3JldA==";
@@ -137,7 +137,8 @@ fn an_outer_login_decides_first_and_keeps_its_headers() {
     let access =
         serde_json::from_value(json!({ "auth": auth(json!({ "copy": ["X-User"], "signin": "/in" })) })).unwrap();
     route.enclose(&[OuterPolicy { access, filters: Filters::default(), ..OuterPolicy::default() }]);
-    let (world, request) = (&mut World::default(), "GET /\nx-user: bob\nx_user: bob");
+    let world = &mut World::default();
+    let request = "GET /\nx-user: bob\nx_user: bob";
 
     assert_eq!(world.decide(&route, request).err(), Some(Pending));
     assert!(!world.subrequests[0].headers.iter().any(|(_, value)| value == b"bob"));
@@ -195,7 +196,8 @@ fn a_connection_limit_counts_only_what_an_outer_login_admits_and_reads_its_heade
         target(json!({}), json!({ "address_header": "x-client", "limits": { "status": 503, "connections": 2 } }));
     let access = serde_json::from_value(json!({ "auth": auth(json!({ "copy": ["X-Client"] })) })).unwrap();
     route.enclose(&[OuterPolicy { access, ..OuterPolicy::default() }]);
-    let (world, request) = (&mut World::default(), "GET /\nx-client: 192.0.2.66");
+    let world = &mut World::default();
+    let request = "GET /\nx-client: 192.0.2.66";
 
     assert_eq!(world.decide(&route, request).err(), Some(Pending));
     assert_eq!(world.connections, [""; 0]);
@@ -232,7 +234,8 @@ fn a_grpc_error_is_no_approval_and_an_authentication_request_gets_none() {
 fn cors_grants_only_listed_origins_and_answers_preflights() {
     let route = target(json!({ "cors": ["https://*.a.test"], "cors_methods": ["*"] }), json!({}));
     let added = |request| World::default().decide(&route, request).unwrap().response.fixed_edits().unwrap().added;
-    let (origin, vary) = (field("access-control-allow-origin", "https://B.c.a.test"), field("vary", "Origin"));
+    let origin = field("access-control-allow-origin", "https://B.c.a.test");
+    let vary = field("vary", "Origin");
     assert_eq!(added("GET /\norigin: https://B.c.a.test"), [origin.clone(), vary.clone()]);
     assert_eq!(added("GET /\norigin: https://b/.a.test"), std::slice::from_ref(&vary));
     let preflight = "OPTIONS /\norigin: https://B.c.a.test\naccess-control-request-method: PUT";

@@ -76,7 +76,8 @@ fn a_wildcards_pattern_does_not_replace_the_backend_that_a_users_rule_has_chosen
         json!({ "name": "shop/a", "hosts": ["*.test"], "match": matching, "targets": [{ "backend": "shop_a" }] }),
     );
     let mut backend = |found| {
-        let (target, headers) = (b"/a;b", Headers::default());
+        let target = b"/a;b";
+        let headers = Headers::default();
         let query =
             RouteQuery { method: Some(b"GET"), target, headers, host: b"x.test", path: target, listener: None, found };
         engine().find_route(world, &query).unwrap().target.unwrap().split('|').next().unwrap().to_owned()
@@ -86,7 +87,8 @@ fn a_wildcards_pattern_does_not_replace_the_backend_that_a_users_rule_has_chosen
 
 #[test]
 fn a_listener_tries_tests_then_shorter_paths_then_wider_names() {
-    let (world, long) = (&mut World::default(), "v".repeat(3000));
+    let world = &mut World::default();
+    let long = "v".repeat(3000);
     world.add(MapName::Listeners, "s|*.test", "l");
     world.add(MapName::Listeners, "s|other.test", "m");
     let tests = |path, test| json!({ "path": path, "tests": [test] });
@@ -115,7 +117,8 @@ fn a_listener_tries_tests_then_shorter_paths_then_wider_names() {
 
 #[test]
 fn a_missing_or_endless_fragment_is_an_error_and_not_another_route() {
-    let (world, key) = (&mut World::default(), format!("@{}", "0".repeat(32)));
+    let world = &mut World::default();
+    let key = format!("@{}", "0".repeat(32));
     world.add(MapName::Listeners, "s|", "l");
     world.add(MapName::Routes, "l||/", "open");
     world.add(MapName::Routes, "l||/a/", &format!("?{key}"));
@@ -138,7 +141,8 @@ fn a_server_rewrite_does_not_pass_the_access_control_of_a_route() {
     for listener in [Some("l"), None] {
         world.listener = listener;
         for (replacement, is_denied) in [("/admin/$1", true), ("/new/$1", false)] {
-            let (regex, flag) = ("^/old/(.*)".to_owned(), "last".to_owned());
+            let regex = "^/old/(.*)".to_owned();
+            let flag = "last".to_owned();
             let mut target = Target::new("web");
             target.policy.server.rules.push(route_model::Rule::Rewrite {
                 regex,
@@ -160,7 +164,8 @@ fn a_server_rewrite_of_a_moved_path_does_not_pass_the_access_control_of_an_ingre
     let world = &mut World { listener: Some("l"), ..World::default() };
     ingress(world, "shop/admin", "prefix", "/admin", LISTED);
     let is_denied = |world: &mut World, replacement: &str| {
-        let (regex, flag) = ("^/old/(.*)".to_owned(), "last".to_owned());
+        let regex = "^/old/(.*)".to_owned();
+        let flag = "last".to_owned();
         let mut target = Target::new("web");
         target.policy.server.rules.push(route_model::Rule::Rewrite { regex, replacement: replacement.into(), flag });
         matches!(world.decide(&target, "GET /old/x").unwrap().action, Action::Reply(Reply { status: 403, .. }))

@@ -38,7 +38,8 @@ fn each_login_gets_all_sessions_and_the_backend_none() {
 
 #[test]
 fn a_route_without_a_login_loses_sessions_only_with_a_cookie_domain() {
-    let (world, target) = (&mut World::default(), Target::new("web"));
+    let world = &mut World::default();
+    let target = Target::new("web");
     assert!(request_edits(world, &target, "").is_empty());
     let edits = request_edits(world, &target, "x-haptic-hide-sessions: 1");
     assert_eq!(edits.added, [field("cookie", "cart=7; haptic-theme=dark")]);

@@ -159,7 +159,8 @@ impl Pool {
         state.is_growing = true;
         let pool = Arc::clone(self);
         self.runtime.spawn(async move {
-            let (_thread, starting) = (pool.tenant.plugins.thread().await, Arc::clone(&pool));
+            let _thread = pool.tenant.plugins.thread().await;
+            let starting = Arc::clone(&pool);
             let started = spawn_blocking(move || starting.instantiate()).await.unwrap_or(Err(Failure::Panic));
             let mut state = pool.state.lock();
             state.is_growing = false;

@@ -20,14 +20,20 @@ pub(super) fn read_random(text: &[u8]) -> Rng {
 pub(super) fn read_route(text: &[u8]) -> Option<RouteQuery<'_>> {
     let mut lines = Lines(text);
     lines.next()?;
-    let (socket, listener, is_tls, holder) = (lines.text()?, lines.text()?, lines.flag()?, lines.next()?);
+    let socket = lines.text()?;
+    let listener = lines.text()?;
+    let is_tls = lines.flag()?;
+    let holder = lines.next()?;
     let method = Some(lines.next()?).filter(|method| !method.is_empty());
     // The lengths of the keys in `path-prefix.map`, which the engine finds itself.
     for _ in 0..3 {
         lines.next()?;
     }
     let found = Some(lines.text()?).filter(|found| !found.is_empty());
-    let (target, host, path, server_name) = (lines.next()?, lines.counted()?, lines.counted()?, lines.counted()?);
+    let target = lines.next()?;
+    let host = lines.counted()?;
+    let path = lines.counted()?;
+    let server_name = lines.counted()?;
     let listener = (!socket.is_empty()).then(|| Listener {
         socket,
         name: Some(listener).filter(|name| !["", "?"].contains(name)),
@@ -40,10 +46,19 @@ pub(super) fn read_route(text: &[u8]) -> Option<RouteQuery<'_>> {
 pub(super) fn read_request(text: &[u8]) -> Option<Request<'_>> {
     let mut lines = Lines(text);
     lines.next()?;
-    let (client, scheme, method, version) = (lines.text()?, lines.next()?, lines.next()?, lines.text()?);
-    let (id, listener, trusted_hops, is_complete) = (lines.next()?, lines.text()?, lines.next()?, lines.flag()?);
-    let (known_bytes, client_timeout) = (lines.number()?.max(lines.number()?), lines.number()?);
-    let (backend, route, parameters) = (lines.text()?, lines.text()?, lines.text()?);
+    let client = lines.text()?;
+    let scheme = lines.next()?;
+    let method = lines.next()?;
+    let version = lines.text()?;
+    let id = lines.next()?;
+    let listener = lines.text()?;
+    let trusted_hops = lines.next()?;
+    let is_complete = lines.flag()?;
+    let known_bytes = lines.number()?.max(lines.number()?);
+    let client_timeout = lines.number()?;
+    let backend = lines.text()?;
+    let route = lines.text()?;
+    let parameters = lines.text()?;
     let target = lines.next()?;
     let sent_target = lines.next()?;
     let forwarding = Forwarding { is_from_trusted_proxy: !trusted_hops.is_empty(), ..Forwarding::parse(lines.next()?) };
@@ -84,8 +99,9 @@ pub(super) fn fetch_request(txn: &Txn) -> mlua::Result<Vec<u8>> {
     if read_request(&text).is_some() {
         return Ok(text);
     }
-    let (parameters, target, host) =
-        (txn.text("txn.filters")?, txn.fetch("pathq", ())?, counted(txn.text("txn.host")?));
+    let parameters = txn.text("txn.filters")?;
+    let target = txn.fetch("pathq", ())?;
+    let host = counted(txn.text("txn.host")?);
     let long = [parameters, target, txn.text("txn.sent_target")?, txn.text("txn.sent_forwarding")?, host];
     complete(txn, &text, SHORT_REQUEST_FACTS, &long)
 }

@@ -177,7 +177,8 @@ impl CertificateReloader {
             let path = self.path_of(part);
             std::fs::read(path).map_err(|error| (path, error))
         };
-        let (certificate, key) = (read(CredentialsPart::Certificate)?, read(CredentialsPart::Key)?);
+        let certificate = read(CredentialsPart::Certificate)?;
+        let key = read(CredentialsPart::Key)?;
         let ca = if self.client_auth.is_some() { read(CredentialsPart::Ca)? } else { Vec::new() };
         Ok([certificate, key, ca])
     }
@@ -236,7 +237,8 @@ mod tests {
 
     fn issue(directory: &Path) -> CertificateReloader {
         let generated = rcgen::generate_simple_self_signed(["webhook.haptic.svc".to_owned()]).unwrap();
-        let (certificate, key) = (directory.join("tls.crt"), directory.join("tls.key"));
+        let certificate = directory.join("tls.crt");
+        let key = directory.join("tls.key");
         fs::write(&certificate, generated.cert.pem()).unwrap();
         fs::write(&key, generated.signing_key.serialize_pem()).unwrap();
         CertificateReloader::new(certificate, key)

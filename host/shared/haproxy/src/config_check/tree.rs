@@ -45,7 +45,8 @@ impl Tree {
             .map_err(|source| failed(scratch, source))?;
         let root = directory.path();
         let certificate = fallback::certificate().map_err(ConfigCheckError::FallbackCertificate)?;
-        let (pod, inside) = (PodContents::of(files), seen_as.join(root.file_name().unwrap_or_default()));
+        let pod = PodContents::of(files);
+        let inside = seen_as.join(root.file_name().unwrap_or_default());
         let mut stand_ins = StandIns::new(&pod, &inside, certificate);
         let mut created = BTreeSet::new();
         for (name, file) in files {

@@ -57,7 +57,8 @@ pub(super) fn compare_map(file: &[u8], dump: &str) -> MapMatch {
 }
 
 pub(super) fn patterns_match(file: &[u8], dump: &str) -> bool {
-    let (file, actual) = (String::from_utf8_lossy(file), dumped(dump).collect::<BTreeSet<_>>());
+    let file = String::from_utf8_lossy(file);
+    let actual = dumped(dump).collect::<BTreeSet<_>>();
     lines(&file).filter(|line| line.len() <= ALWAYS_DUMPED || actual.contains(line)).collect::<BTreeSet<_>>() == actual
 }
 

@@ -56,7 +56,8 @@ pub(crate) fn parse_state(text: &str) -> Option<Vec<(&str, Server)>> {
             _ => ServerState::Ready,
         };
         // An offset such as `+10` or `-10` is shown in place of the port, and no plan has one.
-        let (port, weight) = (columns.get(18)?.parse().unwrap_or(0), weight.parse().ok()?);
+        let port = columns.get(18)?.parse().unwrap_or(0);
+        let weight = weight.parse().ok()?;
         servers.push((backend, Server { name: name.to_owned(), address: address.parse().ok(), port, weight, state }));
     }
     Some(servers)

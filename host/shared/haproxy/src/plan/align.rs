@@ -22,14 +22,16 @@ pub(super) fn changed_keys<'a, T: PartialEq>(
         let same =
             |&(a, b): &(usize, usize)| old.get(a).zip(next.get(b)).is_some_and(|(a, b)| std::ptr::eq(*a, *b) || a == b);
         if same(&(0, 0)) {
-            (old, next) = (&old[1..], &next[1..]);
+            old = &old[1..];
+            next = &next[1..];
             continue;
         }
         // Skip the shortest run of removed, added or replaced items.
         let mut runs = (1..old.len().max(next.len())).flat_map(|length| [(length, 0), (0, length), (length, length)]);
         let (removed, added) = runs.find(same).unwrap_or((old.len(), next.len()));
         keys.extend(old[..removed].iter().chain(&next[..added]).map(|&item| key(item)));
-        (old, next) = (&old[removed..], &next[added..]);
+        old = &old[removed..];
+        next = &next[added..];
     }
     keys
 }
@@ -70,7 +72,8 @@ mod tests {
         let items = ["a1", "a2", "b1", "b2", "c1", "d1"].map(str::to_owned);
         for _ in 0..2_000 {
             let mut list = || (0..random.usize(..8)).map(|_| &items[random.usize(..items.len())]).collect::<Vec<_>>();
-            let (old, next) = (list(), list());
+            let old = list();
+            let next = list();
             let keys = changed_keys(&old, &next, |item| &item[..1]);
             let is_other = |item: &&&String| !keys.contains(&item[..1]);
             assert!(old.iter().filter(is_other).eq(next.iter().filter(is_other)), "{old:?} {next:?}");

@@ -91,7 +91,9 @@ impl BackendDiffer<'_, '_> {
         if !defaults.is_dynamic() && !backend.servers.is_empty() {
             return self.reload(ReasonCode::ServerNotDynamic, backend, STATIC_ALGORITHM);
         }
-        let (name, profile, mode) = (backend.name.clone(), backend.profile.clone(), backend.mode);
+        let name = backend.name.clone();
+        let profile = backend.profile.clone();
+        let mode = backend.mode;
         let mut ops = vec![Op::BackendAdd { name: name.clone(), profile, mode }];
         for server in &backend.servers {
             match self.addition(backend, server, &defaults) {
@@ -127,7 +129,8 @@ impl BackendDiffer<'_, '_> {
             self.release(&keywords);
             self.script.server_deletes.push(deletion(backend, server, keywords));
         }
-        let (name, profile) = (backend.name.clone(), Some(backend.profile.clone()));
+        let name = backend.name.clone();
+        let profile = Some(backend.profile.clone());
         self.script.backend_deletes.push(Op::BackendDel { name, profile });
     }
 
@@ -235,7 +238,8 @@ impl BackendDiffer<'_, '_> {
             let message = format!("server {}/{}: its name is not safe in a runtime command", backend.name, next.name);
             return self.script.reload(ReasonCode::UnsafeToken, message);
         }
-        let (name, server) = (backend.name.clone(), next.name.clone());
+        let name = backend.name.clone();
+        let server = next.name.clone();
         let health = defaults.find(&next.keywords, "check").is_some();
         let mut is_disabled = old.disabled;
         if let ServerAddress::Ip(address) = next.address
@@ -313,7 +317,8 @@ impl BackendDiffer<'_, '_> {
         if let Err(message) = self.require_files(&backend.name, &keywords) {
             return reject(ReasonCode::ServerNotDynamic, &message);
         }
-        let (name, id) = (backend.name.clone(), server.name.clone());
+        let name = backend.name.clone();
+        let id = server.name.clone();
         let health = defaults.find(&server.keywords, "check").is_some();
         let mut ops = vec![Op::ServerAdd {
             backend: name.clone(),
@@ -404,7 +409,9 @@ fn has_hostname(server: &ServerRecord) -> bool {
 }
 
 fn hostname_reason(backend: &BackendRecord, server: &ServerRecord) -> String {
-    let (backend, server, address) = (&backend.name, &server.name, &server.address);
+    let address = &server.address;
+    let backend = &backend.name;
+    let server = &server.name;
     format!("server {backend}/{server}: changing a server whose address is a hostname ({address}) requires a reload")
 }
 

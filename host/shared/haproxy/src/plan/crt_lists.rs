@@ -71,7 +71,8 @@ fn operations(
     let is_affected = |entry: &CrtListEntry| certificates.contains(entry.certificate.as_str());
     let before: Vec<_> = before.iter().filter(|entry| is_affected(entry)).collect();
     let after: Vec<_> = after.iter().filter(|entry| is_affected(entry)).collect();
-    let (old, next): (HashSet<_>, HashSet<_>) = (before.iter().copied().collect(), after.iter().copied().collect());
+    let old: HashSet<_> = before.iter().copied().collect();
+    let next: HashSet<_> = after.iter().copied().collect();
     let kept = old_middle.into_iter().filter(|entry| !is_affected(entry) || next.contains(entry));
     if !kept.eq(next_middle.into_iter().filter(|entry| !is_affected(entry) || old.contains(entry))) {
         return Err("its entries were reordered, and HAProxy can only append entries at run time".to_owned());
@@ -86,7 +87,8 @@ fn operations(
     for &entry in &before {
         *lines.entry((&entry.certificate, &entry.sni)).or_default() += 1;
     }
-    let (mut deletes, mut released) = (Vec::new(), HashSet::new());
+    let mut deletes = Vec::new();
+    let mut released = HashSet::new();
     for entry in before.iter().copied().filter(|entry| !next.contains(entry)) {
         let certificate = &entry.certificate;
         if !remaining.contains(certificate) {

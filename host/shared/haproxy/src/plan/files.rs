@@ -60,7 +60,8 @@ pub(super) fn compare(input: DiffInput<'_>, servers: &Referenced, script: &mut S
 
 /// Records the changed and removed files in `script`, and returns the differences that the sections do not cover.
 fn differences<'a>(input: DiffInput<'a>, script: &mut Script) -> Vec<Difference<'a>> {
-    let (mut differences, mut removed) = (Vec::new(), Vec::new());
+    let mut differences = Vec::new();
+    let mut removed = Vec::new();
     for item in input.old.files.diff(&input.next.files) {
         let (path, old, file) = match item {
             DiffItem::Add(path, file) => (path, None, file),

@@ -123,7 +123,8 @@ impl Script {
         }
         let waiting =
             |server: bool| input.baseline.pending_deletes.iter().filter(|name| name.contains('/') == server).count();
-        let (servers, backends) = (self.server_deletes.len(), self.backend_deletes.len());
+        let servers = self.server_deletes.len();
+        let backends = self.backend_deletes.len();
         if servers > 0 && waiting(true) + servers > MAX_PENDING_SERVERS {
             let message = format!("more than {MAX_PENDING_SERVERS} servers would be pending deletion");
             self.reload(ReasonCode::TooManyOperations, message);

@@ -30,7 +30,8 @@ pub(super) fn compare(input: DiffInput<'_>, script: &mut Script) -> ChangedBacke
     compare_core(&old, &next, script);
     compare_profiles(&old, &next, script);
     let mut changed = changed_backends(&old, &next);
-    let (before, after) = (texts(&old, SectionKind::Servers), texts(&next, SectionKind::Servers));
+    let before = texts(&old, SectionKind::Servers);
+    let after = texts(&next, SectionKind::Servers);
     let written = before.keys().chain(after.keys()).filter(|name| before.get(*name) != after.get(*name));
     changed.0.extend(written.map(|name| Arc::from(*name)));
     changed
@@ -53,7 +54,8 @@ fn compare_core(old: &[&SectionRecord], next: &[&SectionRecord], script: &mut Sc
         return;
     }
     script.core_changed = true;
-    let (before, after) = (texts(old, SectionKind::Core), texts(next, SectionKind::Core));
+    let before = texts(old, SectionKind::Core);
+    let after = texts(next, SectionKind::Core);
     let reasons = script.reasons.len();
     for (name, text) in &after {
         match before.get(name) {
@@ -73,7 +75,8 @@ fn compare_core(old: &[&SectionRecord], next: &[&SectionRecord], script: &mut Sc
 /// Diffs the profiles. Removing a profile needs no reload by itself: each backend that used it was either removed or
 /// moved to another profile, and the backend diff handles both.
 fn compare_profiles(old: &[&SectionRecord], next: &[&SectionRecord], script: &mut Script) {
-    let (before, after) = (texts(old, SectionKind::Profile), texts(next, SectionKind::Profile));
+    let before = texts(old, SectionKind::Profile);
+    let after = texts(next, SectionKind::Profile);
     for (name, text) in &after {
         match before.get(name) {
             None => {
@@ -95,7 +98,8 @@ fn compare_profiles(old: &[&SectionRecord], next: &[&SectionRecord], script: &mu
 
 fn changed_backends(old: &[&SectionRecord], next: &[&SectionRecord]) -> ChangedBackends {
     let (old, next) = align::changed_items(old, next, |section| &*section.name);
-    let (before, after) = (texts(&old, SectionKind::Backend), texts(&next, SectionKind::Backend));
+    let before = texts(&old, SectionKind::Backend);
+    let after = texts(&next, SectionKind::Backend);
     let of = |sections: &[&SectionRecord], other: &Texts<'_>, own: &Texts<'_>| {
         of_kind(sections, SectionKind::Backend)
             .filter(|section| other.get(&*section.name) != own.get(&*section.name))

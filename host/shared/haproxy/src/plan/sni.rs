@@ -94,7 +94,8 @@ fn inversion(files: &FileSet, holders: &[BoundCertificate<'_>]) -> Option<String
         };
         for (name, rivals) in rivals {
             if let Some(rival) = rivals.iter().find(|rival| rival.rank > holder.rank && !rival.equals(holder, files)) {
-                let (first, second) = (rival.line.certificate, holder.line.certificate);
+                let first = rival.line.certificate;
+                let second = holder.line.certificate;
                 let name = name.as_ref().map_or("a name that both may have".to_owned(), |name| format!("`{name}`"));
                 return Some(format!(
                     "certificate {first} must precede {second} for {name}, and HAProxy can only append entries at \
@@ -184,7 +185,9 @@ impl<'a> Holders<'a> {
         options: &'a str,
         sni: impl Iterator<Item = &'a str> + Clone,
     ) {
-        let (moves, bind, position) = (self.moves, self.bind, self.count);
+        let moves = self.moves;
+        let bind = self.bind;
+        let position = self.count;
         self.count += 1;
         let is_default = matches!(source, CertificateSource::DefaultCrt(_)) || (position == 0 && !bind.strict_sni);
         let is_rebuilt = moves.trust.iter().any(|file| bind.line.contains(file) || options.contains(file));
@@ -323,7 +326,9 @@ mod tests {
         script.credentials.push(Op::CertSet { certificate: path("3.pem") });
         let moves = Moves::of(&script);
         let bind = TlsBind { line: "", sources: vec![CertificateSource::CrtList(LIST)], strict_sni: true };
-        let (files, inventory, pending_deletes) = (FileSet::new(), Inventory::default(), BTreeSet::new());
+        let files = FileSet::new();
+        let inventory = Inventory::default();
+        let pending_deletes = BTreeSet::new();
         for size in [10, 5_000] {
             let plan = plan(size);
             let baseline = Baseline {

@@ -29,7 +29,8 @@ fn sockets<'a>(
     lines: impl Iterator<Item = &'a str>,
     inherited: impl Fn(&str) -> Option<String>,
 ) -> BTreeSet<(Option<IpAddr>, u16)> {
-    let (mut sockets, mut variables) = (BTreeSet::new(), HashMap::new());
+    let mut sockets = BTreeSet::new();
+    let mut variables = HashMap::new();
     for line in lines.map(str::trim_start) {
         if !["bind", "stats", "peer", "setenv", "presetenv"].iter().any(|keyword| line.starts_with(keyword)) {
             continue;

@@ -71,7 +71,8 @@ impl Command {
 pub(crate) fn simple(op: &Op) -> Result<Option<Vec<Command>>, RuntimeError> {
     let commands = match op {
         Op::BackendAdd { name, profile, mode } => {
-            let (name, profile) = (check_token(name)?, check_token(profile)?);
+            let name = check_token(name)?;
+            let profile = check_token(profile)?;
             vec![Command::expecting(format!("add backend {name} from {profile} mode {mode}"), "New backend registered")]
         }
         Op::BackendPublish { name } => {

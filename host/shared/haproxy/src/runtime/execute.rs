@@ -161,11 +161,13 @@ impl Run<'_> {
         }
         match op {
             Op::ServerDel { backend, server, keywords } => {
-                let (backend, server) = (backend.to_string(), server.to_string());
+                let backend = backend.to_string();
+                let server = server.to_string();
                 self.done.deferred.push(Deletion::Server { backend, server, keywords: keywords.clone() });
             }
             Op::BackendDel { name, profile } => {
-                let (name, profile) = (check_token(name)?.to_owned(), profile.as_deref().map(str::to_owned));
+                let name = check_token(name)?.to_owned();
+                let profile = profile.as_deref().map(str::to_owned);
                 self.done.deferred.push(Deletion::Backend { name, profile });
             }
             Op::MapAdd { map, key, value } => {
@@ -263,7 +265,8 @@ impl Run<'_> {
 
     async fn retain_map(&mut self, map: &FilePath) -> Result<(), RuntimeError> {
         self.flush().await?;
-        let (content, show) = (self.read(map)?, format!("show map {map}"));
+        let content = self.read(map)?;
+        let show = format!("show map {map}");
         let dump = self.client.send_one(&show).await?;
         if dump.failed() {
             return Err(dump.to_error(&show));

@@ -104,7 +104,8 @@ impl OldWorker {
             let file = std::fs::read_to_string(&path).map_err(|source| RuntimeError::File { path, source })?;
             texts.push((map, self.relay.dump(map).await?, file));
         }
-        let (mut steps, none) = (Steps::default(), BTreeSet::new());
+        let mut steps = Steps::default();
+        let none = BTreeSet::new();
         for (map, dump, file) in &texts {
             let comparison = Comparison {
                 map,

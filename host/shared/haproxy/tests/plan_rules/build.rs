@@ -128,7 +128,8 @@ impl Build {
             }
             add_section(SectionKind::Backend, &backend.name, &text);
         }
-        let (mut records, mut files) = (imbl::OrdMap::new(), FileSet::new());
+        let mut records = imbl::OrdMap::new();
+        let mut files = FileSet::new();
         let mut add_file = |name: &str, kind, text: &str, entries| {
             let mut file = File::new(path(name), kind, text.to_owned());
             file.reload_on_change = self.reloading.contains(&name);

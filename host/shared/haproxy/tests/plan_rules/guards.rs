@@ -35,7 +35,8 @@ fn with_b3(mut build: Build) -> Build {
 }
 
 fn in_place(running: &Build, pending: &Build, next: &Build) -> Vec<String> {
-    let (running, pending) = (running.plan(), pending.plan());
+    let running = running.plan();
+    let pending = pending.plan();
     let loaded = inventory(&running);
     let settled = settled(&running, MinorVersion::new(3, 0), &loaded);
     short(&diff(&next.plan(), &Baseline { reload_pending: true, pending: Some(&pending), ..settled }).in_place_ops)
@@ -96,13 +97,15 @@ fn fragments_arrive_before_guards_and_leave_after_them() {
 
 #[test]
 fn entry_loses_its_guard_only_after_other_entries_are_deleted() {
-    let (old, next) = (maps(&[("/a", "deny")], &[("/", "b1")]), maps(&[("/a", "b1")], &[]));
+    let old = maps(&[("/a", "deny")], &[("/", "b1")]);
+    let next = maps(&[("/a", "b1")], &[]);
     runtime(&on_3_0(&old, &next), &["map_del maps/path.map /", "barrier", "map_set maps/exact.map /a b1"]);
 }
 
 #[test]
 fn guards_precede_a_replacement_that_only_another_entry_needs() {
-    let (old, next) = (maps(&[("/a;b", "b1")], &[]), maps(&[("/c", "deny")], &[("/", "b1")]));
+    let old = maps(&[("/a;b", "b1")], &[]);
+    let next = maps(&[("/c", "deny")], &[("/", "b1")]);
     let expected =
         ["map_add maps/exact.map /c deny", "barrier", "map_replace maps/exact.map", "map_add maps/path.map / b1"];
     runtime(&on_3_0(&old, &next), &expected);
@@ -126,8 +129,10 @@ fn no_step_opens_a_path_that_both_plans_keep_closed() {
         KEYS.into_iter().filter_map(|key| Some((key, *["b1", "deny"].get(random.usize(..4))?))).collect()
     };
     for _ in 0..500 {
-        let (old, next) = (maps(&entries(), &entries()), maps(&entries(), &entries()));
-        let (mut state, last) = (state_of(&old), state_of(&next));
+        let old = maps(&entries(), &entries());
+        let next = maps(&entries(), &entries());
+        let mut state = state_of(&old);
+        let last = state_of(&next);
         let closed: Vec<_> = KEYS.into_iter().filter(|key| !is_open(&state, key) && !is_open(&last, key)).collect();
         let ops = on_3_0(&old, &next).ops;
         for op in &ops {
@@ -158,7 +163,8 @@ fn replacement_that_changes_a_guard_reloads_unless_it_is_alone() {
 
 #[test]
 fn ordered_map_is_replaced_if_guards_would_overtake_other_entries() {
-    let (old, mut next) = (maps(&[], &[]), maps(&[], &[]));
+    let old = maps(&[], &[]);
+    let mut next = maps(&[], &[]);
     next.map(ORDERED).extend([("/x", "deny"), ("/y", "b1")]);
     runtime(&on_3_0(&old, &next), &["map_add maps/regex.map /x deny", "barrier", "map_add maps/regex.map /y b1"]);
     next.map(ORDERED).swap(3, 4);
@@ -167,7 +173,8 @@ fn ordered_map_is_replaced_if_guards_would_overtake_other_entries() {
 
 #[test]
 fn entries_wait_for_the_reload_that_a_guard_needs() {
-    let (old, next) = (maps(&[], &[]), maps(&[("/admin", "deny")], &[("/", "b1")]));
+    let old = maps(&[], &[]);
+    let next = maps(&[("/admin", "deny")], &[("/", "b1")]);
     let mut new_rules = next.clone();
     new_rules.core("frontend http", "other");
     let mut new_map = with_b3(maps(&[], &[("/", "b1")]));

@@ -167,7 +167,8 @@ fn last_name_of_a_long_crt_list_entry_takes_effect() {
 #[test]
 #[ignore = "make test-proxy"]
 fn large_certificate_file_is_not_truncated() {
-    let (base, renewed) = (with_certificate(), certificate("a.test", &[]));
+    let base = with_certificate();
+    let renewed = certificate("a.test", &[]);
     let before = handshake(&Worker::load(VERSIONS[0], &base), "tls", "a.test");
     at_the_limit(
         near_a_request(),

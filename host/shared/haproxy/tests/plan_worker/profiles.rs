@@ -76,7 +76,8 @@ type Attempts = Arc<Mutex<HashMap<String, u32>>>;
 /// Starts a server that describes each request in its response, and returns its port.
 fn origin(name: char, attempts: &Attempts) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (port, attempts) = (listener.local_addr().unwrap().port(), Arc::clone(attempts));
+    let port = listener.local_addr().unwrap().port();
+    let attempts = Arc::clone(attempts);
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let attempts = Arc::clone(&attempts);
@@ -87,7 +88,8 @@ fn origin(name: char, attempts: &Attempts) -> u16 {
 }
 
 fn respond(name: char, mut stream: &TcpStream, attempts: &Attempts) -> std::io::Result<()> {
-    let (mut reader, mut reused) = (BufReader::new(stream), false);
+    let mut reader = BufReader::new(stream);
+    let mut reused = false;
     loop {
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
@@ -120,7 +122,9 @@ fn is_checked(lines: &str) -> bool {
 fn twin(name: &str, lines: &str, ports: [u16; 2]) -> BackendRecord {
     let servers = ports.iter().enumerate().map(|(number, &port)| {
         let mut server = server(&format!("s{number}"), 0);
-        (server.address, server.port, server.weight) = (ServerAddress::Ip([127, 0, 0, 1].into()), port, 1);
+        server.address = ServerAddress::Ip([127, 0, 0, 1].into());
+        server.port = port;
+        server.weight = 1;
         if is_checked(lines) {
             server.keywords = vec![Keyword::flag("check"), Keyword::with("fall", "1"), Keyword::with("inter", "200ms")];
         }
@@ -128,7 +132,8 @@ fn twin(name: &str, lines: &str, ports: [u16; 2]) -> BackendRecord {
     });
     let mut backend = backend(name, "profile", servers.collect());
     if name == "twin0" || stays_in_the_backend(lines) {
-        (backend.profile, backend.body) = ("base".into(), indented(lines).into());
+        backend.profile = "base".into();
+        backend.body = indented(lines).into();
     }
     backend
 }

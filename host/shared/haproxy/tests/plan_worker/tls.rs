@@ -64,7 +64,8 @@ struct Tenants {
 
 impl Tenants {
     fn change(&mut self, random: &mut Rng) {
-        let (host, secret) = (pick(random, &FILTERS), pick(random, &["ssl/a.pem", "ssl/m.pem", "ssl/z.pem"]));
+        let host = pick(random, &FILTERS);
+        let secret = pick(random, &["ssl/a.pem", "ssl/m.pem", "ssl/z.pem"]);
         match random.u8(..10) {
             0..5 => {
                 self.secrets.entry(secret).or_insert_with(|| certificate("tenant", &FILTERS));
@@ -96,7 +97,8 @@ fn check_host_changes_need_no_reload(version: MinorVersion) {
         "  bind unix@strict.sock crt-list {LIST} ssl strict-sni\n  bind unix@fallback.sock crt {DEFAULT} crt-list {LIST} ssl\n"
     ));
     base.file(DEFAULT, &certificate("default.example", &[]));
-    let (mut random, mut tenants) = (Rng::with_seed(6), Tenants::default());
+    let mut random = Rng::with_seed(6);
+    let mut tenants = Tenants::default();
     let mut worker = Worker::load(version, &base);
     for step in 0..32 {
         for _ in 0..random.u8(1..4) {
@@ -110,7 +112,8 @@ fn check_host_changes_need_no_reload(version: MinorVersion) {
             _ => {}
         }
         let next = tenants.render(&base);
-        let (before, decided) = (view(&worker, &["strict"]), worker.diff(&next));
+        let before = view(&worker, &["strict"]);
+        let decided = worker.diff(&next);
         let expected = view(&Worker::load(version, &next), &binds);
         assert_ne!(decided.verdict, Verdict::Reload, "step {step}: {:?}", decided.reasons);
         worker.write(&next);
@@ -148,7 +151,8 @@ fn overlapping_names_resolve_as_in_a_fresh_worker(version: MinorVersion) {
             build.file(file, &random_certificate(&mut random));
         }
         build.list.push(random_entry(&mut random));
-        let (mut worker, mut verdicts) = (Worker::load(version, &build), Vec::new());
+        let mut worker = Worker::load(version, &build);
+        let mut verdicts = Vec::new();
         for step in 0..24 {
             let length = build.list.len();
             match random.u8(..10) {

@@ -44,7 +44,8 @@ pub(crate) struct Worker {
 impl Worker {
     pub(crate) fn load(version: MinorVersion, build: &Build) -> Self {
         let directory = tempfile::Builder::new().prefix("h").tempdir_in("/tmp").unwrap();
-        let (built, socket) = (build.plan(), directory.path().join("stats.sock"));
+        let built = build.plan();
+        let socket = directory.path().join("stats.sock");
         write(directory.path(), &built);
         let agent = format!("global\n  stats socket {} level admin\n", socket.display());
         fs::write(directory.path().join("agent.cfg"), agent).unwrap();

@@ -67,7 +67,8 @@ async fn bundles(
         referrer.artifact_type.as_ref().is_some_and(|kind| !kind.starts_with(BUNDLE_TYPE) && kind != EMPTY_TYPE)
     };
     let candidates = referrers.manifests.iter().filter(|referrer| !other(referrer)).filter_map(Descriptor::digest);
-    let (mut evidence, mut fetched) = (Vec::new(), 0);
+    let mut evidence = Vec::new();
+    let mut fetched = 0;
     for digest in candidates.take(MAX_EVIDENCE) {
         let Some(found) = manifest_at(repository, image, &format!("sha256:{digest}")).await? else { continue };
         let layers = found

@@ -24,9 +24,11 @@ fn wanted(source: Source) -> ModuleRequest {
 #[tokio::test(start_paused = true)]
 async fn restarts_task_that_exits_without_the_module() {
     let wanted = wanted(Source::File { path: "/nonexistent/m.wasm".into() });
-    let (modules, key) = (modules(), wanted.key());
+    let modules = modules();
+    let key = wanted.key();
     modules.want([wanted]);
-    let (mut attempts, gate) = (Attempts::default(), Arc::new(Notify::new()));
+    let mut attempts = Attempts::default();
+    let gate = Arc::new(Notify::new());
     let opened = gate.clone();
     let task = attempts.tasks.spawn(async move { opened.notified().await });
     let generation = modules.wanted.borrow()[&key].generation;

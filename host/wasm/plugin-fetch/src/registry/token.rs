@@ -36,7 +36,8 @@ impl Challenge {
         if !scheme.eq_ignore_ascii_case("bearer") {
             return None;
         }
-        let (mut realm, mut service) = (None, None);
+        let mut realm = None;
+        let mut service = None;
         while let Some((name, after)) = rest.split_once('=') {
             let name = name.trim_matches([' ', ',']);
             let (value, after) = match after.strip_prefix('"') {

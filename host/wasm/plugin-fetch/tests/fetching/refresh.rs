@@ -29,8 +29,8 @@ fn refreshed(url: String, authorization: Option<Authorization>) -> ModuleRequest
 async fn a_refreshed_file_follows_its_url_and_outlasts_an_outage() {
     let (response, current) = watch::channel((StatusCode::OK, "first"));
     let address = serve(Router::new().route("/", get(move || std::future::ready(*current.borrow())))).await;
-    let (modules, file) =
-        (Modules::new(fetcher(), FetchBackoff::default()), refreshed(format!("http://{address}/"), None));
+    let modules = Modules::new(fetcher(), FetchBackoff::default());
+    let file = refreshed(format!("http://{address}/"), None);
     tokio::spawn(modules.clone().run());
     modules.want([file.clone()]);
     for content in ["first", "second"] {

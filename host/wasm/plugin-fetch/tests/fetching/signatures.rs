@@ -115,7 +115,8 @@ async fn accepts_p384_key() {
 async fn accepts_ed25519_key() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let new_key = || Cosign::with_key(&KeyPair::generate_for(&PKCS_ED25519).unwrap().serialize_pem()).unwrap();
-    let (cosign, other) = (new_key(), new_key());
+    let cosign = new_key();
+    let other = new_key();
     // Only the newer cosign of `make test-long` can sign a bundle with this kind of key.
     let formats = if haptic_e2e::is_long_run() { &FORMATS[..] } else { &FORMATS[..1] };
     for (&format, name) in formats.iter().zip(["acme/tag:1", "acme/bundle:1"]) {
@@ -267,7 +268,8 @@ async fn rejects_modified_signature_in_the_registry() {
     let pushed = fixture.push("acme/guard:1", MODULE, None).await;
     cosign.sign(&pushed.image.to_string(), SignatureFormat::Tag).unwrap();
     let tag = format!("sha256-{}.sig", pushed.manifest);
-    let (good, mut bad) = (fixture.manifest_at("acme/guard", &tag), fixture.manifest_at("acme/guard", &tag));
+    let good = fixture.manifest_at("acme/guard", &tag);
+    let mut bad = fixture.manifest_at("acme/guard", &tag);
     let annotation = &mut bad["layers"][0]["annotations"]["dev.cosignproject.cosign/signature"];
     flip_base64(annotation, 1);
     let signed = with_key(&fixture.image("acme/guard:1"), &cosign);
@@ -295,7 +297,8 @@ async fn missing_or_oversized_evidence_does_not_mask_valid_signature() {
         (SignatureFormat::Bundle, "\"subject\"", gone),
     ] {
         let fixture = Fixture::start(RegistryAccess::Open).await;
-        let (cosign, other) = (Cosign::with_new_key().unwrap(), Cosign::with_new_key().unwrap());
+        let cosign = Cosign::with_new_key().unwrap();
+        let other = Cosign::with_new_key().unwrap();
         let pushed = fixture.push("acme/guard:1", MODULE, None).await;
         other.sign(&pushed.image.to_string(), SignatureFormat::Bundle).unwrap();
         let damaged = blobs_with(fixture.dir.path(), needle);
@@ -327,7 +330,8 @@ async fn damaged_simple_signature_does_not_mask_bundle() {
 async fn many_referrers_do_not_mask_valid_signature() {
     for format in FORMATS {
         let fixture = Fixture::start(RegistryAccess::Open).await;
-        let (cosign, other) = (Cosign::with_new_key().unwrap(), Cosign::with_new_key().unwrap());
+        let cosign = Cosign::with_new_key().unwrap();
+        let other = Cosign::with_new_key().unwrap();
         let pushed = fixture.push("acme/guard:1", MODULE, None).await;
         let tag = format!("sha256-{}", pushed.manifest);
         let signer = if format == SignatureFormat::Bundle { &cosign } else { &other };

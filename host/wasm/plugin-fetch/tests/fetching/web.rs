@@ -233,7 +233,9 @@ mod tls {
         let response = response.to_owned();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (stream, config, response) = (stream.into_std().unwrap(), config.clone(), response.clone());
+                let stream = stream.into_std().unwrap();
+                let config = config.clone();
+                let response = response.clone();
                 tokio::task::spawn_blocking(move || exchange(stream, config, &response));
             }
         });

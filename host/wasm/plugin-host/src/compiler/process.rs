@@ -164,7 +164,9 @@ fn millis(time: Duration) -> u64 {
 impl ChildIo<'_> {
     /// Writes and reads until the child closes its pipes. Returns `false` at the deadline.
     fn exchange(&mut self, child: &mut Child, deadline: Instant) -> io::Result<bool> {
-        let (mut input, mut output, mut errors) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+        let mut input = child.stdin.take();
+        let mut output = child.stdout.take();
+        let mut errors = child.stderr.take();
         let pipes =
             [input.as_ref().map(AsFd::as_fd), output.as_ref().map(AsFd::as_fd), errors.as_ref().map(AsFd::as_fd)];
         for pipe in pipes.into_iter().flatten() {

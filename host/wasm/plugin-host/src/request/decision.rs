@@ -43,7 +43,9 @@ pub enum InvalidDecision {
 
 /// Validates the decision of a plugin or of a built-in check.
 pub fn validate_decision(decision: &Decision) -> Result<(), InvalidDecision> {
-    let (mut request_bytes, mut response_bytes, mut cookie_bytes) = (0, 0, 0);
+    let mut request_bytes = 0;
+    let mut response_bytes = 0;
+    let mut cookie_bytes = 0;
     match decision {
         Decision::Continue { request_edits, response_edits, .. } => {
             for (name, value) in request_edits.iter().map(field) {

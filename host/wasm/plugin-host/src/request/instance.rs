@@ -133,7 +133,8 @@ impl RequestModule {
             has_timed_out: false,
         });
         store.data_mut().end_request();
-        let (ticker, client) = (self.ticker.clone(), String::new());
+        let ticker = self.ticker.clone();
+        let client = String::new();
         Ok(RequestInstance { store, handle, handle_response, ticker, is_usable: true, client })
     }
 }
@@ -160,7 +161,9 @@ impl RequestInstance {
         let call = self.store.data_mut();
         call.renew(now, deadline - now);
         if let Some(granted) = &mut call.granted {
-            (granted.deadline, granted.has_timed_out, granted.effects) = (deadline, false, Effects::default());
+            granted.deadline = deadline;
+            granted.has_timed_out = false;
+            granted.effects = Effects::default();
             granted.phase = if request.response.is_some() { Phase::Response } else { Phase::Request };
         }
         // Otherwise, the ticks since the last call would make this one check its deadline, which is a system call.
@@ -198,7 +201,8 @@ impl RequestInstance {
         self.client.clear();
         write!(self.client, "{}", request.client).expect("writing to a String cannot fail");
         let _in_flight = self.ticker.enter();
-        let (store, client) = (&mut self.store, self.client.as_str());
+        let store = &mut self.store;
+        let client = self.client.as_str();
         let result = match (&request.response, self.handle_response) {
             (None, _) => call_with_request(self.handle, store, request, client),
             (Some(response), Some(handle)) => call_with_response(handle, store, request, response, client),

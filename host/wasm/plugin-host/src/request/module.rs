@@ -99,7 +99,9 @@ impl LoadedPlugin {
     /// hundred at a time.
     pub fn request_module(&self) -> Option<RequestModule> {
         let indices = self.exports.request?;
-        let (pre, ticker, totals) = (self.pre.clone(), self.ticker.clone(), self.all_totals.clone());
+        let pre = self.pre.clone();
+        let ticker = self.ticker.clone();
+        let totals = self.all_totals.clone();
         Some(RequestModule { digest: self.digest, pre, indices, ticker, totals })
     }
 }

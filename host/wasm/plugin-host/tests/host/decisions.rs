@@ -13,7 +13,8 @@ fn response(status: u16, body_bytes: usize) -> Result<(), InvalidDecision> {
 
 /// Asserts the result for a field in each place where a decision can have one.
 fn assert_field(name: &str, value: &[u8], expected: Result<(), InvalidDecision>) {
-    let (name, value) = (name.to_owned(), value.to_vec());
+    let name = name.to_owned();
+    let value = value.to_vec();
     for edit in [HeaderEdit::Set(name.clone(), value.clone()), HeaderEdit::Add(name.clone(), value.clone())] {
         assert_eq!(edits(vec![edit.clone()], Vec::new()), expected, "{name}");
         assert_eq!(edits(Vec::new(), vec![edit]), expected, "{name}");

@@ -144,7 +144,9 @@ impl VerdictCase {
         let stderr = String::from_utf8_lossy(&output.stderr);
         let accepts = output.status.success();
         let ExpectedVerdict { accepts: expected, says, silent } = &self.verdict;
-        let (expected, expected_text, silent) = (*expected.of(version), says.of(version), *silent.of(version));
+        let expected = *expected.of(version);
+        let expected_text = says.of(version);
+        let silent = *silent.of(version);
         let is_silent = !["[ALERT]", "[WARNING]"].iter().any(|level| stderr.contains(level));
         let agrees = accepts == expected && stderr.contains(expected_text.as_str()) && (is_silent || !silent);
         (!agrees).then(|| {

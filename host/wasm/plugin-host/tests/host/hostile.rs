@@ -36,9 +36,11 @@ fn failure(fault: &str) -> (PluginFailureKind, Arc<LoadedPlugin>) {
 /// Asserts that a non-terminating fault is stopped by the timeout.
 fn assert_timeout(fault: &str) {
     let plugin = load_fault(fault, &short_timeout(json!({ "on_call": fault })));
-    let (started, cpu_before) = (Instant::now(), thread_cpu_time());
+    let started = Instant::now();
+    let cpu_before = thread_cpu_time();
     let report = check_file(&set_of([Arc::clone(&plugin)]), "general/a", "one\ntwo\n");
-    let (elapsed, cpu) = (started.elapsed(), thread_cpu_time().saturating_sub(cpu_before));
+    let elapsed = started.elapsed();
+    let cpu = thread_cpu_time().saturating_sub(cpu_before);
     assert!(elapsed >= SHORT_TIMEOUT.timeout && cpu < SHORT_TIMEOUT.timeout + SLACK, "{fault}: {elapsed:?}, {cpu:?}");
     let (kind, plugin) = failure_of(fault, (report, plugin));
     assert_eq!(kind, TIMEOUT, "{fault}");
@@ -76,7 +78,8 @@ fn rejects_contradictory_verdict() {
 
 #[test]
 fn rejects_every_verdict_that_contradicts_the_findings() {
-    let (none, one): (&[[u32; 2]], &[[u32; 2]]) = (&[], &[[1, 1]]);
+    let none: &[[u32; 2]] = &[];
+    let one: &[[u32; 2]] = &[[1, 1]];
     for (verdict, warnings, errors, expected) in [
         ("valid", one, none, "which require `warning`"),
         ("valid", none, one, "which require `error`"),
@@ -142,7 +145,8 @@ fn timeout_stops_stdout_and_stderr_floods() {
 #[test]
 fn plugins_that_share_a_module_share_nothing_else() {
     let load = |tag: &str| load_fault(tag, &settings(json!({ "on_call": "tag", "tag": tag, "filters": [tag] })));
-    let (red, blue) = (load("red"), load("blue"));
+    let red = load("red");
+    let blue = load("blue");
     assert_eq!(red.digest(), blue.digest());
     let set = set_of([Arc::clone(&red), Arc::clone(&blue)]);
     let request = files([("general/a", "one\n"), ("general/b", "two\n")]);

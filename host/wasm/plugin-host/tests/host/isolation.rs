@@ -47,7 +47,9 @@ fn honest_calls_succeed_and_memory_is_bounded_and_released() {
     let mut highest = before;
     thread::scope(|scope| {
         for half in hostile.chunks(hostile.len().div_ceil(2)) {
-            let (done, stopped, request) = (&done, &stopped, &request);
+            let done = &done;
+            let stopped = &stopped;
+            let request = &request;
             let sets: Vec<_> = half.iter().map(|plugin| set_of([Arc::clone(plugin)])).collect();
             scope.spawn(move || {
                 for set in sets.iter().cycle().take_while(|_| !done.load(Ordering::Relaxed)) {
@@ -61,7 +63,8 @@ fn honest_calls_succeed_and_memory_is_bounded_and_released() {
         while calls < HONEST_CALLS || stopped.load(Ordering::Relaxed) < 2 * hostile.len() {
             let started = Instant::now();
             let report = honest.validate_auxiliary(&request, NOW).remove(0);
-            let (elapsed, failure) = (started.elapsed(), report.failure);
+            let elapsed = started.elapsed();
+            let failure = report.failure;
             highest = highest.max(resident_bytes());
             calls += 1;
             if failure.is_some() || elapsed > SLOWEST {

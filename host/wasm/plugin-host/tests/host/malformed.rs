@@ -50,11 +50,14 @@ fn sections(bytes: &[u8]) -> Vec<Range<usize>> {
     let mut sections = Vec::new();
     let mut at = 8;
     while at < bytes.len() {
-        let (mut size, mut shift, mut next) = (0_usize, 0, at + 1);
+        let mut size = 0_usize;
+        let mut shift = 0;
+        let mut next = at + 1;
         loop {
             let byte = bytes[next];
             size |= usize::from(byte & 0x7f) << shift;
-            (shift, next) = (shift + 7, next + 1);
+            shift = shift + 7;
+            next = next + 1;
             if byte & 0x80 == 0 {
                 break;
             }
@@ -151,7 +154,8 @@ fn rejects_oversized_function() {
 #[test]
 fn rejects_function_with_too_many_joins() {
     // 40 KB that would take minutes and gigabytes to compile.
-    let (locals, blocks) = (2000, 8000);
+    let locals = 2000;
+    let blocks = 8000;
     let uses: String = (0..locals).map(|index| format!("local.get {index} drop ")).collect();
     let joins = |start: &str| {
         format!("{start} {} {uses} i32.const 1 br_if 0 {})", "loop ".repeat(blocks), "end ".repeat(blocks))
@@ -176,7 +180,8 @@ fn rejects_function_with_too_many_joins() {
 #[test]
 fn rejects_function_with_too_many_branches() {
     // One loop that modifies 1,000 locals and has 4,000 back edges.
-    let (locals, branches) = (1000, 4000);
+    let locals = 1000;
+    let branches = 4000;
     let declared = "i64 ".repeat(locals);
     let changes: String =
         (1..=locals).map(|index| format!("local.get {index} i64.const 1 i64.add local.set {index} ")).collect();
@@ -190,7 +195,8 @@ fn rejects_function_with_too_many_branches() {
     assert!(matches!(rejected, TooCostly::FunctionJoins { joins: 4_005_001 }), "{rejected}");
 
     // The same cost, using stack values instead of locals.
-    let (parameters, values) = ("i64 ".repeat(900), "i64.const 0 ".repeat(900));
+    let parameters = "i64 ".repeat(900);
+    let values = "i64.const 0 ".repeat(900);
     let branches = "local.get 0 br_if 0 ".repeat(branches);
     let rejected = rejected_before_compiling(&format!(
         "(type $t (func (param {parameters}))) (func (param i32) {values} loop (type $t) {branches} unreachable end)"

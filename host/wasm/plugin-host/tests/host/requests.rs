@@ -157,7 +157,8 @@ fn returns_decisions_with_names_in_lower_case() {
 
 #[test]
 fn instance_keeps_its_own_state_across_calls_and_threads() {
-    let (mut first, mut second) = (start(options(json!({ "count": true }))), start(options(json!({ "count": true }))));
+    let mut first = start(options(json!({ "count": true })));
+    let mut second = start(options(json!({ "count": true })));
     assert_eq!(observe(&mut first), ["1"]);
     assert_eq!(thread::spawn(move || observe(&mut first)).join().unwrap(), ["2"]);
     assert_eq!(observe(&mut second), ["1"]);
@@ -210,7 +211,8 @@ fn memory_limit_covers_all_calls_of_an_instance() {
 fn instances_share_a_memory_budget_and_release_it() {
     let budget = Arc::new(Budget(AtomicU64::new(12 << 20)));
     let options = InstanceOptions { memory_budget: Some(budget.clone()), ..options(json!({ "leak": 6 << 20 })) };
-    let (mut first, mut second) = (start(options.clone()), start(options));
+    let mut first = start(options.clone());
+    let mut second = start(options);
     assert!(first.handle(&get("/"), far()).is_ok());
     assert_eq!(second.handle(&get("/"), far()).unwrap_err().reason(), "memory_limit");
     assert_eq!(budget.0.load(SeqCst) + first.memory_bytes() + second.memory_bytes(), 12 << 20);
@@ -315,7 +317,8 @@ fn loaded_plugin_has_the_contract_and_limits_its_log() {
 
     // Log messages are limited for each request, and for all requests of a name together.
     let options = InstanceOptions { name: plugin.name().clone(), ..options(json!({ "log": 25 })) };
-    let (dropped, started) = (plugin.counter().dropped_notes, Instant::now());
+    let dropped = plugin.counter().dropped_notes;
+    let started = Instant::now();
     let mut instance = plugin.request_module().unwrap().instantiate(options, far()).unwrap();
     let mut written_after = |calls, sent: u64| {
         (0..calls).for_each(|_| assert!(observe(&mut instance).is_empty()));

@@ -66,7 +66,8 @@ fn pattern(key: &str) -> Option<(&str, Match)> {
     let (host, encoded) = key.split_once('~').filter(|(host, _)| !host.contains('/'))?;
     let regex = text::decode(encoded)?;
     let rest = regex.strip_prefix("(?i)");
-    let (ignore_case, rest) = (rest.is_some(), rest.unwrap_or(&regex).strip_prefix('^')?);
+    let ignore_case = rest.is_some();
+    let rest = rest.unwrap_or(&regex).strip_prefix('^')?;
     let (kind, path) = match rest.strip_prefix("(?:").and_then(|it| it.strip_suffix(')')) {
         Some(path) => (PathType::Regex, path.to_owned()),
         None if !ignore_case => (PathType::Root, "/".to_owned()),
@@ -138,7 +139,9 @@ fn of_listener<'a>(
     listeners: &BTreeMap<&str, Listener>,
 ) -> Option<(Row, RouteValue<'a>)> {
     let mut fields = entry.key.splitn(3, '|');
-    let (name, host, path) = (fields.next()?, fields.next()?, fields.next()?);
+    let name = fields.next()?;
+    let host = fields.next()?;
+    let path = fields.next()?;
     // A hop to another frontend names no route.
     let route = candidate.split('|').nth(1)?;
     let (shown, matching) = match path.strip_suffix("/?") {

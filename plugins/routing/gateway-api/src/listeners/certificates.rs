@@ -69,7 +69,8 @@ impl Listeners<'_> {
             for reference in &listener.tls.certificate_refs {
                 let key_pair = check_key_pair(translation, referrer, reference, Reason::InvalidCertificateRef)?;
                 report.unresolved = key_pair.problem.or(report.unresolved.take());
-                let (namespace, name) = (reference.namespace_or(referrer.namespace), &reference.name);
+                let namespace = reference.namespace_or(referrer.namespace);
+                let name = &reference.name;
                 let field = format!("listener {}: Secret {namespace}/{name}", listener.name);
                 // The last valid version replaces an unusable one.
                 secrets.extend(key_pair.exists.then(|| [field, namespace.to_owned(), name.clone()]));
@@ -102,7 +103,8 @@ impl Listeners<'_> {
     /// Makes the closest certificates serve the listener's host name, and each one those of its own names that belong to
     /// the listener.
     fn serve(&self, translation: &mut Translation, listener: &Listener, port: &Port, loaded: &[KeyPair]) -> Result<()> {
-        let (host, mode) = (&listener.hostname, listener.mode());
+        let host = &listener.hostname;
+        let mode = listener.mode();
         let closest = if host.is_empty() { Vec::new() } else { closest_certificates(loaded, host) };
         let mut served = Vec::new();
         for pair in loaded {

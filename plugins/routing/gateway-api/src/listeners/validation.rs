@@ -81,8 +81,10 @@ impl Listeners<'_> {
         port: &Port,
         report: &mut Report,
     ) -> Result<()> {
-        let (listener, id) = (&self.all[index], self.id);
-        let (family, host) = (listener.family(), &listener.hostname);
+        let listener = &self.all[index];
+        let id = self.id;
+        let family = listener.family();
+        let host = &listener.hostname;
         let others = self.all.iter().enumerate().filter(|(at, other)| *at != index && other.port == listener.port);
         for (_, other) in others.filter(|(_, other)| other.family().is_some()) {
             let Listener { name, protocol, hostname, .. } = other;
@@ -168,7 +170,8 @@ impl Report {
             self.kinds = supported.iter().map(|kind| (*kind).to_owned()).collect();
         }
         for wanted in &listener.allowed_routes.kinds {
-            let (protocol, kind) = (&listener.protocol, &wanted.kind);
+            let protocol = &listener.protocol;
+            let kind = &wanted.kind;
             if !wanted.is_gateway_api() || !supported.contains(&kind.as_str()) {
                 let message =
                     format!("the protocol {protocol} has no routes of the kind {kind}; fix allowedRoutes.kinds");

@@ -54,8 +54,8 @@ impl Route<'_> {
         attachments: &[Attachment],
         problems: &mut Problems,
     ) -> Result<Access> {
-        let (closes, is_http) =
-            (self.settings.unenforced_access_control != "serve", self.rule_kind() != RouteKind::Stream);
+        let closes = self.settings.unenforced_access_control != "serve";
+        let is_http = self.rule_kind() != RouteKind::Stream;
         let is_exempt = self.metadata.annotation("haptic.rs/default-auth").map(text_of).unwrap_or_default();
         let exempt = self.default_access(translation, false);
         let mut default = self.default_access(translation, !is_exempt.eq_ignore_ascii_case("false"))?;
@@ -133,7 +133,8 @@ impl Route<'_> {
                 given.insert(key.clone(), value.clone());
             }
         }
-        let (restricting, mut keys) = (restrictions(translation, &given)?, Vec::new());
+        let restricting = restrictions(translation, &given)?;
+        let mut keys = Vec::new();
         for key in given.keys() {
             let misspelt = Query::filter(
                 "closest_name",

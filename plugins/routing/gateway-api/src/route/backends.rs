@@ -24,7 +24,8 @@ impl Scope<'_> {
         variant: Option<Value>,
     ) -> Result<(Option<String>, Option<Problem>)> {
         let reference: Reference = read("a reference to a backend", reference)?;
-        let (namespace, service) = (reference.namespace_or(&self.route.metadata.namespace), &reference.name);
+        let namespace = reference.namespace_or(&self.route.metadata.namespace);
+        let service = &reference.name;
         let context = self.group.first().map(|attachment| &attachment.context);
         let has_policy = context.is_some_and(|context| context.protocol != "tcp")
             && !items(&translation.value(Query::keys("gateway-policies", json!([namespace, service])))).is_empty();

@@ -83,7 +83,8 @@ impl Scope<'_> {
     /// Records whether a rule with these matches takes the redirect paths of its logins.
     pub(crate) fn add_callbacks(&mut self, effect: &Effect, matches: &[Match]) {
         for [login, path] in &effect.callbacks {
-            let (length, is_own) = (match_length(matches, path), effect.own_login.as_ref() == Some(login));
+            let length = match_length(matches, path);
+            let is_own = effect.own_login.as_ref() == Some(login);
             for [listener, host] in self.places() {
                 if let Some(domain) = &effect.cookie_domain {
                     self.used.cookie_domains.entry(domain.clone()).or_default().insert(host.clone());

@@ -28,8 +28,10 @@ pub(crate) fn close(translation: &mut Translation, input: GatewayInput) -> Resul
     if group.is_empty() || !route.is_protected(translation, &attachments) {
         return Ok(None);
     }
-    let (name, kind) = (format!("{}/{}", route.kind, route.metadata.id()), route.rule_kind());
-    let (access, mut used) = (Access::default(), Used::default());
+    let name = format!("{}/{}", route.kind, route.metadata.id());
+    let kind = route.rule_kind();
+    let access = Access::default();
+    let mut used = Used::default();
     let scope = Scope { name, kind, route: &route, group: &group, access: &access, used: &mut used };
     let matches: Vec<_> = items(&route.spec["rules"]).iter().flat_map(|it| rule::matches_of(it, kind)).collect();
     let has_invalid_match = matches.contains(&None);

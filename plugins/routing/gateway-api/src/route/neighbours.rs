@@ -30,7 +30,8 @@ pub(crate) fn compare(translation: &mut Translation, input: GatewayInput) -> Res
 }
 
 pub(crate) fn report(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let (metadata, kind) = (input.metadata()?, input.item["kind"].as_str().unwrap_or_default());
+    let metadata = input.metadata()?;
+    let kind = input.item["kind"].as_str().unwrap_or_default();
     for finding in findings(translation, key_of(kind, &metadata.namespace, &metadata.name))? {
         translation.warn(&finding);
     }

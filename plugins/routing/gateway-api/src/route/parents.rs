@@ -69,7 +69,8 @@ impl Route<'_> {
         for given in read::<Vec<Map<String, Value>>>("spec.parentRefs", &self.spec["parentRefs"])? {
             let reference: Reference = read("spec.parentRefs", &given.clone().into())?;
             let parent = if reference.is_gateway_api() { self.parent(translation, &reference)? } else { None };
-            let (namespace, kind) = (reference.namespace_or(&self.metadata.namespace), reference.kind_or("Gateway"));
+            let namespace = reference.namespace_or(&self.metadata.namespace);
+            let kind = reference.kind_or("Gateway");
             let policies = attached(translation, namespace, kind, &reference.name)?;
             let Some(parent) = parent else { continue };
             let mut shown = Map::from_iter([("group".to_owned(), GROUP.into()), ("kind".to_owned(), "Gateway".into())]);
@@ -83,7 +84,8 @@ impl Route<'_> {
             translation.status(Phase::Partial, status.with(json!([partial])));
             served.push((reference, parent, policies, status));
         }
-        let (mut parents, mut attachments) = (Vec::new(), Vec::<Attachment>::new());
+        let mut parents = Vec::new();
+        let mut attachments = Vec::<Attachment>::new();
         for (reference, parent, policies, status) in served {
             let mut of_gateway = None;
             if let Some((namespace, name)) = parent.gateway.split_once('/').filter(|_| reference.kind == "ListenerSet")
@@ -91,7 +93,8 @@ impl Route<'_> {
                 of_gateway = Some(level_of_gateway(translation, namespace, name)?);
             }
             self.hostnames = distinct(read("spec.hostnames", &self.spec["hostnames"])?);
-            let (own, mut progress) = (&self.metadata.namespace, Progress::Unselected);
+            let own = &self.metadata.namespace;
+            let mut progress = Progress::Unselected;
             for listener in parent.listeners.iter().filter(|listener| listener.has_section(&reference)) {
                 progress = progress.max(Progress::Selected);
                 let has_kind = listener.kinds.iter().any(|kind| kind == self.kind);

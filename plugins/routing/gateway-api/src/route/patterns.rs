@@ -50,11 +50,14 @@ struct Limits {
 impl Scope<'_> {
     /// Emits the patterns of a rule, and its prefixes if it has access control or a limit.
     pub(super) fn publish_restrictions(&self, translation: &mut Translation, matches: &[Match], targets: &[Target]) {
-        let (protection, places) = (Protection::of(targets), self.places());
+        let protection = Protection::of(targets);
+        let places = self.places();
         for matching in matches.iter().filter(|matching| matching.kind == PathType::Prefix) {
-            let (stem, prefixes) = (matching.path.trim_end_matches('/'), matching.named_prefixes());
+            let stem = matching.path.trim_end_matches('/');
+            let prefixes = matching.named_prefixes();
             if let Some(text) = matching.path_pattern().filter(|_| !prefixes.is_empty()) {
-                let (places, protection) = (places.clone(), protection.clone());
+                let places = places.clone();
+                let protection = protection.clone();
                 let pattern = Pattern { text: text.to_owned(), places, prefixes, protection };
                 self.route.request_comparison(translation, &Comparison::Pattern(pattern));
             }
@@ -92,7 +95,9 @@ impl Pattern {
     }
 
     fn conflict_with(&self, Prefix { route, protection: other }: &Prefix, path: &str) -> Option<String> {
-        let (own, text, path) = (&self.protection, &self.text, path.trim_end_matches('/'));
+        let own = &self.protection;
+        let text = &self.text;
+        let path = path.trim_end_matches('/');
         let winners =
             own.restrictions.iter().flat_map(|own| other.restrictions.iter().map(|it| own.against_prefix(it)));
         match if other.restrictions.is_empty() { Winner::Pattern } else { winners.max()? } {

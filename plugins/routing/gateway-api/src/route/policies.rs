@@ -76,7 +76,8 @@ impl Scope<'_> {
         // On an Ingress, too, these win over the options that its annotations have become.
         let inheritance = &self.route.inheritance;
         own.scopes.extend((!inheritance.policies.is_empty()).then(|| inheritance.policies.clone()));
-        let (filters, policy) = (filtered.filters.clone(), self.access.defaults[0].clone());
+        let filters = filtered.filters.clone();
+        let policy = self.access.defaults[0].clone();
         let mut effect = Effect { targets: vec![Target { filters, policy, ..Target::default() }], ..Effect::default() };
         let has_defaults = self.access.has_default_checks || !self.access.defaults[0].is_empty();
         let has_policies = has_defaults || inheritance.defaults.is_some() || !outer.is_empty() || !own.is_empty();

@@ -53,7 +53,8 @@ impl Problems {
             translation.warn(&Finding::error(Reason::UnresolvedReference, blocked, ""));
         }
         for parent in parents {
-            let (mut conditions, label) = (Conditions::default(), format!("{}: ", parent.label));
+            let mut conditions = Conditions::default();
+            let label = format!("{}: ", parent.label);
             match &parent.problem {
                 Some(problem) => conditions.report(translation, ACCEPTED, Some(problem), &label),
                 None => conditions.add(ACCEPTED, invalid.as_ref()),

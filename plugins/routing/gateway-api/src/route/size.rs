@@ -36,7 +36,8 @@ impl Route<'_> {
 
     /// Returns how many backends each policy applies to, by its namespace and name.
     fn count_policy_uses<'a>(&'a self, groups: &[Vec<&'a Attachment>]) -> BTreeMap<[&'a str; 2], usize> {
-        let (mut uses, mut all_backends) = (BTreeMap::new(), 0);
+        let mut uses = BTreeMap::new();
+        let mut all_backends = 0;
         for rule in items(&self.spec["rules"]) {
             let backends = items(&rule["backendRefs"]);
             let count = backends.len().max(1);

@@ -61,7 +61,8 @@ pub(super) fn span_backends(targets: &mut [Target]) -> bool {
     // The variables that name the Service stay those of the target that was drawn.
     let essence = |target: &Target| {
         let mut policy = target.policy.clone();
-        (policy.variables, policy.errors) = (Vec::new(), None);
+        policy.variables = Vec::new();
+        policy.errors = None;
         (target.filters.clone(), policy, target.checks.clone())
     };
     if targets.iter().any(|target| essence(target) != essence(&targets[0])) {

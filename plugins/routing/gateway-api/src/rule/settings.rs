@@ -39,7 +39,8 @@ pub(super) struct RuleSettings {
 }
 
 pub(super) fn read(timeouts: &Timeouts, retry: Option<&Retry>) -> Result<RuleSettings, String> {
-    let (request, backend) = (milliseconds(&timeouts.request)?, milliseconds(&timeouts.backend_request)?);
+    let request = milliseconds(&timeouts.request)?;
+    let backend = milliseconds(&timeouts.backend_request)?;
     let is_limit = |timeout: &u64| (1..Filters::MAX_MILLISECONDS).contains(timeout);
     let deadline = request.filter(is_limit);
     let attempt = backend.filter(is_limit);

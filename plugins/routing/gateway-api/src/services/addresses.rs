@@ -29,7 +29,8 @@ impl Addresses {
         gateway: &str,
         requested: &[String],
     ) -> Result<Self> {
-        let (services, usable) = (Services::read(translation)?, usable_addresses(requested));
+        let services = Services::read(translation)?;
+        let usable = usable_addresses(requested);
         translation.wait()?;
         let (assigned, mut waiting) = if settings.sharing.includes(gateway) {
             of_ingresses(translation, settings, usable)?
@@ -65,7 +66,8 @@ fn of_service(
     gateway: &str,
     requested: &[String],
 ) -> Result<Found> {
-    let (name, bindings) = (name(translation, settings, gateway)?, Binding::usable(translation, gateway)?);
+    let name = name(translation, settings, gateway)?;
+    let bindings = Binding::usable(translation, gateway)?;
     translation.wait()?;
     let service = translation.value(Query::object("services", &[&settings.namespace, &name]));
     let balancers = items(&service["status"]["loadBalancer"]["ingress"]);
@@ -96,7 +98,8 @@ fn of_service(
 /// Returns the addresses that the controller writes to the status of Ingresses.
 fn of_ingresses(translation: &mut Translation, settings: &GatewaySettings, requested: &[String]) -> Result<Found> {
     let status = &settings.sharing.ingress_status;
-    let (mut assigned, mut waiting) = (texts(items(&status["addresses"])), None);
+    let mut assigned = texts(items(&status["addresses"]));
+    let mut waiting = None;
     if let Some(name) = status["publishService"]["name"].as_str() {
         let namespace = status["publishService"]["namespace"].as_str().unwrap_or(&settings.namespace);
         assigned.extend(published(&translation.value(Query::object("services", &[namespace, name]))));
@@ -117,7 +120,8 @@ fn of_ingresses(translation: &mut Translation, settings: &GatewaySettings, reque
 
 /// Returns the load balancer's addresses, or else the external IPs, or else the cluster IPs of a Service of another type.
 fn published(service: &Value) -> Vec<String> {
-    let (spec, balancers) = (&service["spec"], items(&service["status"]["loadBalancer"]["ingress"]));
+    let spec = &service["spec"];
+    let balancers = items(&service["status"]["loadBalancer"]["ingress"]);
     let choices = [
         texts(balancers.iter().map(|entry| entry.get("ip").filter(|ip| *ip != "").unwrap_or(&entry["hostname"]))),
         texts(items(&spec["externalIPs"])),

@@ -78,7 +78,8 @@ pub(crate) fn of_tenant(translation: &mut Translation, input: GatewayInput) -> R
 }
 
 pub(crate) fn of_route(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let (metadata, mut parents) = (input.metadata()?, parent_names(translation, &input)?);
+    let metadata = input.metadata()?;
+    let mut parents = parent_names(translation, &input)?;
     let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
     for ParentNames { gateway, names, takes_any_host, protected, .. } in &mut parents {
         *takes_any_host = names.remove("");
@@ -89,7 +90,8 @@ pub(crate) fn of_route(translation: &mut Translation, input: GatewayInput) -> Re
             );
             translation.warn(&Finding::warning(Reason::RouteConflict, message, "set spec.hostnames"));
         }
-        let (created, gateway) = (metadata.created().to_owned(), Some(gateway.clone()));
+        let created = metadata.created().to_owned();
+        let gateway = Some(gateway.clone());
         let namespace = metadata.namespace.clone();
         let claim = json!(Claim { object: object.clone(), namespace, created, gateway, is_protected: false });
         for name in &*names {
@@ -113,7 +115,8 @@ pub(crate) fn of_ingress(translation: &mut Translation, input: IngressInput) -> 
     let IngressInput { metadata, spec, options, is_protected, untrusted_tenants } = input;
     let mut names = ingress_names(&spec, &options);
     names.retain(|name| foreign_owner(translation, untrusted_tenants, &metadata, name).is_none());
-    let (object, created) = (format!("Ingress {}", metadata.id()), metadata.created().to_owned());
+    let object = format!("Ingress {}", metadata.id());
+    let created = metadata.created().to_owned();
     let claim = json!(Claim { object, namespace: metadata.namespace.clone(), created, gateway: None, is_protected });
     for name in &names {
         translation.emit(INGRESS_CLAIMS, json!([name, "any"]), claim.clone());
@@ -151,7 +154,8 @@ pub(super) fn foreign_owner(
 
 /// Returns the names of a route on each parent that has shared listeners for it. The empty name stands for all hosts.
 fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<Vec<ParentNames>> {
-    let (own, spec) = (input.metadata()?.namespace, &input.item["spec"]);
+    let own = input.metadata()?.namespace;
+    let spec = &input.item["spec"];
     // The route's own unit reports fields of the wrong type.
     let hostnames: Vec<String> = read("spec.hostnames", &spec["hostnames"]).unwrap_or_default();
     let challenges = challenge_paths(items(&spec["rules"]).iter().flat_map(|rule| match items(&rule["matches"]) {
@@ -165,7 +169,8 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
         };
         let key = json!([reference.kind_or("Gateway"), reference.namespace_or(&own), reference.name]);
         let Some(parent) = translation.get::<Option<Parent>>(Query::first("gateway-listeners", key))? else { continue };
-        let (mut names, mut protected) = (BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
+        let mut protected = BTreeSet::new();
         let kind = input.kind.as_deref().unwrap_or_default();
         for listener in parent.listeners.iter().filter(|it| it.shared && it.is_selected(&reference, kind)) {
             if !admits(translation, &listener.namespaces, reference.namespace_or(&own), &own) {
@@ -198,7 +203,8 @@ fn has_access_control(
     own: &str,
     listener: &Section,
 ) -> Result<bool> {
-    let (namespace, kind) = (reference.namespace_or(own), reference.kind_or("Gateway"));
+    let namespace = reference.namespace_or(own);
+    let kind = reference.kind_or("Gateway");
     // A policy for a section that does not exist closes all listeners.
     let applies = |section: &str| section == listener.name || parent.listeners.iter().all(|it| it.name != section);
     let policies = attached(translation, namespace, kind, &reference.name)?;

@@ -99,7 +99,8 @@ pub(crate) fn of_route(translation: &mut Translation, input: GatewayInput) -> Re
     let metadata = input.metadata()?;
     let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
     let parents: Vec<ParentNames> = translation.get(Query::first("_gateway-shared-routes", json!([object])))?;
-    let (mut held, mut with_ingresses) = (Vec::new(), Vec::new());
+    let mut held = Vec::new();
+    let mut with_ingresses = Vec::new();
     for ParentNames { mut entry, gateway, names, takes_any_host, .. } in parents {
         with_ingresses.extend(takes_any_host.then(|| Place { name: String::new(), gateway: gateway.clone() }));
         let mut conflicts = Vec::new();

@@ -85,7 +85,8 @@ fn ingress_match(path: &Value) -> Match {
 
 /// Emits those of a route's places, which the Ingresses hold, where the route may serve paths.
 pub(super) fn offer(translation: &mut Translation, input: &GatewayInput, held: Vec<Place>) -> Result<()> {
-    let (metadata, mut places) = (input.metadata()?, Vec::new());
+    let metadata = input.metadata()?;
+    let mut places = Vec::new();
     for place in held {
         if place.admits(translation, &metadata.namespace)? {
             places.push(place);
@@ -96,7 +97,8 @@ pub(super) fn offer(translation: &mut Translation, input: &GatewayInput, held: V
     }
     let paths = paths(translation, input, &metadata)?;
     for place in &places {
-        let (Place { name, gateway }, has_ingress) = (place, place.has_ingress(translation, &metadata.namespace));
+        let Place { name, gateway } = place;
+        let has_ingress = place.has_ingress(translation, &metadata.namespace);
         for MovedPath { matching, unconditional, .. } in paths.iter().filter(|path| path.is_guarded) {
             translation.emit(GUARDED_MATCHES, json!([name, gateway, key_of(matching)]), true.into());
             if has_ingress && *unconditional == Some(RuleAccess::Own) {
@@ -111,9 +113,11 @@ pub(super) fn offer(translation: &mut Translation, input: &GatewayInput, held: V
 
 /// Returns the arguments of `declare_route` for the entries that lead from the Ingresses to a route's Gateway.
 pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Result<Vec<Value>> {
-    let (metadata, kind) = (input.metadata()?, input.kind.as_deref().unwrap_or_default());
+    let metadata = input.metadata()?;
+    let kind = input.kind.as_deref().unwrap_or_default();
     let places: Vec<Place> = translation.get(Query::first(MOVING_ROUTES, route_key(&input, &metadata)))?;
-    let (paths, mut routes) = (paths(translation, &input, &metadata)?, Vec::new());
+    let paths = paths(translation, &input, &metadata)?;
+    let mut routes = Vec::new();
     translation.wait()?;
     for place in &places {
         // The rules read the Gateway from this name. No name of an object has a `_`.
@@ -170,7 +174,8 @@ fn paths(translation: &mut Translation, input: &GatewayInput, metadata: &Metadat
 fn for_ingresses(matching: &Match) -> Match {
     let Some(whole) = matching.path_pattern() else { return Match { tests: Vec::new(), ..matching.clone() } };
     let without_flag = whole.strip_prefix("(?i)");
-    let (ignore_case, text) = (without_flag.is_some(), without_flag.unwrap_or(whole));
+    let ignore_case = without_flag.is_some();
+    let text = without_flag.unwrap_or(whole);
     let text = text.strip_prefix('^').unwrap_or(text);
     let path = if !text.starts_with('/') || pattern::has_alternatives(text) {
         // A pattern of an Ingress must start with a slash.
@@ -204,7 +209,8 @@ fn covers(route: &Match, ingress: &Match) -> bool {
     if is_prefix && route.may_take(stem) {
         return true;
     }
-    let (own, text) = (route.path.replace('\\', ""), ingress.path.replace('\\', ""));
+    let own = route.path.replace('\\', "");
+    let text = ingress.path.replace('\\', "");
     let rest = own.strip_prefix(&text).filter(|_| route.kind == PathType::Regex);
     rest.is_some_and(|rest| ["", ".*"].contains(&rest) || rest == "(/.*)?$" && ingress.kind == PathType::Prefix)
 }
@@ -284,7 +290,8 @@ impl Place {
     /// Returns whether an open match could take requests from a protected path that no protected route replaces.
     fn ends_protection(&self, translation: &mut Translation, matching: &Match) -> Result<bool> {
         // Without an early return, one attempt requests all lookups.
-        let (own, mut is_ended) = (literal_start(&matching.path), false);
+        let own = literal_start(&matching.path);
+        let mut is_ended = false;
         for name in [self.name.clone()].into_iter().chain(wildcard_of(&self.name)) {
             // A pattern can win over a longer path, and every path of a host wins over those of its wildcard.
             let takes_longer = matching.has_pattern() || name != self.name;

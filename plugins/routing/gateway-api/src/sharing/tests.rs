@@ -104,7 +104,8 @@ fn moved_paths(mut world: Value, rules: &[(Value, &str)]) -> Value {
 
 #[test]
 fn a_namespace_without_an_ingress_takes_paths_only_if_the_holder_is_moving_too() {
-    let (mut world, rules) = (half_moved("other", "/", false), [(json!({ "path": "/admin" }), "Own")]);
+    let mut world = half_moved("other", "/", false);
+    let rules = [(json!({ "path": "/admin" }), "Own")];
     assert_eq!(moved_paths(world.clone(), &rules), json!([]));
     world["keys _gateway-tenant-claims a.test"] = json!([["a.test", "other"]]);
     for (gateway, expected) in [("shop/edge", json!(["/admin"])), ("other/edge", json!([]))] {

@@ -25,7 +25,8 @@ const OWN_HOSTS: &str = "_gateway-own-hosts";
 
 /// Offers the listeners of a Gateway, or of a ListenerSet in its namespace, for the claims of routes.
 pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Result<()> {
-    let (metadata, spec) = (input.metadata()?, input.spec::<GatewaySpec>().unwrap_or_default());
+    let metadata = input.metadata()?;
+    let spec = input.spec::<GatewaySpec>().unwrap_or_default();
     let (gateway, owner) = if input.kind.as_deref() == Some("ListenerSet") {
         let gateway = parent(translation, &metadata, &spec).filter(|it| !is_tenant(it, &metadata.namespace));
         let Some(gateway) = gateway else { return Ok(()) };
@@ -78,7 +79,8 @@ pub(crate) fn claim(translation: &mut Translation, input: GatewayInput) -> Resul
 /// Rejects the wildcards of ListenerSets that would take a name from its namespace.
 pub(crate) fn defend(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (gateway, name): (String, String) = parse(&input.item)?;
-    let (names, mut rivals) = (Round::EARLY.of(&gateway), Vec::new());
+    let names = Round::EARLY.of(&gateway);
+    let mut rivals = Vec::new();
     for wildcard in wider(&name) {
         rivals.extend(wildcard_claims(translation, names, &wildcard)?.into_iter().map(|it| (wildcard.clone(), it)));
     }
@@ -170,7 +172,8 @@ fn wildcard_claims(translation: &mut Translation, names: Names<'_>, wildcard: &s
 
 /// Returns the Gateway of a ListenerSet, if it allows the set.
 fn parent(translation: &mut Translation, metadata: &Metadata, spec: &GatewaySpec) -> Option<String> {
-    let (reference, own) = (&spec.parent_ref, &metadata.namespace);
+    let reference = &spec.parent_ref;
+    let own = &metadata.namespace;
     let gateway = format!("{}/{}", reference.namespace_or(own), reference.name);
     let allowed = translation.value(Query::first(GATEWAYS, json!([gateway])));
     let is_gateway = reference.is_gateway_api() && reference.kind_or("Gateway") == "Gateway";

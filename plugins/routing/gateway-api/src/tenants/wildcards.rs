@@ -31,7 +31,8 @@ pub(super) fn offer(translation: &mut Translation, gateway: &str, listener: &Sec
 /// Returns a candidate for each listener on which the next wider routes of a name are those of another tenant.
 pub(crate) fn isolate(translation: &mut Translation, input: GatewayInput) -> Result<Vec<LastCandidate>> {
     let (gateway, name): (String, String) = parse(&input.item)?;
-    let (mut seen, mut candidates) = (BTreeSet::new(), Vec::new());
+    let mut seen = BTreeSet::new();
+    let mut candidates = Vec::new();
     for wildcard in wider(&name).chain((!name.is_empty()).then(String::new)) {
         if Round::FINAL.of(&gateway).first(translation, &wildcard)?.is_none() {
             continue;

@@ -133,7 +133,8 @@ fn parse(content: &str) -> std::result::Result<Vec<&str>, Problem> {
     let mut networks = Vec::new();
     let lines = content.lines().flat_map(|line| line.split('\r'));
     for (index, line) in lines.enumerate() {
-        let (number, items) = (index + 1, line.split_once('#').map_or(line, |(items, _)| items));
+        let number = index + 1;
+        let items = line.split_once('#').map_or(line, |(items, _)| items);
         for item in items.split(|c: char| c == ',' || c.is_whitespace()).filter(|item| !item.is_empty()) {
             if !text::is_network(item) {
                 let start: String = item.chars().take(64).collect();

@@ -71,7 +71,8 @@ pub(crate) fn report_merge(translation: &mut Translation, sources: &[Contributio
     for Contribution { source, ways: own, .. } in sources.iter().filter(|it| it.satisfy != Some(Satisfy::Any)) {
         let Some(required) = own.last() else { continue };
         let Some(other) = ways().find(|way| *way != required) else { continue };
-        let (required, other) = (required.name(), other.name());
+        let required = required.name();
+        let other = other.name();
         let message = format!(
             "{source} requires {required}, but {other} is enough, because {} sets `satisfy: any`",
             winner.source

@@ -26,7 +26,8 @@ fn warnings_of(options: &Value) -> usize {
 
 #[test]
 fn a_token_or_a_login_that_requires_less_than_the_other_is_reported() {
-    let (staff, verified) = (json!(["groups", "staff"]), json!(["email_verified", null]));
+    let staff = json!(["groups", "staff"]);
+    let verified = json!(["email_verified", null]);
     for (first, second, expected) in [
         (json!([]), json!([]), 0),
         (json!([staff]), json!([]), 1),

@@ -35,7 +35,8 @@ pub(crate) fn report(translation: &mut Translation, options: &Options, notation:
     for (way, other) in [(&token, &login), (&login, &token)] {
         let skipped = way.skipped_claims(other).join(", ");
         if !skipped.is_empty() && !way.selects_other_clients(other) {
-            let (own, others) = (notation.label(way.option), notation.label(other.option));
+            let own = notation.label(way.option);
+            let others = notation.label(other.option);
             let message = format!("{} is enough for access, and skips what {others} requires of {skipped}", way.name);
             let hint =
                 format!("require the same in {own}, or add the claim `{ISSUER_CLAIM}` there if this is intended");

@@ -251,7 +251,8 @@ pub(super) fn origins(text: &str) -> Option<Vec<String>> {
 fn rates(text: &str) -> Option<Vec<Rate>> {
     let pattern =
         regex!(r"([1-9][0-9]{0,5}) ?[rR]? ?/ ?([0-9A-Za-z.]+)(?: +(?i:burst)[ =]([1-9][0-9]{0,5}))?(?:[\s,]+|$)");
-    let (mut rest, mut rates) = (text, Vec::new());
+    let mut rest = text;
+    let mut rates = Vec::new();
     while !rest.is_empty() {
         let found = pattern.captures(rest).filter(|found| found.get(0).is_some_and(|it| it.start() == 0))?;
         let period = values::milliseconds(&found[2]).or(values::milliseconds(&format!("1{}", &found[2])));

@@ -54,7 +54,8 @@ struct Keys {
 }
 
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
-    let (given, own) = (reader.options.clone(), reader.parameters()?);
+    let given = reader.options.clone();
+    let own = reader.parameters()?;
     let mut keys = Keys { given, own, effective: reader.with_defaults()?, derived: Options::default() };
     keys.paths();
     keys.headers();
@@ -95,7 +96,8 @@ impl Keys {
                 removed.push("X-SSL-Client-Cert".to_owned());
             }
         }
-        (derived.request_headers, derived.remove_request_headers) = (non_empty(request), non_empty(removed));
+        derived.request_headers = non_empty(request);
+        derived.remove_request_headers = non_empty(removed);
         derived.response_headers = non_empty(both(own.response_set.take(), own.response_add.take()));
         if own.hsts.or(own.hsts_subdomains).or(own.hsts_preload).is_some() || own.hsts_age.is_some() {
             let subdomains = if is_on(effective.hsts_subdomains) { "; includeSubDomains" } else { "" };

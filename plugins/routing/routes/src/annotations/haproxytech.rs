@@ -28,7 +28,8 @@ fields!(Parameters("haproxytech-") {
 const GLOBAL_RULES: [&str; 4] = ["allow-list", "deny-list", "request-headers", "response-headers"];
 
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
-    let (given, own) = (reader.options.clone(), reader.parameters::<Parameters>()?);
+    let given = reader.options.clone();
+    let own = reader.parameters::<Parameters>()?;
     check(reader, &given);
     let period = reader.with_defaults::<Parameters>()?.period.unwrap_or(1000);
     let has_tls = is_on(own.ssl) || given.backend_ca_secret.is_some() || given.backend_client_secret.is_some();
@@ -92,7 +93,8 @@ fn intersection(one: &[String], other: &[String]) -> Vec<String> {
         let network = |text: &String| text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from)).ok();
         IpNet::aggregate(&list.iter().filter_map(network).collect())
     };
-    let (one, other) = (parse(one), parse(other));
+    let one = parse(one);
+    let other = parse(other);
     let within = |inner: &[IpNet], outer: &[IpNet]| {
         // Aggregated networks are sorted and disjoint, so only one can contain another network.
         let is_covered = |network: &&IpNet| {

@@ -66,7 +66,8 @@ fields!(Parameters("nginx-") {
 
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     skip_stray_auth_keys(reader)?;
-    let (given, nginx) = (reader.options.clone(), reader.parameters::<Parameters>()?);
+    let given = reader.options.clone();
+    let nginx = reader.parameters::<Parameters>()?;
     let effective: Parameters = reader.with_defaults()?;
     check(reader, &given, &nginx);
     let mut derived = nginx_snippets::read(reader, &given, &nginx);
@@ -75,9 +76,11 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     let is_rewritten = |path: &Path| path.written() != nginx.rewrite || (splits_prefixes && path.is_split_by_nginx());
     let mut paths = reader.input.spec.paths().peekable();
     if nginx.rewrite.is_some() && (paths.peek().is_none() || paths.any(is_rewritten)) {
-        (derived.use_regex, derived.rewrite_other_paths_only) = (Some(true), Some(true));
+        derived.use_regex = Some(true);
+        derived.rewrite_other_paths_only = Some(true);
         derived.rewrite_below_prefix = Some(splits_prefixes);
-        (derived.rewrite_target, derived.forwarded_prefix) = (nginx.rewrite, nginx.forwarded_prefix);
+        derived.rewrite_target = nginx.rewrite;
+        derived.forwarded_prefix = nginx.forwarded_prefix;
     }
     let temporal = nginx.temporal.zip(nginx.temporal_code.or(Some(302)));
     let (redirect, redirect_code) = temporal.or(nginx.permanent.zip(nginx.permanent_code.or(Some(301)))).unzip();
@@ -142,7 +145,8 @@ fn timeout(reader: &TableReader<'_>, effective: &Parameters) -> Option<u64> {
 fn origins(reader: &mut TableReader<'_>, text: &str) -> Vec<String> {
     let (valid, invalid): (Vec<_>, Vec<_>) = forms::items(text).partition(|item| forms::origins(item).is_some());
     if let Some(first) = invalid.first() {
-        let (key, first) = (format!("{}cors-allow-origin", reader.table.prefix()), super::reader::excerpt(first));
+        let key = format!("{}cors-allow-origin", reader.table.prefix());
+        let first = super::reader::excerpt(first);
         let message = format!("annotation {key}: entries that are no origin are skipped, such as `{first}`");
         reader.report(Finding::warning(
             Reason::IgnoredAnnotation,
@@ -208,7 +212,8 @@ pub(super) fn replacement(text: &str) -> Option<Vec<&str>> {
 }
 
 fn check(reader: &mut TableReader<'_>, given: &Options, nginx: &Parameters) {
-    let (prefix, limit) = (reader.table.prefix(), reader.input.settings.max_header_bytes);
+    let prefix = reader.table.prefix();
+    let limit = reader.input.settings.max_header_bytes;
     if nginx.auth_type.is_some() && given.basic_auth_secret.is_none() && !reader.is_closed {
         let message = format!("annotation {prefix}auth-type needs auth-secret");
         reader.close(Finding::invalid(message, "name the Secret with the passwords"));

@@ -32,7 +32,8 @@ struct Directive {
 /// Replaces the native keys for snippets by their options.
 pub(super) fn finish_native(reader: &mut TableReader<'_>) -> Result<(), String> {
     if NATIVE_KEYS.iter().any(|key| reader.options.others.contains_key(*key)) {
-        let (given, snippets) = (reader.options.clone(), reader.parameters::<Parameters>()?);
+        let given = reader.options.clone();
+        let snippets = reader.parameters::<Parameters>()?;
         let translated = read(reader, &given, &snippets);
         reader.options.overlay(translated);
         reader.options.others.retain(|name, _| !NATIVE_KEYS.contains(&name.as_str()));

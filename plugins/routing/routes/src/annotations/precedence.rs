@@ -32,7 +32,8 @@ pub(crate) fn resolve(PrecedenceInput { annotations, tables }: PrecedenceInput) 
     let (annotations, shadowed) = candidates(&annotations, &tables);
     let fallback = fallback_rank(&annotations, &tables);
     let shadowed = shadowed.into_iter().map(|(key, twin)| (key, Resolution { rank: None, winner: Some(twin) }));
-    let (mut resolutions, mut owners) = (shadowed.collect::<BTreeMap<_, _>>(), BTreeMap::new());
+    let mut resolutions = shadowed.collect::<BTreeMap<_, _>>();
+    let mut owners = BTreeMap::new();
     for table in &tables {
         for annotation in annotations.iter().filter(|it| table.reads(it.prefix, fallback)) {
             let Some(row) = table.keys.get(annotation.name) else { continue };

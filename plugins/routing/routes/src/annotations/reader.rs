@@ -140,7 +140,8 @@ impl<'a> TableReader<'a> {
 
     /// Sets the key's option. If the text is invalid, returns what was expected.
     fn set_option(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<Option<String>, String> {
-        let (option, is_native) = (key.option.as_deref().unwrap_or(annotation.name), self.table.is_native());
+        let option = key.option.as_deref().unwrap_or(annotation.name);
+        let is_native = self.table.is_native();
         let text = if is_native { &spellings::plain(option, &annotation.text) } else { annotation.text.trim() };
         let is_address_list = key.access
             && option != "trusted-proxies"

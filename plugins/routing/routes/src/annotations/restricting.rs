@@ -49,7 +49,8 @@ pub(crate) fn unenforced(
 
 /// Returns whether the name or the text of an annotation suggests that it restricts access.
 pub(crate) fn suggests_restriction(key: &str, value: &Value) -> bool {
-    let (native, written) = (key.strip_prefix(PREFIX), text_of(value));
+    let native = key.strip_prefix(PREFIX);
+    let written = text_of(value);
     if written.trim().is_empty() {
         return native.is_some_and(names_a_policy);
     }

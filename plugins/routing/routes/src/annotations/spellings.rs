@@ -6,7 +6,8 @@ use super::forms::is_in;
 
 /// Returns the plain form of a native value that a pattern describes. An unknown text stays as it is.
 pub(super) fn plain(option: &str, text: &str) -> String {
-    let (text, lower) = (text.trim(), text.trim().to_ascii_lowercase());
+    let text = text.trim();
+    let lower = text.to_ascii_lowercase();
     let rewritten = match option {
         "https-redirect" | "tls-passthrough" | "check" => values::switch(text).map(|is_on| is_on.to_string()),
         "backend-protocol" | "backend-server-name" => Some(lower),

@@ -47,7 +47,8 @@ pub(super) fn candidates<'a>(
     annotations: &'a OptionMap,
     tables: &[Table],
 ) -> (Vec<Annotation<'a>>, BTreeMap<String, String>) {
-    let (mut found, mut shadowed) = (Vec::new(), BTreeMap::new());
+    let mut found = Vec::new();
+    let mut shadowed = BTreeMap::new();
     for (key, value) in annotations.iter().collect::<BTreeMap<_, _>>() {
         let (prefix, name) = split(key);
         if name == key && !tables.iter().any(|table| table.reads(NO_PREFIX, None) && table.keys.contains_key(key)) {

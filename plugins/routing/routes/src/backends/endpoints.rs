@@ -96,7 +96,8 @@ fn with_port<'a>(slices: &'a [Slice], name: &'a str) -> impl Iterator<Item = (&'
 }
 
 fn servers(slices: &[Slice], port_name: &str) -> Vec<Server> {
-    let (has_ready, mut servers) = (endpoints(slices).any(Endpoint::is_ready), Vec::new());
+    let has_ready = endpoints(slices).any(Endpoint::is_ready);
+    let mut servers = Vec::new();
     for (slice, port) in with_port(slices, port_name) {
         for endpoint in slice.endpoints.iter().flatten() {
             let Conditions { serving, terminating, .. } = endpoint.conditions.unwrap_or_default();
@@ -145,7 +146,8 @@ impl BackendInput {
         port_name: &Value,
         resolved: &mut ResolvedBackend,
     ) -> Result<Option<Outage>> {
-        let (backend, port_name) = (&self.backend, name_of(port_name));
+        let backend = &self.backend;
+        let port_name = name_of(port_name);
         resolved.servers = servers(&self.slices, &port_name);
         if let Some(Server(_, address, ..)) = resolved.servers.iter().find(|it| it.1.parse::<IpAddr>().is_err()) {
             let message =
@@ -196,7 +198,8 @@ impl BackendInput {
         let distribution = service.traffic_distribution.clone().filter(|it| !it.is_empty());
         let has_mode =
             self.topology_mode.as_str().is_some_and(|it| !it.is_empty() && !it.eq_ignore_ascii_case("disabled"));
-        let (is_requested, adds_backends) = (distribution.is_some() || has_mode, self.haproxy >= Version(3, 4));
+        let is_requested = distribution.is_some() || has_mode;
+        let adds_backends = self.haproxy >= Version(3, 4);
         if let Some(obstacle) = obstacle.filter(|_| is_requested) {
             let service = self.backend.label();
             let message = format!("the traffic distribution of {service} has no effect on a backend with `{obstacle}`");
@@ -207,7 +210,8 @@ impl BackendInput {
         if obstacle.is_some() || !(is_requested || is_hinted) {
             return Ok(Vec::new());
         }
-        let (slices, mut copies) = (self.slices.iter().map(|slice| json!(slice)).collect(), Vec::new());
+        let slices = self.slices.iter().map(|slice| json!(slice)).collect();
+        let mut copies = Vec::new();
         for group in nearby::groups(NearbyInput { distribution, slices, adds_backends }) {
             let slices: Vec<Slice> =
                 decode(&Value::from(group.slices).to_string()).map_err(|error| error.to_string())?;

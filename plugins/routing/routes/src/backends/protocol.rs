@@ -27,7 +27,8 @@ pub(super) fn keywords(
     port: &ServicePort,
     external: Option<&str>,
 ) -> Result<Keywords> {
-    let (backend, app_protocol) = (&input.backend, port.app_protocol.clone().filter(|_| input.use_app_protocol));
+    let backend = &input.backend;
+    let app_protocol = port.app_protocol.clone().filter(|_| input.use_app_protocol);
     let connection = || Connection {
         backend,
         port,
@@ -57,7 +58,8 @@ impl Connection<'_> {
             translation.warn(&finding);
             return Err(Outage("InvalidTLSSettings", finding.message));
         }
-        let (mut keywords, mut outage) = (into_map(protocol.keywords.unwrap_or_default()), None);
+        let mut keywords = into_map(protocol.keywords.unwrap_or_default());
+        let mut outage = None;
         for SecretFile { keyword, secret: [namespace, secret], key, name, is_optional } in protocol.files {
             // The path is null without the Secret, and empty without the key.
             match translation.value(Query::new("secret-file", &name, json!([namespace, secret, key, keyword]))) {
@@ -81,7 +83,8 @@ impl Connection<'_> {
             let message = format!("BackendTLSPolicy {namespace}/{} is invalid: {problem}", text_of(&policy["name"]));
             return Ok(Err(Outage("InvalidBackendTLSPolicy", message)));
         }
-        let (named, is_http) = (given.get("protocol").and_then(Value::as_str), *kind != BackendKind::Tcp);
+        let named = given.get("protocol").and_then(Value::as_str);
+        let is_http = *kind != BackendKind::Tcp;
         let chosen = named.or(self.port.app_protocol.as_deref()).filter(|_| is_http).unwrap_or_default().to_lowercase();
         let is_h2c = CLEARTEXT_HTTP2.contains(&&*chosen);
         let is_http2 = gateway.protocol == "grpc" || is_h2c || ["h2", "grpc", "grpcs"].contains(&&*chosen);

@@ -136,7 +136,8 @@ impl Rules {
 impl RetryOn {
     fn new(mut conditions: Vec<String>, haproxy: Version) -> Self {
         let mut take = |name: &str| conditions.extract_if(.., |condition| condition == name).count() > 0;
-        let (is_for_all_methods, lacks_429) = (take("non-idempotent"), haproxy < Version(3, 2) && take("429"));
+        let is_for_all_methods = take("non-idempotent");
+        let lacks_429 = haproxy < Version(3, 2) && take("429");
         Self { conditions: non_empty(conditions).unwrap_or(vec!["none".to_owned()]), is_for_all_methods, lacks_429 }
     }
 }

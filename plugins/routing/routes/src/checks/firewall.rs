@@ -8,8 +8,8 @@ use crate::options::OptionMap;
 
 /// Returns the check for an application, or `None` after a finding.
 pub(super) fn resolve(translation: &mut Translation, application: &str) -> Result<Option<Declared>> {
-    let (application, agents) =
-        (application.to_owned(), translation.get::<OptionMap>(Query::setting("firewall_agents"))?);
+    let application = application.to_owned();
+    let agents = translation.get::<OptionMap>(Query::setting("firewall_agents"))?;
     let lists = agents.values().filter_map(|agent| agent["applications"].as_array());
     let known: Vec<_> = lists.flatten().map(text_of).collect();
     let hint = if translation.is_overridden("filters/69-firewall", r"param\(firewall\)")? {

@@ -43,7 +43,8 @@ impl IngressChecks {
         named_policies: &[String],
         options: &Options,
     ) -> Result<Option<Self>> {
-        let (mut defaults, mut of_policies) = (Ok(Vec::new()), Ok(Vec::new()));
+        let mut defaults = Ok(Vec::new());
+        let mut of_policies = Ok(Vec::new());
         let mut default_filters = Filters::default();
         if options.default_checks.is_some() {
             let applies = |name: &str| name.ends_with("response-headers");

@@ -49,7 +49,8 @@ pub(super) fn of(route: RouteEntries, yields: bool) -> Vec<Group> {
         }
     }
     for Candidate { keys, value, order, shadowed_by_guards, condition } in candidates {
-        let (own, overflow) = (with_targets(value), json!({ "prefix": "?", "skipped": "haptic-invalid||guard=1" }));
+        let own = with_targets(value);
+        let overflow = json!({ "prefix": "?", "skipped": "haptic-invalid||guard=1" });
         let order = order.map_or(own.order, Vec::from);
         let arguments = Arguments { join: Some('^'), order, guard, shadowed_by_guards, condition, overflow, ..own };
         groups.push(Group(arguments, keys.into_iter().map(|key| (TABLE, key)).collect()));

@@ -7,7 +7,10 @@ enum Step {
 
 /// Returns the path of the value that ends at or contains the byte `offset`, such as `targets[0].weight`.
 pub(super) fn field_at(json: &str, offset: usize) -> String {
-    let (mut steps, mut text, mut is_quoted, mut is_escaped) = (Vec::new(), String::new(), false, false);
+    let mut steps = Vec::new();
+    let mut text = String::new();
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     for (_, c) in json.char_indices().take_while(|(index, _)| *index < offset) {
         match (c, steps.last_mut()) {
             _ if is_quoted => {

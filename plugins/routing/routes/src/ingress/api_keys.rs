@@ -12,7 +12,8 @@ const MAX_KEY_BYTES: usize = 512;
 pub(super) fn declare(translation: &mut Translation, secret: &str, data: &BTreeMap<String, String>) -> bool {
     let is_key =
         |key: &str| (1..=MAX_KEY_BYTES).contains(&key.len()) && key.chars().all(|c| c.is_ascii_graphic() || c == ' ');
-    let (mut seen, mut skipped) = (BTreeSet::new(), Vec::new());
+    let mut seen = BTreeSet::new();
+    let mut skipped = Vec::new();
     for (consumer, key) in data.iter().map(|(consumer, key)| (consumer.as_str(), values::file_content(key))) {
         if is_key(key) && seen.len() < MAX_KEYS && seen.insert(key) {
             let entry = format!("{secret}:keys|{}", text::digest(key, 64));

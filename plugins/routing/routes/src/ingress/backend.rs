@@ -117,7 +117,8 @@ pub(crate) fn variant(options: &Options, directives: Option<&str>, balance: Bala
     let (Balance::Default(plain) | Balance::Fixed(plain)) = balance;
     let wanted = options.hash_by.as_ref().map(|_| "hash var(txn.hash)").or(options.load_balance.as_deref());
     let balance = wanted.filter(|_| matches!(balance, Balance::Default(_))).unwrap_or(plain).to_owned();
-    let (policy, mut keywords) = (without_nulls(protocol), without_nulls(keywords));
+    let policy = without_nulls(protocol);
+    let mut keywords = without_nulls(keywords);
     if balance == plain && !has_rules && policy == json!({}) && keywords == json!({}) {
         return None;
     }
@@ -126,7 +127,8 @@ pub(crate) fn variant(options: &Options, directives: Option<&str>, balance: Bala
     }
     let mut rules = options.only(|name| RULE_OPTIONS.contains(&name));
     rules.outlier_errors = keywords["error_limit"].as_u64();
-    let (directives, is_upstream) = (directives.map(str::to_owned), is_on(options.service_upstream));
+    let directives = directives.map(str::to_owned);
+    let is_upstream = is_on(options.service_upstream);
     Some(Variant { balance, policy, keywords, rules, directives, is_upstream })
 }
 
@@ -169,10 +171,8 @@ pub(crate) fn protocol(input: ProtocolInput) -> Protocol {
             is_optional: input.policy.contains_key(&format!("{field}_optional")),
         })
     };
-    let (ca, name) = (
-        file("ca_file", "ca", given("ca_key").unwrap_or("ca.crt")),
-        given("server_name").unwrap_or(&input.server_name),
-    );
+    let ca = file("ca_file", "ca", given("ca_key").unwrap_or("ca.crt"));
+    let name = given("server_name").unwrap_or(&input.server_name);
     let keywords = json!({
         "ssl": true,
         "sni": format!("str({name})"),

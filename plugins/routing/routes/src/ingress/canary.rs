@@ -46,7 +46,8 @@ pub(crate) fn offer(translation: &mut Translation, CanaryInput { metadata, spec,
             translation.warn(&Finding::warning(Reason::UnsupportedAnnotation, message, hint));
             continue;
         }
-        let (options, protection) = (summary.options.clone().unwrap_or_default(), summary.protection.clone());
+        let options = summary.options.clone().unwrap_or_default();
+        let protection = summary.protection.clone();
         let offer = Offer { name: metadata.name.clone(), path: path.text(), service, options, protection };
         Fact::Canary(Box::new(offer)).emit(translation, &metadata.namespace, host);
     }
@@ -61,10 +62,12 @@ pub(super) fn report(
     hosts: &Hosts<'_>,
     summary: &Summary,
 ) -> Result<()> {
-    let (namespace, main) = (&metadata.namespace, main_paths(translation, &metadata.namespace, spec)?);
+    let namespace = &metadata.namespace;
+    let main = main_paths(translation, &metadata.namespace, spec)?;
     let mut ignored = BTreeSet::new();
     for (host, path) in spec.host_paths() {
-        let (name, facts) = ([host, &path.text()].concat(), hosts.facts(translation, host)?);
+        let name = [host, &path.text()].concat();
+        let facts = hosts.facts(translation, host)?;
         translation.warn(&match facts.canary(&path.text()) {
             _ if !main.contains_key(&name) => {
                 let cause = "no other Ingress of the namespace has that host and path";
@@ -135,7 +138,8 @@ fn main_paths(translation: &mut Translation, namespace: &str, canary: &Spec) -> 
 impl Offer {
     /// Returns whether the main Ingress has all the access control of the canary, and reports it otherwise.
     pub(super) fn is_admitted(&self, translation: &mut Translation, namespace: &str, main: &Options) -> bool {
-        let (satisfy, client_certificate) = (Some(Satisfy::All), Some(CertificateMode::Required));
+        let satisfy = Some(Satisfy::All);
+        let client_certificate = Some(CertificateMode::Required);
         let mut effective = Options { satisfy, client_certificate, ..Options::default() };
         effective.overlay(main.clone());
         if self.protection.differences(&effective).is_empty() {

@@ -77,7 +77,8 @@ pub(crate) fn entries(
         .filter(|(_, host)| names.contains(host) || names.contains(&wildcard_of(host)))
         .collect();
     names.extend(extras.into_iter().map(|(extra, _)| extra));
-    let (mut entries, mut plain) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut plain = Vec::new();
     for name in distinct(names) {
         match hosts.facts(translation, &name)?.client_ca().map(str::to_owned) {
             None => plain.push(name),

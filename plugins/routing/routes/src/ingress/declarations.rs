@@ -60,7 +60,8 @@ pub(crate) struct Declarations {
 
 pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) -> Result<Declarations> {
     let DeclarationInput { ref metadata, normalize_paths, untrusted_tenants, tls_passthrough, .. } = input;
-    let (spec, has_facts) = (&input.spec.unwrap_or_default(), input.facts.is_some());
+    let spec = &input.spec.unwrap_or_default();
+    let has_facts = input.facts.is_some();
     let hosts = &Hosts::new(&metadata.namespace, spec, input.facts.unwrap_or_default());
     let mut given = input.annotations;
     let [annotations, default_annotations]: &[OptionMap; 2] =
@@ -98,6 +99,7 @@ pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) 
     } else if tls_passthrough && !admitted.is_canary {
         tls::claim_connections(translation, spec);
     }
-    let (rules, Router { backends, parts, .. }) = (Rules::of(&admitted.backend, admitted.haproxy), router);
+    let rules = Rules::of(&admitted.backend, admitted.haproxy);
+    let Router { backends, parts, .. } = router;
     Ok(Declarations { rules, backends, parts, certificates, extra_hosts, host_keys, outline })
 }

@@ -39,7 +39,8 @@ pub(super) fn publish(
     spec: &Spec,
     options: &Options,
 ) -> Result<()> {
-    let (namespace, mut hosts) = (&*metadata.namespace, spec.served_hosts());
+    let namespace = &*metadata.namespace;
+    let mut hosts = spec.served_hosts();
     hosts.retain(|host| !host.is_empty());
     let aliases = options.host_aliases.as_deref().unwrap_or_default();
     let with_tls = spec.certificates().flat_map(|(_, hosts)| hosts).map(|host| (host, "tls"));

@@ -58,7 +58,8 @@ pub(crate) struct FailedPath {
 /// Returns whether it has declared anything.
 pub(crate) fn close(translation: &mut Translation, input: ClosingInput) -> Result<bool> {
     let ClosingInput { ref annotations, ref default_annotations, normalize_paths, when, .. } = input;
-    let (spec, has_facts) = (&input.spec.unwrap_or_default(), input.facts.is_some());
+    let spec = &input.spec.unwrap_or_default();
+    let has_facts = input.facts.is_some();
     let hosts = &Hosts::new(&input.namespace, spec, input.facts.unwrap_or_default());
     Closer { spec, hosts, annotations, default_annotations, has_facts, normalize_paths }.close(translation, when)
 }

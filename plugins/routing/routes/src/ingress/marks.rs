@@ -108,7 +108,8 @@ fn combine(translation: &mut Translation, host: &str, oldest: Block, own: Block)
         first.append(second.clone());
         first
     };
-    let (both, hint) = (joined(oldest.clone(), &own), "merge the two snippets");
+    let both = joined(oldest.clone(), &own);
+    let hint = "merge the two snippets";
     if both == oldest {
         Some(oldest)
     } else if !own.may_deny() {

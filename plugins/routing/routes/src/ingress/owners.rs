@@ -35,8 +35,10 @@ struct Claim {
 
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
 pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, options }: ClaimInput) -> Result<()> {
-    let (spec, options) = (spec.unwrap_or_default(), options.unwrap_or_default());
-    let (hosts, mut redirected) = (spec.served_hosts(), options.redirect_from.unwrap_or_default());
+    let spec = spec.unwrap_or_default();
+    let options = options.unwrap_or_default();
+    let hosts = spec.served_hosts();
+    let mut redirected = options.redirect_from.unwrap_or_default();
     redirected.extend(
         hosts.iter().filter(|host| is_on(options.www_redirect) && !host.is_empty()).map(|host| counterpart(host)),
     );

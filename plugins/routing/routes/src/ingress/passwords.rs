@@ -26,10 +26,13 @@ pub(super) fn declare(
         let lines = data.get("auth").into_iter().flat_map(|file| file.lines()).map(values::file_content);
         lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(user_of).collect()
     };
-    let (mut has_users, mut seen) = (false, BTreeSet::new());
-    let (mut skipped, mut total) = (users.len().saturating_sub(MAX_USERS), 0);
+    let mut has_users = false;
+    let mut seen = BTreeSet::new();
+    let mut skipped = users.len().saturating_sub(MAX_USERS);
+    let mut total = 0;
     for (name, hash) in users.iter().take(MAX_USERS).filter(|(name, _)| seen.insert(*name)) {
-        let (hash, is_name) = (values::file_content(hash), (1..=256).contains(&name.chars().count()));
+        let hash = values::file_content(hash);
+        let is_name = (1..=256).contains(&name.chars().count());
         let Some(cost) = cost_of(hash).filter(|cost| is_name && total + cost <= MAX_COST) else {
             skipped += 1;
             continue;

@@ -31,9 +31,11 @@ pub(super) struct IngressPath<'a> {
 /// Lists the paths, and then the default backend for each host. A plain Ingress has no options.
 pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &Marks) -> Vec<IngressPath<'a>> {
     let is_valid = |host: &str| host.is_empty() || text::is_host(host);
-    let (mut paths, mut claims) = (Vec::new(), BTreeSet::new());
+    let mut paths = Vec::new();
+    let mut claims = BTreeSet::new();
     for (index, rule) in spec.rules().enumerate() {
-        let (field, host) = (format!("spec.rules[{index}]"), rule.host());
+        let field = format!("spec.rules[{index}]");
+        let host = rule.host();
         if !is_valid(host) {
             let problem =
                 Finding::invalid(format!("host is not a lower-case DNS name: {host}"), "fix spec.rules[].host");
@@ -92,7 +94,8 @@ fn in_regex_mode(path: &Path) -> Vec<(Option<Match>, bool)> {
 impl<'a> IngressPath<'a> {
     fn new(field: String, host: Option<&str>, backend: &'a Value) -> Self {
         let (matching, claimed, yields, is_root, problem, warning) = Default::default();
-        let (host, text) = (host.map(str::to_owned), "/".to_owned());
+        let host = host.map(str::to_owned);
+        let text = "/".to_owned();
         Self {
             field,
             host,
@@ -115,7 +118,8 @@ impl<'a> IngressPath<'a> {
     }
 
     fn read(&mut self, path: &'a Path, given: Option<Match>, options: Option<&Options>) {
-        (self.text, self.path_type) = (path.text(), &path.path_type);
+        self.text = path.text();
+        self.path_type = &path.path_type;
         let kind = if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix };
         self.matching = given.unwrap_or_else(|| match options {
             Some(options) => matching(&self.text, path.path_type.as_str(), options),
@@ -142,7 +146,8 @@ impl<'a> IngressPath<'a> {
         }
         if self.problem.is_none() && options.is_some() {
             let lookup = self.matching.lookup();
-            (self.claimed, self.is_root) = (lookup.claims(), lookup.kind != PathType::Regex && lookup.path == "/");
+            self.claimed = lookup.claims();
+            self.is_root = lookup.kind != PathType::Regex && lookup.path == "/";
         }
     }
 }

@@ -161,7 +161,8 @@ impl References<'_> {
         if !self.has_client_ca(translation, secret)? {
             return Ok(false);
         }
-        let (mut verifies, hint) = (true, "use one CA for each host");
+        let mut verifies = true;
+        let hint = "use one CA for each host";
         for host in hosts {
             let facts = Hosts::of_namespace(self.namespace).facts(translation, host)?;
             translation.warn(&match facts.client_ca() {
@@ -218,7 +219,8 @@ impl References<'_> {
             let file = translation.value(object.clone().field(&[field, "auth"]));
             (!file.is_null()).then(|| ("auth".to_owned(), file)).into_iter().collect()
         };
-        let (encoded, plain) = (entries("data"), entries("stringData"));
+        let encoded = entries("data");
+        let plain = entries("stringData");
         if translation.value(object.field(&["metadata", "name"])).is_null() {
             translation.warn(&missing_secret(secret));
             return Ok(None);
@@ -322,7 +324,8 @@ impl References<'_> {
 
 /// Returns the backend for a port of `NAMESPACE/NAME`, which all Ingresses share. The empty port selects the first.
 fn share_port(translation: &mut Translation, service: &str, wanted: &str, protocol: &str) -> Option<String> {
-    let (spec, (namespace, name)) = (service_spec(translation, service), service.split_once('/')?);
+    let spec = service_spec(translation, service);
+    let (namespace, name) = service.split_once('/')?;
     let is_wanted = |port: &&Value| wanted.is_empty() || text_of(&port["port"]) == wanted || port["name"] == wanted;
     let ports = spec["ports"].as_array().into_iter().flatten();
     let Some(port) = ports.filter(|port| port["protocol"].is_null() || port["protocol"] == "TCP").find(is_wanted)

@@ -9,7 +9,8 @@ use crate::options::is_on;
 impl TargetInput<'_> {
     /// Adds the redirect or the rewrite to the policy, and returns the header that goes with it.
     pub(super) fn rewrite(&self, lookup: &Lookup, policy: &mut Policy) -> Option<Header> {
-        let (options, text) = (self.options, self.path.text);
+        let options = self.options;
+        let text = self.path.text;
         let regex = lookup.pattern.as_ref().map(|pattern| pattern.regex.as_str());
         let rule = |regex, replacement| Rule::Rewrite { regex, replacement, flag: "break".to_owned() };
         let may_match_root = text.strip_prefix('/').is_some_and(|it| it.is_empty() || it.starts_with(['(', '.', '?']));

@@ -59,15 +59,19 @@ pub(super) fn publish<'a>(
     let own = spec.host_paths().map(|(host, path)| (host, path.text(), path.path_type == "Exact"));
     let paths =
         own.chain(extra_hosts.map(|host| (&**host, "/".to_owned(), false))).filter(|(host, ..)| !host.is_empty());
-    let (age, mut above, mut below) = (metadata.age(), Vec::new(), Vec::new());
+    let age = metadata.age();
+    let mut above = Vec::new();
+    let mut below = Vec::new();
     let paths: Vec<_> = paths.collect();
     for &(host, ref text, is_exact) in &paths {
         let (label, domain) = host.split_once('.').unwrap_or((host, ""));
         let segments = whole_segments(text);
         let key = |label, depth: usize| [&[domain, label], &segments[..depth], &["/"]].concat();
         let stem: String = segments.iter().flat_map(|segment| ["/", segment]).collect();
-        let (route, start) = (format!("{host}{}", if stem.is_empty() { "/" } else { &stem }), stem + "/");
-        let (Metadata { namespace, name, .. }, prefix) = (metadata, (!is_exact).then_some(&*route));
+        let route = format!("{host}{}", if stem.is_empty() { "/" } else { &stem });
+        let start = stem + "/";
+        let Metadata { namespace, name, .. } = metadata;
+        let prefix = (!is_exact).then_some(&*route);
         let entry = SharedPath { route: &route, prefix, start: &start, namespace, name, age: &age };
         translation.emit_typed("ingress-paths", key(label, segments.len()), entry);
         above.extend((0..segments.len() + usize::from(is_exact)).map(|depth| (key(label, depth), route.clone())));

@@ -92,7 +92,8 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
     let mut own = all.clone();
     own.retain(|key, _| !input.claimed.contains(key));
     let mut reader = annotations::AnnotationInput::new(own, tables, &metadata.namespace, settings);
-    (reader.spec, reader.defaults) = (input.spec.unwrap_or_default(), input.defaults);
+    reader.spec = input.spec.unwrap_or_default();
+    reader.defaults = input.defaults;
     let services = service_annotations(translation, &reader)?;
     let annotations::Summary { options, own, protected, closed, handled, protection } =
         annotations::read(translation, &mut reader)?.summary;
@@ -193,7 +194,8 @@ impl Summary {
                 reader.origin = Origin::Service { name: name.clone(), keys: own.keys().cloned().collect() };
                 reader.annotations = of_ingress.clone().into_iter().chain(own).collect();
                 let summary = annotations::read(translation, reader)?.summary;
-                (service.options, service.closed) = (summary.options.unwrap_or_default(), summary.closed);
+                service.options = summary.options.unwrap_or_default();
+                service.closed = summary.closed;
             }
             self.services.insert(name, service);
         }
@@ -235,7 +237,8 @@ impl Summary {
         };
         self.passthrough = Some(keyword.into_iter().map(|keyword| (keyword.to_owned(), true.into())).collect());
         self.passthrough_lists = if has_only_lists { restrictions } else { Options::default() };
-        let (mut ignored, lists) = (self.own.names(), self.passthrough_lists.names());
+        let mut ignored = self.own.names();
+        let lists = self.passthrough_lists.names();
         ignored.retain(|name| {
             !["tls-passthrough", "proxy-protocol", "https-redirect"].contains(&name.as_str()) && !lists.contains(name)
         });

@@ -64,15 +64,21 @@ pub(crate) struct TargetSettings {
 
 /// Returns a target without the names of its backends, which the templates choose, and its findings.
 pub(crate) fn of_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Finding>), String> {
-    let (options, lookup) = (input.options, input.path.matching.lookup());
+    let options = input.options;
+    let lookup = input.path.matching.lookup();
     let mut target = Target { filters: input.filters(), policy: input.policy(&lookup)?, ..Target::default() };
     let mut request = access::certificate_headers(options);
     let copied = options.auth_response_headers.iter().flatten().map(|name| pair(name, ""));
-    let (policy, mut own_checks) = (&mut target.policy, input.references.checks.clone());
+    let policy = &mut target.policy;
+    let mut own_checks = input.references.checks.clone();
     if input.path.text.strip_prefix(CHALLENGE_PATH).is_some_and(|rest| text::is_word(rest, 0..=usize::MAX, "/_-")) {
         // An issuer adds this path to the Ingress, and the CA can neither log in nor follow a rewrite.
-        (policy.basic, policy.auth, policy.certificate, policy.satisfy_any) = (None, None, None, false);
-        (policy.replace_path, policy.fixed_response) = (Vec::new(), None);
+        policy.basic = None;
+        policy.auth = None;
+        policy.certificate = None;
+        policy.satisfy_any = false;
+        policy.replace_path = Vec::new();
+        policy.fixed_response = None;
         let logins = own_checks.extract_if(.., |check| check.stage == Stage::Login).flat_map(|it| it.check.headers);
         let identity = logins.chain(policy.api_key.take().and_then(|key| key.consumer)).map(|name| pair(&name, ""));
         request.extend(copied.clone().chain(identity));
@@ -128,7 +134,8 @@ impl TargetInput<'_> {
     }
 
     fn policy(&self, lookup: &Lookup) -> Result<Policy, String> {
-        let (options, text) = (self.options, self.path.text);
+        let options = self.options;
+        let text = self.path.text;
         let canary_hash = self.canary.and_then(|options| options.hash_by.clone());
         let is_cookie_path = (lookup.pattern.is_none() || is_on(options.like_nginx) && !is_on(options.use_regex))
             && text::is_word(text, 1..=usize::MAX, "/._~-");
@@ -157,7 +164,8 @@ impl TargetInput<'_> {
 
     fn error_pages(&self) -> Option<ErrorPages> {
         let statuses = non_empty(self.options.error_statuses.iter().flatten().map(u64::to_string).collect())?;
-        let (backend, service) = (self.references.fallback.clone()?, self.service?);
+        let backend = self.references.fallback.clone()?;
+        let service = self.service?;
         let destination = Destination { backend, path: "/".to_owned(), ..Destination::default() };
         Some(ErrorPages {
             statuses: statuses.join(" "),

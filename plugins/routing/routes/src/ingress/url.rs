@@ -32,7 +32,8 @@ pub(super) fn read(
             "fix the annotation",
         ));
     };
-    let (name, domain) = (remote.name.clone().unwrap_or_default(), format!(".{cluster_domain}"));
+    let name = remote.name.clone().unwrap_or_default();
+    let domain = format!(".{cluster_domain}");
     let is_unsafe = |host: &String| host.is_empty() || [".svc", ".pod", &domain].iter().any(|end| host.ends_with(end));
     if name == "$host" && hosts.iter().any(is_unsafe) {
         let problem = "the Ingress has a rule without a host or for a name inside the cluster";
@@ -42,7 +43,8 @@ pub(super) fn read(
     let mut url = Url { scheme, ..Url::default() };
     let labels: Vec<&str> = name.strip_suffix(&domain).unwrap_or(&name).split('.').collect();
     url.service = if let [ref pod @ .., service, namespace, kind @ ("svc" | "pod")] = labels[..] {
-        (url.is_internal, url.is_pod) = (true, kind == "pod" || !pod.is_empty());
+        url.is_internal = true;
+        url.is_pod = kind == "pod" || !pod.is_empty();
         Some(format!("{namespace}/{service}"))
     } else {
         let (service, namespace) = name.split_once('.').unwrap_or((&name, namespace));

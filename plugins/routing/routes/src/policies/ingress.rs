@@ -41,7 +41,8 @@ pub(crate) struct Applied {
 
 pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) -> Result<Applied> {
     let IngressPolicyInput { namespace, name, mut annotations, reports } = input;
-    let (claimed, mut findings) = (translation.get::<Vec<String>>(Query::hook("handled-annotations"))?, Vec::new());
+    let claimed = translation.get::<Vec<String>>(Query::hook("handled-annotations"))?;
+    let mut findings = Vec::new();
     let key = [PREFIX, POLICY_ANNOTATION].concat();
     let given = if claimed.contains(&key) { None } else { annotations.remove(&key) };
     let mut problem = None;
@@ -108,7 +109,8 @@ fn parse_names(list: &str) -> Option<Vec<String>> {
 
 /// Returns a warning for each named policy that loses fields to an earlier one.
 fn conflicts(translation: &mut Translation, namespace: &str, named: &[String]) -> Result<Vec<Finding>> {
-    let (mut earlier, mut findings) = (Options::default(), Vec::new());
+    let mut earlier = Options::default();
+    let mut findings = Vec::new();
     for name in named.iter().filter(|_| named.len() > 1) {
         let query = Query::first("_route-policies", json!([namespace, name])).field(&["options"]);
         let mut options: Options = translation.get(query)?;

@@ -41,7 +41,8 @@ impl Reading {
 
 impl Merged {
     pub(super) fn of(translation: &mut Translation, level: &Level) -> Result<Self> {
-        let (Level { namespace, scopes, misplaced }, mut merged) = (level, Self::default());
+        let Level { namespace, scopes, misplaced } = level;
+        let mut merged = Self::default();
         if scopes.iter().any(|names| names.len() > MAX_POLICIES) || misplaced.len() > MAX_POLICIES {
             merged.invalid = Some(format!("more than {MAX_POLICIES} RoutePolicies have one target; combine them"));
             return Ok(merged);
@@ -94,7 +95,8 @@ impl Merged {
 
 /// Returns the fields of a policy that have no effect beside a policy that wins over it.
 pub(super) fn lost_fields(options: &Options, winner: &Options) -> Vec<String> {
-    let (families, conflicts) = (Family::all_of(winner), options.conflicts(winner));
+    let families = Family::all_of(winner);
+    let conflicts = options.conflicts(winner);
     let is_lost =
         |option: &&String| (conflicts.contains(option) && *option != CUMULATIVE) || Family::includes(&families, option);
     options.differences(winner).iter().filter(is_lost).map(|option| path_of(option)).collect()
@@ -106,7 +108,8 @@ pub(super) fn inherit(inner: &mut Reading, outer: &Reading) -> Vec<String> {
     defaults.options.retain(|name| role_of(name).is_none());
     let directives = [&outer.resolved.directives, &inner.resolved.directives].map(Option::as_deref);
     let directives = directives.into_iter().flatten().collect::<Vec<_>>().join("\n");
-    let (own, parent) = (&mut inner.options, &defaults.options);
+    let own = &mut inner.options;
+    let parent = &defaults.options;
     let mut lost = own.conflicts(parent);
     lost.retain(|name| match name.as_str() {
         "max-body-size" => limit_of(parent.max_body_size) < limit_of(own.max_body_size),
@@ -147,7 +150,9 @@ fn limit_of(size: Option<u64>) -> u64 {
 
 /// Moves the results of the references that `later` sets.
 fn take_references(earlier: &mut Reading, later: &mut Reading) {
-    let (to, from, options) = (&mut earlier.resolved, &mut later.resolved, &later.options);
+    let to = &mut earlier.resolved;
+    let from = &mut later.resolved;
+    let options = &later.options;
     if options.auth_url.is_some() {
         to.auth = from.auth.take();
     }

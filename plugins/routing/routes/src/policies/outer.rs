@@ -40,7 +40,9 @@ pub(crate) fn filters(given: &Options, applies: impl Fn(&str) -> bool, settings:
 
 /// Gives `default_annotations` the HTTPS redirect of a Gateway or Ingress, so that its login never uses plain HTTP there.
 pub(crate) fn share_transport(default: &mut Filters, inner: &Filters) {
-    (default.https, default.https_port, default.hsts) = (inner.https, inner.https_port.clone(), inner.hsts.clone());
+    default.https = inner.https;
+    default.https_port = inner.https_port.clone();
+    default.hsts = inner.hsts.clone();
 }
 
 /// Gives a level the CORS of `source`. It answers preflights only before a login, and otherwise leaves them to the route.

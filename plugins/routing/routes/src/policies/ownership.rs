@@ -23,8 +23,8 @@ pub(super) fn is_own(translation: &mut Translation, resource: &str, namespace: &
         _ => (spec("parentRefs").as_array().cloned().unwrap_or_default(), &["Gateway", "ListenerSet"]),
     };
     parents.iter().take(MAX_PARENTS).any(|parent| {
-        let (kind, namespace) =
-            (parent["kind"].as_str().unwrap_or("Gateway"), parent["namespace"].as_str().unwrap_or(namespace));
+        let kind = parent["kind"].as_str().unwrap_or("Gateway");
+        let namespace = parent["namespace"].as_str().unwrap_or(namespace);
         let name = parent["name"].as_str().filter(|_| known.contains(&kind));
         name.is_some_and(|name| is_own(translation, &format!("{}s", kind.to_ascii_lowercase()), namespace, name))
     })

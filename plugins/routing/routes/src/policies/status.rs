@@ -60,8 +60,8 @@ pub(crate) fn report(translation: &mut Translation, input: PolicyStatusInput) ->
         translation.warn(&Finding::warning(Reason::UnusedPolicy, message, hint));
     }
     if reporter.reading.lacks_library && ancestors.iter().any(|(_, problem)| problem.is_none()) {
-        let (cause, hint) =
-            ("the library annotations is not loaded", "load it, or set the chart's nativeAnnotations to true");
+        let cause = "the library annotations is not loaded";
+        let hint = "load it, or set the chart's nativeAnnotations to true";
         translation.warn(&Finding::invalid(format!("the policy's routes are closed, because {cause}"), hint));
         reporter.reading.invalid.push(format!("{cause}; {hint}"));
     }

@@ -102,7 +102,8 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
 
 /// Returns why a restriction of one object's policies cannot be enforced.
 fn problem_of(Merged { reading, invalid, unresolved, .. }: &Merged, request: &PolicyRequest) -> Option<String> {
-    let (options, resolved) = (&reading.options, &reading.resolved);
+    let options = &reading.options;
+    let resolved = &reading.resolved;
     let has_variable_host = resolved.auth.iter().chain(&resolved.mirror).any(|it| it.name.as_deref() == Some("$host"));
     let problem = if !request.is_http && reading.restricts() {
         "a RoutePolicy restricts access, which needs HTTP; attach it only to HTTP listeners and routes"
@@ -173,8 +174,11 @@ fn remove_conflicts(
     request: &mut PolicyRequest,
 ) -> (Effect, Vec<Vec<String>>) {
     let mut copies = vec![copied_by(default)];
-    let (mut effect, mut reserved, mut edits) = (Effect::default(), ReservedHeaders::default(), Vec::new());
-    let (mut has_outer_auth, mut address_header) = (default.auth.is_some(), default.address_header.clone());
+    let mut effect = Effect::default();
+    let mut reserved = ReservedHeaders::default();
+    let mut edits = Vec::new();
+    let mut has_outer_auth = default.auth.is_some();
+    let mut address_header = default.address_header.clone();
     let mut proxies = default.trusted_proxies.clone();
     let mut seen = checks::without_details(default_checks);
     let mut of_default = ReservedHeaders::default();
@@ -182,7 +186,8 @@ fn remove_conflicts(
     of_default.add_checks(default_checks);
     let parents = readings.len().saturating_sub(1);
     for (index, reading) in readings.iter_mut().enumerate() {
-        let (options, own_checks) = (&mut reading.options, &mut reading.resolved.checks);
+        let options = &mut reading.options;
+        let own_checks = &mut reading.resolved.checks;
         // A policy can be attached at several levels, and its limit must count a request once.
         own_checks.retain(|declared| !seen.contains(&declared.check));
         seen.extend(checks::without_details(own_checks));
@@ -209,7 +214,8 @@ fn remove_conflicts(
                 .limited
                 .extend(header.into_iter().chain(trust).map(|it| format!("spec.{it} of a RoutePolicy, {cause}")));
         } else {
-            (address_header, proxies) = (options.client_address_header.clone(), own_proxies);
+            address_header = options.client_address_header.clone();
+            proxies = own_proxies;
         }
         if index < parents {
             reserved.add_for_inner(options);
@@ -257,7 +263,8 @@ fn policy_of_parent(parents: &[Reading], request: &PolicyRequest, settings: &Tar
 /// Removes and returns the options for an authentication that an object does not have. As on an Ingress, the default
 /// authentication copies their headers. Otherwise a client's own are removed.
 fn take_unused_auth(options: &mut Options, default: &mut Policy) -> Vec<String> {
-    let (mut unused, mut headers) = (options.names(), options.auth_response_headers.take().unwrap_or_default());
+    let mut unused = options.names();
+    let mut headers = options.auth_response_headers.take().unwrap_or_default();
     unused.retain(|name| OptionGroup::ExternalAuth.contains(name));
     options.retain(|name| !OptionGroup::ExternalAuth.contains(name));
     if let Some(auth) = default.auth.as_mut().filter(|_| !headers.is_empty()) {
@@ -355,7 +362,8 @@ impl Layers {
 
     fn add_backend(&mut self, translation: &mut Translation, request: &PolicyRequest) -> Result<()> {
         let Some(service) = &request.service else { return Ok(()) };
-        let (mut options, resolved) = (self.own.options.clone(), &self.own.resolved);
+        let mut options = self.own.options.clone();
+        let resolved = &self.own.resolved;
         if resolved.fallback.is_some()
             && !is_on(options.service_upstream)
             && !has_endpoints(translation, &service.namespace, &service.name)
@@ -391,7 +399,8 @@ impl Layers {
     }
 
     fn add_targets(&mut self, request: &PolicyRequest, settings: &TargetSettings) -> Result<()> {
-        let (options, references) = (&self.own.options, &self.own.resolved);
+        let options = &self.own.options;
+        let references = &self.own.resolved;
         let default = &self.default;
         let service = request.service.as_ref();
         let service = service.map(|it| ServiceRef { name: it.name.clone(), port: json!({ "number": it.port }) });
@@ -414,7 +423,8 @@ impl Layers {
             target.filters = filters::combine(&request.filters, &target.filters)?;
             let policy = &mut target.policy;
             if has_blocks(default) {
-                (policy.server, policy.location) = (default.server.clone(), default.location.clone());
+                policy.server = default.server.clone();
+                policy.location = default.location.clone();
             }
             // The pattern is matched again on the decoded path, which may differ, so only groups are worth that.
             if policy.pattern.is_some() && !PolicyTexts::of(&*policy).may_use_group() {

@@ -19,7 +19,8 @@ enum Decision {
 pub(super) async fn check(env: &TestEnv) -> Result<()> {
     use Decision::{Admitted, Denied, Warned};
 
-    let (edge, web) = (json!({ "name": "edge" }), json!({ "backendRefs": [{ "name": "web", "port": 80 }] }));
+    let edge = json!({ "name": "edge" });
+    let web = json!({ "backendRefs": [{ "name": "web", "port": 80 }] });
     let route = |parent: &Value, rule: &Value| ("HTTPRoute", json!({ "parentRefs": [parent], "rules": [rule] }));
     let regex = json!({ "matches": [{ "path": { "type": "RegularExpression", "value": "/(" } }] });
     let extension = |name: &str| {

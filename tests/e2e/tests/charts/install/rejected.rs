@@ -26,7 +26,8 @@ const REJECTED: [(&str, &str, &str); 8] = [
 async fn upgrade_that_would_interrupt_traffic_is_rejected_with_a_next_step() -> Result<()> {
     let env = shared_env("rejected").await?;
     let helm = Helm::four()?.with_cluster(env.cluster().kubeconfig());
-    let (chart, class) = (chart("haptic"), env.ingress_class());
+    let chart = chart("haptic");
+    let class = env.ingress_class();
     let installed = format!(
         "--set=controller.replicas=0,haproxy.replicas=0,haproxy.ports.http=80,webhook.enabled=false,\
          nativeAnnotations=false,ingressClass.name={class},ingressClass.controller=haptic.rs/{class}"

@@ -20,7 +20,8 @@ const PRIVILEGED: &str = "haproxy.bindPrivilegedPorts=true";
 fn haproxy_listens_on_the_ports_of_old_and_new_pods() -> Result<()> {
     let helm = Helm::four()?;
     let render = |values: &str| helm.render_with(&Case::named("ports").values(), &["--set", values]);
-    let (old, new) = (render("haproxy.ports.http=8080")?, render(MOVED)?);
+    let old = render("haproxy.ports.http=8080")?;
+    let new = render(MOVED)?;
     let all = "http 8080 9080; https 8443 9443 quic 8443 quic 9443; metrics 8404 9404; tcp:postgres 5432 6432; \
                tcp:smtp 2525";
     // Helm updates the Deployment first, so a new pod can get the old configuration.

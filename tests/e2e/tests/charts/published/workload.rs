@@ -38,7 +38,8 @@ pub(super) async fn prepare(env: &TestEnv) -> Result<Value> {
 pub(super) async fn check(env: &TestEnv) -> Result<()> {
     add_routes(env).await?;
     let pod = env.ready_pods(HAPROXIES, 2).await?.remove(0);
-    let (http, https) = (env.tunnel(&pod, HTTP).await?, env.tunnel(&pod, HTTPS).await?);
+    let http = env.tunnel(&pod, HTTP).await?;
+    let https = env.tunnel(&pod, HTTPS).await?;
     let authorization = format!("Authorization: Bearer {}", outage::token(env));
     let request = Curl::new(https.address(), "https://secure.example/");
     let is_served = async || request.clone().header(&authorization).send().await.ok().filter(|it| it.status == 200);
@@ -72,7 +73,8 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
 async fn add_routes(env: &TestEnv) -> Result<()> {
     outage::protect_route(env).await?;
     let guest = RequestPlugin::new("guest")?;
-    let (issuer, plugins) = (outage::issuer(env), guest.select(&json!({ "count": true })).to_string());
+    let issuer = outage::issuer(env);
+    let plugins = guest.select(&json!({ "count": true })).to_string();
     let annotations = [
         ("haptic.rs/jwt-issuer", issuer.as_str()),
         ("haptic.rs/jwt-audiences", "shop"),

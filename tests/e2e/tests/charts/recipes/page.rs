@@ -46,7 +46,8 @@ impl Page {
     /// Reads a page, whose path starts at the root of the repository.
     pub(super) fn read(path: &str) -> Result<Self> {
         let text = fs::read_to_string(root().join(path)).with_context(|| format!("read {path}"))?;
-        let (mut blocks, mut heading) = (Vec::new(), "");
+        let mut blocks = Vec::new();
+        let mut heading = "";
         let mut lines = text.lines().enumerate();
         while let Some((index, line)) = lines.next() {
             if line.starts_with('#') {
@@ -89,7 +90,8 @@ impl Block {
         let mut prompts: Vec<Prompt> = Vec::new();
         for line in self.text.lines() {
             if let Some(found) = start.captures(line) {
-                let (machine, command) = (found[1].to_owned(), found[2].to_owned());
+                let machine = found[1].to_owned();
+                let command = found[2].to_owned();
                 prompts.push(Prompt { machine, command, output: String::new() });
                 continue;
             }

@@ -75,7 +75,8 @@ impl Shell {
 
     fn check_once(&self, block: &Block) -> Result<()> {
         for prompt in block.prompts()? {
-            let (command, expected) = (&prompt.command, &prompt.output);
+            let command = &prompt.command;
+            let expected = &prompt.output;
             let printed = self.output(&format!("MACHINE={}\n{command}", prompt.machine))?.out;
             ensure!(prompt.matches(&printed)?, "$ {command}\n{printed}--- instead of:\n{expected}");
         }

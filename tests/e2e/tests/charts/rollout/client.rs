@@ -57,7 +57,9 @@ impl Client {
 
     /// Waits until every pod serves the route, and keeps the last connection.
     pub(super) async fn wait_until_served(&mut self) -> Result<()> {
-        let (start, mut retries, mut successes) = (Instant::now(), interval(PERIOD), 0);
+        let start = Instant::now();
+        let mut retries = interval(PERIOD);
+        let mut successes = 0;
         while successes < START_CONNECTIONS {
             self.connection = None;
             match self.send().await {
@@ -74,8 +76,11 @@ impl Client {
 
     /// Repeats the request until `stop` is cancelled, and once more after that.
     pub(super) async fn run(mut self, stop: CancellationToken) -> ClientReport {
-        let (start, opened_before) = (Instant::now(), self.opened_connections);
-        let (mut requests, mut failures, mut is_last) = (0, Vec::new(), false);
+        let start = Instant::now();
+        let opened_before = self.opened_connections;
+        let mut requests = 0;
+        let mut failures = Vec::new();
+        let mut is_last = false;
         let mut ticks = interval(PERIOD);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while !is_last {

@@ -95,7 +95,8 @@ impl Http2Connection {
         let stream = self.next_stream;
         self.next_stream += 2;
         let content = request.body.content();
-        let (mut unsent, mut stream_window) = (content.as_bytes(), self.initial_window);
+        let mut unsent = content.as_bytes();
+        let mut stream_window = self.initial_window;
         self.write_frame(HEADERS, END_HEADERS | end_flag(unsent), stream, &encode_headers(request)?).await?;
 
         let mut response = HttpResponse { status: 0, headers: Vec::new(), body: String::new() };

@@ -135,7 +135,8 @@ fn object(env: &TestEnv, version: &str, kind: &str, name: &str, field: &str, con
 impl Route {
     /// Creates a route to the shop's `web` pods, which echo the request.
     fn get(name: &'static str) -> Self {
-        let (host, expected) = (format!("{name}.test"), r#""pod":"web-"#.to_owned());
+        let host = format!("{name}.test");
+        let expected = r#""pod":"web-"#.to_owned();
         let request = Request { host, path: "/app/items", header: None, body: Body::Empty, expected };
         Self { name, path: "/", service: "web", annotations: Vec::new(), request }
     }

@@ -33,7 +33,8 @@ const PORT: u16 = 5555;
 
 /// Redirects connections for [`POD_ADDRESS`] to the local agent. No other address has an agent.
 fn connections(pod: &Pod) -> Connect {
-    let (connect, agent) = (client::connect(Some(pod.identity.clone())), pod.api());
+    let connect = client::connect(Some(pod.identity.clone()));
+    let agent = pod.api();
     Arc::new(move |endpoint| match endpoint {
         Endpoint::Tls(address) if *address == SocketAddr::new(POD_ADDRESS, PORT) => connect(&Endpoint::Tls(agent)),
         endpoint => connect(endpoint),

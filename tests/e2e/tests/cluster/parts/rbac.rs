@@ -114,7 +114,8 @@ fn is_allowed(cluster: &Cluster, [verb, resource, namespace]: [&str; 3]) -> Resu
         namespace => kubectl.args(["-n", namespace]),
     };
     let output = kubectl.arg("--as=system:serviceaccount:edge:haptic").output()?;
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     match stdout.lines().next() {
         Some(line) if line.starts_with("yes") => Ok(true),
         Some(line) if line.starts_with("no") => Ok(false),

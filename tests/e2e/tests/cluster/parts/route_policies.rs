@@ -63,8 +63,8 @@ async fn api_server_validates_the_fields() -> Result<()> {
 #[ignore = "make test-cluster"]
 async fn migrate_finds_policies_by_their_definition() -> Result<()> {
     let env = TestEnv::open("policy-kinds").await?;
-    let (group, any) =
-        (format!("{}.example", env.shop()), json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true }));
+    let group = format!("{}.example", env.shop());
+    let any = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
     let spec = json!({ "type": "object", "properties": { "targetRef": any, "jwt": any } });
     let version = json!({
         "name": "v1", "served": true, "storage": true,

@@ -24,7 +24,8 @@ pub(super) fn fetch_on_demand(object: &mut Value) {
 }
 
 pub(super) async fn take_no_memory_until_a_route_uses_them(stack: &Stack) -> Result<()> {
-    let (env, secrets) = (&stack.env, [("type", "secrets")]);
+    let env = &stack.env;
+    let secrets = [("type", "secrets")];
     let before = scrape_pods(stack, HAPTIC, METRICS).await?.sum("haptic_resource_count", &secrets);
     let padding = "x".repeat(usize::try_from(SECRET_BYTES)?);
     for number in 0..UNRELATED {

@@ -109,8 +109,8 @@ async fn runs_as_pid_1_in_a_read_only_container_and_reaps_orphans() -> Result<()
     })
     .await;
 
-    let (mut kept, request) =
-        (haptic_e2e::Connection::open(pod.traffic()).await?, "GET / HTTP/1.1\r\nHost: shop\r\n\r\n");
+    let mut kept = haptic_e2e::Connection::open(pod.traffic()).await?;
+    let request = "GET / HTTP/1.1\r\nHost: shop\r\n\r\n";
     kept.request(request).await?;
     signal(agent, Signal::KILL)?;
     eventually("a new agent", async || pod.log().into_iter().find(|line| line.contains("adopted a running"))).await;
@@ -130,7 +130,8 @@ async fn pid_1_exits_with_the_status_of_the_agent() -> Result<()> {
     let mut pod = Pod::prepare()?;
     pod.run(container(&pod)?)?;
     pod.wait_until_alive().await;
-    let (first, mut agent) = (only_child(pod.pid())?, 0);
+    let first = only_child(pod.pid())?;
+    let mut agent = 0;
     // A crash loop must reach Kubernetes.
     for _ in 0..4 {
         agent = eventually("the next agent", async || only_child(first).ok().filter(|next| *next != agent)).await;

@@ -24,7 +24,9 @@ fn startup_error(pod: &Pod, options: &[&str]) -> Result<String> {
 fn rejects_invalid_listener_and_tls_options() -> Result<()> {
     let pod = Pod::prepare()?;
     let file = |name: &str| pod.volume.path(name).to_string_lossy().into_owned();
-    let (certificate, key, ca) = (file("tls.crt"), file("tls.key"), file("ca.crt"));
+    let certificate = file("tls.crt");
+    let key = file("tls.key");
+    let ca = file("ca.crt");
     let controllers = pod.path("controller.crt").to_string_lossy().into_owned();
     let subject = Subject::controller().named("haptic-agent");
     std::fs::write(&controllers, pod.ca.issue(&subject)?.certificate)?;

@@ -25,7 +25,8 @@ struct SlowBackend {
 async fn slow_backend(pod: &Pod) -> Result<SlowBackend> {
     let listener = TcpListener::bind((pod.traffic().ip(), 0)).await.context("bind the backend")?;
     let address = listener.local_addr()?;
-    let ((notify_received, received), (response, released)) = (oneshot::channel(), oneshot::channel());
+    let (notify_received, received) = oneshot::channel();
+    let (response, released) = oneshot::channel();
     let task = tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await?;
         ensure!(stream.read(&mut [0; 4096]).await? > 0, "the request is empty");
@@ -123,7 +124,8 @@ async fn performs_the_scheduled_reload_before_it_stops_haproxy() -> Result<()> {
     pod.reload(&config).await?;
     let serving = pod.client().serving().await?;
     let (mut manifest, parts) = pod.manifest(&format!("{config}    http-request deny\n"), 1);
-    (manifest.expected_plan, manifest.expected_worker) = (serving.applied_plan, serving.worker);
+    manifest.expected_plan = serving.applied_plan;
+    manifest.expected_worker = serving.worker;
     manifest.reload_interval_ms = Some(60_000);
     pod.client().apply(&manifest, &parts).await?;
     ensure!(pod.client().serving().await?.reload_pending, "the reload must be scheduled");

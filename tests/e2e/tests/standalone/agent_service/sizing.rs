@@ -100,7 +100,8 @@ fn processes(directory: &Path) -> impl Iterator<Item = PathBuf> {
 /// The mapped files of each program count once and in full. Their proportional size would shrink with every other test
 /// that runs the same program.
 fn used_bytes(directory: &Path) -> u64 {
-    let (mut anonymous, mut programs) = (0, BTreeMap::new());
+    let mut anonymous = 0;
+    let mut programs = BTreeMap::new();
     for process in processes(directory) {
         let kibibytes = |file: &str, field: &str| {
             let text = fs::read_to_string(process.join(file)).unwrap_or_default();
@@ -116,7 +117,8 @@ fn used_bytes(directory: &Path) -> u64 {
 
 async fn wait_for_info(pod: &Pod, lines: [&str; 2]) {
     eventually(&format!("a worker with {lines:?}"), async || {
-        let (mut socket, mut info) = (UnixStream::connect(pod.path("data/run/worker.sock")).await.ok()?, String::new());
+        let mut socket = UnixStream::connect(pod.path("data/run/worker.sock")).await.ok()?;
+        let mut info = String::new();
         socket.write_all(b"show info\n").await.ok()?;
         socket.read_to_string(&mut info).await.ok()?;
         lines.iter().all(|wanted| info.lines().any(|line| line == *wanted)).then_some(())
@@ -192,7 +194,9 @@ async fn memory_limit(haproxy: HaproxyBuild) -> Result<()> {
     let (limit, reloads, pace) = if is_long_run() { (512_u64 << 20, 60, 2000) } else { (320 << 20, 7, 1) };
     let mut pod = Pod::start_with(haproxy, &[&format!("--memory-limit={limit}")]).await?;
     let _backend = echo_backend(&pod).await?;
-    let (directory, mut peak, mut streams) = (pod.directory().to_owned(), 0, Vec::new());
+    let directory = pod.directory().to_owned();
+    let mut peak = 0;
+    let mut streams = Vec::new();
     let measure = async {
         let mut ticks = interval(Duration::from_millis(100));
         loop {

@@ -88,7 +88,8 @@ async fn rotates_the_ca_without_a_restart() -> Result<()> {
     let outdated = pod.client();
     outdated.state(false).await?;
 
-    let (new, untrusted) = (Authority::new("new CA")?, Authority::new("another CA")?);
+    let new = Authority::new("new CA")?;
+    let untrusted = Authority::new("another CA")?;
     pod.volume.update(&new.issue(&Subject::agent())?, new.pem())?;
     let identity = Arc::new(ClientIdentity::new(&controller(&new)?)?);
     eventually("the agent to trust the new CA", async || {
@@ -129,7 +130,8 @@ async fn rotates_the_ca_without_a_restart() -> Result<()> {
 #[ignore = "make test-proxy"]
 async fn waits_for_a_missing_certificate_at_startup() -> Result<()> {
     let mut pod = Pod::prepare()?;
-    let (data, later) = (pod.volume.path("..data"), pod.volume.path("..later"));
+    let data = pod.volume.path("..data");
+    let later = pod.volume.path("..later");
     std::fs::rename(&data, &later)?;
     let mut command = Command::new(binary());
     command.args(pod.arguments(&pod.haproxy.path.clone()));
@@ -151,7 +153,8 @@ async fn waits_for_a_missing_certificate_at_startup() -> Result<()> {
 async fn client_and_probe_command_reach_an_agent_over_ipv6() -> Result<()> {
     let mut pod = Pod::prepare()?;
     let free = [std::net::TcpListener::bind("[::1]:0")?, std::net::TcpListener::bind("[::1]:0")?];
-    let (api, probes) = (free[0].local_addr()?, free[1].local_addr()?);
+    let api = free[0].local_addr()?;
+    let probes = free[1].local_addr()?;
     drop(free);
     let arguments = pod.arguments(&pod.haproxy.path.clone()).into_iter().map(|argument| match argument.parse() {
         Ok(address) if pod.api() == address => api.to_string(),

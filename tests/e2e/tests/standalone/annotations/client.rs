@@ -194,7 +194,9 @@ impl Call<'_> {
     }
 
     pub(super) async fn send(&self, stage: &Stage, proxy: Proxy, client: &Client) -> Exchange {
-        let (id, log_position, start) = (fastrand::u64(..).to_string(), stage.mocks.position(), Instant::now());
+        let id = fastrand::u64(..).to_string();
+        let log_position = stage.mocks.position();
+        let start = Instant::now();
         let sending = Box::pin(self.try_send(stage, client, proxy, self.header_lines(&id, client)));
         let result = timeout(TIMEOUT, sending).await.context("no response").flatten();
         let (status, response) = match result {

@@ -19,7 +19,8 @@ pub(super) async fn serve(socket: UdpSocket, zones: BTreeMap<String, Ipv4Addr>) 
 }
 
 fn respond(query: &[u8], zones: &BTreeMap<String, Ipv4Addr>) -> Option<Vec<u8>> {
-    let (mut name, mut position) = (String::new(), HEADER_BYTES);
+    let mut name = String::new();
+    let mut position = HEADER_BYTES;
     while let length @ 1.. = usize::from(*query.get(position)?) {
         name = format!("{name}.{}", String::from_utf8_lossy(query.get(position + 1..=position + length)?));
         position += length + 1;

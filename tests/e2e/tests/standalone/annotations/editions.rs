@@ -22,14 +22,16 @@ async fn second_edition_passes_all_cases() -> Result<()> {
 async fn first_edition_serves_no_request_that_must_be_denied() -> Result<()> {
     run("v1", |source| {
         let mut document = source.document.clone();
-        (document["only_denials"], document["reload"]) = (json!(true), json!(true));
+        document["only_denials"] = json!(true);
+        document["reload"] = json!(true);
         (source.case.first_edition_differs.is_none() && source.case.requests.iter().any(is_denial)).then_some(document)
     })
     .await
 }
 
 async fn run(edition: &str, adapt: fn(&Source) -> Option<serde_json::Value>) -> Result<()> {
-    let (mut count, mut failures) = (0, Vec::new());
+    let mut count = 0;
+    let mut failures = Vec::new();
     for directory in [ANNOTATION_CASES, GATEWAY_CASES] {
         let mut sources = Vec::new();
         for source in case::load(directory, &selection())? {

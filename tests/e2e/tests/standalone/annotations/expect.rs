@@ -158,7 +158,8 @@ impl Expectation {
 
     /// Returns the unmet expectations. `previous` is the backend that served the case's previous request.
     pub(super) fn check(&self, stage: &Stage, call: &Call, exchanges: &[Exchange], previous: &str) -> Vec<String> {
-        let (checks, mut problems) = (&self.checks, Problems::default());
+        let checks = &self.checks;
+        let mut problems = Problems::default();
         let statuses: Vec<_> = exchanges.iter().map(|exchange| exchange.status).collect();
         match checks.status.as_ref().unwrap_or(&Statuses::All(200)) {
             Statuses::All(status) => {

@@ -54,8 +54,11 @@ pub(super) async fn exchange_with_trailers(
     trailers: &[(String, String)],
 ) -> Result<Message> {
     let mut output = opening(fields, body.is_some());
-    let (mut unsent, mut windows) = (body, [DEFAULT_WINDOW; 2]);
-    let (mut response, mut block, mut is_last) = (Message::default(), Vec::new(), false);
+    let mut unsent = body;
+    let mut windows = [DEFAULT_WINDOW; 2];
+    let mut response = Message::default();
+    let mut block = Vec::new();
+    let mut is_last = false;
     loop {
         while let Some(rest) = unsent.filter(|rest| rest.is_empty() || windows.iter().all(|window| *window > 0)) {
             let allowed = usize::try_from(windows[0].min(windows[1])).unwrap_or_default();
@@ -65,7 +68,8 @@ pub(super) async fn exchange_with_trailers(
                 output.extend(frame(HEADERS, END_HEADERS | END_STREAM, 1, &encode_fields(trailers)));
             }
             let sent = i64::try_from(chunk.len())?;
-            (unsent, windows) = ((!rest.is_empty()).then_some(rest), windows.map(|window| window - sent));
+            unsent = (!rest.is_empty()).then_some(rest);
+            windows = windows.map(|window| window - sent);
         }
         // A proxy may respond and close the connection before the body is complete.
         if connection.write_all(&std::mem::take(&mut output)).await.is_err() || connection.flush().await.is_err() {
@@ -193,11 +197,14 @@ fn decode(mut block: &[u8], response: &mut Message) -> Result<()> {
 
 fn decode_integer(block: &mut &[u8], mask: u8) -> Result<usize> {
     let mut next = || block.split_off_first().copied().context("the header block is truncated");
-    let (mut integer, mut shift) = (usize::from(next()? & mask), 0);
+    let mut integer = usize::from(next()? & mask);
+    let mut shift = 0;
     let mut continues = integer == usize::from(mask);
     while continues {
         let byte = next()?;
-        (integer, shift, continues) = (integer + (usize::from(byte & 0x7f) << shift), shift + 7, byte & 0x80 != 0);
+        integer = integer + (usize::from(byte & 0x7f) << shift);
+        shift = shift + 7;
+        continues = byte & 0x80 != 0;
     }
     Ok(integer)
 }

@@ -52,7 +52,8 @@ type Log = Arc<Mutex<Vec<Seen>>>;
 impl Mocks {
     pub(crate) async fn start(&mut self, name: &str, address: SocketAddr) -> Result<()> {
         let listener = TcpListener::bind(address).await.with_context(|| format!("start {name} on {address}"))?;
-        let (name, log) = (name.to_owned(), self.log.clone());
+        let name = name.to_owned();
+        let log = self.log.clone();
         self.listeners.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {

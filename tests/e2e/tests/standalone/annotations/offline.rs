@@ -39,7 +39,8 @@ async fn findings_and_decisions_match_the_cases() -> Result<()> {
         |group: Vec<Source>| tokio::spawn(async move { check_group(&group).await.context(group[0].label.clone()) });
     let groups = groups_of(case::load(ANNOTATION_CASES, &selection())?);
     let mut reports = stream::iter(groups).map(check).buffer_unordered(PARALLEL_GROUPS);
-    let (mut decided, mut failures) = (0, Vec::new());
+    let mut decided = 0;
+    let mut failures = Vec::new();
     while let Some(report) = reports.next().await {
         let report = report??;
         decided += report.decided;
@@ -93,7 +94,9 @@ fn findings_of(source: &Source, findings: &[haptic_model::Finding]) -> Vec<Findi
 
 impl Tracer<'_> {
     fn check_requests(&self, source: &Source, case: &Case, report: &mut Report) -> Result<()> {
-        let (default_host, default_paths, default) = (source.host(), ["/".to_owned()], Expectation::default());
+        let default_host = source.host();
+        let default_paths = ["/".to_owned()];
+        let default = Expectation::default();
         for (number, request) in (1..).zip(&case.requests).filter(|(_, request)| request.is_traceable()) {
             let Some(expectation) = request.expect.as_ref().or(case.nginx.is_none().then_some(&default)) else {
                 continue;

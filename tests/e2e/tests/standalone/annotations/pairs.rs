@@ -77,7 +77,8 @@ async fn pairs_pass(haproxy: HaproxyBuild) -> Result<()> {
     for (index, first) in options.iter().enumerate() {
         // Only one option can respond to a request.
         let seconds = options[index + 1..].iter().filter(|second| first.status.and(second.status).is_none());
-        let (mut ingresses, mut requests) = (Vec::new(), Vec::new());
+        let mut ingresses = Vec::new();
+        let mut requests = Vec::new();
         for second in seconds {
             let host = format!("{}.<host>", second.name);
             ingresses.push(json!({ "host": host, "annotations": annotations([first, second]) }));

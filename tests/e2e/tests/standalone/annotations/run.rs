@@ -158,7 +158,9 @@ async fn prepare<'a>(
     let ingress_proxy = if has_routes { stage.add_gateways()? } else { stage.haptic() };
     let names = keys.iter().filter(|key| key.row["reload"] == true).flat_map(|key| &key.names);
     let reloading: BTreeSet<_> = names.flat_map(|name| field_name(name).into_iter().chain([name.clone()])).collect();
-    let (mut cases, mut ingresses, mut addresses) = (Vec::new(), 0, GATEWAY_ADDRESSES);
+    let mut cases = Vec::new();
+    let mut ingresses = 0;
+    let mut addresses = GATEWAY_ADDRESSES;
     for (source, case) in expanded {
         let is_marked = case.keys().chain(case.policy_fields().map(String::as_str)).any(|key| reloading.contains(key));
         let reloads = !haproxy.has_dynamic_backends() || case.reload || is_marked;
@@ -182,7 +184,8 @@ async fn prepare<'a>(
 /// Replaces the Ingresses. Of a case that the converter reports, only the denials are checked.
 async fn convert(stage: &Stage, cases: &mut [Prepared<'_>]) -> Result<()> {
     let objects: Vec<_> = cases.iter().flat_map(|prepared| prepared.objects.clone()).collect();
-    let (conversion, mut addresses) = (Conversion::run(stage, &objects).await?, GATEWAY_ADDRESSES);
+    let conversion = Conversion::run(stage, &objects).await?;
+    let mut addresses = GATEWAY_ADDRESSES;
     for Prepared { source, case, objects, moved, step, .. } in &mut *cases {
         *moved = conversion.replace(source, objects, || {
             let mut own = stage.proxy_at(addresses.next().context("too many cases have a Gateway")?)?;
@@ -190,7 +193,8 @@ async fn convert(stage: &Stage, cases: &mut [Prepared<'_>]) -> Result<()> {
             own.https.set_port(MOVED_PORTS.1);
             Ok(own)
         })?;
-        (*step, case.only_denials) = (Step::All, conversion.reports(source));
+        *step = Step::All;
+        case.only_denials = conversion.reports(source);
         (case.findings, case.forbidden_findings, case.statuses) = Default::default();
     }
     let reported = cases.iter().filter(|prepared| prepared.case.only_denials).count();
@@ -233,7 +237,8 @@ impl Run<'_> {
 
     /// Deploys a step that must not reload, and describes the reload if it does.
     async fn deploy_at_runtime(&mut self, step: Step) -> Result<Option<String>> {
-        let (reloads, lines) = (self.haptic.processes()?.reloads, self.haptic.lines().len());
+        let reloads = self.haptic.processes()?.reloads;
+        let lines = self.haptic.lines().len();
         self.deploy(step).await?;
         if self.haptic.processes()?.reloads == reloads {
             return Ok(None);
@@ -245,11 +250,13 @@ impl Run<'_> {
 
     /// Waits until HAProxy has validated and runs the step's plan, and the findings are those of the step.
     async fn wait_for(&mut self, step: Step) -> Result<()> {
-        let (start, mut ticks) = (Instant::now(), interval(POLL));
+        let start = Instant::now();
+        let mut ticks = interval(POLL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let (config, pods) = (self.haptic.status("config")?, self.haptic.status("pods")?);
+            let config = self.haptic.status("config")?;
+            let pods = self.haptic.status("pods")?;
             let plan = &config["observedPlan"];
             let short_plan: String = text(plan).chars().take(12).collect();
             let validated = &config["validated"];
@@ -276,7 +283,8 @@ impl Run<'_> {
     async fn check(&self, steps: &[Step]) -> Result<Vec<String>> {
         let status = self.haptic.status("objects")?;
         let objects = status.as_object().context("the status has no findings")?;
-        let (mut failures, worker) = (Vec::new(), self.haptic.processes()?.worker);
+        let mut failures = Vec::new();
+        let worker = self.haptic.processes()?.worker;
         let mut findings: BTreeMap<&str, Vec<Finding>> = BTreeMap::new();
         for (object, found) in objects {
             let namespace = object.split([' ', '/']).nth(1).unwrap_or_default();
@@ -317,7 +325,8 @@ impl Run<'_> {
     }
 
     async fn check_statuses(&self, prepared: &Prepared<'_>) -> Vec<String> {
-        let (start, mut ticks) = (Instant::now(), interval(POLL));
+        let start = Instant::now();
+        let mut ticks = interval(POLL);
         loop {
             ticks.tick().await;
             let problems = statuses::problems(&self.haptic, &prepared.source.namespace, &prepared.case);
@@ -328,7 +337,8 @@ impl Run<'_> {
     }
 
     async fn check_requests(&self, prepared: &Prepared<'_>) -> Result<Vec<String>> {
-        let (mut problems, mut sent) = (Vec::new(), BTreeSet::new());
+        let mut problems = Vec::new();
+        let mut sent = BTreeSet::new();
         for variants in matrix::runs(prepared.source, &prepared.case, self.variants) {
             // Another variant would only repeat a failure.
             if problems.is_empty() {
@@ -348,8 +358,11 @@ impl Run<'_> {
         variants: &[Variant],
         sent: &mut BTreeSet<(usize, usize, Variant)>,
     ) -> Result<Vec<String>> {
-        let (case, mut problems, mut session) = (&prepared.case, Vec::new(), Session::default());
-        let (default_host, default_paths) = (prepared.source.host(), ["/".to_owned()]);
+        let case = &prepared.case;
+        let mut problems = Vec::new();
+        let mut session = Session::default();
+        let default_host = prepared.source.host();
+        let default_paths = ["/".to_owned()];
         for (number, (request, wanted)) in (1..).zip(case.requests.iter().zip(variants)) {
             ensure!(
                 request.differs.is_none() || request.expect.is_some(),
@@ -375,7 +388,8 @@ impl Run<'_> {
     }
 
     async fn check_access_log(&self, host: &str, matcher: &Value) -> Result<Option<String>> {
-        let (start, mut ticks) = (Instant::now(), interval(POLL));
+        let start = Instant::now();
+        let mut ticks = interval(POLL);
         loop {
             ticks.tick().await;
             let lines = self.haptic.lines_with(0, &[host, "request_id"]);
@@ -389,10 +403,14 @@ impl Run<'_> {
     }
 
     async fn check_call(&self, prepared: &Prepared<'_>, call: &Call<'_>, session: &mut Session) -> Result<Vec<String>> {
-        let (case, proxy) = (&prepared.case, *prepared.moved.get(call.host).unwrap_or(&prepared.proxy));
-        let (stage, request, default) = (&self.stage, call.request, Expectation::default());
+        let case = &prepared.case;
+        let proxy = *prepared.moved.get(call.host).unwrap_or(&prepared.proxy);
+        let stage = &self.stage;
+        let request = call.request;
+        let default = Expectation::default();
         let expectation = request.expect.as_ref().or(case.nginx.is_none().then_some(&default));
-        let (start, mut ticks) = (Instant::now(), interval(POLL));
+        let start = Instant::now();
+        let mut ticks = interval(POLL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut exchanges = self.send(call, proxy, &mut session.client).await;
         if case.only_denials {

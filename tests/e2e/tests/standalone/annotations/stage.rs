@@ -79,8 +79,10 @@ const GUARD_SNIPPET: &str = "routed/99-may-forward";
 impl Stage {
     pub(super) async fn open() -> Result<Self> {
         let fixtures: Fixtures = serde_norway::from_str(&fixture("fixtures.yaml")?).context("read fixtures.yaml")?;
-        let (shop, directory) = (Shop::open().await?, tempfile::tempdir()?);
-        let (server_ca, client_ca) = (Authority::new("server-ca")?, Authority::new("client-ca")?);
+        let shop = Shop::open().await?;
+        let directory = tempfile::tempdir()?;
+        let server_ca = Authority::new("server-ca")?;
+        let client_ca = Authority::new("client-ca")?;
         let other_ca = Authority::new("other-ca")?;
         let client = |name| Subject::controller().named(name);
         let client_certificates = BTreeMap::from([
@@ -158,7 +160,8 @@ impl Stage {
 
     /// Adds the library and the shared Gateway, and returns the listeners to which it has moved the Ingresses.
     pub(super) fn add_gateways(&self) -> Result<Proxy> {
-        let (mut ingresses, (http, https)) = (self.haptic(), MOVED_PORTS);
+        let mut ingresses = self.haptic();
+        let (http, https) = MOVED_PORTS;
         ingresses.http.set_port(http);
         ingresses.https.set_port(https);
         self.shop.configure(&json!({ "http_port": http, "https_port": https }))?;
@@ -249,7 +252,8 @@ impl Stage {
 
     /// Returns the usual ports on the address with this last octet.
     pub(super) fn proxy_at(&self, last: u8) -> Result<Proxy> {
-        let (mut proxy, address) = (self.haptic(), self.shop.address(last).parse()?);
+        let mut proxy = self.haptic();
+        let address = self.shop.address(last).parse()?;
         proxy.http.set_ip(address);
         proxy.https.set_ip(address);
         Ok(proxy)

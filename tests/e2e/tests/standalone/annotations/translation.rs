@@ -37,10 +37,12 @@ pub(super) fn is_ingress_only(key: &str) -> bool {
 }
 
 fn translate(source: &Source, keys: &[Key]) -> Result<Source> {
-    let (case, mut document) = (&source.case, source.document.clone());
+    let case = &source.case;
+    let mut document = source.document.clone();
     let keeps_ingresses = case.keys().any(is_ingress_only) || case.ingresses.iter().any(|it| !it.spec.is_empty());
     let kind = if keeps_ingresses { "Ingress" } else { "HTTPRoute" };
-    let (mut routes, mut policies) = (Vec::new(), Vec::new());
+    let mut routes = Vec::new();
+    let mut policies = Vec::new();
     for (index, ingress) in case.ingresses.iter().enumerate() {
         let name = ingress.name(index);
         let metadata = json!({ "name": name, "namespace": ingress.namespace, "age": ingress.age });
@@ -55,7 +57,8 @@ fn translate(source: &Source, keys: &[Key]) -> Result<Source> {
         document["ingresses"][index]["annotations"] = json!({});
     }
     if !keeps_ingresses {
-        (document["ingresses"], document["routes"]) = (json!([]), routes.into());
+        document["ingresses"] = json!([]);
+        document["routes"] = routes.into();
     }
     document["policies"] = policies.into();
     // The plugin has no defaults, and a case with snippets needs it.

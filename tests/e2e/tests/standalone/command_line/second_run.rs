@@ -25,14 +25,17 @@ async fn wait_for_body(address: SocketAddr, body: &str) {
 async fn names_the_port_and_the_first_haptic() -> Result<()> {
     let (directory, network) = with_own_address()?;
     let ip = network.address(1);
-    let (http, https, metrics) = (format!("{ip}:8080"), format!("{ip}:8443"), format!("{ip}:9090"));
+    let http = format!("{ip}:8080");
+    let https = format!("{ip}:8443");
+    let metrics = format!("{ip}:9090");
     let run = |arguments: &str| directory.run(&format!("haptic run {arguments}"));
     let start = |arguments: &str| Running::start(directory.shell(&format!("exec haptic run {arguments}"))?);
     let first = start(&format!("m --state \"$PWD/a\" --metrics-listen {metrics} &>first.log"))?;
     line_with(&directory, "first.log", "reconciled").await;
     let started = line_with(&directory, "first.log", "started HAProxy").await;
     let haproxy = started.split(' ').find_map(|field| field.strip_prefix("master=")).context("no PID of the master")?;
-    let (haptic, haproxy) = (format!("haptic (PID {})", first.pid()), format!("(PID {haproxy})"));
+    let haptic = format!("haptic (PID {})", first.pid());
+    let haproxy = format!("(PID {haproxy})");
 
     assert_error(&run("m --state a --once")?, 2, &[&haptic, &http, &https, "--state"]);
     let taken = run(&format!("m --state \"$PWD/b\" --metrics-listen {metrics}"))?;

@@ -120,7 +120,8 @@ async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
         |library: &Value| set == LibrarySet::Full || !OPTIONAL.iter().any(|it| name(library).starts_with(it));
     let load =
         |directory: PathBuf| anyhow::Ok(libraries_in(&directory)?.into_iter().filter(is_loaded).collect::<Vec<_>>());
-    let (released, editions) = (load(fixture(release, "libraries"))?, root().join("host/controller/pipeline/editions"));
+    let released = load(fixture(release, "libraries"))?;
+    let editions = root().join("host/controller/pipeline/editions");
     let current = load(root().join("charts/libraries"))?;
     let mut pending = if is_since(release, FOURTH_RELEASE) {
         batches_of_current_edition(&released, &current)
@@ -168,7 +169,8 @@ fn batches(released: &[Value], second: &[Value], first: &[Value]) -> Vec<Vec<Rel
                 if needs_first { (0, first.get(&path)) } else { (1 + usize::from(is_public), second.get(&path)) };
             let part = Released::Template(path, value.clone());
             if replaced.is_none_or(|replaced| code(replaced) != code(value)) {
-                let (batches, count) = (&mut changed[edition], &mut counts[edition]);
+                let batches = &mut changed[edition];
+                let count = &mut counts[edition];
                 batches.resize_with(batches.len().max(*count + 1), Vec::new);
                 batches[*count].push(part);
                 *count += 1;

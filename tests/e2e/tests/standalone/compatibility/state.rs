@@ -96,7 +96,8 @@ async fn last_good_manifests_of_the_fifth_release_replace_a_broken_file() -> Res
 async fn replace_a_broken_file(release: &str) -> Result<()> {
     let network = Network::claim()?;
     let mut workspace = Workspace::new()?;
-    let (manifests, records) = (workspace.path(MANIFESTS), workspace.path("state/last-good-manifests"));
+    let manifests = workspace.path(MANIFESTS);
+    let records = workspace.path("state/last-good-manifests");
     let recorded = read(&fixture(release, "last-good-manifests/shop.yaml.txt"))?;
     let name = hex::encode(Sha256::digest(format!("{manifests}/shop.yaml")));
     fs::create_dir_all(&records)?;
@@ -150,7 +151,8 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
         stores.push(store::restore(&fixture("store.txt"), address(41, 6379)).await?);
         workspace.set_variable("HAPTIC_RATE_LIMIT_STORE", format!("redis://{}", address(41, 6379)));
     }
-    let (stored, state) = (fixture("state"), workspace.path("state"));
+    let stored = fixture("state");
+    let state = workspace.path("state");
     for file in files(&stored)? {
         let target = Path::new(&state).join(&file);
         fs::create_dir_all(target.parent().context("the file has no directory")?)?;

@@ -39,7 +39,8 @@ fn assert_result((code, output): (i32, String), expected: i32, needle: &str) {
 #[test]
 #[ignore = "make test-proxy"]
 fn only_allowed_urls_are_requested_even_after_a_redirect() -> Result<()> {
-    let (origin, other) = (Origin::start(None)?, Origin::start(None)?);
+    let origin = Origin::start(None)?;
+    let other = Origin::start(None)?;
     origin.set("/lists/a", text("one two"));
     origin.set("/private", text("private"));
     origin.set("/lists/up", Reply::Redirect("../private".to_owned()));
@@ -73,7 +74,8 @@ fn credentials_reach_only_the_first_url_over_verified_tls() -> Result<()> {
 
     let credentials = ", username='user', password='pass', headers={'X-Key': 'key'}";
     assert_result(render(&secure.url("/start"), credentials, &trusting(authority.pem()))?, 0, "description done");
-    let (first, second) = (secure.requests("/start").concat(), secure.requests("/end").concat());
+    let first = secure.requests("/start").concat();
+    let second = secure.requests("/end").concat();
     assert!(first.contains("authorization: Basic dXNlcjpwYXNz\r\n") && first.contains("x-key: key\r\n"), "{first}");
     assert!(!second.contains("authorization") && !second.contains("x-key"), "{second}");
 

@@ -61,7 +61,8 @@ impl Origin {
         let shared = state.clone();
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let (state, tls) = (shared.clone(), tls.clone());
+                let state = shared.clone();
+                let tls = tls.clone();
                 thread::spawn(move || match tls {
                     Some(tls) => serve(StreamOwned::new(ServerConnection::new(tls)?, stream), &state),
                     None => serve(stream, &state),

@@ -487,7 +487,8 @@ async fn listener_sets_of_two_namespaces_use_a_wildcard_certificate_for_their_ow
     edge["spec"]["allowedListeners"] = json!({ "namespaces": { "from": "All" } });
     let mut objects = vec![edge.to_string()];
     for namespace in ["blog", "store"] {
-        let (host, parent) = (format!("{namespace}.corp.test"), json!({ "namespace": "shop", "name": "strict" }));
+        let host = format!("{namespace}.corp.test");
+        let parent = json!({ "namespace": "shop", "name": "strict" });
         let listeners = [listener("https", "HTTPS", 443, Some(&host), &["star"])];
         let mut route = shared_route("web", &[&host]);
         route["spec"]["parentRefs"] = json!([{ "kind": "ListenerSet", "name": "web" }]);

@@ -70,7 +70,8 @@ async fn websockets(shop: &Shop) -> Result<()> {
 }
 
 async fn tls(shop: &Shop, haptic: &Haptic) -> Result<()> {
-    let (authority, secure) = (Authority::new("backends")?, endpoint(shop, 31, TLS_PORT)?);
+    let authority = Authority::new("backends")?;
+    let secure = endpoint(shop, 31, TLS_PORT)?;
     let _server = terminate_tls(&authority, secure, endpoint(shop, 31, 9003)?).await?;
     let own = json!([{ "group": "", "kind": "ConfigMap", "name": "ca" }]);
     let names = |hostname: &str, names: Value| json!({ "hostname": hostname, "caCertificateRefs": own, "subjectAltNames": names });
@@ -169,7 +170,8 @@ async fn terminate_tls(authority: &Authority, address: SocketAddr, upstream: Soc
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(chain, PrivateKeyDer::from_pem_slice(issued.key.as_bytes())?)?;
-    let (acceptor, listener) = (TlsAcceptor::from(Arc::new(config)), TcpListener::bind(address).await?);
+    let acceptor = TlsAcceptor::from(Arc::new(config));
+    let listener = TcpListener::bind(address).await?;
     let mut server = JoinSet::new();
     server.spawn(async move {
         let mut connections = JoinSet::new();

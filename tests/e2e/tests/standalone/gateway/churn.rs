@@ -28,7 +28,8 @@ async fn random_route_changes_cause_no_reload_and_no_failed_request() -> Result<
     let load = Load::start(address(&shop, PORT), &(0..ROUTES).map(target).collect::<Vec<_>>());
     let mut connection = Connection::open(address(&shop, PORT)).await?;
     for change in 0..if is_long_run() { 500 } else { 80 } {
-        let (number, text) = (rng.usize(..ROUTES), change.to_string());
+        let number = rng.usize(..ROUTES);
+        let text = change.to_string();
         write(rng, number, &text)?;
         let request = format!("GET / HTTP/1.1\r\nHost: churn-{number}.test\r\n\r\n");
         eventually(&format!("change {change}"), async || {

@@ -43,13 +43,15 @@ struct Scene {
 
 impl Ca {
     fn new(name: &str) -> Result<Self> {
-        let (mut params, key) = (named(name), KeyPair::generate()?);
+        let mut params = named(name);
+        let key = KeyPair::generate()?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         Ok(Self { pem: params.self_signed(&key)?.pem(), issuer: Issuer::new(params, key) })
     }
 
     fn issue(&self, name: &str, serial: u64) -> Result<String> {
-        let (mut params, key) = (named(name), KeyPair::generate()?);
+        let mut params = named(name);
+        let key = KeyPair::generate()?;
         params.serial_number = Some(serial.into());
         Ok(params.signed_by(&key, &self.issuer)?.pem() + &key.serialize_pem())
     }
@@ -84,8 +86,10 @@ fn named(name: &str) -> CertificateParams {
 
 impl Scene {
     async fn open() -> Result<Self> {
-        let (shop, clients) = (open(http_listener()).await?, tempfile::tempdir()?);
-        let (ca, other) = (Ca::new("ca")?, Ca::new("other")?);
+        let shop = open(http_listener()).await?;
+        let clients = tempfile::tempdir()?;
+        let ca = Ca::new("ca")?;
+        let other = Ca::new("other")?;
         for (name, ca, serial) in [("alice", &ca, 1), ("bob", &ca, 2), ("mallory", &other, 3)] {
             fs::write(clients.path().join(name), ca.issue(name, serial)?)?;
         }
@@ -165,7 +169,8 @@ impl Scene {
 
     /// Changes the trusted CAs, and checks that this ends the sessions of `rejected` and admits `accepted`.
     async fn withdraw(&self, haptic: &Haptic, data: &Value, rejected: &str, accepted: &str) -> Result<()> {
-        let (sessions, reloads) = (self.sessions(rejected).await?, haptic.processes()?.reloads);
+        let sessions = self.sessions(rejected).await?;
+        let reloads = haptic.processes()?.reloads;
         self.trust("ca", data)?;
         eventually("a reload", async || haptic.processes().ok().filter(|now| now.reloads > reloads)).await;
         for port in [HTTPS, STREAM] {

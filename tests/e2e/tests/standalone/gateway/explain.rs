@@ -55,7 +55,9 @@ async fn explain_predicts_the_response_of_haproxy() -> Result<()> {
 }
 
 async fn compare(shop: &Shop, (method, url, header, client, status): Case) -> Result<()> {
-    let (is_gateway, url, client) = (url.starts_with("match."), format!("http://{url}"), shop.address(client));
+    let is_gateway = url.starts_with("match.");
+    let url = format!("http://{url}");
+    let client = shop.address(client);
     let request = Curl::new(if is_gateway { address(shop, PORT) } else { shop.http() }, &url);
     let request = request.arguments(&["--request", method]).header(header).header("X-Reflect: 1").source(&client);
     let response = request.until(status).await;

@@ -59,7 +59,8 @@ async fn first_edition_denies_for_every_restriction(haproxy: HaproxyBuild) -> Re
             .await;
     }
 
-    let (mut objects, mut protected) = (both("next", &Map::new())?.to_vec(), office.to_vec());
+    let mut objects = both("next", &Map::new())?.to_vec();
+    let mut protected = office.to_vec();
     for (number, (key, value)) in restrictions()?.into_iter().enumerate() {
         let name = format!("{}-{number}", key.rsplit('/').next().unwrap_or_default());
         objects.extend(both(&name, &Map::from_iter([(key, value)]))?);

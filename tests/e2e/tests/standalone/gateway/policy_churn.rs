@@ -67,7 +67,8 @@ async fn random_policy_changes_cause_no_reload_no_failed_request_and_no_open_mom
     let shop = open(http_listener()).await?;
     shop.add_libraries(&["annotations"])?;
     shop.configure(&json!({ "dns_servers": [format!("{}:5353", shop.address(AUTH))] }))?;
-    let (mut mocks, login) = (Mocks::default(), SocketAddr::new(shop.address(AUTH).parse()?, 9000));
+    let mut mocks = Mocks::default();
+    let login = SocketAddr::new(shop.address(AUTH).parse()?, 9000);
     mocks.start("auth", login).await?;
     shop.apply("login", &[service("login", login, None)])?;
     shop.apply("routes", &routes()?)?;
@@ -103,7 +104,8 @@ async fn random_policy_changes_cause_no_reload_no_failed_request_and_no_open_mom
 async fn change_policies(shop: &Shop, rng: &mut Rng, count: usize) -> Result<()> {
     let mut closed = Vec::new();
     for change in 0..count {
-        let (mut subject, text) = (SUBJECTS[rng.usize(..SUBJECTS.len())], change.to_string());
+        let mut subject = SUBJECTS[rng.usize(..SUBJECTS.len())];
+        let text = change.to_string();
         if subject == Subject::Inner && closed.contains(&Subject::Gateway) {
             subject = Subject::Gateway;
         }
@@ -127,7 +129,8 @@ async fn change_policies(shop: &Shop, rng: &mut Rng, count: usize) -> Result<()>
 }
 
 async fn stays_denied(shop: &Shop, subject: Subject, is_done: &AtomicBool) -> Result<()> {
-    let (mut excluded, mut ticks) = (Client::new(shop, subject, EXCLUDED)?, interval(PROBE_INTERVAL));
+    let mut excluded = Client::new(shop, subject, EXCLUDED)?;
+    let mut ticks = interval(PROBE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let headers = format!("X-Client: {}\r\n", shop.address(MEMBER));
     while !is_done.load(Ordering::Relaxed) {
@@ -220,7 +223,8 @@ impl Subject {
     }
 
     fn guards(self, shop: &Shop, secret: &str) -> Vec<Value> {
-        let (member, excluded) = ([shop.address(MEMBER)], [shop.address(EXCLUDED)]);
+        let member = [shop.address(MEMBER)];
+        let excluded = [shop.address(EXCLUDED)];
         let url = "http://login.shop.svc/verify";
         if self == Self::Inner {
             return vec![

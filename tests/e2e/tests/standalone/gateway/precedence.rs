@@ -61,7 +61,8 @@ async fn agrees_with_the_specification(haproxy: HaproxyBuild) -> Result<()> {
     let shop = open(LISTENERS.iter().enumerate().map(listener).collect()).await?;
     shop.add_libraries(&["annotations"])?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
-    let (mut served, mut missed) = (0, 0);
+    let mut served = 0;
+    let mut missed = 0;
     for seed in 0..if is_long_run() { 100 } else { 8 } {
         let rng = &mut Rng::with_seed(seed);
         let routes: Vec<_> = (0..rng.usize(3..14)).map(|number| Route::random(rng, number)).collect();
@@ -69,7 +70,8 @@ async fn agrees_with_the_specification(haproxy: HaproxyBuild) -> Result<()> {
         apply(&shop, "random", &objects.collect::<Vec<_>>()).await?;
         let mut connection = Connection::open(address(&shop, PORT)).await?;
         for _ in 0..300 {
-            let (host, request) = (pick(rng, &HOSTS), Match::random(rng, 3));
+            let host = pick(rng, &HOSTS);
+            let request = Match::random(rng, 3);
             let text = request.text(host);
             let response = connection.request(&text).await?;
             let expected = expected_rule(&routes, host, &request);

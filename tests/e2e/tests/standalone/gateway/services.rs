@@ -85,7 +85,8 @@ async fn services_get_the_network_settings_except_for_immutable_fields() -> Resu
 
     own["spec"]["ipFamilies"] = json!(["IPv4", "IPv6"]);
     shop.apply("owned", &[&own])?;
-    (settings["load_balancer_class"], settings["ip_families"]) = ("example.com/new".into(), json!(["IPv6", "IPv4"]));
+    settings["load_balancer_class"] = "example.com/new".into();
+    settings["ip_families"] = json!(["IPv6", "IPv4"]);
     shop.configure(&json!({ "gateway_services": settings }))?;
     assert_eq!(services(&shop)?, [own]);
     Ok(())

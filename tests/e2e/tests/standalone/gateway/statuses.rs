@@ -63,7 +63,8 @@ async fn an_http_route_and_an_older_grpc_route_share_a_host() -> Result<()> {
     let labelled = |name: &str| route(name, json!([{ "filters": [label(name)], "backendRefs": backends("web-1") }]));
     let grpc = |name: &str, host: &str| {
         let mut route = labelled(name);
-        (route["kind"], route["spec"]["hostnames"]) = ("GRPCRoute".into(), json!([host]));
+        route["kind"] = "GRPCRoute".into();
+        route["spec"]["hostnames"] = json!([host]);
         route["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z".into();
         route
     };
@@ -108,7 +109,8 @@ fn a_route_is_reported_unless_a_route_with_its_login_takes_the_callback() -> Res
             [("alone", "a.test", "/app"), ("app", "b.test", "/app"), ("callback", "b.test", "/oauth2")]
         {
             let mut route = route(name, json!([{ "matches": [{ "path": { "value": path } }] }]));
-            (route["metadata"], route["spec"]["hostnames"]) = (json!({ "name": name }), json!([host]));
+            route["metadata"] = json!({ "name": name });
+            route["spec"]["hostnames"] = json!([host]);
             workspace.write_manifest(&format!("{name}.json"), &route.to_string())?;
         }
         let (code, findings) = findings(&workspace)?;

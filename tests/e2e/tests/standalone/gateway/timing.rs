@@ -261,7 +261,8 @@ impl Scene {
         ];
         sleep(BACKOFF).await;
         // Other requests keep the client timeout, and their end shows that it has passed.
-        let (started, other) = (Instant::now(), begin(gateway, "ample.test", "text/plain").await?);
+        let started = Instant::now();
+        let other = begin(gateway, "ample.test", "text/plain").await?;
         assert!(send_parts(other, &[]).await?.starts_with("HTTP/1.1 40") && started.elapsed() > Duration::from_secs(2));
         for stream in streams {
             assert_eq!(send_parts(stream, &["0\r\n\r\n"]).await?, "HTTP/1.1 200");

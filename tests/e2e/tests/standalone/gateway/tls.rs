@@ -76,7 +76,8 @@ async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
     }
 
     let processes = haptic.processes()?;
-    let (first, named) = (shop.issue("first", "named.test")?, shop.issue("named", "named.test")?);
+    let first = shop.issue("first", "named.test")?;
+    let named = shop.issue("named", "named.test")?;
     expect_certificate(port, "unknown.test", &first, "web-1").await;
     expect_certificate(port, "named.test", &named, "web-2").await;
     assert_eq!(haptic.processes()?, processes, "certificate rotation needs no reload");

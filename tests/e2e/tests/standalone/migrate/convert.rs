@@ -159,7 +159,8 @@ fn a_plugin_that_cannot_be_loaded_keeps_only_its_ingresses() -> Result<()> {
         "plugins": [{ "name": "lint" }, { "name": "handler" }],
         "validators": [{ "plugin": "lint", "files": ["*.map"] }],
     });
-    let (in_cluster, sha256) = (json!({ "configMap": { "name": "lint", "key": "plugin.wasm" } }), "0".repeat(64));
+    let in_cluster = json!({ "configMap": { "name": "lint", "key": "plugin.wasm" } });
+    let sha256 = "0".repeat(64);
     let unreachable = json!({ "http": { "url": "http://127.0.0.1:1/plugin.wasm" } });
     let mut objects = [
         on_own_host("plain", &[]),
@@ -209,7 +210,8 @@ fn a_validator_that_fails_during_a_call_is_named() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy"]
 fn a_named_port_needs_its_service() -> Result<()> {
-    let (mut named, mut web) = (on_own_host("web", &[]), service("shop", "web"));
+    let mut named = on_own_host("web", &[]);
+    let mut web = service("shop", "web");
     named["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["port"] = json!({ "name": "http" });
     web["spec"]["ports"] = json!([{ "name": "http", "port": 8080 }]);
     assert!(is_kept(&result_for("web", std::slice::from_ref(&named), 1)?));

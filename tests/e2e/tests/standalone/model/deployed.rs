@@ -34,10 +34,13 @@ struct Deployment {
 
 /// Waits until the deployed state matches the model. Fails at once if a deployed state differs from a fresh HAProxy.
 pub(crate) async fn converge(run: &mut Run) -> Result<()> {
-    let (started, probes) = (Instant::now(), run.world.probes());
+    let started = Instant::now();
+    let probes = run.world.probes();
     let mut ticks = tokio::time::interval(Duration::from_millis(20));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (mut compared, mut missing, mut skipped) = (None, Vec::new(), None);
+    let mut compared = None;
+    let mut missing = Vec::new();
+    let mut skipped = None;
     while started.elapsed() < CONVERGENCE_TIMEOUT {
         ticks.tick().await;
         let (deployment, files, view) = match snapshot(run, &probes, compared.as_ref()).await {
@@ -111,7 +114,8 @@ impl FreshHaproxy {
             fs::create_dir_all(root.join(path).parent().context("the file has no parent directory")?)?;
             fs::write(root.join(path), content)?;
         }
-        let (live, address) = (run.shop.address(1), run.shop.address(2));
+        let live = run.shop.address(1);
+        let address = run.shop.address(2);
         let config = fs::read_to_string(root.join("haproxy.cfg"))?;
         let moved = config.replace(&format!("bind {live}:"), &format!("bind {address}:"));
         ensure!(moved != config, "the configuration does not bind {live}");

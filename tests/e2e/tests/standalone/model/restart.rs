@@ -19,7 +19,8 @@ const SPEC: &str = "\nspec:\n";
 const REJECTED_SPEC: &str = "\nspec:\n  haproxyConfig: {template: '{{ typo'}\n";
 
 pub(crate) fn add_plugin(shop: &Shop) -> Result<()> {
-    let (path, module) = (shop.manifests().join(MODULE), fs::read(modules::plugin("error-file"))?);
+    let path = shop.manifests().join(MODULE);
+    let module = fs::read(modules::plugin("error-file"))?;
     fs::write(&path, &module)?;
     let spec = json!({ "module": { "file": { "path": path } }, "sha256": hex::encode(Sha256::digest(module)) });
     shop.add_plugin_with("model", &spec)

@@ -40,7 +40,8 @@ spec:
 
 fn verdict(from: &str, to: &str) -> Result<Value> {
     ensure!(CONFIG.contains(from), "the configuration has no `{from}`");
-    let (old, new) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let old = tempfile::tempdir()?;
+    let new = tempfile::tempdir()?;
     std::fs::write(old.path().join("config.yaml"), CONFIG)?;
     std::fs::write(new.path().join("config.yaml"), CONFIG.replace(from, to))?;
     let mut command = Command::new(binary());

@@ -114,7 +114,9 @@ impl View {
         let mut rows = text.lines().filter(|line| !line.is_empty()).map(|line| line.split(',').collect::<Vec<_>>());
         let header = rows.next().context("`show stat` has no header")?;
         let column = |name: &str| header.iter().position(|it| *it == name).with_context(|| format!("no column {name}"));
-        let (status, address, weight) = (column("status")?, column("addr")?, column("uweight")?);
+        let status = column("status")?;
+        let address = column("addr")?;
+        let weight = column("uweight")?;
         let mut addresses = Vec::new();
         // The row of a backend follows those of its servers.
         for row in rows {

@@ -104,7 +104,8 @@ impl World {
             shop.add_gateway(GATEWAY_PORT)?;
             shop.apply("model-users", &[policies::users()])?;
         }
-        let (mut tenants, mut servers) = (Vec::new(), Vec::new());
+        let mut tenants = Vec::new();
+        let mut servers = Vec::new();
         for number in 0..TENANTS {
             let pods = [Some(Pod { address: 0, ready: true }), None, None];
             let mut tenant =
@@ -121,7 +122,8 @@ impl World {
             tenants.push(tenant);
         }
         let secrets = [const { Secret::Absent }; SECRETS];
-        let (denied, gate) = (BTreeSet::new(), GateUnit::Valid);
+        let denied = BTreeSet::new();
+        let gate = GateUnit::Valid;
         let mut world = Self { tenants, secrets, denied, page: 0, round: 0, gate, _servers: servers };
         world.set_gate_unit(shop, gate)?;
         world.end_round(shop)?;
@@ -214,7 +216,8 @@ impl World {
                 found.push(format!("{key}: {seen:?}, but the model has {expected:?}"));
             }
         };
-        let (denied, default) = (format!("403 page {}.", self.page), view.get(&format!("TLS {UNKNOWN_HOST}")));
+        let denied = format!("403 page {}.", self.page);
+        let default = view.get(&format!("TLS {UNKNOWN_HOST}"));
         expect(format!("GET {SHOP}{}", self.round_path()), &denied);
         for path in DENIABLE {
             expect(format!("GET {SHOP}{path}"), if self.denied.contains(path) { &denied } else { "200 web" });
@@ -260,7 +263,8 @@ impl World {
 
     fn change_secret(&mut self, shop: &Shop, random: &mut Rng) -> Result<()> {
         let number = random.usize(..SECRETS);
-        let (name, certificate) = (secret_name(number), Certificate::issue("tenant.test")?);
+        let name = secret_name(number);
+        let certificate = Certificate::issue("tenant.test")?;
         let (manifest, secret) = match random.u8(..8) {
             0..2 => (String::new(), Secret::Absent),
             2 => (certificate.with_key_of(&Certificate::issue("other.test")?).manifest(&name), Secret::WrongKey),
@@ -296,16 +300,19 @@ impl Tenant {
     }
 
     fn change_policies(&mut self, shop: &Shop, random: &mut Rng) -> Result<()> {
-        let (name, route) = (self.name(), HttpRoute::random(random));
+        let name = self.name();
+        let route = HttpRoute::random(random);
         write_or_remove(shop, &format!("{name}-http-route"), &format!("{}\n", route.manifest(&name, &self.host("g"))))?;
-        (self.policy, self.http_route) = (Policy::random(random), Some(route));
+        self.policy = Policy::random(random);
+        self.http_route = Some(route);
         self.write_route(shop)
     }
 
     fn write_route(&self, shop: &Shop) -> Result<()> {
         let name = self.name();
         let Some(route) = &self.route else { return write_or_remove(shop, &format!("{name}-route"), "") };
-        let (mut rules, mut tls) = (Vec::new(), Vec::new());
+        let mut rules = Vec::new();
+        let mut tls = Vec::new();
         for (label, (paths, secret)) in HOSTS.iter().zip(&route.hosts).filter(|(_, (paths, _))| !paths.is_empty()) {
             let backend = json!({"service": {"name": name, "port": {"number": 80}}});
             let path = |&rule: &usize| json!({"path": RULES[rule].0, "pathType": RULES[rule].1, "backend": backend});

@@ -14,7 +14,8 @@ use crate::first_use::Directory;
 #[test]
 #[ignore = "make test"]
 fn the_page_works_as_written() -> Result<()> {
-    let (directory, network) = (Directory::new()?, Network::claim()?);
+    let directory = Directory::new()?;
+    let network = Network::claim()?;
     let (steps, _) = PAGE.split_once("## Run it in a cluster").context("the heading is missing")?;
     let shell = directory.shell("")?;
     Guide::parse(Path::new("docs/haproxy/own-configuration.md"), &steps.replace("127.0.0.", &network.prefix()))?.run(
@@ -25,8 +26,10 @@ fn the_page_works_as_written() -> Result<()> {
 }
 
 async fn runs_without_the_original_files(haproxy: HaproxyBuild) -> Result<()> {
-    let (directory, network) = (Directory::new()?, Network::claim()?);
-    let (ip, old) = (network.address(1), directory.0.path().join("old"));
+    let directory = Directory::new()?;
+    let network = Network::claim()?;
+    let ip = network.address(1);
+    let old = directory.0.path().join("old");
     let config = format!(
         r#"global
   # {{{{ not Jinja }}}} {{% endraw %}}

@@ -90,7 +90,8 @@ on_haproxy!(block_list:
 async fn peers(haproxy: HaproxyBuild) -> Result<()> {
     let shops = [Shop::open().await?, Shop::open().await?];
     let pods = shops.each_ref().map(|shop| {
-        let (ip, labels) = (shop.address(1), json!({ "app.kubernetes.io/component": "haproxy" }));
+        let ip = shop.address(1);
+        let labels = json!({ "app.kubernetes.io/component": "haproxy" });
         let metadata = json!({ "namespace": "haptic", "name": format!("pod-{ip}"), "labels": labels });
         json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": { "podIP": ip } })
     });
@@ -170,7 +171,8 @@ fn start_store(shop: &Shop, last: u8, arguments: &[&str]) -> Result<Child> {
 }
 
 async fn send(address: SocketAddr, command: &str) -> Result<String> {
-    let (mut stream, mut line) = (BufReader::new(TcpStream::connect(address).await?), String::new());
+    let mut stream = BufReader::new(TcpStream::connect(address).await?);
+    let mut line = String::new();
     stream.write_all(format!("{command}\r\n").as_bytes()).await?;
     timeout(TIMEOUT, stream.read_line(&mut line)).await??;
     Ok(line.trim().to_owned())
@@ -178,7 +180,8 @@ async fn send(address: SocketAddr, command: &str) -> Result<String> {
 
 async fn failover(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let (proxy, replica) = (port(&shop, 6379), format!("{}:6380", shop.address(42)).parse()?);
+    let proxy = port(&shop, 6379);
+    let replica = format!("{}:6380", shop.address(42)).parse()?;
     let mut primary = start_store(&shop, 41, &[])?;
     let _replica = start_store(&shop, 42, &["--replicaof", &shop.address(41), "6380"])?;
     write_service(&shop, "valkey", [6379, 6380], &[("valkey-0", 41), ("valkey-1", 42)])?;

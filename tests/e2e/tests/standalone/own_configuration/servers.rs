@@ -66,7 +66,8 @@ async fn health_is_reset(haproxy: HaproxyBuild) -> Result<()> {
     write_service(&shop, "app", [80, 9002], &[("a", 99)])?;
     let haptic = serve(&shop, &haproxy, &spec).await?;
     eventually("a failed check", async || haptic.worker("show stat").ok().filter(|it| it.contains(",DOWN,"))).await;
-    let (worker, previous) = (haptic.processes()?.worker, haptic.deployed_plan());
+    let worker = haptic.processes()?.worker;
+    let previous = haptic.deployed_plan();
     write_service(&shop, "app", [80, 9002], &[("a", 21)])?;
     haptic.wait_until_deployed(previous.as_deref()).await;
     assert_eq!(get(shop.http(), "any", "/").await?.served_by(), Some("api-1"));

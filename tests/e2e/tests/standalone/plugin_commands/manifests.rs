@@ -164,8 +164,8 @@ fn run_reports_the_object_in_its_manifest() -> Result<()> {
     for source in [&["."][..], &["login.wasm", "--routes", "--limits", "timeout=30s"]] {
         let ran = plugin(&project, &[&["run", "--manifests", "web.yaml", "--output", "json"], source].concat())?;
         let report: Value = serde_json::from_str(&ran.out)?;
-        let (finding, owner) =
-            (&report["findings"][0], json!({ "kind": "Ingress", "namespace": "shop", "name": "web" }));
+        let finding = &report["findings"][0];
+        let owner = json!({ "kind": "Ingress", "namespace": "shop", "name": "web" });
         ensure!(ran.code == 1 && report["findings"][1].is_null() && finding["object"] == owner, "{ran:?}");
         ensure!(finding["location"]["file"] == "web.yaml" && finding["location"]["line"] != 0, "{ran:?}");
     }

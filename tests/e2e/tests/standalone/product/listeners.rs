@@ -37,7 +37,8 @@ pub(crate) struct Listeners {
 
 impl Listeners {
     pub(crate) async fn start() -> Result<Self> {
-        let (mut workspace, network) = (Workspace::new()?, Network::claim()?);
+        let mut workspace = Workspace::new()?;
+        let network = Network::claim()?;
         let address = |port: u16| format!("{}:{port}", network.address(1));
         let api_server = TcpListener::bind(address(API_SERVER)).context("bind the API server's address")?;
         let kubeconfig = json!({

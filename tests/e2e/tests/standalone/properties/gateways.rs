@@ -78,7 +78,8 @@ impl Edge {
     }
 
     pub(super) fn objects(&self, insider: &str) -> Vec<Value> {
-        let (name, everyone) = (format!("edge{}", self.number), json!({ "namespaces": { "from": "All" } }));
+        let name = format!("edge{}", self.number);
+        let everyone = json!({ "namespaces": { "from": "All" } });
         let gateway = json!({ "name": name, "namespace": "operator" });
         let listeners = |hostname: Option<String>| {
             let mut listener =
@@ -177,7 +178,8 @@ impl Login {
 
 impl Options {
     fn generate(random: &mut Rng, most: usize) -> Self {
-        let (mut options, mut choices) = (Self::default(), inner_options());
+        let mut options = Self::default();
+        let mut choices = inner_options();
         for _ in 0..random.usize(1..=most) {
             match choices.swap_remove(random.usize(..choices.len())) {
                 // Some filters exclude each other.
@@ -198,7 +200,8 @@ fn inner_options() -> Vec<Value> {
     let request = headers(&["X-User", "X-Gateway", "X-Internal", "X-Forwarded-For", "X-Original-URL"]);
     let response = headers(&["Location", "WWW-Authenticate", "X-Frame-Options", "Set-Cookie"]);
     let copied = json!([{ "name": "X-Copy", "value": copy }]);
-    let (service, login) = ("http://login.tenant.svc/inner", json!({ "name": "login", "port": 80 }));
+    let service = "http://login.tenant.svc/inner";
+    let login = json!({ "name": "login", "port": 80 });
     let key = |header: &str, consumer: &str| {
         json!({
             "apiKeySecret": "keys", "apiKeyHeader": header, "apiKeyConsumerHeader": consumer,

@@ -67,7 +67,8 @@ async fn with_first_edition(haproxy: HaproxyBuild) -> Result<()> {
 
 async fn guards_hold(haproxy: &HaproxyBuild, libraries: Libraries, rounds: usize) -> Result<()> {
     let seed = seed()?;
-    let (mut random, tally) = (Rng::with_seed(seed), Mutex::new(Tally::default()));
+    let mut random = Rng::with_seed(seed);
+    let tally = Mutex::new(Tally::default());
     let combinations = KINDS.into_iter().flat_map(|kind| PATHS.map(|path| (kind, path))).enumerate();
     let site = |(number, (kind, path))| Site { namespace: format!("site{number}"), kind, path, state: State::Absent };
     let mut sites: Vec<_> = combinations.map(site).collect();
@@ -148,7 +149,9 @@ async fn play(
 
 /// Sends requests over kept connections until it is dropped. Most use the plain path, which finds the shortest gaps.
 async fn send_load(target: &Target, mut random: Rng, tally: &Mutex<Tally>) {
-    let (host, path, mut ticks) = (target.site.host(), target.site.path, interval(REQUEST_INTERVAL));
+    let host = target.site.host();
+    let path = target.site.path;
+    let mut ticks = interval(REQUEST_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
@@ -195,7 +198,8 @@ impl Tally {
         self.responses += 1;
         self.denials += u64::from(matches!(status(response), 401 | 403));
         let Some(backend) = response.header("x-served-by").filter(|name| name != "auth") else { return };
-        let (site, reflected) = (&target.site, String::from_utf8_lossy(&response.body));
+        let site = &target.site;
+        let reflected = String::from_utf8_lossy(&response.body);
         let received = reflected.split(' ').nth(1).unwrap_or_default();
         let is_open = target.old == State::Open || site.state == State::Open;
         if backend == "guarded" || (!is_open && spellings::is_under(received, site.path)) {

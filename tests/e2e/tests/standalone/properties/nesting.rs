@@ -77,7 +77,8 @@ async fn with_first_edition(haproxy: HaproxyBuild) -> Result<()> {
 
 async fn play(haproxy: &HaproxyBuild, libraries: Libraries, rounds: usize) -> Result<Tally> {
     let seed = seed()?;
-    let (mut random, mut tally) = (Rng::with_seed(seed), Tally::default());
+    let mut random = Rng::with_seed(seed);
+    let mut tally = Tally::default();
     let settings = json!({ "untrusted_tenants": true });
     let mut stage = Stage::open_with(haproxy, &NAMESPACES.map(String::from), libraries, &settings).await?;
     for round in 0..rounds {
@@ -118,7 +119,8 @@ impl Tally {
             if !is_closed {
                 faults.extend(difference("the denial", Some(&denial.response), Some(&denied.response), plain, host));
                 for (expected, found) in [(&denial, &denied), (&admission, &admitted)] {
-                    let (expected, found) = (expected.outer.as_ref(), found.outer.as_ref());
+                    let expected = expected.outer.as_ref();
+                    let found = found.outer.as_ref();
                     faults.extend(difference("the authentication request", expected, found, plain, host));
                 }
                 faults.extend(admitted.changed_headers(&admission, edge.login));
@@ -157,7 +159,8 @@ async fn exchange(stage: &Stage, edge: &Edge, host: &str, path: &str, client: Cl
         request = request.with("X-Anonymous", "1");
     }
     let source = if client == Client::Authorized { &insider } else { "127.0.0.1" };
-    let (position, address) = (stage.mocks.position(), SocketAddr::new(stage.shop.http().ip(), edge.port()));
+    let position = stage.mocks.position();
+    let address = SocketAddr::new(stage.shop.http().ip(), edge.port());
     let response = Connection::open_from(source.parse()?, address).await?.send(&request).await?;
     let (mut outer, mut inner): (Vec<_>, Vec<_>) =
         stage.mocks.requests_since(position).into_iter().partition(|it| it.word(1).starts_with(AUTH_PATH));
@@ -180,7 +183,8 @@ fn difference(
         let body = String::from_utf8_lossy(&message.body);
         format!("{} {headers:?} {body}", message.start_line).replace(host, "HOST")
     };
-    let (expected, found) = (expected.map(|it| outline(it, expected_host)), found.map(|it| outline(it, host)));
+    let expected = expected.map(|it| outline(it, expected_host));
+    let found = found.map(|it| outline(it, host));
     (expected != found).then(|| format!("{subject} is\n  {found:?} instead of\n  {expected:?}"))
 }
 

@@ -118,7 +118,8 @@ impl Site {
             let others = (1..count).map(|number| format!("user{number}:{{PLAIN}}secret{}", "x".repeat(padding)));
             others.chain(["ann:{PLAIN}secret".to_owned()]).collect::<Vec<_>>().join("\n")
         };
-        let (mut paths, mut secret) = (vec![self.path.to_owned()], None);
+        let mut paths = vec![self.path.to_owned()];
+        let mut secret = None;
         let annotations = match guard {
             Guard::AddressList => json!({ "haptic.rs/allow-list": insider }),
             Guard::AuthUrl => json!({ "haptic.rs/auth-url": format!("http://login.{}.svc/check", self.namespace) }),

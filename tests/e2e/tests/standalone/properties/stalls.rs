@@ -59,7 +59,8 @@ on_haproxy!(neighbour_is_served:
 );
 
 async fn neighbour_is_served(haproxy: HaproxyBuild) -> Result<()> {
-    let (seed, rounds) = (seed()?, if is_long_run() { 10 } else { 1 });
+    let seed = seed()?;
+    let rounds = if is_long_run() { 10 } else { 1 };
     let mut random = Rng::with_seed(seed);
     let mut stage = Stage::open(&haproxy, &["rival".to_owned(), "neighbour".to_owned()]).await?;
     // HAProxy may reset the connection of a request that does not fit into its buffer.
@@ -76,8 +77,10 @@ async fn neighbour_is_served(haproxy: HaproxyBuild) -> Result<()> {
         let objects = rivals.iter().flat_map(Rival::objects).chain([neighbour]).collect();
         stage.deploy(objects, Apply::AtRuntimeIfPossible).await?;
 
-        let (address, before) = (stage.shop.http(), stage.haptic.processes()?);
-        let (mut served, mut open) = (0, 0);
+        let address = stage.shop.http();
+        let before = stage.haptic.processes()?;
+        let mut served = 0;
+        let mut open = 0;
         for rival in &rivals {
             let result = tokio::select! {
                 result = rival.send_requests(address, limit, &mut random) => result,
@@ -168,7 +171,8 @@ fn rivals(random: &mut Rng) -> Vec<Rival> {
 
 impl Rival {
     fn objects(&self) -> Vec<Value> {
-        let (name, mut annotations) = (self.host.replace('.', "-"), self.annotations.clone());
+        let name = self.host.replace('.', "-");
+        let mut annotations = self.annotations.clone();
         let secret = self.hash.as_ref().map(|hash| password_file("rival", &name, &format!("ann:{hash}")));
         if secret.is_some() {
             annotations["haptic.rs/basic-auth-secret"] = name.as_str().into();

@@ -52,7 +52,8 @@ async fn invalid_request_returns_an_error_and_keeps_the_connection_open() -> Res
     let served = served().await?;
     let file = json!([{ "path": "general/errors/a.http", "content": "" }]);
     let same = json!([file[0], file[0]]);
-    let (escaping, absolute) = (json!([{ "path": "../x", "content": "" }]), json!([{ "path": "/x", "content": "" }]));
+    let escaping = json!([{ "path": "../x", "content": "" }]);
+    let absolute = json!([{ "path": "/x", "content": "" }]);
     let data = json!([{ "path": "x", "content": "", "kind": "data" }]);
     let two = json!([file[0], { "path": "general/errors/b.http", "content": "" }]);
     let mut client = served.client().await?;

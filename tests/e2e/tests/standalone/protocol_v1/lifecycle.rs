@@ -21,7 +21,8 @@ async fn socket_is_private_and_removed_on_shutdown() -> Result<()> {
         let mode = fs::metadata(served.socket())?.permissions().mode();
         ensure!(mode & 0o7777 == 0o600, "{mode:o}");
         // Shutdown does not wait for idle clients or partially sent requests.
-        let (_idle, mut half) = (served.client().await?, served.client().await?);
+        let _idle = served.client().await?;
+        let mut half = served.client().await?;
         half.send_bytes(&[0, 0]).await?;
         served.validate(&request("general/errors/a.http", "", &[])).await?;
         served.signal(signal)?;
@@ -36,7 +37,8 @@ async fn socket_is_private_and_removed_on_shutdown() -> Result<()> {
 #[ignore = "make test-proxy"]
 async fn replaces_a_stale_socket_but_not_a_live_one() -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let (module, socket) = (plugin("error-file"), directory.path().join("v1.sock"));
+    let module = plugin("error-file");
+    let socket = directory.path().join("v1.sock");
     let mut killed = Server::start_at(&module, &socket, &["--limits", LIMITS]).await?;
     let second = run_to_failure(&module, &socket, &["--limits", LIMITS])?;
     let stderr = String::from_utf8_lossy(&second.stderr);

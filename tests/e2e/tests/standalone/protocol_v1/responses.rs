@@ -150,7 +150,8 @@ impl Case {
 /// Starts a server. If the plugin rejected its config in process, checks that the server fails with the same message
 /// and returns `None`.
 async fn serve(options: &ServerOptions, loaded: &Result<Arc<LoadedPlugin>, LoadErrorReason>) -> Result<Option<Server>> {
-    let (module, now) = (plugin(&options.plugin), options.now.to_string());
+    let module = plugin(&options.plugin);
+    let now = options.now.to_string();
     let contract = if options.rendered_output { "rendered-output" } else { "auxiliary-file" };
     let arguments = ["--config", &options.config, "--now", &now, "--limits", LIMITS, "--contract", contract];
     match loaded {
@@ -181,7 +182,8 @@ async fn every_case_gets_the_same_report_as_in_process() -> Result<()> {
             // A repeated request is evaluated again and gets the same response.
             client.send(&case.request()).await?;
             client.send(&case.request()).await?;
-            let (first, again) = (client.receive().await?, client.receive().await?);
+            let first = client.receive().await?;
+            let again = client.receive().await?;
             ensure!(first == again, "{}: the repeated request got a different response", case.directory.display());
             let expected = in_process(&in_process_plugin, options, case)?;
             ensure!(first == expected, "{}: served {first:#?}, but in process {expected:#?}", case.directory.display());
@@ -220,7 +222,8 @@ async fn python_client_gets_the_same_responses() -> Result<()> {
         let loaded = load(&host, options)?;
         let Some(served) = serve(options, &loaded).await? else { continue };
         let mut client = served.client().await?;
-        let (mut lines, mut expected) = (Vec::new(), Vec::new());
+        let mut lines = Vec::new();
+        let mut expected = Vec::new();
         for case in cases {
             let request = case.request();
             writeln!(lines, "{}", serde_json::to_string(&request.files)?)?;
@@ -308,7 +311,8 @@ async fn oversized_response_becomes_an_error() -> Result<()> {
 #[ignore = "make test-proxy"]
 async fn serves_many_connections_concurrently() -> Result<()> {
     let mut served = Server::start(&plugin("error-file"), &["--limits", LIMITS]).await?;
-    let (clients, requests) = (32, 20);
+    let clients = 32;
+    let requests = 20;
     let mut tasks = Vec::new();
     for number in 0..clients {
         let mut client = served.client().await?;

@@ -89,7 +89,8 @@ impl Server {
     async fn launch(module: &Path, socket: &Path, arguments: &[&str], directory: Option<TempDir>) -> Result<Self> {
         let mut child = command(module, socket, arguments).stderr(Stdio::piped()).spawn().context("start haptic")?;
         let log = Arc::new(Mutex::new(Vec::new()));
-        let (pipe, lines) = (child.stderr.take().context("stderr is not piped")?, Arc::clone(&log));
+        let pipe = child.stderr.take().context("stderr is not piped")?;
+        let lines = Arc::clone(&log);
         // The thread exits when the pipe closes.
         thread::spawn(move || {
             for line in BufReader::new(pipe).lines().map_while(Result::ok) {

@@ -115,7 +115,8 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn host_keeps_an_installed_module_and_tries_a_rejected_one_again() -> Result<()> {
-    let (mut checked, broken) = (CheckedPod::start().await?, Digest::of(b"broken"));
+    let mut checked = CheckedPod::start().await?;
+    let broken = Digest::of(b"broken");
     Arc::make_mut(&mut checked.modules).insert(broken, ModuleCode::uncompiled("broken"));
     checked.checks.insert("a", checked.responding(201));
     checked.apply(ApplyMode::Reload, "").await?;
@@ -137,7 +138,8 @@ async fn host_keeps_an_installed_module_and_tries_a_rejected_one_again() -> Resu
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn status_shows_the_decisions_of_checks_and_those_that_are_not_deployed() -> Result<()> {
-    let (shop, plugin) = (Shop::open().await?, RequestPlugin::new("gate")?);
+    let shop = Shop::open().await?;
+    let plugin = RequestPlugin::new("gate")?;
     plugin.install(&shop)?;
     shop.apply("checked", &[checked_ingress(&plugin, 418)])?;
     let run = RunOptions { debug: Some(shop.debug()), ..RunOptions::default() };
@@ -193,7 +195,8 @@ async fn status_shows_the_decisions_of_checks_and_those_that_are_not_deployed() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn request_assertions_run_checks_without_a_network() -> Result<()> {
-    let (shop, plugin) = (Shop::open().await?, RequestPlugin::new("gate")?);
+    let shop = Shop::open().await?;
+    let plugin = RequestPlugin::new("gate")?;
     plugin.install(&shop)?;
     let trapping = plugin.select(&json!({ "fault": "trap" })).to_string();
     let trapping = ingress("trapping", "trapping.localhost", "/", &[("haptic.rs/plugins", &trapping)], "web");
@@ -294,7 +297,9 @@ impl CheckedPod {
         let (mut manifest, mut parts) = self.pod.manifest(&config, 1);
         let checks = self.checks.iter().map(|(id, text)| (format!("general/request-checks/{id}.json"), text.clone()));
         for (path, text) in checks.chain([("general/checks.conf".to_owned(), MESSAGES.to_owned())]) {
-            let (path, digest, size) = (FilePath::new(&path)?, Digest::of(text.as_bytes()), text.len() as u64);
+            let path = FilePath::new(&path)?;
+            let digest = Digest::of(text.as_bytes());
+            let size = text.len() as u64;
             manifest.parts.push(path.clone());
             manifest.files.push(ManifestFile {
                 path,
@@ -309,7 +314,8 @@ impl CheckedPod {
         }
         let serving = self.pod.client().serving().await?;
         let plan_id = PlanId(Digest::of(&parts.concat()));
-        let (expected_plan, expected_worker) = (serving.applied_plan, serving.worker);
+        let expected_plan = serving.applied_plan;
+        let expected_worker = serving.worker;
         let manifest = ApplyManifest { plan_id, expected_plan, expected_worker, mode, ..manifest };
         let agent = connect(Some(self.pod.identity.clone()))(&Endpoint::Tls(self.pod.api()));
         match checks::apply(&*agent, manifest, parts, &self.modules).await? {

@@ -73,7 +73,8 @@ async fn changes_whole(haproxy: HaproxyBuild) -> Result<()> {
     }
 
     // An old worker gets a rotation too.
-    let (mut revoked, mut added) = (site.connect().await?, site.connect().await?);
+    let mut revoked = site.connect().await?;
+    let mut added = site.connect().await?;
     let before = site.haptic.processes()?.reloads;
     let options = &[("haptic.rs/timeout-server", "18s")];
     site.change(Policy { options, ..staff }, GUEST, false).await?;
@@ -93,7 +94,8 @@ on_haproxy!(waiting:
 );
 
 async fn waiting(haproxy: HaproxyBuild) -> Result<()> {
-    let (shop, staff) = (Shop::open().await?, Policy { secret: "keys", users: &[STAFF], options: &[] });
+    let shop = Shop::open().await?;
+    let staff = Policy { secret: "keys", users: &[STAFF], options: &[] };
     RequestPlugin::new("reader")?.request(&json!({ "bodyBytes": 100 })).install(&shop)?;
     shop.configure(&json!({ "default_annotations": { "haptic.rs/plugins": "reader" } }))?;
     let site = Site::open(shop, &haproxy, staff).await?;
@@ -256,7 +258,8 @@ impl Policy<'_> {
     /// Writes the routes and their Secrets into one file, so that they change in one render.
     fn write(self, shop: &Shop) -> Result<()> {
         let Self { secret, users, options } = self;
-        let (api_keys, names) = (format!("{secret}-api"), users.iter().map(u8::to_string).collect::<Vec<_>>());
+        let api_keys = format!("{secret}-api");
+        let names = users.iter().map(u8::to_string).collect::<Vec<_>>();
         let passwords: Vec<_> = users.iter().map(|user| format!("user-{user}::key-{user}")).collect();
         let data = json!({ "jwks.json": key_set(users), "auth": passwords.join("\n") });
         let keys = users.iter().map(|user| (format!("user-{user}"), format!("key-{user}"))).collect();

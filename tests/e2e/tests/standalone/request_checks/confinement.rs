@@ -12,7 +12,8 @@ on_haproxy!(confined:
 );
 
 async fn confined(haproxy: HaproxyBuild) -> Result<()> {
-    let (shop, root) = (Shop::open().await?, tempfile::tempdir()?);
+    let shop = Shop::open().await?;
+    let root = tempfile::tempdir()?;
     shop.add_libraries(&["annotations"])?;
     let limit = [("haptic.rs/shared-rate-limit", "100/1s")];
     shop.apply("checked", &[ingress("checked", "checked.test", "/", &limit, "web")])?;
@@ -27,7 +28,8 @@ async fn confined(haproxy: HaproxyBuild) -> Result<()> {
             shop.curl("checked.test", "/").until(status).await;
         }
         eventually(&format!("the status for `{line}`"), async || {
-            let (config, objects) = (haptic.status_text("config"), haptic.status_text("objects"));
+            let config = haptic.status_text("config");
+            let objects = haptic.status_text("objects");
             let is_reported = objects.contains("PluginFailed") && objects.contains("`uid`");
             let reason = if status == 200 { "AllPodsServe" } else { "DeploymentFailed" };
             (config.contains(reason) && is_reported == (status != 200)).then_some(())

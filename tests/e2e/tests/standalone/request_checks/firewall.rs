@@ -36,7 +36,8 @@ async fn inspects_requests(haproxy: HaproxyBuild) -> Result<()> {
     assert!(message[9].1.contains("host: strict.test\r\n") && message[9].1.contains("x-note: gift\r\n"));
 
     let post = |host, body: &str| shop.curl(host, "/").arguments(&["--data", body]);
-    let (padding, blocked) = ("a".repeat(30_000), format!("/?{BLOCKED}"));
+    let padding = "a".repeat(30_000);
+    let blocked = format!("/?{BLOCKED}");
     let chunked = |curl: Curl| curl.header("Transfer-Encoding: chunked");
     for (index, (request, status, applications)) in [
         (shop.curl("strict.test", &blocked), 403, "strict"),

@@ -15,7 +15,8 @@ const MARKER: &str = "hunter";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn plugins_get_only_their_grants_and_an_error_closes_only_its_routes() -> Result<()> {
-    let (shop, haproxy) = (Shop::open().await?, builds(&["3.4"]).remove(0));
+    let shop = Shop::open().await?;
+    let haproxy = builds(&["3.4"]).remove(0);
     // This validator would reject the files of checks if it got them.
     shop.edit(CONFIG, r#""general/*.http""#, r#""general/*.http", "general/request-checks/*""#)?;
     let backend = format!("http://{}:9003", shop.address(31));

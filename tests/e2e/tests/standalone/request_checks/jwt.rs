@@ -51,7 +51,8 @@ async fn only_valid_tokens_pass(haproxy: HaproxyBuild) -> Result<()> {
     // With a name and TLS, the request host needs the resolver and the CAs inside its sandbox.
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let url = format!("https://localhost:{}/keys", listener.local_addr()?.port());
-    let (authority, ca_file) = (Authority::new("provider")?, tempfile::NamedTempFile::new()?);
+    let authority = Authority::new("provider")?;
+    let ca_file = tempfile::NamedTempFile::new()?;
     fs::write(&ca_file, authority.pem())?;
     let rotation = Arc::new(Mutex::new(Rotation { key: 1, requests: 0, is_done: false }));
     tokio::spawn(serve_keys(listener, acceptor(&authority)?, rotation.clone()));
@@ -119,7 +120,8 @@ async fn only_valid_tokens_pass(haproxy: HaproxyBuild) -> Result<()> {
         })
         .await;
         let mut rotation = rotation.lock();
-        (rotation.key, rotation.requests) = (rotation.key + 1, 0);
+        rotation.key = rotation.key + 1;
+        rotation.requests = 0;
     }
     rotation.lock().is_done = true;
     clients.join_all().await.into_iter().collect::<Result<()>>()?;

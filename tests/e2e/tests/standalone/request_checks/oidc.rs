@@ -30,7 +30,8 @@ struct Provider {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-tools"]
 async fn a_session_survives_other_pods_restarts_and_refreshes_until_its_logout() -> Result<()> {
-    let (first, second) = (Shop::open().await?, Shop::open().await?);
+    let first = Shop::open().await?;
+    let second = Shop::open().await?;
     // Chromium resolves `*.localhost` to this address.
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let origin = format!("https://{HOST}:{}", listener.local_addr()?.port());

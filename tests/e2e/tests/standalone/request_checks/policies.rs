@@ -97,7 +97,8 @@ on_haproxy!(keeps_outer_edits:
 async fn keeps_outer_edits(haproxy: HaproxyBuild) -> Result<()> {
     let shop = open().await?;
     let plugin = |user, cookie| {
-        let (identity, cookie) = (json!({ "set": ["x-user", user] }), json!({ "set": ["cookie", cookie] }));
+        let identity = json!({ "set": ["x-user", user] });
+        let cookie = json!({ "set": ["cookie", cookie] });
         json!([{ "name": "guest", "settings": { "request": [identity, cookie], "response": [identity] } }])
     };
     let inner = json!({ "plugins": plugin("root", "own=1"), "rewriteTarget": "/$http_x_user/$http_cookie" });
@@ -214,7 +215,8 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn a_login_is_reported_while_a_route_without_it_takes_its_redirect_path() -> Result<()> {
-    let (shop, listener) = (open().await?, TcpListener::bind("127.0.0.1:0")?);
+    let shop = open().await?;
+    let listener = TcpListener::bind("127.0.0.1:0")?;
     let provider = &*format!("https://{}", listener.local_addr()?);
     shop.configure(&json!({ "request_checks": { "allowed_urls": [provider] } }))?;
     let secret = json!({

@@ -32,8 +32,8 @@ async fn a_self_signed_provider_is_trusted_only_by_the_policies_that_name_it() -
     shop.add_libraries(&["annotations", "gateway"])?;
     shop.configure(&json!({ "request_checks": { "allowed_urls": [url, other_name, expired_url] } }))?;
 
-    let (by_secret, credential) =
-        (("haptic.rs/issuer-ca-secret", "provider"), ("haptic.rs/issuer-token-secret", "provider"));
+    let by_secret = ("haptic.rs/issuer-ca-secret", "provider");
+    let credential = ("haptic.rs/issuer-token-secret", "provider");
     let fields = |name: &str, ca_field: &str| {
         let spec = json!({
             "targetRefs": [{ "group": "networking.k8s.io", "kind": "Ingress", "name": name }], "jwtIssuer": ISSUER,
@@ -117,15 +117,17 @@ fn route(name: &str, url: &str, more: &[(&str, &str)]) -> String {
 
 /// Serves keys to clients with a token. Returns the address, and a certificate as `openssl req -x509` makes it.
 async fn serve_keys(expiry_year: i32) -> Result<(SocketAddr, String)> {
-    let (mut parameters, key) = (CertificateParams::new([HOST.to_owned()])?, KeyPair::generate()?);
-    (parameters.is_ca, parameters.not_after) =
-        (IsCa::Ca(BasicConstraints::Unconstrained), date_time_ymd(expiry_year, 1, 1));
+    let mut parameters = CertificateParams::new([HOST.to_owned()])?;
+    let key = KeyPair::generate()?;
+    parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    parameters.not_after = date_time_ymd(expiry_year, 1, 1);
     let certificate = parameters.self_signed(&key)?;
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(vec![certificate.der().clone()], PrivateKeyDer::Pkcs8(key.serialize_der().into()))?;
-    let (acceptor, listener) = (TlsAcceptor::from(Arc::new(config)), TcpListener::bind("127.0.0.1:0").await?);
+    let acceptor = TlsAcceptor::from(Arc::new(config));
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
     let respond = async |acceptor: TlsAcceptor, stream| {
         let mut stream = BufReader::new(acceptor.accept(stream).await?);

@@ -89,7 +89,8 @@ fn assert_one_limit(admitted: usize) {
 async fn admitted(pods: &[Pod], key: &str, requests: usize) -> Result<usize> {
     let request = format!("GET / HTTP/1.1\r\nHost: limited.localhost\r\nX-Key: {key}\r\n\r\n");
     let send = async |pod: &Pod| {
-        let (mut connection, mut admitted) = (Connection::open(pod.shop.http()).await?, 0);
+        let mut connection = Connection::open(pod.shop.http()).await?;
+        let mut admitted = 0;
         for _ in 0..requests / CONNECTIONS {
             admitted += usize::from(connection.request(&request).await?.status == 200);
         }
@@ -112,7 +113,8 @@ async fn wait_for_store(pods: &[Pod], is_up: bool) {
 
 impl Store {
     pub(super) fn new(address: String) -> Result<Self> {
-        let (directory, ca) = (tempfile::tempdir()?, Authority::new("store")?);
+        let directory = tempfile::tempdir()?;
+        let ca = Authority::new("store")?;
         let pair = ca.issue(&Subject::agent().named(address.clone().leak()))?;
         for (name, text) in [("ca.crt", ca.pem()), ("tls.crt", &pair.certificate), ("tls.key", &pair.key)] {
             fs::write(directory.path().join(name), text)?;

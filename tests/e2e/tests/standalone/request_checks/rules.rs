@@ -58,7 +58,8 @@ async fn applies_decisions(haproxy: HaproxyBuild) -> Result<()> {
 
 async fn open() -> Result<Shop> {
     let shop = Shop::open().await?;
-    let (plugin, reader) = (RequestPlugin::new("guest")?, RequestPlugin::new("reader")?);
+    let plugin = RequestPlugin::new("guest")?;
+    let reader = RequestPlugin::new("reader")?;
     let reader = reader.request(&json!({ "bodyBytes": 32_768 }));
     plugin.install(&shop)?;
     reader.install(&shop)?;
@@ -84,7 +85,8 @@ async fn open() -> Result<Shop> {
         ("haptic.rs/cors-origins", "https://app.test"),
         ("haptic.rs/response-headers", "X-Frame-Options: DENY\nCache-Control: public, $scheme"),
     ];
-    let (echo, allowed) = (json!({ "echo": true }), shop.address(99));
+    let echo = json!({ "echo": true });
+    let allowed = shop.address(99);
     let routes = [
         route("edit", plugin.select(&edits), &[("haptic.rs/response-headers", "Cache-Control: public")]),
         route("respond", plugin.select(&response), &decorations),

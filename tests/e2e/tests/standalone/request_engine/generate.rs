@@ -91,7 +91,8 @@ pub(super) fn cases(rng: &mut Rng) -> Result<(Vec<Value>, Vec<Request>)> {
         json!({ "denyList": ["224.0.0.0/3"], "requestHeaders": [{ "name": "X-Outer", "value": "$http_x_a" }] }),
     );
     outer["spec"]["targetRefs"][0]["kind"] = json!("Gateway");
-    let (mut objects, mut requests) = (vec![outer], Vec::new());
+    let mut objects = vec![outer];
+    let mut requests = Vec::new();
     for index in 0..HOSTS {
         let is_on_gateway = index % 6 == 0 || index % 12 == 5;
         let name = format!("{}-{index}", if is_on_gateway { "gateway" } else { "host" });

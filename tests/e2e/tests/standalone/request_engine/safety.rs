@@ -142,7 +142,8 @@ async fn long_url(haproxy: HaproxyBuild) -> Result<()> {
     let shop = shop_with(json!({}), &[("auth", AUTH)]).await?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
     for (query, cookie, status) in [(13_000, 1, 200), (10_500, 8000, 200), (17_500, 1, 200), (30_000, 1, 414)] {
-        let (query, cookie) = ("q".repeat(query), "c".repeat(cookie));
+        let query = "q".repeat(query);
+        let cookie = "c".repeat(cookie);
         let request = format!("GET /?{query} HTTP/1.1\r\nHost: auth.test\r\nCookie: a={cookie}\r\n\r\n");
         let response = Connection::open(shop.http()).await?.request(&request).await?;
         assert_eq!(response.status, status, "a query of {} bytes", query.len());

@@ -113,7 +113,8 @@ async fn ingress_that_runs_out_of_fuel_is_closed() -> Result<()> {
 
 /// Sends a request with `openssl`, which stores its session in `directory` and resumes it if there is one.
 fn request_with_session(address: SocketAddr, directory: &Path, client: &str) -> Result<String> {
-    let (identity, session) = (directory.join(format!("{client}.pem")), directory.join(format!("{client}.session")));
+    let identity = directory.join(format!("{client}.pem"));
+    let session = directory.join(format!("{client}.session"));
     let mut command = Command::new("openssl");
     command.args(["s_client", "-ign_eof", "-servername", "mtls.test", "-connect", &address.to_string()]);
     command.arg("-cert").arg(&identity).arg("-sess_out").arg(&session);
@@ -130,8 +131,10 @@ fn request_with_session(address: SocketAddr, directory: &Path, client: &str) -> 
 }
 
 async fn sessions_of_a_removed_ca_do_not_resume(haproxy: HaproxyBuild) -> Result<()> {
-    let (shop, directory) = (open("annotations").await?, tempfile::tempdir()?);
-    let (removed, kept) = (Authority::new("removed")?, Authority::new("kept")?);
+    let shop = open("annotations").await?;
+    let directory = tempfile::tempdir()?;
+    let removed = Authority::new("removed")?;
+    let kept = Authority::new("kept")?;
     for (name, ca) in [("removed", &removed), ("kept", &kept)] {
         let client = ca.issue(&Subject::controller())?;
         fs::write(directory.path().join(format!("{name}.pem")), client.certificate + &client.key)?;

@@ -71,7 +71,8 @@ async fn hostile_values(haproxy: HaproxyBuild) -> Result<()> {
     let seed = haptic_e2e::seed()?;
     let mut random = Random(seed);
     let shop = Shop::open().await?;
-    let (own, default) = (shop.issue("shop-tls", VICTIM)?, shop.issue("default-tls", "default.test")?);
+    let own = shop.issue("shop-tls", VICTIM)?;
+    let default = shop.issue("default-tls", "default.test")?;
     shop.issue("evil", VICTIM)?;
     let mut haptic = Haptic::serve(&shop, &haproxy).await?;
     let before = foreign_entries(&haptic)?;
@@ -115,7 +116,8 @@ async fn long_values(haproxy: HaproxyBuild) -> Result<()> {
     let mut expected = vec![(hosts[0].clone(), &wildcard), (hosts[2499].clone(), &wildcard)];
     let named = Certificate::issue("long.test")?;
     for length in [242, 253] {
-        let (name, host) = ("n".repeat(length), format!("long{length}.test"));
+        let name = "n".repeat(length);
+        let host = format!("long{length}.test");
         shop.write(&format!("common/long{length}.yaml"), &named.manifest(&name))?;
         objects.push(tls_site(&name, &host));
         expected.push((host, &named));

@@ -17,8 +17,10 @@ fn placeholder(name: &str) -> Value {
 
 async fn bad_secrets(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let (default, good) = (shop.issue("default-tls", "default.test")?, shop.issue("good", "a.test")?);
-    let (by_rule, hostless) = (shop.issue("by-rule", "other.test")?, shop.issue("hostless", "d.test")?);
+    let default = shop.issue("default-tls", "default.test")?;
+    let good = shop.issue("good", "a.test")?;
+    let by_rule = shop.issue("by-rule", "other.test")?;
+    let hostless = shop.issue("hostless", "d.test")?;
     let tls = json!([{ "hosts": ["a.test"], "secretName": "good" }, { "hosts": ["b.test"], "secretName": "empty" }]);
     let mut objects = vec![
         placeholder("empty"),
@@ -28,7 +30,8 @@ async fn bad_secrets(haproxy: HaproxyBuild) -> Result<()> {
     ];
     let mut mismatched = Vec::new();
     for number in 0..200 {
-        let (name, host) = (format!("bad{number}"), format!("bad{number}.test"));
+        let name = format!("bad{number}");
+        let host = format!("bad{number}.test");
         mismatched.push(Certificate::issue(&host)?.with_key_of(&good).manifest(&name));
         objects.push(tls_site(&name, &host));
     }
@@ -99,7 +102,8 @@ async fn expired_certificates(haproxy: HaproxyBuild) -> Result<()> {
     shop.write("common/certificates.yaml", PLUGIN)?;
     shop.edit(CONFIG, "  plugins:\n", "  plugins:\n    - name: certificates\n")?;
     shop.edit(CONFIG, "  validators:\n", "  validators:\n    - {plugin: certificates, files: ['ssl/*.pem']}\n")?;
-    let (default, valid) = (shop.issue("default-tls", "default.test")?, shop.issue("later", "later.test")?);
+    let default = shop.issue("default-tls", "default.test")?;
+    let valid = shop.issue("later", "later.test")?;
     shop.write("common/generated/first.yaml", &Certificate::expired("first.test")?.manifest("first"))?;
     write(&shop, "sites", &[tls_site("first", "first.test"), tls_site("later", "later.test")])?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;

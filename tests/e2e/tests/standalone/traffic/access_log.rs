@@ -62,7 +62,8 @@ async fn default_format(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!(line["request_id"].as_str().map(str::len), Some(36));
 
     // The longest possible line is still complete.
-    let (quotes, controls) = ("\"".repeat(9000), "\x02".repeat(9000));
+    let quotes = "\"".repeat(9000);
+    let controls = "\x02".repeat(9000);
     let head =
         format!("GET /huge{quotes} HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\nUser-Agent: {controls}\r\n\r\n");
     send(shop.http(), head.as_bytes()).await?;

@@ -20,7 +20,8 @@ pub(super) async fn start(shop: &Shop) -> Result<JoinSet<()>> {
     shop.apply("scripted", &[service("scripted", address, None), ingress("scripted", HOST, "/", &[], "scripted")])?;
     let mut task = JoinSet::new();
     task.spawn(async move {
-        let (mut connections, drops) = (JoinSet::new(), Arc::default());
+        let mut connections = JoinSet::new();
+        let drops = Arc::default();
         while let Ok((stream, _)) = listener.accept().await {
             connections.spawn(serve(stream, Arc::clone(&drops)));
         }

@@ -14,7 +14,8 @@ use super::{SHOP, logged, reconfigure};
 
 async fn forwarding_headers(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let (proxy, direct) = (shop.address(60), shop.address(61));
+    let proxy = shop.address(60);
+    let direct = shop.address(61);
     shop.configure(&json!({ "trusted_proxies": [proxy, "10.0.0.0/8", "2001:db8:1::/48"] }))?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
 
@@ -93,7 +94,8 @@ async fn send_after(shop: &Shop, source: &str, header: &[u8], extra: &str) -> Re
 
 async fn proxy_protocol(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let (balancer, direct) = (shop.address(60), shop.address(61));
+    let balancer = shop.address(60);
+    let direct = shop.address(61);
     shop.configure(&json!({ "proxy_protocol_sources": [balancer], "trusted_proxies": ["198.51.100.0/24"] }))?;
     // A rule that denies by address sees the client, not the balancer.
     let deny = "  templateSnippets:\n    frontend/45: {template: 'http-request deny if { src 192.0.2.66 }'}\n";

@@ -30,13 +30,15 @@ fn external(name: &str, target: &str, port: u16) -> Result<String> {
 
 /// Answers A and AAAA queries by the name's first label. It answers in batches, so that responses take a while.
 async fn serve_dns(socket: UdpSocket, records: Vec<(&str, IpAddr)>, queries: Arc<AtomicUsize>) -> Result<()> {
-    let (mut buffer, mut batches) = ([0; 512], interval(Duration::from_millis(200)));
+    let mut buffer = [0; 512];
+    let mut batches = interval(Duration::from_millis(200));
     loop {
         batches.tick().await;
         while let Ok((_, peer)) = socket.try_recv_from(&mut buffer) {
             queries.fetch_add(1, Ordering::Relaxed);
             let end = 12 + buffer[12..].iter().take_while(|byte| **byte != 0).count() + 5;
-            let (label, kind) = (&buffer[13..13 + usize::from(buffer[12])], buffer[end - 3]);
+            let label = &buffer[13..13 + usize::from(buffer[12])];
+            let kind = buffer[end - 3];
             let mut response = [&buffer[..2], &[0x81, 0x80, 0, 1, 0, 0, 0, 0, 0, 0], &buffer[12..end]].concat();
             for (_, address) in records.iter().filter(|(name, _)| name.as_bytes() == label) {
                 let data = match (address, kind) {
@@ -55,8 +57,11 @@ async fn serve_dns(socket: UdpSocket, records: Vec<(&str, IpAddr)>, queries: Arc
 
 async fn resolved_names(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let (name_server, queries) = (SocketAddr::new(shop.http().ip(), 5353), Arc::new(AtomicUsize::new(0)));
-    let (new_1, new_2, ipv6) = (shop.address(31).parse()?, shop.address(32).parse()?, IpAddr::V6(Ipv6Addr::LOCALHOST));
+    let name_server = SocketAddr::new(shop.http().ip(), 5353);
+    let queries = Arc::new(AtomicUsize::new(0));
+    let new_1 = shop.address(31).parse()?;
+    let new_2 = shop.address(32).parse()?;
+    let ipv6 = IpAddr::V6(Ipv6Addr::LOCALHOST);
     let records = vec![("dual", new_1), ("dual", ipv6), ("only-6", ipv6), ("denied", new_2)];
     let mut tasks = JoinSet::new();
     tasks.spawn(serve_dns(UdpSocket::bind(name_server).await?, records, queries.clone()));
@@ -81,7 +86,8 @@ async fn resolved_names(haproxy: HaproxyBuild) -> Result<()> {
         assert_eq!(shop.curl("only-6.test", "/").send().await?.served_by(), Some("six"));
     }
 
-    let (reloads, before) = (haptic.processes()?.reloads, queries.load(Ordering::Relaxed));
+    let reloads = haptic.processes()?.reloads;
+    let before = queries.load(Ordering::Relaxed);
     let load = Load::start(shop.http(), &[Target { host: "dual.test".into(), served_by: "new-1".into() }]);
     for _ in 0..2 {
         reconfigure(&shop, json!({})).await?;

@@ -72,7 +72,8 @@ async fn idle_connections(haproxy: HaproxyBuild) -> Result<()> {
     assert!(haptic.config()?.contains("timeout http-keep-alive 75s\n"));
 
     reconfigure(&shop, json!({ "keep_alive_timeout": "200ms", "hard_stop_after": "200ms" })).await?;
-    let (mut idle, mut stream) = (Connection::open(shop.http()).await?, Connection::open(shop.http()).await?);
+    let mut idle = Connection::open(shop.http()).await?;
+    let mut stream = Connection::open(shop.http()).await?;
     idle.request(REQUEST).await?;
     stream.request(UPGRADE).await?;
     eventually("the idle connection to close", async || idle.closed_while_idle().then_some(())).await;

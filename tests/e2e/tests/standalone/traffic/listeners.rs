@@ -36,7 +36,8 @@ on_haproxy!(both_families:
 
 async fn socket_types(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
-    let (path, name) = (shop.state().join("extra.sock"), format!("haptic-test-{}", shop.address(1)));
+    let path = shop.state().join("extra.sock");
+    let name = format!("haptic-test-{}", shop.address(1));
     let path = path.to_string_lossy();
     let template = format!(
         "frontend extra from haptic\n{{{{ bind('extra', '9100-9102', address=bind_address) }}}}\n\

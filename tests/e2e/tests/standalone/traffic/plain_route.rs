@@ -138,8 +138,8 @@ fn filters<'a>(config: &'a str, frontend: &str) -> Result<Vec<&'a str>> {
 
 /// Returns a frontend's rules of each kind up to the first `allow`.
 fn passed_rules<'a>(config: &'a str, frontend: &str) -> Result<Vec<&'a str>> {
-    let (mut rules, mut kinds) =
-        (Vec::new(), vec!["http-request", "http-response", "http-after-response", "use_backend"]);
+    let mut rules = Vec::new();
+    let mut kinds = vec!["http-request", "http-response", "http-after-response", "use_backend"];
     for line in lines_of(config, frontend)? {
         let (kind, action) = line.split_once(' ').unwrap_or_default();
         if kinds.contains(&kind) {

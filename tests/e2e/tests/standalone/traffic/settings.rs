@@ -9,7 +9,8 @@ use super::SHOP;
 async fn wrong_values(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
-    let (processes, config) = (haptic.processes()?, haptic.config()?);
+    let processes = haptic.processes()?;
+    let config = haptic.config()?;
     shop.edit(CONFIG, "  libraryRefs:\n", "  libraryRefs:\n    - {name: tcp}\n")?;
     let cases = [
         ("access_log", json!({ "fromat": "text" }), ".fromat is not a known field"),

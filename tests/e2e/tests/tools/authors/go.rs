@@ -74,7 +74,8 @@ fn go_request_handler_uses_the_whole_contract() -> Result<()> {
         Ok(author.run_ok(&[&["run", ".", "--request", &url], arguments].concat())?.out)
     };
     let sources = |grants: &[&str]| Ok::<_, anyhow::Error>([run("sources", grants)?, run("sources", grants)?]);
-    let (fixed, real) = (sources(&[])?, sources(&["--grant", "clock", "--grant", "random"])?);
+    let fixed = sources(&[])?;
+    let real = sources(&["--grant", "clock", "--grant", "random"])?;
     ensure!(fixed[0] == fixed[1] && fixed[0].contains("after 2025: false, hours: 1,"), "{fixed:?}");
     ensure!(real[0] != real[1] && real[0].contains("after 2025: true, hours: 1,"), "{real:?}");
     fs::write(author.at("large"), "x".repeat(500_000))?;

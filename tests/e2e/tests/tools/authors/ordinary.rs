@@ -114,7 +114,8 @@ impl Plugin {
 
     /// Compares the time and the random values of two instances.
     fn has_fixed_sources(&self) -> Result<()> {
-        let (first, second) = (self.result("sources")?, self.result("sources")?);
+        let first = self.result("sources")?;
+        let second = self.result("sources")?;
         ensure!(first == second, "{first} and {second}");
         Ok(())
     }

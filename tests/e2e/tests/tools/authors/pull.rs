@@ -13,12 +13,14 @@ async fn pull_writes_only_a_verified_module() -> Result<()> {
     let network = Network::claim()?;
     let storage = RegistryStorage::new((network.address(1), PORT).into(), RegistryAccess::Open)?;
     let _registry = storage.start().await?;
-    let (author, image) = (Author::new()?, storage.image("acme/pages:1"));
+    let author = Author::new()?;
+    let image = storage.image("acme/pages:1");
     author.run_ok(&["pull", "error-file"])?;
     let digest = sha256(&author.at("error-file.wasm"))?;
     let pushed = author.run_ok(&["push", "error-file.wasm", &image])?;
     let by_digest = pushed.out.lines().find_map(|line| line.strip_prefix("# pushed ")).context("no pushed image")?;
-    let (cosign, other) = (Cosign::with_new_key()?, Cosign::with_new_key()?);
+    let cosign = Cosign::with_new_key()?;
+    let other = Cosign::with_new_key()?;
     fs::write(author.at("cosign.pub"), cosign.public_key()?)?;
     fs::write(author.at("other.pub"), other.public_key()?)?;
     let rejects = |flag: &str, value: &str, expected: &str| -> Result<()> {
@@ -55,7 +57,8 @@ async fn a_pushed_data_file_is_the_layer_of_its_image() -> Result<()> {
     let address = std::net::SocketAddr::from((network.address(1), PORT));
     let storage = RegistryStorage::new(address, RegistryAccess::Open)?;
     let _registry = storage.start().await?;
-    let (author, image) = (Author::new()?, storage.image("acme/list:1"));
+    let author = Author::new()?;
+    let image = storage.image("acme/list:1");
     fs::write(author.at("list.txt"), "a list")?;
     let rejected = author.run(&["push", "list.txt", &image])?;
     ensure!(rejected.code == 1 && rejected.err.contains("--data"), "{}", rejected.err);
@@ -88,7 +91,8 @@ async fn push_and_pull_use_docker_credential_helpers() -> Result<()> {
         fs::write(&path, format!("#!/bin/sh\n{script}\n"))?;
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
     }
-    let (author, image) = (Author::with_path(helpers.path())?, storage.image("acme/pages:1"));
+    let author = Author::with_path(helpers.path())?;
+    let image = storage.image("acme/pages:1");
     fs::create_dir(author.at("docker"))?;
     let config = author.at("docker/config.json");
     fs::write(&config, format!(r#"{{"credsStore": "locked", "credHelpers": {{"{address}": "works"}}}}"#))?;

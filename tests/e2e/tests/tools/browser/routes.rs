@@ -67,7 +67,8 @@ async fn shop() -> Result<Shop> {
     shop.configure(&json!({ "tcp_services": { "cache": cache } }))?;
     shop.issue("store", "store.localhost")?;
     // Nothing listens on the address of the second endpoint of `half`.
-    let (alive, dead) = (shop.address(31), shop.address(33));
+    let alive = shop.address(31);
+    let dead = shop.address(33);
     let half = service("half", format!("{alive}:9003").parse()?, None)
         .replace(&format!(r#"["{alive}"]}}"#), &format!(r#"["{alive}"]}},{{"addresses":["{dead}"]}}"#));
     let mut many: Value = serde_json::from_str(&ingress("many", "many.localhost", "/", &[], "web"))?;

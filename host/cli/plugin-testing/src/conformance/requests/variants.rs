@@ -88,7 +88,8 @@ pub(super) fn bodies(request: &CheckRequest, limit: usize) -> Vec<(String, Check
     for (description, body) in bodies {
         for (is_complete, suffix) in [(true, ""), (false, " that is incomplete")] {
             variants.add(format!("with {description}{suffix}"), |it| {
-                (it.body, it.is_body_complete) = (body.clone(), is_complete);
+                it.body = body.clone();
+                it.is_body_complete = is_complete;
             });
         }
     }
@@ -154,7 +155,8 @@ pub(super) fn environments(environment: &Environment) -> Vec<(String, Environmen
     }
     for (index, call) in environment.http.iter().enumerate() {
         variants.add(format!("with {} unreachable", call.url), |it| {
-            (it.http[index].response, it.http[index].error) = (None, Some("connection refused".to_owned()));
+            it.http[index].response = None;
+            it.http[index].error = Some("connection refused".to_owned());
         });
         variants.add(format!("with an error page from {}", call.url), |it| {
             let page = ResponseText { status: 502, headers: Vec::new(), body: "<h1>Bad Gateway</h1>".to_owned() };

@@ -139,7 +139,8 @@ impl ConfigChangeHandler {
 
     fn start_validation(&self, observed: Arc<ObservedConfig>, task: &mut Option<ValidationTask>) {
         cancel(task.take());
-        let (loader, candidate) = (self.loader.clone(), observed.clone());
+        let loader = self.loader.clone();
+        let candidate = observed.clone();
         let result = tokio::spawn(async move { loader.load(candidate).await });
         *task = Some(ValidationTask { observed, result });
     }
@@ -166,7 +167,8 @@ impl ConfigChangeHandler {
             }
             Err(LoadError::Rejected { findings, awaits_dependencies }) => {
                 self.reject(&last.observed, findings.into());
-                (last.awaits_dependencies, last.retry) = (awaits_dependencies, retry.filter(|_| awaits_dependencies));
+                last.awaits_dependencies = awaits_dependencies;
+                last.retry = retry.filter(|_| awaits_dependencies);
             }
             Err(error @ (LoadError::Unresolved(_) | LoadError::Stopped(_))) => {
                 let error: &(dyn std::error::Error + 'static) = &error;
@@ -179,7 +181,8 @@ impl ConfigChangeHandler {
 
     fn reject(&self, observed: &ObservedConfig, findings: Arc<[Finding]>) {
         if self.set_rejection(Some(observed.rejection(findings.clone()))) {
-            let (correlation, name) = (self.bus.correlate(), observed.objects.name());
+            let correlation = self.bus.correlate();
+            let name = observed.objects.name();
             self.bus.publish(Event::ConfigInvalid { correlation, name, findings });
         }
     }

@@ -140,7 +140,9 @@ impl AgentCredentials {
     fn read(&self, secret: &RawObject) -> Result<Option<(Digest, Credentials)>, Box<Finding>> {
         let value = secret.value();
         let [certificate, key, ca] = [CERTIFICATE, KEY, CA].map(|entry| self.entry(&value, entry));
-        let (certificate, key, ca) = (certificate?, key?, ca?);
+        let certificate = certificate?;
+        let key = key?;
+        let ca = ca?;
         let digests = [&certificate, &key, &ca].map(|part| Digest::of(part).to_string());
         let digest = Digest::of(digests.concat().as_bytes());
         if self.digest_in_use == Some(digest) {

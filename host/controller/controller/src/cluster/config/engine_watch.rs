@@ -37,7 +37,8 @@ pub(crate) fn observe(fleet: &Fleet, gate: &LoadContext) -> Option<EngineFailure
 impl EngineWatch {
     /// Runs until `stop` is cancelled.
     pub(crate) async fn run(mut self) {
-        let (mut was_outdated, mut reported) = (false, self.engine.initial_warning());
+        let mut was_outdated = false;
+        let mut reported = self.engine.initial_warning();
         loop {
             let failure = observe(&self.fleet, &self.gate);
             // A repeated request would cancel the successor. One after a change back cancels a needless successor.

@@ -121,7 +121,8 @@ impl<Snapshot> ReloadAuthority<Snapshot> {
         if pending.is_empty() {
             return None;
         }
-        let (reasons, accepted) = (std::mem::take(pending), accepted.take());
+        let reasons = std::mem::take(pending);
+        let accepted = accepted.take();
         let snapshot = accepted.filter(|_| !reasons.iter().any(|reason| reason.invalidates_snapshots()));
         Some(Reload { reasons, snapshot })
     }

@@ -105,7 +105,8 @@ impl ConfigWatch {
         let source = Source::start(api, wanted, settings);
         let (config_updates, receiver) = watch::channel(None);
         let (findings, found) = watch::channel(ManifestFindings::default());
-        let (objects, referenced) = (BTreeMap::new(), BTreeMap::new());
+        let objects = BTreeMap::new();
+        let referenced = BTreeMap::new();
         Ok((Self { source, objects, unsynced, referenced, in_use, config_updates, findings }, receiver, found))
     }
 

@@ -253,7 +253,8 @@ impl PodRegistry {
             self.remove(&pod.name);
             return;
         };
-        let (mut round, mut state) = (0, None);
+        let mut round = 0;
+        let mut state = None;
         if let Some(entry) = self.pods.get_mut(&candidate.name) {
             if entry.candidate == candidate {
                 return;

@@ -342,7 +342,8 @@ async fn only_errors_of_terminating_pods_are_delayed() {
     failing.set_response_mode(ResponseMode::RefuseConnection);
     let connect = delay_shutdown_errors(failing.connect(), &world.fleet);
     for (last, delay) in [(1, Duration::ZERO), (2, terminating::ERROR_DELAY)] {
-        let (agent, before) = (connect(&Endpoint::Tls(([10, 0, 0, last], PORT).into())), Instant::now());
+        let agent = connect(&Endpoint::Tls(([10, 0, 0, last], PORT).into()));
+        let before = Instant::now();
         assert!(agent.state(StateQuery::Recorded).await.is_err());
         assert_eq!(before.elapsed(), delay);
     }

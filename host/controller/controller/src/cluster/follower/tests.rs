@@ -48,7 +48,8 @@ async fn start_warmer(compiled: &ActiveConfig) -> watch::Receiver<bool> {
     let labels = BTreeMap::from([("app".to_owned(), "haproxy".to_owned())]);
     let metrics = DiscoveryMetrics::register(&mut Registry::default());
     let settings = DiscoverySettings::new("shop", &labels, 5555, SourceSettings::new(Jitter::new(|| 0.0)), metrics);
-    let (api, connect) = (FakeApi::start().await.api, client::connect(None));
+    let api = FakeApi::start().await.api;
+    let connect = client::connect(None);
     let (_, fleet) = Discovery::new(&bus, api, settings.unwrap(), connect, CancellationToken::new());
     let (_, leads) = watch::channel(false);
     let (warmer, warm) = FollowerWarmer::new(
@@ -97,7 +98,8 @@ async fn first_render_as_leader_reuses_every_unit_from_the_warm_up() {
 #[tokio::test]
 async fn hand_over_waits_at_most_30_seconds_for_a_stuck_render() {
     // The render blocks on the memo until `release` is dropped.
-    let (compiled, (release, released)) = (three_units(), mpsc::channel::<()>());
+    let compiled = three_units();
+    let (release, released) = mpsc::channel::<()>();
     let (locked, is_locked) = tokio::sync::oneshot::channel();
     let held = compiled.get();
     spawn_blocking(move || {

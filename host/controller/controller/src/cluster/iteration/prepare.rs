@@ -131,7 +131,8 @@ impl Iteration {
         serving: Option<Predecessor>,
     ) -> Result<SyncedConfig, StartError> {
         self.health.stage(Stage::ResourceWatchers);
-        let (candidate, awaits_modules) = (config.candidate.clone(), config.awaits_modules);
+        let candidate = config.candidate.clone();
+        let awaits_modules = config.awaits_modules;
         let resources = config.validated.resources.clone();
         let was_active = config.validated.inheritance.was_active || self.shared.config_state.borrow().active.is_some();
         let earlier = Earlier::new(serving.as_ref(), was_active);
@@ -290,7 +291,9 @@ impl Iteration {
             is_leader_rx,
         );
         self.supervisor.spawn("FollowerWarmer", warmer.with_overview(self.shared.debug_state.overview()).run());
-        let (states, own_writes, stop) = (feed.states(), self.shared.own_writes.clone(), self.stop.clone());
+        let states = feed.states();
+        let own_writes = self.shared.own_writes.clone();
+        let stop = self.stop.clone();
         self.supervisor
             .spawn_fallible("ResourceWatcher", feed.run(self.bus.clone(), compiled.clone(), own_writes, stop));
         self.bus.publish(Event::IndexSynchronized { correlation: self.bus.correlate() });

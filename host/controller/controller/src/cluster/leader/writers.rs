@@ -71,7 +71,9 @@ impl Writers {
         stop: &CancellationToken,
         supervisor: &mut Supervisor,
     ) {
-        let (states, config_state, stop) = (self.states.clone(), self.config_state.clone(), stop.clone());
+        let states = self.states.clone();
+        let config_state = self.config_state.clone();
+        let stop = stop.clone();
         supervisor.spawn("WatchTrouble", async move {
             stop.run_until_cancelled(watch_errors::report_watch_errors(states, &config_state)).await;
         });

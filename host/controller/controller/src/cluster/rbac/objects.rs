@@ -41,8 +41,8 @@ pub(super) fn manifests(namespace: &str, names: &AccessNames, grants: &Grants) -
         let subjects = Some(vec![subject.clone()]);
         manifests.extend(match scope {
             Scope::Cluster => {
-                let (metadata, role_ref) =
-                    (metadata(&qualified_name, None), role_ref(ClusterRole::KIND, &qualified_name));
+                let metadata = metadata(&qualified_name, None);
+                let role_ref = role_ref(ClusterRole::KIND, &qualified_name);
                 [
                     RbacObject::ClusterRole(ClusterRole { metadata: metadata.clone(), rules, aggregation_rule: None }),
                     RbacObject::ClusterRoleBinding(ClusterRoleBinding { metadata, role_ref, subjects }),
@@ -50,7 +50,8 @@ pub(super) fn manifests(namespace: &str, names: &AccessNames, grants: &Grants) -
             }
             Scope::Namespace(scope) => {
                 let name = if scope == namespace { &names.name } else { &qualified_name };
-                let (metadata, role_ref) = (metadata(name, Some(scope)), role_ref(Role::KIND, name));
+                let metadata = metadata(name, Some(scope));
+                let role_ref = role_ref(Role::KIND, name);
                 [
                     RbacObject::Role(Role { metadata: metadata.clone(), rules }),
                     RbacObject::RoleBinding(RoleBinding { metadata, role_ref, subjects }),

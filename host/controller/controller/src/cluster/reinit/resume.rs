@@ -27,13 +27,15 @@ impl Reinitialization {
         let first = self.successor.insert(Iteration::new(self.shared.clone(), self.number + 1));
         first.wait_for_config().await;
         let (stored, inheritance) = last_accepted(&self.shared).await;
-        (self.last_good, self.losses) = (inheritance.last_good, inheritance.losses);
+        self.last_good = inheritance.last_good;
+        self.losses = inheritance.losses;
         let Some(stored) = stored else { return };
         if let Err(error) = Box::pin(self.prepare_stored(&stored)).await {
             self.losses.push(not_loaded(ErrorChain(&error)));
             return;
         }
-        (self.active_iteration, self.retry) = (self.successor.take(), None);
+        self.active_iteration = self.successor.take();
+        self.retry = None;
         if let Some(attempt) = self.live_candidate(&stored).await {
             self.attempt(attempt).await;
         }
@@ -69,7 +71,8 @@ impl Reinitialization {
     /// configuration that it accepts.
     async fn live_candidate(&mut self, stored: &ObservedConfig) -> Option<Attempt> {
         let authority = self.active_iteration.as_ref()?.authority.clone();
-        let (mut updates, mut state) = (self.shared.config_updates.clone(), self.shared.config_state.subscribe());
+        let mut updates = self.shared.config_updates.clone();
+        let mut state = self.shared.config_state.subscribe();
         let Reload { reasons, snapshot } = tokio::select! {
             reload = authority.next() => reload,
             _ = updates.wait_for(|live| live.as_ref().is_some_and(|live| live.is_equivalent(stored))) => return None,

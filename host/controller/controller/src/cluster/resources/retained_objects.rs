@@ -147,7 +147,9 @@ impl RetainedObjects {
         let retained = || tracked.deleted.values().filter(|deleted| deleted.state != Retention::Undecided);
         let count = Some(retained().count()).filter(|count| *count > 0)?;
         let names = retained().take(NAMED_OBJECTS).map(|deleted| deleted.object.reference());
-        let (definition, names, secret) = (tracked.definition(), haptic_util::join(names, ", "), &self.secret);
+        let definition = tracked.definition();
+        let names = haptic_util::join(names, ", ");
+        let secret = &self.secret;
         let storage = match &self.error {
             None => format!("they are stored in {secret}"),
             Some(error) => format!("a restart may lose them, because {secret} is not usable: {}", ErrorChain(error)),
@@ -158,7 +160,9 @@ impl RetainedObjects {
     }
 
     fn start_round(&self) -> BoxFuture<'static, RoundOutcome> {
-        let (api, secret, replaced) = (self.api.clone(), self.secret.clone(), self.replaced.clone());
+        let api = self.api.clone();
+        let secret = self.secret.clone();
+        let replaced = self.replaced.clone();
         let tracked = || self.resources.values();
         let undecided: Vec<_> = tracked().map(|it| (it.definition(), it.objects(Retention::Undecided))).collect();
         let mut retained: Vec<_> = tracked().flat_map(|it| it.objects(Retention::Unrecorded)).collect();
@@ -190,7 +194,8 @@ impl RetainedObjects {
     }
 
     fn finish_round(&mut self, RoundOutcome { verdicts, record }: RoundOutcome) -> Vec<Update> {
-        let (mut updates, known) = (Vec::new(), self.replaced.len());
+        let mut updates = Vec::new();
+        let known = self.replaced.len();
         for (name, tracked) in &mut self.resources {
             let mut changes = tracked.apply_verdicts(&verdicts);
             if let Ok(record) = &record {

@@ -40,7 +40,8 @@ impl Resolution {
         on_missing: MissingResources,
     ) -> Result<Self, ResolveError> {
         let discovery = Discovery::new(api.clone());
-        let (mut resolved, mut missing) = (BTreeMap::new(), Vec::new());
+        let mut resolved = BTreeMap::new();
+        let mut missing = Vec::new();
         for spec in resources {
             match discovery.require(&WatchRequest::whole(spec.clone())).await {
                 Ok(served) => {

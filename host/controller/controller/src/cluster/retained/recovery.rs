@@ -176,7 +176,8 @@ impl Recovery {
         let shared = &*self.shared;
         let secret = observed.credentials_in_use.as_ref().or(observed.credentials.as_ref());
         let secret = secret.ok_or(Unavailable::Credentials)?;
-        let (namespace, name) = (&secret.key.namespace, &secret.key.name);
+        let namespace = &secret.key.namespace;
+        let name = &secret.key.name;
         self.credentials.take_if(|known| !known.is_from_secret(namespace, name));
         let credentials =
             self.credentials.get_or_insert_with(|| AgentCredentials::new(namespace, name, shared.clock.clone()));
@@ -209,8 +210,9 @@ impl Recovery {
         let bounds = ConfigCheckBudget { time: checkpoint.check_timeout, memory: checkpoint.check_memory };
         let cancel_on_drop = CancelOnDrop::default();
         for haproxy in versions {
-            let (checker, files, cancelled) =
-                (self.shared.gate.checker.clone(), files.clone(), cancel_on_drop.cancellation());
+            let checker = self.shared.gate.checker.clone();
+            let files = files.clone();
+            let cancelled = cancel_on_drop.cancellation();
             let ask = ConfigCheckRequest { haproxy, budget: bounds };
             let error = match spawn_blocking(move || checker.check(&files, ask, &cancelled)).await {
                 // Without a binary of that version the pod's own HAProxy decides, as it does after the render gate.

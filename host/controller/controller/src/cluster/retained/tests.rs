@@ -131,7 +131,8 @@ fn archive_round_trips_and_truncation_is_an_error() {
 #[tokio::test]
 async fn retains_the_modules_that_checks_use() {
     let server = FakeApi::start().await;
-    let (used, unused) = (Digest::of(b"used"), Digest::of(b"unused"));
+    let used = Digest::of(b"used");
+    let unused = Digest::of(b"unused");
     let plugin = json!({
         "name": "gate", "module": used, "config": "{}", "memory_bytes": 1, "body_bytes": 0,
         "grants": { "clock": false, "random": false, "urls": [] }, "accepts_partial_body": false,
@@ -152,7 +153,8 @@ async fn retains_the_modules_that_checks_use() {
     Leader::new(&server, 1).retain(&checked).await;
 
     assert_eq!(restore(&server).await.unwrap(), checked.output.rendered.files);
-    let (secrets, head) = (Secrets::new(&server.api, &owner()), head(&server).await);
+    let secrets = Secrets::new(&server.api, &owner());
+    let head = head(&server).await;
     let modules = read_modules(&secrets, &owner(), head.current().unwrap()).await.unwrap();
     assert_eq!(modules.keys().collect::<Vec<_>>(), [&used]);
 }
@@ -161,7 +163,8 @@ async fn retains_the_modules_that_checks_use() {
 async fn only_the_newest_acknowledged_plan_is_eligible() {
     let server = FakeApi::start().await;
     let mut leader = Leader::new(&server, 1);
-    let (first, second) = (render(1, "a"), render(2, "b"));
+    let first = render(1, "a");
+    let second = render(2, "b");
     leader.retain(&first).await;
     assert_eq!(restore(&server).await.unwrap(), first.output.rendered.files);
 
@@ -179,7 +182,8 @@ async fn only_the_newest_acknowledged_plan_is_eligible() {
 async fn plan_rejected_by_the_gate_does_not_supersede_the_checkpoint() {
     let server = FakeApi::start().await;
     let mut leader = Leader::new(&server, 1);
-    let (good, bad) = (render(1, "a"), render(2, "b"));
+    let good = render(1, "a");
+    let bad = render(2, "b");
     leader.retain(&good).await;
     leader.retain(&bad).await;
     leader.take(checked(&bad, rejected_verdict()));
@@ -225,7 +229,8 @@ async fn damaged_part_is_reported_and_the_next_drift_check_repairs_it() {
 #[tokio::test]
 async fn lower_epoch_overwrites_a_higher_one_only_if_it_is_the_leases_epoch() {
     let server = FakeApi::start().await;
-    let (old, new) = (render(1, "old"), render(1, "new"));
+    let old = render(1, "old");
+    let new = render(1, "new");
     Leader::new(&server, 5).retain(&new).await;
     for (lease_epoch, expected) in [("5", &new), ("1", &old)] {
         let lease = json!({ "metadata": { "annotations": { haptic_kubernetes::FENCING_EPOCH: lease_epoch } } });
@@ -251,7 +256,8 @@ fn recovery_is_needed_only_until_a_render_of_the_term_passes() {
 
 #[tokio::test]
 async fn pod_agrees_if_it_is_new_or_runs_exactly_the_retained_plan() {
-    let (plan, other) = (render(1, "a").plan(), Some(render(2, "b").plan()));
+    let plan = render(1, "a").plan();
+    let other = Some(render(2, "b").plan());
     let new = FakeAgent::new().state(StateQuery::Recorded).await.unwrap();
     let runs = AgentState { applied_plan: Some(plan), running_plan: Some(plan), ..new.clone() };
     assert!(agrees(&new, plan) && agrees(&runs, plan));

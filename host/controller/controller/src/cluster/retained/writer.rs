@@ -78,7 +78,8 @@ impl Writer {
         keeper: Keeper,
         config_state: Arc<watch::Sender<Arc<ConfigState>>>,
     ) -> Self {
-        let (encoder, next_checkpoint) = (Encoder::default(), Instant::now());
+        let encoder = Encoder::default();
+        let next_checkpoint = Instant::now();
         Self {
             api,
             config_updates,
@@ -236,7 +237,9 @@ impl Writer {
         state: &TermState,
     ) -> Result<(), ApiError> {
         let started = Instant::now();
-        let (mut encoder, files, modules) = (std::mem::take(&mut self.encoder), files.clone(), modules.clone());
+        let mut encoder = std::mem::take(&mut self.encoder);
+        let files = files.clone();
+        let modules = modules.clone();
         let encode = move || (encoder.encode(&files), encoder.encode_modules(&used_modules(&files, &modules)), encoder);
         // The task is lost only when the runtime shuts down.
         let Ok((parts, mut module_parts, encoder)) = spawn_blocking(encode).await else { return Ok(()) };
@@ -244,7 +247,8 @@ impl Writer {
         if parts.len() > MAX_PARTS {
             let loss = format!("the compressed configuration has more than {MAX_PARTS} MB, so new pods get none");
             self.oversize = Some(too_large_to_retain(&loss));
-            (self.too_large, self.next_checkpoint) = (Some(plan.id), Instant::now() + MAX_INTERVAL);
+            self.too_large = Some(plan.id);
+            self.next_checkpoint = Instant::now() + MAX_INTERVAL;
             return Ok(());
         }
         self.oversize = None;
@@ -255,7 +259,8 @@ impl Writer {
         }
         let all: Vec<_> = parts.iter().chain(&module_parts).collect();
         // Parts beyond the end are emptied, so that they keep no old private keys.
-        let (empty, count) = (Digest::of(&[]), all.len().max(cache.parts.len()));
+        let empty = Digest::of(&[]);
+        let count = all.len().max(cache.parts.len());
         cache.parts.resize(count, empty);
         for index in 0..count {
             let (content, digest) = all.get(index).map_or((&[][..], empty), |part| (&part.content, part.digest));

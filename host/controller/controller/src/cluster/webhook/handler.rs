@@ -226,7 +226,10 @@ async fn has_no_conversion(request: &AdmissionRequest, api: &Api) -> bool {
 
 fn log_decision(request: &AdmissionRequest, proposed: &Proposed, decision: &AdmissionDecision) {
     let object = &proposed.proposal.object;
-    let (kind, namespace, name, operation) = (&object.kind, &object.namespace, &object.name, request.operation);
+    let kind = &object.kind;
+    let namespace = &object.namespace;
+    let name = &object.name;
+    let operation = request.operation;
     match decision {
         AdmissionDecision::Allowed { warnings } => {
             tracing::debug!(%kind, %namespace, %name, %operation, warnings = warnings.len(), "admission: allowed");

@@ -125,7 +125,8 @@ impl AdmissionQueue {
     fn take_batch(&self) -> Vec<Ticket> {
         let mut state = self.waiting.lock();
         let mut objects = BTreeSet::new();
-        let (mut batch, mut remaining) = (Vec::<Ticket>::new(), Vec::new());
+        let mut batch = Vec::<Ticket>::new();
+        let mut remaining = Vec::new();
         for ticket in state.tickets.drain(..) {
             if ticket.reply.is_closed() {
                 continue;

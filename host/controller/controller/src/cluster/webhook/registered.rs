@@ -44,7 +44,8 @@ impl RegisteredResources {
     /// Returns the metric label for the request's kind, or `None` if admission is not enabled for it.
     pub(super) fn label(&self, request: &AdmissionRequest) -> Option<String> {
         let enabled = self.of(request).find(|pinned| pinned.resource.admission)?;
-        let (version, kind) = (&enabled.api_version, &request.kind.kind);
+        let version = &enabled.api_version;
+        let kind = &request.kind.kind;
         // The kind comes from the request, so accept only the resource's own kind, to bound label cardinality.
         let known = enabled.resource.serves(version, kind);
         known.then(|| format!("{version}/{kind}"))
@@ -52,7 +53,8 @@ impl RegisteredResources {
 
     /// Returns the request's change for every watched resource of its kind, regardless of selectors and versions.
     pub(super) fn propose(&self, request: &AdmissionRequest) -> Result<Proposed, ProposalError> {
-        let (group, kind) = (&request.resource.group, &request.kind.kind);
+        let group = &request.resource.group;
+        let kind = &request.kind.kind;
         let namespace = if (group.as_str(), kind.as_str()) == ("", "Namespace") { "" } else { &*request.namespace };
         if request.operation == Operation::Delete {
             let object = ObjectRef::new(kind, namespace, &request.name);

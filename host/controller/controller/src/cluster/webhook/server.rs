@@ -72,7 +72,8 @@ impl Server {
         let handle = |stream, _| {
             // Without a certificate, close the connection so that the client fails fast.
             let admitted = certificate.acceptor().map(|acceptor| (acceptor, limit.admit().map(Arc::new)));
-            let (router, closed) = (router.clone(), closed.clone());
+            let router = router.clone();
+            let closed = closed.clone();
             async move {
                 let Some((acceptor, slot)) = admitted else { return };
                 let Some(slot) = slot else {

@@ -52,7 +52,8 @@ impl DeclaredFiles {
 
     /// Continues after an error, so that one bad file does not block the others, and returns the first error.
     fn update(&mut self, progress: Progress, now: Timestamp) -> io::Result<()> {
-        let (mut stale_statuses, mut stale_objects) = (BTreeSet::new(), std::mem::take(&mut self.kept));
+        let mut stale_statuses = BTreeSet::new();
+        let mut stale_objects = std::mem::take(&mut self.kept);
         if self.written.is_none() {
             find_files(&self.directory.join(STATUSES), &mut stale_statuses)?;
             find_files(&self.directory.join(RESOURCES), &mut stale_objects)?;

@@ -75,7 +75,8 @@ async fn writes_status_files_with_findings_and_error_timestamps() {
 
 #[tokio::test]
 async fn deployed_is_true_only_when_pod_runs_newest_render() {
-    let (old, newest) = (render(1, "a"), render(2, "b"));
+    let old = render(1, "a");
+    let newest = render(2, "b");
     let partial = Arc::new(Render { deferred: vec!["shop".into()], ..Render::clone(&newest) });
     for (newest, reported, expected) in [
         (&newest, None, ["False", "Deploying"]),
@@ -86,7 +87,9 @@ async fn deployed_is_true_only_when_pod_runs_newest_render() {
         (&partial, Some((&partial, PodOutcome::Serving)), ["Unknown", "Pending"]),
         (&partial, Some((&partial, PodOutcome::Failed)), ["False", "DeploymentFailed"]),
     ] {
-        let (directory, bus, correlation) = (tempfile::tempdir().unwrap(), EventBus::new(), Correlation(1));
+        let directory = tempfile::tempdir().unwrap();
+        let bus = EventBus::new();
+        let correlation = Correlation(1);
         let applier = StatusApplier::new(
             &bus,
             ActiveConfig::new(Arc::new(compile("global\n"))),

@@ -109,7 +109,8 @@ async fn objects_that_leave_the_configuration_stay_and_are_reported() -> Result<
     let (mut widgets, term, services) = serve(["a"]).await?;
     term.end().await?;
     let mut watched = services[0].clone();
-    (watched["apiVersion"], watched["kind"]) = (json!("v1"), json!("Service"));
+    watched["apiVersion"] = json!("v1");
+    watched["kind"] = json!("Service");
     let label = services[0]["metadata"]["labels"]["haptic.rs/owner"].as_str().context("the Service has the label")?;
     for (spec, text) in [(json!({ "ownedResources": owned("") }), "not watched"), (json!({}), label)] {
         reconfigure(&mut widgets, spec)?;
@@ -127,7 +128,8 @@ async fn objects_that_leave_the_configuration_stay_and_are_reported() -> Result<
 async fn object_that_only_the_configuration_owns_is_adopted_and_outlasts_it() -> Result<()> {
     let (widgets, term, services) = serve(["a"]).await?;
     term.end().await?;
-    let (room, metadata) = (&widgets.fixture.room, &services[0]["metadata"]);
+    let room = &widgets.fixture.room;
+    let metadata = &services[0]["metadata"];
     let released = json!({
         "apiVersion": "v1", "kind": "Service",
         "metadata": {
@@ -214,10 +216,12 @@ async fn key_that_is_added_to_a_selector_is_removed() -> Result<()> {
 #[ignore = "make test-cluster"]
 async fn object_that_keeps_being_deleted_returns_with_backoff() -> Result<()> {
     let (widgets, term, mut services) = serve(["a"]).await?;
-    let (compiled, mut seq) = (widgets.fixture.compiled.get(), 1);
+    let compiled = widgets.fixture.compiled.get();
+    let mut seq = 1;
     let mut delay = Fixture::write_settings().backoff.initial * 4;
     for round in 0..6 {
-        (services[0]["apiVersion"], services[0]["kind"]) = (json!("v1"), json!("Service"));
+        services[0]["apiVersion"] = json!("v1");
+        services[0]["kind"] = json!("Service");
         // The new Widget's Service shows that the writer has taken the snapshot with the Service.
         let marker = format!("marker-{round}");
         widgets.create(&marker, json!({ "served": true })).await?;

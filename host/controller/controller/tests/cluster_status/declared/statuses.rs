@@ -79,7 +79,8 @@ async fn requests_follow_the_change_and_a_new_leader_lists_once() -> Result<()> 
     widgets.create("theirs", json!({})).await?;
     let theirs = widgets.patch("theirs/status", json!({ "status": { "conditions": [condition("Ready")] } })).await?;
     let pages = (count + 1_usize).div_ceil(500);
-    let (term, first) = (widgets.fixture.lead(&["p"]), widgets.render(1).await?);
+    let term = widgets.fixture.lead(&["p"]);
+    let first = widgets.render(1).await?;
     term.deploy(&first, &["p"]);
     widgets.expect_requests("widgets", &[("list", pages), ("patch", count)]).await?;
 
@@ -93,7 +94,8 @@ async fn requests_follow_the_change_and_a_new_leader_lists_once() -> Result<()> 
 
     // The new leader has no acknowledgement yet. It writes only to the object that is no longer declared.
     widgets.patch("w1", json!({ "spec": { "ours": false } })).await?;
-    let (term, render) = (widgets.fixture.lead(&["p"]), widgets.render(1).await?);
+    let term = widgets.fixture.lead(&["p"]);
+    let render = widgets.render(1).await?;
     term.rendered(&render);
     assert_eq!(widgets.until("w1", "/parents", json!([])).await?["status"]["conditions"], json!([]));
     term.report_outcome(&render, &["p"], PodOutcome::Serving);

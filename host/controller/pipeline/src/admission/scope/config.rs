@@ -58,7 +58,8 @@ impl<'a> ConfigText<'a> {
     /// Returns the range of a backend's section.
     pub(super) fn find(&self, backend: &BackendRecord) -> Option<Range<Position>> {
         let is_not_after = |header: &Header<'_>| header.name() <= backend.name.as_bytes();
-        let (mut low, mut high) = (self.core_end, self.chunks.len());
+        let mut low = self.core_end;
+        let mut high = self.chunks.len();
         while low.chunk + 1 < high {
             let middle = Position { chunk: low.chunk.midpoint(high), offset: 0 };
             if self.headers(middle).next().is_some_and(|header| is_not_after(&header)) {

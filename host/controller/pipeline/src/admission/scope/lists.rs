@@ -30,7 +30,8 @@ pub(super) fn reduce(
         Entries::CrtList(entries) => {
             let old = if let Some(Entries::CrtList(entries)) = old { Some(entries) } else { None };
             let offsets = replaced.iter().flat_map(|name| mentions(&file.content, name, "\n"));
-            let (mut counted, mut line) = (0, 0);
+            let mut counted = 0;
+            let mut line = 0;
             let users = offsets.collect::<BTreeSet<_>>().into_iter().map(|offset| {
                 line += count_lines(&file.content[mem::replace(&mut counted, offset)..offset]) as usize;
                 line
@@ -97,7 +98,8 @@ mod tests {
     fn skips_the_entries_between_two_distant_changes() {
         let old: SharedList<u32> = (0..20_000).collect();
         let mut new = old.clone();
-        (new[100], new[19_000]) = (30_000, 30_001);
+        new[100] = 30_000;
+        new[19_000] = 30_001;
         let written = Cell::new(0);
         let line = |entry: &u32| {
             written.set(written.get() + 1);

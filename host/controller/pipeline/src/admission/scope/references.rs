@@ -20,7 +20,9 @@ pub(super) enum Reference<'a> {
 
 /// Returns the backends and files of `rendered` that `text` names.
 pub(super) fn references<'a>(text: &str, rendered: &'a Rendered) -> Vec<Reference<'a>> {
-    let (mut found, mut seen, mut previous) = (Vec::new(), HashSet::new(), "");
+    let mut found = Vec::new();
+    let mut seen = HashSet::new();
+    let mut previous = "";
     for word in text.split(|c: char| !is_name_character(c) && c != '/').filter(|word| !word.is_empty()) {
         if DIRECTORY_KEYWORDS.contains(&previous) {
             let directory = word.trim_start_matches("./").trim_end_matches('/');

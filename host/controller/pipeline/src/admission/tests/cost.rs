@@ -49,7 +49,8 @@ fn rejected_output_is_checked_every_time() {
 #[ignore = "make test"]
 fn review_reuses_the_units_that_reconciliations_rendered() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
-    let (admission, compiled) = (&fixture.admission, fixture.admission.compiled.get());
+    let admission = &fixture.admission;
+    let compiled = fixture.admission.compiled.get();
     assert!(admission.memo.lock().is_none());
     allowed(&fixture.review_one(write(&service("first", "deny"))));
 
@@ -58,7 +59,8 @@ fn review_reuses_the_units_that_reconciliations_rendered() {
     compiled.store.lock().sync(&added);
     let snapshot = compiled.store.lock().snapshot();
     let reconcile = || {
-        let (haproxy, memo) = ((admission.haproxy)(), &mut compiled.memo.lock());
+        let haproxy = (admission.haproxy)();
+        let memo = &mut compiled.memo.lock();
         compiled.pipeline.execute(&snapshot, haproxy, Exclusions::default(), memo, Now(0)).unwrap()
     };
     let reconciled = reconcile();

@@ -142,7 +142,8 @@ fn reports_name_clash_with_a_core_section() {
 #[test]
 #[ignore = "make test"]
 fn allows_good_writes_renewals_and_deletions() {
-    let (site, renewed) = (site(), site());
+    let renewed = site();
+    let site = site();
     let mut sites = Sites::new(&numbered(&site, 40));
     allowed(&sites.decide(&write(&named(&site, "a-first"))));
     allowed(&sites.decide(&write(&with(named(&site, "site-new"), "/spec/peer", "site-030"))));
@@ -155,7 +156,8 @@ fn allows_good_writes_renewals_and_deletions() {
 #[test]
 #[ignore = "make test"]
 fn renewal_loads_the_new_certificate_and_ca_file() {
-    let (site, renewed) = (site(), site());
+    let renewed = site();
+    let site = site();
     let mut sites = Sites::new(&numbered(&site, 40));
     let (_, without) = sites.review(&delete(&named(&site, "site-037")), Duration::ZERO);
     let (_, renewal) = sites.review(&write(&named(&renewed, "site-037")), Duration::ZERO);
@@ -179,7 +181,8 @@ fn denies_deletion_of_a_backend_that_is_in_use() {
 fn denies_a_write_that_breaks_an_unchanged_backend() {
     let site = site();
     let mut owner = named(&site, "owner");
-    (owner["spec"]["userlist"], owner["spec"]["table"]) = (json!(true), json!(true));
+    owner["spec"]["userlist"] = json!(true);
+    owner["spec"]["table"] = json!(true);
     owner["spec"]["key_file"] = site["spec"]["key"].clone();
     let mut user = named(&site, "user");
     user["spec"]["uses"] = json!(true);

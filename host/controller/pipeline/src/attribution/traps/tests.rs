@@ -75,7 +75,8 @@ fn reconciler(validator: Arc<Failing>) -> impl FnMut() -> Option<String> {
     let mut store = compiled.store.into_inner();
     store.sync(&(0..100).map(service).collect::<Vec<_>>());
     let pipeline = Pipeline { validators: validator, ..compiled.pipeline };
-    let (snapshot, mut memo) = (store.snapshot(), Memo::default());
+    let snapshot = store.snapshot();
+    let mut memo = Memo::default();
     move || {
         let output = pipeline.execute(&snapshot, MinorVersion::new(3, 4), Exclusions::default(), &mut memo, Now(0));
         let mut names: Vec<_> = output.ok()?.findings.into_iter().map(|finding| finding.object.unwrap().name).collect();

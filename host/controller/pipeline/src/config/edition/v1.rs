@@ -50,7 +50,8 @@ pub(super) fn needs<'a>(
     if named != Some(LibraryEdition::V1) && !libraries.iter().any(is_replaceable) {
         return Vec::new();
     }
-    let (loaded, mut needs) = (Libraries(loaded(libraries, LibraryEdition::V1)), Vec::new());
+    let loaded = Libraries(loaded(libraries, LibraryEdition::V1));
+    let mut needs = Vec::new();
     for layer in layers.iter().filter(|layer| layer.library.and_then(original_of).is_none()) {
         let mut uses = [loaded.retired_uses(layer), loaded.older_uses(layer)].concat();
         let mut places = Vec::new();

@@ -65,7 +65,8 @@ pub(super) fn needs<'a>(
     layers: &[OwnLayer<'a>],
     named: Option<LibraryEdition>,
 ) -> Vec<Need<'a>> {
-    let (loaded, mut needs) = (loaded(libraries, LibraryEdition::V2), Vec::new());
+    let loaded = loaded(libraries, LibraryEdition::V2);
+    let mut needs = Vec::new();
     let is_private =
         |name: &str| !REPLACEABLE_SNIPPETS.contains(&name) && loaded.iter().any(|it| it.snippet(name).is_some());
     // A snippet that the user both defines and uses is the user's own, even if a later edition has taken its name.

@@ -26,7 +26,8 @@ fn second(name: &str) -> &'static BundledLibrary {
 
 /// Returns whether the candidate has all templates of the library.
 fn has_templates(candidate: &Candidate, library: &BundledLibrary) -> bool {
-    let (found, wanted) = (&candidate.templates, library.spec());
+    let found = &candidate.templates;
+    let wanted = library.spec();
     let has_snippet = |name: &str, text: &str| found.snippets.get(name).is_some_and(|it| *it.source == *text);
     let has_file = |name: &str, text: &str| found.files.get(name).is_some_and(|it| *it.template.source == *text);
     wanted.template_snippets.iter().all(|(name, it)| has_snippet(name, &it.template))

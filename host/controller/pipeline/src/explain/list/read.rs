@@ -90,7 +90,8 @@ impl<'a> Reader<'a> {
     where
         'a: 'm,
     {
-        let (rendered, mut entries) = (self.rendered, Vec::new());
+        let rendered = self.rendered;
+        let mut entries = Vec::new();
         for map in maps {
             let lines = (1..).zip(Map::of(rendered, map).into_iter().flat_map(|it| it.entries));
             for (line, MapEntry { key, value, .. }) in lines.filter(|(_, it)| !MapEntry::is_fragment(&it.key)) {
@@ -131,7 +132,8 @@ impl<'a> Reader<'a> {
             if has_error || has_conflict || hosts_of(owner).next().is_none() {
                 let annotations = field(object, &["metadata", "annotations"]);
                 let keys: Vec<_> = annotations.as_object().into_iter().flat_map(|all| all.keys()).collect();
-                let (kind, spec) = (&*reference.kind, field(object, &["spec"]));
+                let kind = &*reference.kind;
+                let spec = field(object, &["spec"]);
                 let json =
                     json!({ "owner": owner, "kind": kind, "spec": spec, "annotations": keys, "has_error": has_error });
                 objects.push(FaultyObject { owner, bytes: json.to_string().len(), json });

@@ -76,7 +76,8 @@ fn load_with(
     let manifests = [object("HAProxyTemplateConfig", "test", config), object("HAProxyPlugin", "signed", plugin)];
     let candidate = ConfigObjects::select(manifests).candidate().unwrap();
 
-    let (plugins, resources) = (LOADER.load(&candidate).set?, candidate.resources().unwrap());
+    let plugins = LOADER.load(&candidate).set?;
+    let resources = candidate.resources().unwrap();
     let renderer = Arc::new(Renderer::compile(candidate.templates.clone(), plugins.clone()).unwrap());
     let mut store = Store::new(resources.clone());
     store.sync(objects);

@@ -115,12 +115,14 @@ impl SharedFiles {
             let order = |entry: &CrtListEntry| if is_before(&entry.certificate, certificate) { Less } else { Greater };
             entries.binary_search_by(order).unwrap_or_else(|position| position)
         };
-        let (start, end) = (position(FilePath::lt), position(FilePath::le));
+        let start = position(FilePath::lt);
+        let end = position(FilePath::le);
         let before = (start..end).flat_map(|index| &entries[index].sni);
         let lines = self.crt_list_claims.resolve(list, certificate, &before.collect())?;
 
         let old = &self.files.get(list)?.content;
-        let (sorted, path) = (SortedLines::new(old), certificate.as_str().as_bytes());
+        let sorted = SortedLines::new(old);
+        let path = certificate.as_str().as_bytes();
         let range = sorted.offset(|first| first < path)..sorted.offset(|first| first <= path);
         let text = old.spliced(&[Splice { range, text: lines.text.into() }])?;
         let mut origins = self.sources.get(list)?.origins.clone();

@@ -47,7 +47,8 @@ impl JoinedLine {
             return Self { value: join(claims).into(), fragments: Vec::new(), count: claims.len() };
         };
         let room = limit.saturating_sub(key.len() + 1 + skipped.len()) / (prefix.len() + KEY_BYTES + separator.len());
-        let (mut fragments, mut count) = (Vec::new(), 0);
+        let mut fragments = Vec::new();
+        let mut count = 0;
         while fragments.len() < room.min(MAX_FRAGMENTS) {
             let rest = &claims[count..claims.len().min(MAX_CLAIMS)];
             let taken = &rest[..fitting(rest, KEY_BYTES)];

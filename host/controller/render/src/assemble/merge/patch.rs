@@ -72,11 +72,13 @@ impl SharedFiles {
         steps: &[UnitChange],
         earlier: &Self,
     ) -> Option<()> {
-        let (mut files, mut certificates) = (BTreeSet::new(), BTreeSet::new());
+        let mut files = BTreeSet::new();
+        let mut certificates = BTreeSet::new();
         let nothing = Claims::default();
         for step in steps {
             let (before, now) = step.indexes();
-            let (before, now) = (before.map(|index| &*old[index]), now.map(|index| &*new[index]));
+            let before = before.map(|index| &*old[index]);
+            let now = now.map(|index| &*new[index]);
             let [withdrawn, added] = [before, now].map(|unit| unit.map_or(&nothing, |unit| &unit.claims));
             if std::ptr::eq(withdrawn, added) {
                 continue;

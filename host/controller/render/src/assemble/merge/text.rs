@@ -16,7 +16,8 @@ impl<'a> SortedLines<'a> {
         let is_before = |line: &[u8]| is_before(line.split(|it| matches!(it, b' ' | b'\n')).next().unwrap_or_default());
         let following = self.0.partition_point(|(_, chunk)| is_before(chunk));
         let Some(&(offset, text)) = self.0[..following].last() else { return 0 };
-        let (mut low, mut high) = (0, text.len());
+        let mut low = 0;
+        let mut high = text.len();
         while low < high {
             let middle = low.midpoint(high);
             let start = text[low..middle].iter().rposition(|byte| *byte == b'\n').map_or(low, |end| low + end + 1);

@@ -47,7 +47,9 @@ proptest! {
         steps in vec(vec((0..5_usize, option::weighted(0.8, (0..7_usize, 0..8_usize, vec(0..24_usize, 1..3), 0..5_usize))), 1..3), 4..14),
     ) {
         let fixture = fixture();
-        let (renderer, mut store, mut memo) = (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+        let renderer = fixture.renderer();
+        let mut store = Store::new(fixture.resources.clone());
+        let mut memo = Memo::default();
         let mut sites = vec![None; 5];
         for edits in steps {
             for (number, edit) in edits {
@@ -71,8 +73,9 @@ fn rebuilt(before: &Rendered, after: &Rendered) -> usize {
 fn a_change_rebuilds_the_same_files_at_any_size() {
     for size in [10, 100] {
         let fixture = fixture();
-        let (renderer, mut store, mut memo) =
-            (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+        let renderer = fixture.renderer();
+        let mut store = Store::new(fixture.resources.clone());
+        let mut memo = Memo::default();
         let mut sites: Vec<_> = (0..size).map(|number| site(number, number, 0, &[number], "")).collect();
         let mut render = |sites: &[Value]| {
             put(&mut store, "things", sites);
@@ -95,8 +98,9 @@ fn a_change_rebuilds_the_same_files_at_any_size() {
 fn a_renewal_hashes_nothing_of_other_certificates() {
     let hashed = |size: usize| {
         let fixture = fixture();
-        let (renderer, mut store, mut memo) =
-            (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+        let renderer = fixture.renderer();
+        let mut store = Store::new(fixture.resources.clone());
+        let mut memo = Memo::default();
         let mut sites: Vec<_> = (0..size).map(|number| site(number, number, 0, &[number], "")).collect();
         let mut render = |sites: &[Value]| {
             put(&mut store, "things", sites);
@@ -119,7 +123,9 @@ fn a_change_to_large_files_matches_a_cold_render_and_hashes_little_of_them() {
         (0..20_000).map(|number| format!("# comment number {number} of a long configuration\n")).collect();
     let main = format!("global\n{core}{{{{ render_each('site', resources.things.list()) }}}}");
     let fixture = Fixture::new(&main, &[("site", UNIT)]);
-    let (renderer, mut store, mut memo) = (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+    let renderer = fixture.renderer();
+    let mut store = Store::new(fixture.resources.clone());
+    let mut memo = Memo::default();
     let mut sites: Vec<_> = (0..60).map(|number| site(number, 0, 0, &[], "")).collect();
     put(&mut store, "things", &sites);
     renderer.render(&inputs(&store), &mut memo).unwrap();

@@ -25,7 +25,9 @@ fn render_all(states: &[Things]) -> Vec<(String, u64)> {
         ("compare", "{{ map_entry('found.map', key=item.metadata.name, value=item.claims | length) }}"),
     ];
     let fixture = Fixture::new("global\n{{ map_file('found.map') and '' }}{{ hook('units') }}", &snippets);
-    let (renderer, mut store, mut memo) = (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+    let renderer = fixture.renderer();
+    let mut store = Store::new(fixture.resources.clone());
+    let mut memo = Memo::default();
     let render = |things: &Things| {
         let object = |(&(namespace, name), claims): (&(usize, usize), &Vec<Vec<usize>>)| {
             let metadata = json!({ "namespace": format!("n{namespace}"), "name": format!("{namespace}-{name:03}") });
@@ -62,7 +64,8 @@ proptest! {
     fn contested_follows_its_definition_after_any_history(
         batches in vec(vec(((0..3_usize, 0..3_usize), option::of(vec(vec(0..3_usize, 1..4), 0..3))), 1..4), 25),
     ) {
-        let (mut things, mut states) = (Things::new(), Vec::new());
+        let mut things = Things::new();
+        let mut states = Vec::new();
         for batch in batches {
             for (name, keys) in batch {
                 match keys {

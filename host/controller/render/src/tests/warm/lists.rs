@@ -73,7 +73,8 @@ impl Cluster {
     /// Returns a warm render, after comparing it with a cold one.
     fn rendered(&mut self) -> Rendered {
         put(&mut self.store, "things", &self.things.values().cloned().collect::<Vec<_>>());
-        let (snapshot, haproxy) = (self.store.snapshot(), MinorVersion::new(3, 4));
+        let snapshot = self.store.snapshot();
+        let haproxy = MinorVersion::new(3, 4);
         both(&self.renderer, &Inputs { snapshot, quarantined: Quarantined::default(), haproxy }, &mut self.memo)
     }
 }
@@ -135,6 +136,7 @@ fn keeps_the_layout_when_the_index_of_a_printing_unit_shifts() {
         cluster.set(100, None);
         (rendered.plan.sections.leaves().last().map(<[_]>::as_ptr), rendered)
     };
-    let (before, after) = (last_sections(), last_sections());
+    let before = last_sections();
+    let after = last_sections();
     assert_eq!(before.0, after.0, "the last sections are shared");
 }

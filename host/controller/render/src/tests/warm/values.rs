@@ -137,7 +137,8 @@ fn both(renderer: &Renderer, inputs: &Inputs, memo: &mut Memo) -> Option<Rendere
             Some(warm)
         }
         (warm, cold) => {
-            let (warm, cold) = (warm.err().map(|it| it.to_string()), cold.err().map(|it| it.to_string()));
+            let warm = warm.err().map(|it| it.to_string());
+            let cold = cold.err().map(|it| it.to_string());
             assert_eq!(warm, cold);
             assert!(warm.as_ref().is_some_and(|it| it.contains("collection `") || it.contains("broken")), "{warm:?}");
             None
@@ -157,8 +158,11 @@ fn inputs(store: &Store, quarantined: &Quarantined) -> Inputs {
 fn check_history(layout: usize, on_failure: UnitFailure, steps: &[Vec<Step>]) {
     let mut fixture = library(layout);
     fixture.set.unit_failure = on_failure;
-    let (renderer, mut store) = (fixture.renderer(), Store::new(fixture.resources.clone()));
-    let (mut memo, mut quarantined, mut last) = (Memo::default(), Quarantined::default(), None);
+    let renderer = fixture.renderer();
+    let mut store = Store::new(fixture.resources.clone());
+    let mut memo = Memo::default();
+    let mut quarantined = Quarantined::default();
+    let mut last = None;
     let mut things = BTreeMap::from([(("gateway", 0), thing("gateway", "x0", (0, 0), 0, 1))]);
     for batch in steps {
         for step in batch {
@@ -179,7 +183,8 @@ fn check_history(layout: usize, on_failure: UnitFailure, steps: &[Vec<Step>]) {
                     Arc::make_mut(&mut quarantined.files).extend(content.map(|content| (content, finding)));
                 }
                 Step::Propose(references, mode) => {
-                    let (current, mut clone) = (inputs(&store, &quarantined), memo.clone());
+                    let current = inputs(&store, &quarantined);
+                    let mut clone = memo.clone();
                     let snapshot =
                         store.overlay(&[upsert(&thing("route", "x1", references, mode, 1))]).unwrap().snapshot;
                     both(&renderer, &Inputs { snapshot, ..current.clone() }, &mut clone);
@@ -208,14 +213,16 @@ proptest! {
 /// Returns the number of rendered units for each of a series of changes among `routes` routes.
 fn rendered_units(layout: usize, routes: usize) -> Vec<(&'static str, u64)> {
     let fixture = library(layout);
-    let (renderer, mut store) = (fixture.renderer(), Store::new(fixture.resources.clone()));
+    let renderer = fixture.renderer();
+    let mut store = Store::new(fixture.resources.clone());
     let route = |name: usize, target: usize, mode: usize| thing("route", &format!("r{name}"), (0, target), mode, 1);
     let service = |name: usize, mode: usize| thing("service", &format!("x{name}"), (0, 0), mode, 1);
     let gateway = |mode: usize| thing("gateway", "x0", (0, 0), mode, 1);
     let mut things: BTreeMap<String, Value> = (0..routes).map(|it| (format!("r{it}"), route(it, it, 6))).collect();
     things.extend((0..=routes).map(|it| (format!("s{it}"), service(it, 1))));
     things.insert("g".to_owned(), gateway(8));
-    let (mut memo, mut untouched) = (Memo::default(), None);
+    let mut memo = Memo::default();
+    let mut untouched = None;
     let changes = [
         ("cold", "", None),
         ("nothing", "", None),

@@ -20,7 +20,8 @@ fn sends_only_the_changed_bytes() {
     let text = |port: u32| {
         (0..5000).map(|n| format!("  server s{n} 10.0.0.1:{}\n", if n == 2500 { port } else { 80 })).collect::<String>()
     };
-    let (old, new) = (text(8080), text(8081));
+    let old = text(8080);
+    let new = text(8081);
     let Patch { first: patch, part, .. } = between(old.as_bytes(), new.as_bytes(), Ranges::One).unwrap();
     assert_eq!((&*part, patch.replaced), (&b"1"[..], 1));
     assert_eq!(patched(old.as_bytes(), &patch, &part), new.as_bytes());
@@ -38,7 +39,8 @@ fn distant_changes_are_one_range_only_for_an_older_agent() {
         let port = |number| if [9_000, 15_000].contains(&number) { port } else { "" };
         (0..20_000).map(|n| format!("  server s{n} 10.0.0.1:80{}\n", port(n))).collect::<String>()
     };
-    let (old, new) = (text(""), text("81"));
+    let old = text("");
+    let new = text("81");
     let many = between(old.as_bytes(), new.as_bytes(), Ranges::Many).unwrap();
     assert_eq!((&*many.part, many.further_ranges.len()), (&b"8181"[..], 1));
     let one = between(old.as_bytes(), new.as_bytes(), Ranges::One).unwrap();
@@ -53,7 +55,8 @@ proptest! {
         new in prop::collection::vec(0_u8..3, 0..40),
         end in prop::collection::vec(0_u8..3, 0..9000),
     ) {
-        let (old, new) = ([&*start, &old, &end].concat(), [&*start, &new, &end].concat());
+        let old = [&*start, &old, &end].concat();
+        let new = [&*start, &new, &end].concat();
         if let Some(Patch { first: patch, part, .. }) = between(&old, &new, Ranges::One) {
             prop_assert_eq!(patched(&old, &patch, &part), new);
         }

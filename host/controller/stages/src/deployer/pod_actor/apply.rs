@@ -34,7 +34,8 @@ impl PodActor {
         let has_checks = checks::has_checks(&render.output.rendered.files);
         let plan = &render.output.rendered.plan;
         let mut report = self.new_report(render);
-        let (mut missing, mut refreshed) = (BTreeSet::new(), false);
+        let mut missing = BTreeSet::new();
+        let mut refreshed = false;
         for _ in 0..MAX_ATTEMPTS {
             self.read_state().await.map_err(|error| failed(&report, &error))?;
             let baseline = self.baseline.as_mut().expect("the state was read above");

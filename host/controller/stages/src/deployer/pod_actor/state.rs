@@ -97,11 +97,14 @@ impl PodState {
             PodEvent::Superseded => self.retry = None,
             PodEvent::Throttled(assignment) => self.retry = Some(Retry { due: now + BACKOFF.initial, assignment }),
             PodEvent::Deployed(assignment) => {
-                (self.failures, self.last, self.verify) = (0, Some(assignment), Some(now + VERIFY_INTERVAL));
+                self.failures = 0;
+                self.last = Some(assignment);
+                self.verify = Some(now + VERIFY_INTERVAL);
             }
             PodEvent::Failed(assignment, failure) => {
                 self.back_off(assignment.clone(), failure, now);
-                (self.last, self.verify) = (Some(assignment), Some(now + VERIFY_INTERVAL));
+                self.last = Some(assignment);
+                self.verify = Some(now + VERIFY_INTERVAL);
             }
             PodEvent::Acknowledged(assignment) => self.acknowledged = Some(assignment),
             PodEvent::Loaded(seq) => self.loaded = seq,

@@ -10,8 +10,10 @@ const VERSION: MinorVersion = MinorVersion::new(3, 2);
 /// Builds a render with a map of these keys, and a file that no worker reads.
 fn routes(seq: u64, keys: &[(&str, bool)], note: &str) -> Arc<Render> {
     let mut render = Render::clone(&with_map(seq, &FilePath::new("maps/a.map").unwrap(), keys));
-    let (rendered, noted) = (&mut render.output.rendered, with_note(seq, "a", note).output.rendered.clone());
-    let (plan, path) = (Arc::make_mut(&mut rendered.plan), FilePath::new("general/note").unwrap());
+    let rendered = &mut render.output.rendered;
+    let noted = with_note(seq, "a", note).output.rendered.clone();
+    let plan = Arc::make_mut(&mut rendered.plan);
+    let path = FilePath::new("general/note").unwrap();
     plan.files.insert(path.clone(), noted.plan.files[&path].clone());
     plan.id = Plan::identify(&plan.files);
     Arc::make_mut(&mut rendered.files).insert(path.clone(), noted.files[&path].clone());
@@ -75,7 +77,8 @@ async fn render_that_a_pod_has_loaded_is_never_reverted() {
 #[tokio::test(start_paused = true)]
 async fn rejection_ends_the_retries_of_a_reload_and_drift_is_still_repaired() {
     let mut fixture = Fixture::new();
-    let (loaded, bad) = (render(1, "a"), render(2, "b"));
+    let loaded = render(1, "a");
+    let bad = render(2, "b");
     fixture.deploy_all(std::slice::from_ref(&loaded)).await;
     fixture.agent.fail_next(Fault::RejectReload("[ALERT] bad"));
     fixture.schedule(&bad);

@@ -171,7 +171,8 @@ impl OutputSize {
 
 impl Metrics {
     fn count_render(&self, render: &Render) {
-        let (output, timing) = (&render.output, &render.output.timing);
+        let output = &render.output;
+        let timing = &render.output.timing;
         self.queue_wait_seconds.observe((render.started - render.trigger.since).as_secs_f64());
         self.render_seconds.observe(timing.render.as_secs_f64());
         self.renders.get_or_create(&CacheLabel { cache_state: timing.cache_state().label() }).inc();

@@ -146,7 +146,8 @@ async fn traces_superseded_and_failed_changes() {
     };
     let [first, second, failing] = [1, 2, 3].map(crate::events::Correlation);
     let of = |seq, correlation| Arc::new(Render { correlation, ..render_of(seq, "a", trigger()) });
-    let (older, newer) = (of(1, first), of(2, second));
+    let older = of(1, first);
+    let newer = of(2, second);
     let spans = spans_of([
         Event::TemplateRendered { correlation: first, render: older },
         Event::TemplateRendered { correlation: second, render: newer.clone() },

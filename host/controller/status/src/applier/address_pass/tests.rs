@@ -50,7 +50,8 @@ fn does_not_duplicate_an_address_that_is_already_listed() {
 #[test]
 fn keeps_a_shared_address_that_another_controller_wrote() {
     let owner = |name: &str| ConfigOwner { namespace: "shop".into(), name: name.into(), uid: "".into() };
-    let (ours, own) = (field_manager(&owner("main")), set(&["192.0.2.1"]));
+    let ours = field_manager(&owner("main"));
+    let own = set(&["192.0.2.1"]);
     let written_by = |manager: &str| {
         let fields = json!({ "f:status": { "f:loadBalancer": { "f:ingress": {} } } });
         let object = json!({
@@ -178,7 +179,8 @@ async fn visits_only_the_changed_ingresses_and_still_notices_unchanged_ones_that
         object
     };
     let listed = |name: &str| server.get(&path(name))["status"]["loadBalancer"]["ingress"].clone();
-    let (ours, empty) = (json!([{ "ip": "192.0.2.1" }]), json!([]));
+    let ours = json!([{ "ip": "192.0.2.1" }]);
+    let empty = json!([]);
     let mut ingresses: Vec<_> = (0..600).map(|number| ingress(&format!("app-{number}"), &ours)).collect();
     let compiled = Arc::new(compiled());
     let mut pass = AddressPass::new(server.api.clone(), ActiveConfig::new(compiled.clone()), OwnWrites::default());

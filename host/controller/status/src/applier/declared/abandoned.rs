@@ -21,7 +21,8 @@ pub(in crate::applier) async fn report_abandoned(
     report: impl Fn(Arc<[Finding]>),
 ) -> Infallible {
     let is_owned = |watch: &WatchedResource| access.owned.iter().any(|kind| kind.resource.resources == watch.resources);
-    let (mut searched, mut reported) = (None, Vec::new());
+    let mut searched = None;
+    let mut reported = Vec::new();
     loop {
         let (resync_count, snapshot, owner) = {
             let inputs = inputs.borrow_and_update();
@@ -48,7 +49,8 @@ pub(in crate::applier) async fn report_abandoned(
 }
 
 fn search(snapshot: &Snapshot, watch: &WatchedResource, owner: &ConfigOwner) -> Option<Finding> {
-    let (resources, label) = (&watch.resources, label(&watch.resources, owner));
+    let resources = &watch.resources;
+    let label = label(&watch.resources, owner);
     let mut abandoned = snapshot.of_resource(&watch.name).filter(|object| {
         object.at(&["metadata", "labels", OWNER_LABEL]).is_some_and(|value| value.as_str() == Some(&label))
     });

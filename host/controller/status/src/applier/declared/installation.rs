@@ -44,7 +44,8 @@ impl Installation {
 
     async fn read_workload(&self, api: &Api, namespace: &str) -> Result<Option<OwnerReference>, ApiError> {
         // The controller has the permission to list pods, but not to get one.
-        let (mut found, by_name) = (None, format!("metadata.name={}", self.pod));
+        let mut found = None;
+        let by_name = format!("metadata.name={}", self.pod);
         POD.objects(api, namespace).for_each("", &by_name, |pod| found = Some(pod)).await?;
         let Some(pod) = found else { return Ok(None) };
         let mut owners = decode_metadata(&pod)?.owner_references.into_iter().flatten();

@@ -95,7 +95,8 @@ impl ObjectWriter {
         let render = if is_overdue || has_no_pods { Some(newest) } else { inputs.settled.as_ref() };
         let render = render.filter(|render| self.seq < Some(render.seq));
         if let Some(render) = render {
-            (self.seq, self.waiting_since) = (Some(render.seq), None);
+            self.seq = Some(render.seq);
+            self.waiting_since = None;
         }
         if self.seq < Some(newest.seq) {
             self.waiting_since.get_or_insert_with(Instant::now);
@@ -224,7 +225,8 @@ impl Writer for ObjectWriter {
     type Written = WrittenObject;
 
     fn advance(&mut self, inputs: &StatusInputs) -> Option<Changes> {
-        let (owner, newest) = (inputs.config_state.owner.as_ref()?, inputs.newest.as_ref()?);
+        let owner = inputs.config_state.owner.as_ref()?;
+        let newest = inputs.newest.as_ref()?;
         if self.access.owned.is_empty() {
             return None;
         }

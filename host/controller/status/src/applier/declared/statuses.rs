@@ -82,7 +82,8 @@ pub(in crate::applier) struct WrittenStatus {
 
 impl StatusWriter {
     pub(in crate::applier) fn new(api: Api, access: Arc<WriteAccess>, own_writes: OwnWrites, clock: WallClock) -> Self {
-        let (manager, progress) = ("".into(), Progress::default());
+        let manager = "".into();
+        let progress = Progress::default();
         Self {
             api,
             access,
@@ -110,8 +111,9 @@ impl StatusWriter {
         let metadata = &object["metadata"];
         let text = |name: &str| metadata[name].as_str().unwrap_or_default().to_owned();
         let written = kind.own_conditions.iter().filter(|condition| is_only_writer(metadata, &self.manager, condition));
-        let (uid, resource_version, written_conditions) =
-            (text("uid"), text("resourceVersion"), written.cloned().collect());
+        let uid = text("uid");
+        let resource_version = text("resourceVersion");
+        let written_conditions = written.cloned().collect();
         let status = object["status"].as_object().cloned().unwrap_or_default();
         let is_written = |field: &&String| {
             let mut writers = status_writers(metadata, field).peekable();
@@ -203,7 +205,8 @@ impl Writer for StatusWriter {
     type Written = WrittenStatus;
 
     fn advance(&mut self, inputs: &StatusInputs) -> Option<Changes> {
-        let (owner, newest) = (inputs.config_state.owner.as_ref(), inputs.newest.as_ref()?);
+        let owner = inputs.config_state.owner.as_ref();
+        let newest = inputs.newest.as_ref()?;
         if self.owner.is_none() {
             self.manager = field_manager(owner?).into();
             self.owner = owner.cloned();
@@ -251,7 +254,8 @@ impl Writer for StatusWriter {
         }
         // RBAC may allow the list only for one name.
         let name = watch.field_selector.server_requirements().find(|(path, _)| path == "metadata.name");
-        let (labels, fields) = (watch.label_selector.to_string(), name.map(|(_, name)| name).unwrap_or_default());
+        let labels = watch.label_selector.to_string();
+        let fields = name.map(|(_, name)| name).unwrap_or_default();
         for namespace in namespaces {
             let visit = |object: Value| {
                 let text = |name: &str| Arc::from(object["metadata"][name].as_str().unwrap_or_default());
@@ -311,7 +315,8 @@ impl Writer for StatusWriter {
                     return result;
                 }
                 Err(error) if attempt < MAX_ATTEMPTS && self.learn_limit(kind, &error) => {
-                    (attempt, listed) = (attempt + 1, Some(live));
+                    attempt = attempt + 1;
+                    listed = Some(live);
                 }
                 // The schema may require a field, which must not keep the conditions from being removed.
                 Err(error) if error.is_permanent_rejection() && removes_fields => {

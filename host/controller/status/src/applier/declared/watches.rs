@@ -64,7 +64,8 @@ fn is_same_version(stored: &Arc<Object>, live: &Value) -> bool {
     // A map whose last key is ignored may be empty or absent.
     let is_empty = |value: &Value| is_subset(value, &Value::Null);
     let is_equal = |a: &Value, b: &Value| a == b || (is_empty(a) && is_empty(b));
-    let (stored_metadata, metadata) = (&fields["metadata"], &live["metadata"]);
+    let stored_metadata = &fields["metadata"];
+    let metadata = &live["metadata"];
     if !["uid", "generation", "labels", "annotations"]
         .iter()
         .all(|name| is_equal(&stored_metadata[name], &metadata[name]))

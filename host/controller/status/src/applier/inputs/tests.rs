@@ -19,7 +19,8 @@ fn completed(render: &Arc<Render>, pods: &[(&str, PodOutcome)]) -> Event {
 
 #[tokio::test]
 async fn settled_render_is_the_newest_that_every_pod_acknowledged() {
-    let (first, second) = (render(1, "a"), render(2, "b"));
+    let first = render(1, "a");
+    let second = render(2, "b");
     let mut inputs = StatusInputs::default();
     let mut settled = |events: Vec<Event>| {
         for event in events {
@@ -44,7 +45,8 @@ async fn settled_render_is_the_newest_that_every_pod_acknowledged() {
 
 #[tokio::test]
 async fn no_render_settles_while_a_pod_is_rejected() {
-    let (first, correlation) = (render(1, "a"), Correlation(1));
+    let first = render(1, "a");
+    let correlation = Correlation(1);
     let mut inputs = StatusInputs::default();
     inputs.reject([RejectedPod { name: "old".into(), reason: "its agent is old".into() }].into());
     inputs.apply_event(Event::HAProxyPodsDiscovered { correlation, pods: [pod("a")].into() }, Timestamp(0));
@@ -65,7 +67,8 @@ async fn findings_contain_only_current_problems() {
         render
     });
     let gate_completed = |seq, verdict| {
-        let (passed_by, checked_by) = (std::collections::BTreeSet::new(), Vec::new());
+        let passed_by = std::collections::BTreeSet::new();
+        let checked_by = Vec::new();
         let plan = render(seq, "a").plan();
         let duration = Duration::ZERO;
         let outcome = Arc::new(GateOutcome { seq, plan, verdict, passed_by, checked_by, duration, quarantined: 0 });
@@ -83,7 +86,8 @@ async fn findings_contain_only_current_problems() {
 
 #[tokio::test]
 async fn nothing_counts_as_deployed_without_a_pod() {
-    let (first, correlation) = (render(1, "a"), Correlation(1));
+    let first = render(1, "a");
+    let correlation = Correlation(1);
     let mut inputs = StatusInputs::default();
     let mut is_deployed_after = |event| {
         inputs.apply_event(event, Timestamp(0));

@@ -33,7 +33,8 @@ fn only_a_changed_file_gets_a_new_name() {
     let of = |files, kinds: &mut KindCache| Output::of(&render(files), &owner("shop"), kinds);
     let first = of(&[("maps/a.map", FileKind::Map, b"a 1\n"), ("maps/b.map", FileKind::Map, b"a 1\n")], &mut kinds);
     let second = of(&[("maps/a.map", FileKind::Map, b"a 2\n"), ("maps/b.map", FileKind::Map, b"a 1\n")], &mut kinds);
-    let (first, second) = (names(&first), names(&second));
+    let first = names(&first);
+    let second = names(&second);
     assert_eq!((first[0] == second[0], first[1] == second[1]), (false, true));
     assert_ne!(first[0], first[1], "the name also depends on the path");
     assert!(first[0].1.starts_with("shop-map-"), "{first:?}");

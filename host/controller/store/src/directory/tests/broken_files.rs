@@ -86,7 +86,8 @@ fn misspelt_namespace_does_not_delete_the_object() {
 
 #[test]
 fn file_broken_during_downtime_is_restored_from_private_records() {
-    let (mut d, state) = (Directory::new(), tempfile::tempdir().unwrap());
+    let mut d = Directory::new();
+    let state = tempfile::tempdir().unwrap();
     d.write("sub/a.yaml", &format!("{}---\n{SECRET}", object("a")));
     d.restart(&state);
     let before = d.values();
@@ -108,7 +109,8 @@ fn file_broken_during_downtime_is_restored_from_private_records() {
 
 #[test]
 fn deleted_objects_and_files_are_not_restored() {
-    let (mut d, state) = (Directory::new(), tempfile::tempdir().unwrap());
+    let mut d = Directory::new();
+    let state = tempfile::tempdir().unwrap();
     d.write("a.yaml", &[with_port("one", "80"), with_port("two", "80")].concat());
     d.write("b.yaml", SECRET);
     d.restart(&state);
@@ -128,7 +130,8 @@ fn deleted_objects_and_files_are_not_restored() {
 
 #[test]
 fn damaged_record_is_discarded_and_not_reported_as_kept() {
-    let (mut d, state) = (Directory::new(), tempfile::tempdir().unwrap());
+    let mut d = Directory::new();
+    let state = tempfile::tempdir().unwrap();
     d.write("a.yaml", &[with_port("one", "80"), with_port("two", "80")].concat());
     d.restart(&state);
     d.scan();
@@ -143,7 +146,8 @@ fn damaged_record_is_discarded_and_not_reported_as_kept() {
 
 #[test]
 fn failure_to_save_a_record_is_a_warning() {
-    let (mut d, state) = (Directory::new(), tempfile::tempdir().unwrap());
+    let mut d = Directory::new();
+    let state = tempfile::tempdir().unwrap();
     fs::write(state.path().join("records"), "").unwrap();
     d.write("a.yaml", &object("a"));
     d.restart(&state);

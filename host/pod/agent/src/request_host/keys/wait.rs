@@ -35,7 +35,8 @@ impl KeyWait {
 
     /// Returns whether a pod that is otherwise ready must still wait. After one `false`, it never returns `true` again.
     pub(crate) fn delays_readiness(&self) -> bool {
-        let (mut ready_at, now) = (self.ready_at.lock(), Instant::now());
+        let mut ready_at = self.ready_at.lock();
+        let now = Instant::now();
         let ready_at = ready_at.get_or_insert(now + MAX_READINESS_DELAY);
         if !self.is_fetching() {
             *ready_at = now.min(*ready_at);

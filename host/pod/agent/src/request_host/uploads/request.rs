@@ -114,7 +114,8 @@ impl BufferedRequest {
             if part.is_empty() {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }
-            let (count, needed) = (part.len(), self.body.len() + part.len());
+            let count = part.len();
+            let needed = self.body.len() + part.len();
             if needed > self.body.capacity() {
                 self.reserve((needed + needed / 2).min(expected).max(needed))?;
             }
@@ -135,7 +136,9 @@ impl BufferedRequest {
 
     /// Writes what has been read, and frees it. Its budget stays reserved for the request host's copy.
     pub(super) async fn write(&mut self, output: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-        let (mut start, body, mut end) = (std::mem::take(&mut self.head), std::mem::take(&mut self.body), Vec::new());
+        let mut start = std::mem::take(&mut self.head);
+        let body = std::mem::take(&mut self.body);
+        let mut end = Vec::new();
         if self.is_chunked && !body.is_empty() {
             start.extend(format!("{:x}\r\n", body.len().saturating_add(self.chunk_rest)).bytes());
             end.extend(if self.chunk_rest == 0 { &b"\r\n"[..] } else { &[] });
@@ -171,7 +174,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_request_continues_where_the_limit_stopped_reading() {
-        let (length, chunked) = ("Content-Length", "transfer-encoding: chunked");
+        let length = "Content-Length";
+        let chunked = "transfer-encoding: chunked";
         for (framing, sent, body, is_complete, relayed) in [
             (&*format!("{length}: 4"), "abcd", "abcd", true, "abcd"),
             (&format!("{length}: 5"), "abcde", "abcd", false, "abcde"),
@@ -187,7 +191,8 @@ mod tests {
             ),
         ] {
             let head = format!("POST / HTTP/1.1\r\n{framing}\r\nx-haptic-upload: 4|shop|t|s\r\n\r\n");
-            let (text, mut output) = (format!("{head}{sent}"), Vec::new());
+            let text = format!("{head}{sent}");
+            let mut output = Vec::new();
             let mut input = text.as_bytes();
             let mut request = BufferedRequest::read(&mut input, &FairBudget::new(1 << 20)).await.unwrap();
             assert_eq!((&request.body[..], request.is_complete), (body.as_bytes(), is_complete), "{sent}");

@@ -26,7 +26,8 @@ impl<'a> Evaluation<'a> {
         let Some(root) = root else { return Ok(Vec::new()) };
         let parent = |outer: &[&'a Location]| outer.last().map_or(root, |location| &location.block);
         let is_exact = |location: &&Location| location.matching == LocationMatch::Exact;
-        let (mut chain, mut settled) = (Vec::new(), 0);
+        let mut chain = Vec::new();
+        let mut settled = 0;
         'descent: loop {
             while !chain.last().is_some_and(is_exact)
                 && let Some(location) = self.best_prefix(parent(&chain), if chain.is_empty() { shortest } else { 0 })
@@ -47,7 +48,8 @@ impl<'a> Evaluation<'a> {
     }
 
     fn best_prefix(&self, block: &'a Block, mut shortest: usize) -> Option<&'a Location> {
-        let (path, mut best) = (self.rules.path(), None);
+        let path = self.rules.path();
+        let mut best = None;
         for location in &block.locations {
             let beats_route = location.path.len() >= shortest
                 || best.is_none()
@@ -58,7 +60,8 @@ impl<'a> Evaluation<'a> {
                 LocationMatch::Prefix | LocationMatch::Priority
                     if beats_route && path.starts_with(location.path.as_bytes()) =>
                 {
-                    (best, shortest) = (Some(location), location.path.len());
+                    best = Some(location);
+                    shortest = location.path.len();
                 }
                 _ => {}
             }

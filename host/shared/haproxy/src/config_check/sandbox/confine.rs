@@ -15,7 +15,8 @@ use crate::config_check::{
 
 /// Enters new namespaces as their root user, which has no more rights on the host than the current user.
 pub(super) fn enter_namespaces() -> io::Result<()> {
-    let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+    let user = geteuid().as_raw();
+    let group = getegid().as_raw();
     let flags = UnshareFlags::NEWUSER | UnshareFlags::NEWNET | UnshareFlags::NEWPID | UnshareFlags::NEWIPC;
     #[expect(deprecated, reason = "unsafe only for file tables, which these flags do not affect")]
     rustix::thread::unshare(flags)?;

@@ -50,7 +50,8 @@ pub(super) async fn update(relay: &Relay, wanted: &BackendServers) -> Result<(),
     let changes: Vec<_> = known.map(|((backend, servers), held)| Changes::between(backend, &held, servers)).collect();
     let additions: Vec<_> = changes.iter().flat_map(|it| it.additions.clone()).collect();
     let mut responses = relay.attempt(&additions).await?;
-    let (mut rest, mut removals) = (responses.as_slice(), Vec::new());
+    let mut rest = responses.as_slice();
+    let mut removals = Vec::new();
     for Changes { additions, removals: own, is_served } in changes {
         let (results, later) = rest.split_at(additions.len());
         rest = later;
@@ -80,7 +81,8 @@ impl Changes {
             unused.entry((server.address.map(|it| it.to_canonical()), server.port)).or_default().push(server);
         }
         // The worker deletes no servers, so their number makes a name unique.
-        let (mut changes, mut count) = (Self::default(), held.len());
+        let mut changes = Self::default();
+        let mut count = held.len();
         for server in wanted {
             let ServerRecord { address: ServerAddress::Ip(address), port, weight, .. } = *server else { continue };
             match unused.get_mut(&(Some(address.to_canonical()), port)).and_then(Vec::pop) {
@@ -88,7 +90,8 @@ impl Changes {
                 Some(known) => changes.additions.push(set(&known.name, weight, ServerState::Ready)),
                 None => {
                     count += 1;
-                    let (name, keywords) = (format!("{}.{count}", server.name), server.keywords.clone());
+                    let name = format!("{}.{count}", server.name);
+                    let keywords = server.keywords.clone();
                     let add = Op::ServerAdd {
                         backend: backend.into(),
                         server: name.as_str().into(),

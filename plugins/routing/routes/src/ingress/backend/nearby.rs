@@ -70,7 +70,8 @@ fn items(list: &Value) -> &[Value] {
 
 impl Scope {
     fn groups(&self, input: &NearbyInput) -> Vec<Group> {
-        let (mut places, mut ready) = (BTreeMap::<&str, BTreeMap<usize, Vec<&Value>>>::new(), 0);
+        let mut places = BTreeMap::<&str, BTreeMap<usize, Vec<&Value>>>::new();
+        let mut ready = 0;
         for (index, slice) in input.slices.iter().enumerate() {
             for endpoint in items(&slice["endpoints"]).iter().filter(|it| it["conditions"]["ready"] != false) {
                 let names = self.places(endpoint, input.distribution.as_deref());

@@ -80,7 +80,8 @@ impl Annotations {
         allowed: Allowed,
     ) -> Result<Admitted> {
         let Self { marks, settings, haproxy, unenforced_access_control, .. } = self;
-        let (annotations, policies) = (closer.annotations, self.policies.unwrap_or_default());
+        let annotations = closer.annotations;
+        let policies = self.policies.unwrap_or_default();
         let failed = || {
             let handled = annotations.keys().cloned().collect();
             Summary { options: Some(Options::default()), closed: true, guarded: true, handled, ..Summary::default() }
@@ -104,7 +105,8 @@ impl Annotations {
             is_closed |= unhandled::report(translation, input)?;
         }
         let basic = if is_closed { None } else { read_or_close(translation, annotations, &summary, allowed)? };
-        let (is_closed, mut backend) = (basic.is_none(), basic.unwrap_or_default());
+        let is_closed = basic.is_none();
+        let mut backend = basic.unwrap_or_default();
         backend.by_target_port = summary.has(|it| it.like_nginx);
         if summary.passthrough.is_some() && !is_closed {
             backend.policy.insert("passthrough".to_owned(), "true".into());
@@ -121,7 +123,8 @@ impl Annotations {
             rules: Some(Box::new(summary.passthrough_lists.clone())),
             ..Backend::default()
         });
-        let (is_canary, policy) = (summary.is_canary(), backend.policy.clone());
+        let is_canary = summary.is_canary();
+        let policy = backend.policy.clone();
         let balance = backend.balance.as_deref().unwrap_or(basic::DEFAULT_BALANCE).to_owned();
         let context =
             Some(Context { summary: Some(summary), is_closed, balance, policy, settings, marks, keeps_options: false });

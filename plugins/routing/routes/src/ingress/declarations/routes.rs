@@ -159,7 +159,9 @@ impl<'a> Router<'a> {
     fn route(&self, translation: &mut Translation, path: &PlannedPath, annotated: Option<&Annotated>) -> Routed {
         let (target, backends) = path.problem.clone().map_or_else(|| self.target(path, annotated), Err)?;
         let PartialRoute { name, hosts, matching, claimed, yields } = path.route.clone();
-        let (targets, checks, format) = (vec![target], Vec::new(), TableFormat::default());
+        let targets = vec![target];
+        let checks = Vec::new();
+        let format = TableFormat::default();
         let route =
             Route { name, hosts, listener: None, matching, targets, checks, shared: false, claimed, yields, format };
         Ok((backends, self.encoder.groups(translation, route).map_err(|problem| Finding::invalid(problem, FIX_ROUTE))?))
@@ -188,7 +190,8 @@ impl<'a> Router<'a> {
         };
         let with_variant =
             |service, variant: Option<usize>| self.with_variant(service, variant.map(|it| &annotated.variants[it]));
-        let (mut target, mut backends) = (annotated.targets[index].clone(), vec![with_variant(&service, own.variant)]);
+        let mut target = annotated.targets[index].clone();
+        let mut backends = vec![with_variant(&service, own.variant)];
         target.backend.clone_from(own.fallback.as_ref().unwrap_or(&backends[0].name));
         if let Some(((service, variant), canary)) = own.canary.as_ref().zip(target.policy.canary.as_mut()) {
             backends.push(with_variant(service, *variant));
@@ -207,7 +210,9 @@ impl<'a> Router<'a> {
         if !rules.is_empty() {
             backend.rules.get_or_insert_default().overlay(rules);
         }
-        let (kind, balance, policy) = (BackendKind::Timed, Some(balance), into_map(policy));
+        let kind = BackendKind::Timed;
+        let balance = Some(balance);
+        let policy = into_map(policy);
         let mut backend = Backend { kind, balance, policy, directives, is_upstream, ..backend };
         let rules = Rules::of(&backend, self.admitted.haproxy);
         let settings = json!([backend.balance, rules, backend.keywords, backend.policy, is_upstream]);

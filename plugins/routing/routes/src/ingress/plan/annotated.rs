@@ -75,7 +75,8 @@ pub(super) fn translate(
     let wanted = main.options.host_aliases.iter().flatten().filter(|alias| !own_hosts.contains(alias)).cloned();
     let aliases =
         if own_hosts.iter().any(|host| !host.is_empty()) { hosts.free(translation, wanted)? } else { Vec::new() };
-    let (references, names) = (References { namespace: &metadata.namespace }, [&*own_hosts, &aliases].concat());
+    let references = References { namespace: &metadata.namespace };
+    let names = [&*own_hosts, &aliases].concat();
     let is_closed = summary.closed || context.is_closed;
     let checks =
         if is_closed { None } else { IngressChecks::declare(translation, metadata, &summary.policies, &main.options)? };
@@ -178,7 +179,8 @@ impl Scope {
 
 impl Planner<'_> {
     fn plan(&mut self, translation: &mut Translation, mut path: IngressPath<'_>, scope: &Scope) -> Result<PlannedPath> {
-        let (mut target, mut names) = (PathTarget::default(), Vec::new());
+        let mut target = PathTarget::default();
+        let mut names = Vec::new();
         if let Some(host) = path.host.clone() {
             names = self.names_of(translation, &host, scope)?;
             if let Some(resolved) = scope.resolved.as_ref().filter(|_| path.problem.is_none()) {
@@ -195,7 +197,8 @@ impl Planner<'_> {
         target.is_guarded =
             self.is_protected || scope.resolved.is_none() || self.marks.has_snippet(path.host.as_deref());
         let mut planned = PlannedPath { target: Some(target), ..PlannedPath::new(translation, path) };
-        (planned.route.name, planned.route.hosts) = (self.metadata.id(), names);
+        planned.route.name = self.metadata.id();
+        planned.route.hosts = names;
         Ok(planned)
     }
 
@@ -207,8 +210,9 @@ impl Planner<'_> {
         scope: &Scope,
         resolved: &Resolved,
     ) -> Result<PathTarget> {
-        let (namespace, service, facts) =
-            (self.hosts.namespace, ServiceRef::of(path.backend), self.hosts.facts(translation, host)?);
+        let namespace = self.hosts.namespace;
+        let service = ServiceRef::of(path.backend);
+        let facts = self.hosts.facts(translation, host)?;
         let of_host = self.marks.apply(translation, host, &scope.options)?;
         let options = of_host.as_ref().unwrap_or(&scope.options);
         if is_on(options.server_block_closes) {

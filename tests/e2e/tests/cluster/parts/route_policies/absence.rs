@@ -43,7 +43,8 @@ async fn routes_stay_protected_without_their_policies() -> Result<()> {
     let stack = Stack::prepare_in(TestEnv::open_isolated("policy-absence").await?).await?;
     let env = &stack.env;
     let mut definition = env.objects.get(CUSTOM_RESOURCE_DEFINITION, "", DEFINITION).await?;
-    (definition["metadata"], definition["status"]) = (json!({ "name": DEFINITION }), json!({}));
+    definition["metadata"] = json!({ "name": DEFINITION });
+    definition["status"] = json!({});
     env.cluster().kubectl(&["delete", "crd", DEFINITION]).await?;
     let webhook = Webhook::prepare(&stack).await?;
     webhook.renew().await?;

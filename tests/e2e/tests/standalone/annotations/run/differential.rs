@@ -152,7 +152,8 @@ async fn compare(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key], hooks
         results.push(run.observe().await);
         run.haptic.stop().await;
         drop(run.haptic);
-        (stage, cases) = (run.stage, run.cases);
+        stage = run.stage;
+        cases = run.cases;
         fs::remove_dir_all(stage.shop.state())?;
     }
     Ok(differences(&results[0], &results[1]))
@@ -187,8 +188,10 @@ impl Run<'_> {
     }
 
     async fn observe_case(&self, prepared: &Prepared<'_>) -> Vec<(Subject, String)> {
-        let (source, mut observations) = (prepared.source, Vec::new());
-        let (default_host, default_paths) = (source.host(), ["/".to_owned()]);
+        let source = prepared.source;
+        let mut observations = Vec::new();
+        let default_host = source.host();
+        let default_paths = ["/".to_owned()];
         let is_random = RANDOM_WORDS.iter().any(|word| source.mentions(word));
         for (round, variants) in (1..).zip(matrix::runs(source, &prepared.case, self.variants)) {
             let mut client = Client::default();

@@ -116,7 +116,8 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
     let mut names = BTreeSet::new();
     let mut hooks = BTreeSet::new();
     for library in libraries::libraries(&checkout())? {
-        let (name, spec) = (text(&library["metadata"]["name"]), &library["spec"]);
+        let name = text(&library["metadata"]["name"]);
+        let spec = &library["spec"];
         names.insert(format!("{name} revision {}", text(&spec["revision"])));
         for (kind, field) in [
             ("snippet", "templateSnippets"),

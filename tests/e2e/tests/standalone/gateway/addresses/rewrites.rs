@@ -25,12 +25,14 @@ async fn only_moved_paths_get_the_guards_of_ingresses(haproxy: HaproxyBuild) -> 
     });
     let mut policy = object("RoutePolicy", "rewrite", spec);
     policy["apiVersion"] = "haptic.rs/v1alpha1".into();
-    let (root, admin) = (site("root", "half.test", "/", &[])?, site("admin", "half.test", "/admin", &[CLOSED])?);
+    let root = site("root", "half.test", "/", &[])?;
+    let admin = site("admin", "half.test", "/admin", &[CLOSED])?;
     shop.apply("objects", &[route, policy, root, admin])?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
 
     for prefix in ["/app/alias", "/app/old"] {
-        let (open, guarded) = (format!("{prefix}/help"), format!("{prefix}/admin"));
+        let open = format!("{prefix}/help");
+        let guarded = format!("{prefix}/admin");
         assert_eq!(result(&shop, "half.test", &open).await?, "new-1", "{open}");
         assert_eq!(result(&shop, "half.test", &guarded).await?, "403", "{guarded}");
         let over_http2 = shop.curl_tls("half.test", &guarded).arguments(&["--http2"]).send().await?;

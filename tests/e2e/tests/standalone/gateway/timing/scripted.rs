@@ -38,7 +38,9 @@ type Attempts = Arc<Mutex<HashMap<String, Vec<Attempt>>>>;
 
 impl Scripted {
     pub(super) async fn start(address: SocketAddr) -> Result<Self> {
-        let (listener, attempts, mut task) = (TcpListener::bind(address).await?, Attempts::default(), JoinSet::new());
+        let listener = TcpListener::bind(address).await?;
+        let attempts = Attempts::default();
+        let mut task = JoinSet::new();
         let shared = attempts.clone();
         task.spawn(async move {
             let mut connections = JoinSet::new();

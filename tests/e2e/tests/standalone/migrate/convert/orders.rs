@@ -57,12 +57,15 @@ const MAX_INGRESSES: usize = 4;
 #[test]
 #[ignore = "make test-proxy"]
 fn no_order_of_applying_and_deleting_admits_a_denied_request() -> Result<()> {
-    let (mut rng, installation) = (Rng::with_seed(seed()?), Installation::new()?);
+    let mut rng = Rng::with_seed(seed()?);
+    let installation = Installation::new()?;
     let (host_count, order_count) = if is_long_run() { (60, 6) } else { (12, 2) };
     let hosts: Vec<_> = (0..host_count).map(|number| format!("h{number}.example")).collect();
     let by_host: Vec<_> = hosts.iter().map(|host| generate(host, &mut rng)).collect();
     let ingresses = by_host.concat();
-    let (all, mut served, mut denied) = (requests_for(&hosts, &mut rng), Vec::new(), Vec::new());
+    let all = requests_for(&hosts, &mut rng);
+    let mut served = Vec::new();
+    let mut denied = Vec::new();
     for (decision, request) in installation.decide(&ingresses, &all)?.into_iter().zip(all) {
         match decision.status {
             Some(401 | 403) => denied.push(request),
@@ -125,7 +128,9 @@ fn no_order_of_applying_and_deleting_admits_a_denied_request() -> Result<()> {
 
 /// Returns the Ingresses of one host, and perhaps a canary for the last one.
 fn generate(host: &str, rng: &mut Rng) -> Vec<Value> {
-    let (mut all, has_tls, is_mixed) = (Vec::new(), rng.bool(), rng.u8(..4) == 0);
+    let mut all = Vec::new();
+    let has_tls = rng.bool();
+    let is_mixed = rng.u8(..4) == 0;
     let count = rng.usize(2..=MAX_INGRESSES);
     for number in 0..count {
         let (path, path_type) = PATHS[rng.usize(..PATHS.len())];
@@ -201,7 +206,8 @@ impl Installation {
 
     fn decide(&self, objects: &[Value], requests: &[Request]) -> Result<Vec<Decision>> {
         let OfflineRender { loaded, prepared, rendered } = &render_objects(&[&self.objects, objects].concat())?;
-        let (snapshot, sources) = (&prepared.store.snapshot(), &loaded.candidate.sources);
+        let snapshot = &prepared.store.snapshot();
+        let sources = &loaded.candidate.sources;
         let explainer = Explainer { rendered, snapshot, renderer: &prepared.renderer, sources };
         let batches = requests.chunks(16).map(|batch| batch.iter().map(probe).collect()).collect();
         // A cold render and an empty cache keep this result independent of the converter's shortcuts.

@@ -34,7 +34,9 @@ enum State {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn keys_outlast_restarts_during_an_outage_and_a_check_without_keys_is_reported() -> Result<()> {
-    let (shop, provider, haproxy) = (Shop::open().await?, Provider::start().await?, builds(&["3.4"]).remove(0));
+    let shop = Shop::open().await?;
+    let provider = Provider::start().await?;
+    let haproxy = builds(&["3.4"]).remove(0);
     shop.add_libraries(&["annotations"])?;
     shop.configure(&json!({ "request_checks": { "allowed_urls": [provider.url] } }))?;
     let route = |name: &str, path: &str| {
@@ -83,7 +85,8 @@ async fn keys_outlast_restarts_during_an_outage_and_a_check_without_keys_is_repo
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn only_the_first_readiness_waits_for_keys_and_not_for_long() -> Result<()> {
-    let (mut checked, provider) = (CheckedPod::start().await?, Provider::start().await?);
+    let mut checked = CheckedPod::start().await?;
+    let provider = Provider::start().await?;
     let check = |path: &str| {
         // The 403 for the missing claim shows that the token was verified.
         let settings = json!({
@@ -130,7 +133,8 @@ fn authorization() -> String {
 impl Provider {
     async fn start() -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (url, (state, states)) = (format!("http://{}", listener.local_addr()?), watch::channel(State::Up));
+        let url = format!("http://{}", listener.local_addr()?);
+        let (state, states) = watch::channel(State::Up);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 tokio::spawn(respond(stream, states.clone()));

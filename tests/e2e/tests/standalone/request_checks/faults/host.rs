@@ -112,7 +112,8 @@ impl Spop {
     pub(super) fn receive(&mut self) -> Result<(usize, Variables)> {
         let frame = self.read()?;
         let mut rest = &frame[5..];
-        let (stream, _frame) = (take_integer(&mut rest), take_integer(&mut rest));
+        let stream = take_integer(&mut rest);
+        let _frame = take_integer(&mut rest);
         let mut variables = Variables::new();
         while rest.split_off(..3).is_some() {
             let name = take_string(&mut rest);
@@ -158,7 +159,8 @@ fn string(bytes: &[u8]) -> Vec<u8> {
 }
 
 fn take_integer(rest: &mut &[u8]) -> usize {
-    let (mut number, mut shift) = (0, 0);
+    let mut number = 0;
+    let mut shift = 0;
     loop {
         let byte = usize::from(*rest.split_off_first().expect("the integer is complete"));
         number += byte << shift;

@@ -37,7 +37,8 @@ pub(super) struct Agent {
 
 impl Agent {
     pub(super) async fn start(address: SocketAddr) -> Result<Self> {
-        let (listener, messages) = (TcpListener::bind(address).await?, Arc::default());
+        let listener = TcpListener::bind(address).await?;
+        let messages = Arc::default();
         let shared = Arc::clone(&messages);
         let task = tokio::spawn(async move {
             let mut connections = JoinSet::new();
@@ -136,11 +137,13 @@ fn text(input: &mut &[u8]) -> String {
 
 fn integer(input: &mut &[u8]) -> usize {
     let mut value = usize::from(input.get_u8());
-    let (mut has_more, mut shift) = (value >= 240, 4);
+    let mut has_more = value >= 240;
+    let mut shift = 4;
     while has_more {
         let byte = input.get_u8();
         value += usize::from(byte) << shift;
-        (has_more, shift) = (byte >= 128, shift + 7);
+        has_more = byte >= 128;
+        shift = shift + 7;
     }
     value
 }

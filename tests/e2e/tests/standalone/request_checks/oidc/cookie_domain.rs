@@ -24,7 +24,8 @@ on_haproxy!(shares_one_session:
 );
 
 async fn shares_one_session(haproxy: HaproxyBuild) -> Result<()> {
-    let (shop, listener) = (Shop::open().await?, TcpListener::bind("127.0.0.1:0").await?);
+    let shop = Shop::open().await?;
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
     let issuer = format!("http://{}", listener.local_addr()?);
     tokio::spawn(serve_provider(listener, issuer.clone()));
     shop.add_libraries(&["annotations"])?;
@@ -87,7 +88,8 @@ async fn serve_provider(listener: TcpListener, issuer: String) -> Result<()> {
 }
 
 async fn respond(stream: TcpStream, issuer: String) -> Result<()> {
-    let (mut stream, mut head) = (BufReader::new(stream), String::new());
+    let mut stream = BufReader::new(stream);
+    let mut head = String::new();
     while stream.read_line(&mut head).await? > "\r\n".len() {}
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).unwrap_or("0");
     let mut form = String::new();

@@ -74,7 +74,8 @@ async fn run(has_store: bool) -> Result<()> {
     // Two tabs show the login page. The login begins on one pod and finishes on the other.
     let browser = Browser::start(Scripts::On).await?;
     browser.ignore_certificate_errors().await?;
-    let (page, other_page) = (format!("{origin}/cart?q={}", "a".repeat(2500)), format!("{origin}/orders"));
+    let page = format!("{origin}/cart?q={}", "a".repeat(2500));
+    let other_page = format!("{origin}/orders");
     browser.open(&other_page).await?;
     let second_tab = browser.open_tab().await?;
     browser.ignore_certificate_errors().await?;
@@ -179,7 +180,8 @@ impl Keycloak {
     async fn start(address: &str, origin: &str) -> Result<Self> {
         let script = tools::directory("keycloak").join("bin/kc.sh");
         ensure!(script.exists(), "{} is missing: run `make test-logins`", script.display());
-        let (directory, groups) = (tempfile::tempdir()?, (0..GROUPS).map(group).collect::<Vec<_>>());
+        let directory = tempfile::tempdir()?;
+        let groups = (0..GROUPS).map(group).collect::<Vec<_>>();
         let mapper = |kind: &str, config: Value| json!({ "name": kind, "protocol": "openid-connect", "protocolMapper": kind, "config": config });
         let realm = json!({
             "realm": "shop", "enabled": true, "sslRequired": "none", "accessTokenLifespan": 4, "revokeRefreshToken": true,

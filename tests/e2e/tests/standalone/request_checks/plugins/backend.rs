@@ -23,8 +23,9 @@ pub(super) struct Backend {
 
 impl Backend {
     pub(super) async fn start(address: SocketAddr) -> Result<Self> {
-        let (listener, requests, mut task) =
-            (TcpListener::bind(address).await?, Arc::<AtomicUsize>::default(), JoinSet::new());
+        let listener = TcpListener::bind(address).await?;
+        let requests = Arc::<AtomicUsize>::default();
+        let mut task = JoinSet::new();
         let counter = requests.clone();
         task.spawn(async move {
             let mut connections = JoinSet::new();
@@ -59,7 +60,9 @@ async fn serve(mut stream: BufReader<TcpStream>, requests: Arc<AtomicUsize>) -> 
         }
         body.extend(&chunk[..chunk.len() - 2]);
     }
-    let (status, received, length) = (header("x-status").unwrap_or("200"), super::summary(&body), head.len());
+    let status = header("x-status").unwrap_or("200");
+    let received = super::summary(&body);
+    let length = head.len();
     let fields = format!("x-received: {received}\r\ncontent-length: {length}\r\nconnection: close");
     Ok(stream.write_all(format!("HTTP/1.1 {status} Status\r\n{fields}\r\n\r\n{head}").as_bytes()).await?)
 }

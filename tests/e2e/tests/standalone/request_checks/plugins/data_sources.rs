@@ -57,7 +57,8 @@ on_haproxy!(pinned:
 );
 
 async fn pinned(haproxy: HaproxyBuild) -> Result<()> {
-    let (site, database) = (Site::open().await?, fs::read(repository_path(DATABASE))?);
+    let site = Site::open().await?;
+    let database = fs::read(repository_path(DATABASE))?;
     let sha256 = hex::encode(Sha256::digest(&database));
     let server = FileServer::start(&site, Some(database)).await?;
     install(&site, &server, json!({ "sha256": sha256 }))?;
@@ -78,7 +79,8 @@ struct FileServer {
 impl FileServer {
     async fn start(site: &Site, content: Option<Vec<u8>>) -> Result<Self> {
         let address: SocketAddr = format!("{}:9001", site.shop.address(42)).parse()?;
-        let (listener, mut task) = (TcpListener::bind(address).await?, JoinSet::new());
+        let listener = TcpListener::bind(address).await?;
+        let mut task = JoinSet::new();
         let (content, current) = watch::channel(content);
         task.spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {

@@ -21,8 +21,8 @@ on_haproxy!(plugins_have_effects:
 async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
     let site = Site::open().await?;
     let install = |content: &[u8], text: &str| {
-        let (path, digest) =
-            (site.shop.manifests().with_file_name("large"), |it: &[u8]| hex::encode(Sha256::digest(it)));
+        let path = site.shop.manifests().with_file_name("large");
+        let digest = |it: &[u8]| hex::encode(Sha256::digest(it));
         fs::write(&path, content)?;
         let metadata = json!({ "name": "texts", "namespace": "haptic" });
         site.shop.apply(

@@ -89,7 +89,8 @@ async fn first_party_plugins_work(haproxy: HaproxyBuild) -> Result<()> {
     for (password, expected) in [("ann:password", 200), ("ann:a", 401), ("ann:b", 401)] {
         assert_eq!(login(password).await?.status, expected);
     }
-    let (right, wrong) = (login("ann:password").await?, login("ann:c").await?);
+    let right = login("ann:password").await?;
+    let wrong = login("ann:c").await?;
     assert_eq!((right.status, &right.headers, &right.body), (403, &wrong.headers, &wrong.body));
 
     let lifted = select("ban", &json!({ "failures": 2, "lift": { "0.0.0.0/0": 1 } }));

@@ -13,10 +13,12 @@ use super::{Site, ingress_with, select};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-proxy"]
 async fn broken_version_of_a_handler_does_not_replace_the_working_one() -> Result<()> {
-    let (site, haproxy) = (Site::open().await?, builds(&["3.4"]).remove(0));
+    let site = Site::open().await?;
+    let haproxy = builds(&["3.4"]).remove(0);
     install(&site, "ban", json!({ "grants": { "responses": true, "state": true } }))?;
     install_country(&site, &repository_path("plugins/handlers/country/data/country.mmdb"))?;
-    let (ban, country) = (select("ban", &json!({})), select("country", &json!({ "allow": ["DE"] })));
+    let ban = select("ban", &json!({}));
+    let country = select("country", &json!({ "allow": ["DE"] }));
     site.shop.apply("routes", &[ingress_with("ban", &ban, &[]), ingress_with("country", &country, &[])])?;
     let mut haptic = site.serve(&haproxy, Vec::new()).await?;
     // A new route shows that the controller has rendered with the previous versions.

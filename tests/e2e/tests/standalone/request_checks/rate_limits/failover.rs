@@ -50,7 +50,8 @@ async fn pods_follow_the_primary_of_a_sentinel() -> Result<()> {
 async fn pods_follow_the_slots_of_a_cluster() -> Result<()> {
     let shops = [Shop::open().await?, Shop::open().await?];
     let mut servers = Servers::new(shops[0].address(41))?;
-    let (address, ports) = (servers.address.clone(), 7001..=7006);
+    let address = servers.address.clone();
+    let ports = 7001..=7006;
     for port in ports.clone() {
         let cluster = format!(
             "cluster-enabled yes\ncluster-config-file {port}.nodes\ncluster-node-timeout 2000\n\
@@ -82,7 +83,8 @@ fn server_settings(more: &str) -> String {
 
 /// Waits until the limits of six clients in a row are shared, so that they cover the shards of a cluster.
 async fn assert_shared_again(pods: &[Pod]) -> Result<()> {
-    let (mut client, mut in_a_row) = (0, 0);
+    let mut client = 0;
+    let mut in_a_row = 0;
     let shared = async || {
         client += 1;
         let is_shared = admitted(pods, &format!("after-{client}"), LIMIT).await.ok()?.abs_diff(LIMIT) <= LIMIT / 20;
@@ -110,14 +112,16 @@ fn command(suffix: &str, directory: &Path) -> Command {
 
 impl Servers {
     fn new(address: String) -> Result<Self> {
-        let (directory, ca) = (tempfile::tempdir()?, Authority::new("store")?);
+        let directory = tempfile::tempdir()?;
+        let ca = Authority::new("store")?;
         let pair = ca.issue(&Subject::agent().named(address.clone().leak()).usable_for(&[ServerAuth, ClientAuth]))?;
         SecretVolume::mount(&directory.path().join("tls"), &pair, ca.pem())?;
         Ok(Self { address, directory, processes: Vec::new() })
     }
 
     fn start(&mut self, port: u16, settings: &str, arguments: &[&str]) -> Result<()> {
-        let (address, file) = (&self.address, format!("{port}.conf"));
+        let address = &self.address;
+        let file = format!("{port}.conf");
         let common = format!(
             "bind {address}\nbind-source-addr {address}\nprotected-mode no\nport 0\ntls-port {port}\ntls-replication yes\n\
              tls-cert-file tls/tls.crt\ntls-key-file tls/tls.key\ntls-ca-cert-file tls/ca.crt\ndbfilename {port}.rdb"

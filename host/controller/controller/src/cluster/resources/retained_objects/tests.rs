@@ -41,7 +41,8 @@ fn only_the_intact_crd_of_an_object_lets_its_deletion_take_effect() {
 
 #[test]
 fn a_recorded_object_is_used_until_it_leaves_the_record() {
-    let (mut tracked, mut replaced) = (gadgets(Record::new()), BTreeSet::new());
+    let mut tracked = gadgets(Record::new());
+    let mut replaced = BTreeSet::new();
     assert_eq!(effects(&tracked.apply_record(&keyed(gadget("1")), &mut replaced)), [Effect::Added]);
     assert!(tracked.apply_record(&keyed(gadget("1")), &mut replaced).is_empty());
     assert_eq!(effects(&tracked.apply_record(&Record::new(), &mut replaced)), [Effect::Removed]);

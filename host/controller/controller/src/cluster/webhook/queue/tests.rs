@@ -62,10 +62,8 @@ async fn abandoned_request_leaves_the_queue() {
     let slow = queue.enqueue(proposal("slow"), Effect::Stored).unwrap();
     assert!(slow.decision(Duration::from_secs(9)).await.is_none(), "the request timed out");
     assert_eq!(depth(&registry), "0");
-    let (stays, abandoned) = (
-        queue.enqueue(proposal("stays"), Effect::Stored).unwrap(),
-        queue.enqueue(proposal("judged"), Effect::Stored).unwrap(),
-    );
+    let stays = queue.enqueue(proposal("stays"), Effect::Stored).unwrap();
+    let abandoned = queue.enqueue(proposal("judged"), Effect::Stored).unwrap();
     let mut taken = queue.next().await;
     drop(abandoned);
     // The reviewer is notified and continues with the other requests.
@@ -89,7 +87,8 @@ async fn queue_and_batch_size_are_bounded() {
 
 /// Returns the size of the batch and the length of the wait, if a request arrives every 23 ms.
 async fn gather_steady_arrivals(writers: usize) -> (usize, Duration) {
-    let ((queue, _registry), started) = (queue(), Instant::now());
+    let (queue, _registry) = queue();
+    let started = Instant::now();
     let arrivals = async {
         let mut waiting = Vec::new();
         for number in 0..40 {
@@ -117,7 +116,8 @@ async fn gathering_ends_when_every_writer_is_waiting() {
 
 #[tokio::test(start_paused = true)]
 async fn gathering_ends_when_arrivals_stop_or_the_batch_is_full() {
-    let ((queue, _registry), took) = (queue(), Duration::from_millis(40));
+    let (queue, _registry) = queue();
+    let took = Duration::from_millis(40);
     let started = Instant::now();
     queue.gather(QUEUE_CAPACITY, took).await;
     assert_eq!(started.elapsed(), took);

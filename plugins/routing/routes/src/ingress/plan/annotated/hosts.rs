@@ -76,7 +76,8 @@ impl Planner<'_> {
         main: &Scope,
         paths: &[IngressPath<'_>],
     ) -> Result<()> {
-        let (redirects, name) = (redirects::list(&self.own_hosts, &main.options), self.metadata.id());
+        let redirects = redirects::list(&self.own_hosts, &main.options);
+        let name = self.metadata.id();
         let route = |host: &str, kind: &str, target: &Target| json!({ "name": name, "shared": true, "hosts": [host], "match": { "type": kind }, "targets": [target] });
         for (source, host, target) in redirects.hosts {
             if self.hosts.is_free(translation, &source)? {
