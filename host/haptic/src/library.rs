@@ -81,7 +81,8 @@ impl LibraryCommand {
             Self::Show { name, snippet: Some(snippet), output } => {
                 let snippets = &find(&name)?.spec().template_snippets;
                 let text = snippet_to_override(find(&name)?, &snippet).with_context(|| {
-                    let known: Vec<_> = snippets.keys().map(String::as_str).filter(|it| !it.starts_with('_')).collect();
+                    let known: Vec<_> =
+                        snippets.keys().map(String::as_str).filter(|name| !name.starts_with('_')).collect();
                     format!("the library {name} has no snippet `{snippet}`; use one of {}", known.join(", "))
                 })?;
                 output.print(&json!({ "name": snippet, "template": text }), || text.to_owned())?;

@@ -98,7 +98,7 @@ fn listening_sockets(table: &str) -> Vec<TcpNetEntry> {
 impl Listeners {
     fn read() -> Self {
         let sockets = [listening_sockets("/proc/net/tcp"), listening_sockets("/proc/net/tcp6")].concat();
-        let mut holders: BTreeMap<u64, Option<Holder>> = sockets.iter().map(|it| (it.inode, None)).collect();
+        let mut holders: BTreeMap<u64, Option<Holder>> = sockets.iter().map(|socket| (socket.inode, None)).collect();
         let mut masters = BTreeMap::<PathBuf, Holder>::new();
         for process in all_processes().into_iter().flatten().flatten() {
             let Some(holder) = Holder::of(&process) else { continue };
@@ -143,7 +143,7 @@ impl Listeners {
         let description = sockets.into_iter().find_map(|socket| match self.holders.get(&socket.inode) {
             Some(holder) if own.is_some() && holder.run_dir.as_deref() == own => None,
             Some(holder) => {
-                Some(holder.run_dir.as_ref().and_then(|it| self.masters.get(it)).unwrap_or(holder).describe())
+                Some(holder.run_dir.as_ref().and_then(|run_dir| self.masters.get(run_dir)).unwrap_or(holder).describe())
             }
             // The descriptors of an HAProxy with file capabilities are not visible either.
             None if is_running => None,
@@ -164,7 +164,9 @@ impl Holder {
         let stat = process.stat().ok()?;
         let arguments = std::fs::read(format!("/proc/{}/cmdline", process.pid)).unwrap_or_default();
         // The agent passes `-S RUN_DIR/master.sock,OPTIONS`.
-        let run_dir = arguments.split(|byte| [0, b','].contains(byte)).find_map(|it| it.strip_suffix(b"/master.sock"));
+        let run_dir = arguments
+            .split(|byte| [0, b','].contains(byte))
+            .find_map(|argument| argument.strip_suffix(b"/master.sock"));
         let run_dir = run_dir.map(|path| OsStr::from_bytes(path).into());
         Some(Self { pid: process.pid, name: stat.comm, started: stat.starttime, run_dir })
     }
@@ -172,7 +174,8 @@ impl Holder {
     /// Names the process and how to stop it. Its arguments are omitted, because they may hold a password.
     fn describe(&self) -> String {
         let process = format!("{} (PID {})", self.name.escape_debug(), self.pid);
-        let Some(state) = self.run_dir.as_deref().filter(|it| it.ends_with("run")).and_then(Path::parent) else {
+        let Some(state) = self.run_dir.as_deref().filter(|run_dir| run_dir.ends_with("run")).and_then(Path::parent)
+        else {
             return format!("{process}; stop that process");
         };
         let shown = state.display().to_string().escape_debug().to_string();

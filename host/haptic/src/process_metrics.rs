@@ -49,9 +49,17 @@ impl Collector for ProcessCollector {
         });
         let started = || Some(float(procfs::boot_time_secs().ok()?) + seconds(stat.as_ref()?.starttime));
         for (name, help, value) in [
-            ("process_resident_memory_bytes", "Resident memory size in bytes", bytes(status.and_then(|it| it.vmrss))),
-            ("process_virtual_memory_bytes", "Virtual memory size in bytes", bytes(status.and_then(|it| it.vmsize))),
-            ("process_threads", "Number of OS threads", status.map(|it| float(it.threads))),
+            (
+                "process_resident_memory_bytes",
+                "Resident memory size in bytes",
+                bytes(status.and_then(|status| status.vmrss)),
+            ),
+            (
+                "process_virtual_memory_bytes",
+                "Virtual memory size in bytes",
+                bytes(status.and_then(|status| status.vmsize)),
+            ),
+            ("process_threads", "Number of OS threads", status.map(|status| float(status.threads))),
             ("process_open_fds", "Open file descriptors", process.fd_count().ok().map(|count| float(count as u64))),
             ("process_max_fds", "Maximum number of open file descriptors", max_fds),
             ("process_start_time_seconds", "Start time of the process in seconds since the Unix epoch", started()),

@@ -84,7 +84,7 @@ impl RequestRunner for SandboxRunner {
             let alerts: Vec<_> = messages.into_iter().take(MAX_ALERTS).map(|message| message.text).collect();
             let output: anyhow::Result<Output> = read(&directory.join(OUTPUT));
             let mut output = output.unwrap_or_else(|error| Err(RunError::Failed(format!("{error:#}"))));
-            for exchange in output.iter_mut().flatten().flatten().filter(|it| it.status == CHECK_FAILED) {
+            for exchange in output.iter_mut().flatten().flatten().filter(|result| result.status == CHECK_FAILED) {
                 exchange.check_errors.clone_from(&check_errors);
             }
             Ok(with_alerts(output, &alerts))

@@ -110,7 +110,8 @@ struct ResponseText {
 pub fn check_request_cases<H: RequestHandler>(cases: impl AsRef<Path>) {
     let cases = cases.as_ref();
     let entries = fs::read_dir(cases).unwrap_or_else(|error| panic!("reading {}: {error}", cases.display()));
-    let mut paths: Vec<_> = entries.flatten().map(|it| it.path().join("case.json")).filter(|it| it.is_file()).collect();
+    let mut paths: Vec<_> =
+        entries.flatten().map(|entry| entry.path().join("case.json")).filter(|path| path.is_file()).collect();
     paths.sort();
     assert!(!paths.is_empty(), "there are no cases in {}", cases.display());
     let check = |path: &Path| check_case::<H>(path).err().map(|error| format!("{}: {error}", path.display()));

@@ -63,7 +63,7 @@ impl Table {
         let cells: Vec<_> = cells.into_iter().collect();
         if cells.iter().any(Option::is_some) {
             let cells: String =
-                cells.iter().map(|cell| cell.as_ref().map_or(" |".to_owned(), |it| format!(" {it} |"))).collect();
+                cells.iter().map(|cell| cell.as_ref().map_or(" |".to_owned(), |text| format!(" {text} |"))).collect();
             self.text += &format!("| {label} |{cells}\n");
         }
     }

@@ -107,8 +107,9 @@ pub async fn install_crds(helm: &Helm, env: &TestEnv, chart: &str) -> Result<()>
         let arguments = ["upgrade", "--install", "haptic-crds", chart, "--namespace", "default"];
         helm.run(&arguments).map(|_| ())
     })?;
-    let established =
-        |found: &Value| condition(found, "Established").is_some_and(|it| it["status"] == "True").then_some(());
+    let established = |found: &Value| {
+        condition(found, "Established").is_some_and(|established| established["status"] == "True").then_some(())
+    };
     let description = (CUSTOM_RESOURCE_DEFINITION, "", "haproxytemplateconfigs.haptic.rs");
     env.objects.until(description, "the CRD to be established", established).await
 }

@@ -75,7 +75,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
             assert!(!forward.target.as_deref().is_some_and(breaks_line));
         }
         Action::Reply(reply) => {
-            assert!(!decision.response.edits_of_reply(reply).added.iter().any(|it| breaks_line(&it.1)))
+            assert!(!decision.response.edits_of_reply(reply).added.iter().any(|added| breaks_line(&added.1)))
         }
         Action::Close | Action::Upload { .. } => {}
     }

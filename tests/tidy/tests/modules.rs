@@ -83,7 +83,10 @@ fn imports(name: &str, parent: &str) -> Result<Graph> {
         let code: Vec<_> = source.text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
         let paths = crate_paths(&code.join("\n"));
         let siblings = paths.iter().filter_map(|path| path.strip_prefix(&prefix)?.split("::").next());
-        graph.entry(module.to_owned()).or_default().extend(siblings.filter(|it| *it != module).map(str::to_owned));
+        graph
+            .entry(module.to_owned())
+            .or_default()
+            .extend(siblings.filter(|sibling| *sibling != module).map(str::to_owned));
     }
     Ok(graph)
 }

@@ -95,7 +95,7 @@ fn print_json(message: &str, findings: &[Finding]) {
 /// Reads the arguments themselves, because an invalid command line has no parsed form.
 fn asks_for_json(arguments: &[OsString]) -> bool {
     let options = arguments.split(|argument| argument == "--").next().unwrap_or_default();
-    options.iter().any(|option| ["--output=json", "-o=json", "-ojson", "--json"].iter().any(|it| option == it))
+    options.iter().any(|option| ["--output=json", "-o=json", "-ojson", "--json"].iter().any(|flag| option == flag))
         || options.array_windows().any(|[flag, value]| (flag == "--output" || flag == "-o") && value == "json")
 }
 

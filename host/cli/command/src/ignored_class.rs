@@ -82,8 +82,9 @@ pub async fn log(overview: Overview, stop: CancellationToken) {
     loop {
         // The last pass covers a run that is shorter than the interval.
         let is_last = stop.run_until_cancelled(sleep(interval)).await.is_none();
-        let ignored =
-            block_in_place(|| overview.explain(|it, _| tracker.update(it.renderer, it.snapshot, it.rendered)));
+        let ignored = block_in_place(|| {
+            overview.explain(|pipeline, _| tracker.update(pipeline.renderer, pipeline.snapshot, pipeline.rendered))
+        });
         let ignored = ignored.unwrap_or_default();
         let (listed, others) = ignored.split_at(ignored.len().min(MAX_LISTED));
         for class in listed {
@@ -149,7 +150,10 @@ impl Tracker {
         }
         let served = LazyCell::new(|| rendered_objects(rendered));
         by_class.retain(|class, objects| {
-            !*self.served_anyway.entry(class.clone()).or_insert_with(|| objects.iter().any(|it| served.contains(it)))
+            !*self
+                .served_anyway
+                .entry(class.clone())
+                .or_insert_with(|| objects.iter().any(|candidate| served.contains(candidate)))
         });
         by_class.into_iter().map(|(class, objects)| classes.explain(class.as_deref(), objects)).collect()
     }

@@ -223,7 +223,9 @@ impl<'a> Objects<'a> {
 
     /// Returns whether the object's kind is watched in any version. The store reports a wrong version.
     pub fn is_watched(&self, object: &RawObject) -> bool {
-        self.resources.iter().any(|it| it.is_of(object.group(), &it.resources) && it.is_kind(&object.kind))
+        self.resources
+            .iter()
+            .any(|resource| resource.is_of(object.group(), &resource.resources) && resource.is_kind(&object.kind))
     }
 }
 

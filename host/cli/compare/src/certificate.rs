@@ -45,7 +45,7 @@ impl Parties {
     /// Reads any version of X.509 (RFC 5280, section 4.1). webpki reads only version 3.
     fn read(der: &[u8]) -> Option<Self> {
         let fields = elements(elements(der)?.first()?)?;
-        let has_version = yasna::parse_der(fields.first()?, |it| it.read_tagged_der()).ok()?.tag() == Tag::context(0);
+        let has_version = yasna::parse_der(fields.first()?, |der| der.read_tagged_der()).ok()?.tag() == Tag::context(0);
         let [_serial, _algorithm, issuer, _validity, subject, ..] = &fields[usize::from(has_version)..] else {
             return None;
         };
@@ -54,18 +54,18 @@ impl Parties {
 
     fn common_name(&self) -> Option<String> {
         let sets = elements(&self.subject)?;
-        let attributes = sets.iter().filter_map(|set| yasna::parse_der(set, |it| it.read_tagged_der()).ok());
+        let attributes = sets.iter().filter_map(|set| yasna::parse_der(set, |der| der.read_tagged_der()).ok());
         attributes.filter_map(|set| elements(set.value())).find_map(|attribute| {
             let [kind, value] = &attribute[..] else { return None };
-            let kind = yasna::parse_der(kind, |it| it.read_oid()).ok()?;
-            let value = yasna::parse_der(value, |it| it.read_tagged_der()).ok()?;
+            let kind = yasna::parse_der(kind, |der| der.read_oid()).ok()?;
+            let value = yasna::parse_der(value, |der| der.read_tagged_der()).ok()?;
             (kind.components()[..] == COMMON_NAME).then(|| String::from_utf8_lossy(value.value()).into_owned())
         })
     }
 }
 
 fn elements(sequence: &[u8]) -> Option<Vec<Vec<u8>>> {
-    yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|it| it.read_der())).ok()
+    yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|der| der.read_der())).ok()
 }
 
 #[cfg(test)]

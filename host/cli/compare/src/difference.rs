@@ -57,7 +57,7 @@ impl Difference {
 
 pub(crate) fn values(observations: &[Observation], aspect: &Aspect) -> BTreeSet<Option<String>> {
     let texts: Option<Vec<&str>> = observations.iter().map(|observation| observation.get(aspect)).collect();
-    match texts.filter(|_| matches!(aspect, Aspect::Location | Aspect::Header(_))).and_then(|it| mask_random(&it)) {
+    match texts.filter(|_| matches!(aspect, Aspect::Location | Aspect::Header(_))).and_then(|text| mask_random(&text)) {
         Some(masked) => [Some(masked)].into(),
         None => observations.iter().map(|observation| observation.get(aspect).map(str::to_owned)).collect(),
     }
@@ -67,7 +67,7 @@ pub(crate) fn values(observations: &[Observation], aspect: &Aspect) -> BTreeSet<
 /// the texts vary in another way.
 fn mask_random(texts: &[&str]) -> Option<String> {
     let words: Vec<Vec<&str>> = texts.iter().map(|text| text.split_inclusive(SEPARATORS).collect()).collect();
-    if texts.len() < ROUNDS_TO_DETECT_RANDOM || words.iter().any(|it| it.len() != words[0].len()) {
+    if texts.len() < ROUNDS_TO_DETECT_RANDOM || words.iter().any(|other| other.len() != words[0].len()) {
         return None;
     }
     let mut masked = String::new();
@@ -84,7 +84,9 @@ fn mask_random(texts: &[&str]) -> Option<String> {
         // Keep the name of a parameter, or else the constant start of a path or cookie name.
         let ends = word.find('=').into_iter().chain(word.rmatch_indices(['/', '.', '-', '_']).map(|(end, _)| end));
         let mut prefixes = ends.map(|end| &word[..=end]);
-        masked.push_str(prefixes.find(|prefix| variants.iter().all(|it| it.starts_with(prefix))).unwrap_or_default());
+        masked.push_str(
+            prefixes.find(|prefix| variants.iter().all(|variant| variant.starts_with(prefix))).unwrap_or_default(),
+        );
         masked.push('*');
         masked.extend(word.chars().last().filter(|last| SEPARATORS.contains(last)));
     }

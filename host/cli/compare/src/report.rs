@@ -81,7 +81,8 @@ impl Report {
     }
 
     pub(crate) fn new(plan: &Plan, settings: &ComparisonSettings, excluded: &[Scheme]) -> Self {
-        let mut notes: Vec<_> = excluded.iter().map(|it| format!("No {} requests were sent.", it.name())).collect();
+        let mut notes: Vec<_> =
+            excluded.iter().map(|method| format!("No {} requests were sent.", method.name())).collect();
         if settings.old == settings.new {
             notes.push("The two addresses are the same.".to_owned());
         }
@@ -105,7 +106,8 @@ impl Report {
         rounds: &Rounds,
         differences: Vec<Difference>,
     ) {
-        let verdict = |it: &Difference| if it.is_consistent() { Verdict::Different } else { Verdict::Unstable };
+        let verdict =
+            |difference: &Difference| if difference.is_consistent() { Verdict::Different } else { Verdict::Unstable };
         let mut found: Vec<_> = differences.into_iter().map(|difference| (verdict(&difference), difference)).collect();
         let status = rounds.old.iter().chain(&rounds.new).find_map(|observation| observation.status);
         self.summary.requests += 1;

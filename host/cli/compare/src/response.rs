@@ -82,15 +82,22 @@ impl Observation {
             Err(failure) => return Self { status: None, values: [(Aspect::Status, failure.to_string())].into() },
         };
         let lines = |name: &str| -> Vec<String> {
-            head.headers.get_all(name).iter().map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned()).collect()
+            head.headers
+                .get_all(name)
+                .iter()
+                .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
+                .collect()
         };
         let mut values = BTreeMap::from([
             (Aspect::Status, head.status.as_str().to_owned()),
             (Aspect::Protocol, protocol.name().to_owned()),
         ]);
         values.extend(certificate.map(|text| (Aspect::Certificate, text)));
-        values.extend(lines(header::LOCATION.as_str()).first().map(|it| (Aspect::Location, absolute(it, request))));
-        let standard = HEADERS.into_iter().filter(|it| head.status.is_success() || !ONLY_ON_SUCCESS.contains(&it.0));
+        values.extend(
+            lines(header::LOCATION.as_str()).first().map(|location| (Aspect::Location, absolute(location, request))),
+        );
+        let standard =
+            HEADERS.into_iter().filter(|header| head.status.is_success() || !ONLY_ON_SUCCESS.contains(&header.0));
         let extra = extra.iter().filter_map(|aspect| match aspect {
             Aspect::Header(name) => Some((name.as_str(), verbatim as Normalise)),
             _ => None,

@@ -64,7 +64,7 @@ pub async fn compare(
     progress: impl Fn(usize, usize),
 ) -> Result<Report, CompareError> {
     let is_compared = |aspect: &Aspect| aspect.is_standard() || settings.headers.contains(aspect);
-    if let Some(aspect) = settings.ignored.iter().find(|it| **it == Aspect::Status || !is_compared(it)) {
+    if let Some(aspect) = settings.ignored.iter().find(|ignored| **ignored == Aspect::Status || !is_compared(ignored)) {
         return Err(CompareError::NotIgnorable(aspect.clone()));
     }
     let has_port = |scheme: &Scheme| settings.old.port(*scheme).and(settings.new.port(*scheme)).is_some();

@@ -142,14 +142,14 @@ fn without_taken(path: &str, original: &Value, rest: &Value, found: &mut BTreeSe
         Value::Object(fields) => {
             let inner = fields
                 .iter()
-                .map(|(name, it)| (name, without_taken(&format!("{path}.{name}"), &original[name], it, found)));
+                .map(|(name, field)| (name, without_taken(&format!("{path}.{name}"), &original[name], field, found)));
             inner.filter(|(_, value)| !value.is_null()).collect()
         }
         _ => {
             let inner = items(rest)
                 .iter()
                 .enumerate()
-                .map(|(at, it)| without_taken(&format!("{path}[{at}]"), &original[at], it, found));
+                .map(|(at, item)| without_taken(&format!("{path}[{at}]"), &original[at], item, found));
             inner.filter(|value| !value.is_null()).collect()
         }
     };
@@ -215,16 +215,17 @@ impl Reader<'_> {
             let count = named.len();
             named.extend(selected.map(|object| json!({ "kind": object["kind"], "name": object["metadata"]["name"] })));
             self.note("a RoutePolicy has no selectors; add each new route to its targetRefs");
-            let is_plain = selector
-                .as_object()
-                .is_some_and(|it| it.keys().all(|key| ["group", "kind", "matchLabels"].contains(&key.as_str())));
+            let is_plain = selector.as_object().is_some_and(|fields| {
+                fields.keys().all(|key| ["group", "kind", "matchLabels"].contains(&key.as_str()))
+            });
             if is_plain && named.len() > count {
                 self.take(&format!("targetSelectors/{index}"));
             }
         }
         let reference = |target: &Value| {
-            let fields =
-                ["kind", "name", "sectionName"].into_iter().filter_map(|it| Some((it, target.get(it)?.clone())));
+            let fields = ["kind", "name", "sectionName"]
+                .into_iter()
+                .filter_map(|field| Some((field, target.get(field)?.clone())));
             [("group", json!(GATEWAY_GROUP))].into_iter().chain(fields).collect()
         };
         named.iter().map(reference).collect()

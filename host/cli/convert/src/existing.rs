@@ -26,7 +26,8 @@ pub(crate) fn report_leftovers(sources: &mut [Source], installation: &Installati
             continue;
         }
         let originals = object.originals();
-        for source in sources.iter_mut().filter(|it| originals.iter().any(|(_, name)| *name == it.ingress.name)) {
+        for source in sources.iter_mut().filter(|source| originals.iter().any(|(_, name)| *name == source.ingress.name))
+        {
             let Existing { kind, name, .. } = object;
             source.attempt.notes.insert(format!("delete {kind} {name}, which an earlier run has written"));
         }

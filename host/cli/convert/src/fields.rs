@@ -62,7 +62,7 @@ fn write(row: &Key, value: &Value, namespace: &str) -> Option<Value> {
         Form::Headers => pairs("name", "value"),
         Form::ClaimHeaders => pairs("name", "claim"),
         Form::Replacements => pairs("pattern", "replacement"),
-        Form::Rates => each(&|it| Some(json!(rate(it[0].as_u64()?, it[1].as_u64()?, it[2].as_u64()? + 1)))),
+        Form::Rates => each(&|pair| Some(json!(rate(pair[0].as_u64()?, pair[1].as_u64()?, pair[2].as_u64()? + 1)))),
         Form::Claims => each(&|claim| Some(json!(required_claim(text(&claim[0]), &claim[1])))),
         Form::Plugins => each(&|plugin| {
             let set = plugin.as_object()?.iter().filter(|(_, value)| !value.is_null());

@@ -59,8 +59,9 @@ impl<'a> Gateways<'a> {
         let (validating, by_host, listeners) = Default::default();
         let existing = existing_listeners(sources, installation);
         let mut gateways = Self { installation, validating, by_host, listeners, existing };
-        let rules =
-            || sources.iter().enumerate().flat_map(|(index, it)| it.rules.iter().map(move |rule| (index, rule)));
+        let rules = || {
+            sources.iter().enumerate().flat_map(|(index, source)| source.rules.iter().map(move |rule| (index, rule)))
+        };
         for (_, rule) in rules() {
             if let Some(ca) = &rule.action.client_ca {
                 gateways.add_validation(&rule.host, ca, names);
@@ -97,7 +98,8 @@ impl<'a> Gateways<'a> {
 
     /// Returns the `parentRefs` of a route. Its hosts have the same Gateway, and all or none of them have a listener.
     pub(crate) fn parents(&self, hosts: &[String], namespace: &str, schemes: Schemes) -> Vec<Reference> {
-        let set_of = |key: ListenerKey| self.listeners.get(&key).map(|it| &it.set).or(self.existing.get(&key));
+        let set_of =
+            |key: ListenerKey| self.listeners.get(&key).map(|listener| &listener.set).or(self.existing.get(&key));
         let sets: BTreeSet<_> = hosts.iter().filter_map(|host| set_of(self.listener_key(host)?)).collect();
         let mut gateway = Reference::new("Gateway", self.gateway_of(&hosts[0]), namespace);
         if sets.is_empty() {
@@ -193,7 +195,10 @@ impl<'a> Gateways<'a> {
             let cas = BTreeSet::from([ca.clone()]);
             let earlier = installation.of_kind("Gateway").find(|gateway| gateway.comes_from("Secret", &cas));
             let suffix = format!("-{}-{}", ca.namespace, ca.name);
-            earlier.map_or_else(|| names.allocate("Gateway", &installation.gateway, &suffix), |it| it.name.clone())
+            earlier.map_or_else(
+                || names.allocate("Gateway", &installation.gateway, &suffix),
+                |listener| listener.name.clone(),
+            )
         });
         self.by_host.entry(host.to_owned()).or_insert_with(|| gateway.clone());
     }
@@ -292,7 +297,8 @@ impl<'a> Gateways<'a> {
 
 /// Returns the HTTPS listeners of the ListenerSets that the output does not replace.
 fn existing_listeners(sources: &[Source], installation: &Installation) -> BTreeMap<ListenerKey, ObjectName> {
-    let converted = sources.iter().filter(|it| it.is_converted).map(|source| source.ingress.name.clone()).collect();
+    let converted =
+        sources.iter().filter(|source| source.is_converted).map(|source| source.ingress.name.clone()).collect();
     let mut listeners = BTreeMap::new();
     for set in installation.of_kind("ListenerSet").filter(|set| !set.comes_from("Ingress", &converted)) {
         let parent = &set.spec()["parentRef"];

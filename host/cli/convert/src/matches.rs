@@ -96,18 +96,18 @@ mod tests {
     #[test]
     fn the_matches_take_the_paths_that_the_ingress_takes() {
         let literals = ["/", "/a", "/a/", "/a.b", "/a/b", "/a//b", "/a[b]"]
-            .map(|it| (it, [PathType::Exact, PathType::Prefix, PathType::Begin].to_vec()));
+            .map(|pattern| (pattern, [PathType::Exact, PathType::Prefix, PathType::Begin].to_vec()));
         let patterns = ["/", "/a", "/a$", "/a(/|$)(.*)", "/a|/b$", "/(a|b)/?", r"/a\.*", "/.+", "/?(.*)"];
         let paths =
             ["/", "/a", "/A", "/a/", "/ab", "/a.b", "/a..", "/axb", "/a/b", "/a/b/c", "/a//b", "/a[b]", "/b", "/bc"];
-        for (path, kinds) in literals.into_iter().chain(patterns.map(|it| (it, vec![PathType::Regex]))) {
+        for (path, kinds) in literals.into_iter().chain(patterns.map(|pattern| (pattern, vec![PathType::Regex]))) {
             for (kind, ignore_case) in
                 kinds.into_iter().flat_map(|kind| [(kind, false), (kind, kind != PathType::Prefix)])
             {
                 let matching = Match { kind, path: path.to_owned(), ignore_case, tests: Vec::new() };
                 let converted = of(&matching, false).unwrap();
                 for path in paths {
-                    let is_taken = converted.iter().any(|it| takes(it, path));
+                    let is_taken = converted.iter().any(|candidate| takes(candidate, path));
                     assert_eq!(is_taken, matching.may_take(path), "{path}: {matching:?} as {converted:?}");
                 }
             }

@@ -114,7 +114,9 @@ fn is_for_certificates(key: &str) -> bool {
 /// Returns whether an annotation is for an ingress controller, so that the rules and policies replace it.
 fn is_converted(key: &str, installation: &Installation) -> bool {
     let tables = || installation.settings["annotation_vocabularies"].as_object().into_iter().flatten();
-    let Some((prefix, _)) = key.rsplit_once('/') else { return tables().any(|(_, it)| !it["keys"][key].is_null()) };
+    let Some((prefix, _)) = key.rsplit_once('/') else {
+        return tables().any(|(_, table)| !table["keys"][key].is_null());
+    };
     let prefix = format!("{prefix}/");
     key == CLASS
         || CONTROLLER_DOMAINS.iter().any(|domain| prefix.ends_with(domain))

@@ -140,7 +140,7 @@ impl Outline {
     /// Returns whether another Ingress has every option with which this one controls access.
     pub(crate) fn is_as_open_as(&self, other: &Self) -> bool {
         let mut own =
-            self.plain.iter().filter(|(option, _)| self.roles.get(*option).is_some_and(|it| *it != Role::Limit));
+            self.plain.iter().filter(|(option, _)| self.roles.get(*option).is_some_and(|role| *role != Role::Limit));
         own.all(|(option, value)| other.plain.by_name(option) == Some(value))
     }
 

@@ -126,7 +126,9 @@ fn standard_redirects(
 
 /// Orders the rules with patterns by their precedence, and joins neighbours that do the same.
 fn merged(mut rules: Vec<Written>) -> Vec<Written> {
-    rules.sort_by_key(|it| (it.rule.origin, Reverse(it.rule.has_pattern().then_some(it.rule.path.len()))));
+    rules.sort_by_key(|placed| {
+        (placed.rule.origin, Reverse(placed.rule.has_pattern().then_some(placed.rule.path.len())))
+    });
     rules.dedup_by(|Written { rule: next, source }, earlier| {
         let Written { rule: previous, source: previous_source } = earlier;
         let is_joined = (&next.action, &next.header, &*source)
@@ -154,7 +156,8 @@ impl Writer<'_> {
         let schemes = if group.https_redirect.is_some() { Schemes::Https } else { Schemes::Both };
         for rules in group.rules.chunks(MAX_RULES) {
             let name = self.names.allocate(kind, &ingress.name, "");
-            let originals = Originals::new("Ingress", rules.iter().map(|it| &self.sources[it.source].ingress.name));
+            let originals =
+                Originals::new("Ingress", rules.iter().map(|placed| &self.sources[placed.source].ingress.name));
             self.output.routes.insert(format!("{kind}/{name}"), rules.iter().map(|written| written.source).collect());
             let rules = rules.iter().map(|written| written.rule.write(kind)).collect();
             let mut route = manifest(kind, &name, Some(originals), spec(schemes, rules));

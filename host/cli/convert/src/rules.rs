@@ -196,7 +196,7 @@ impl<'a> Reader<'a> {
         }
         let stem = matching.path.strip_suffix('/').filter(|_| matching.kind == PathType::Begin);
         if let Some(stem) =
-            stem.filter(|stem| self.outline.implicit_routes().iter().any(|it| it.selector.matching.path == *stem))
+            stem.filter(|stem| self.outline.implicit_routes().iter().any(|route| route.selector.matching.path == *stem))
         {
             // An exact match redirects the only other path that the prefix takes.
             matches = matches::of(&Match { path: stem.to_owned(), ..Match::default() }, false).unwrap_or(matches);

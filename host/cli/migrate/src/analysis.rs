@@ -37,15 +37,18 @@ impl Analysis {
     /// Adds the differences that have a reason to `findings`.
     pub(crate) fn new(all: &[Served<'_>], settings: &[KeyReport], findings: &mut Vec<Finding>) -> Self {
         let catalog = Catalog::new();
-        let by_object: BTreeMap<_, _> = all.iter().map(|it| (Some(it.ingress.object.reference()), it)).collect();
+        let by_object: BTreeMap<_, _> =
+            all.iter().map(|served| (Some(served.ingress.object.reference()), served)).collect();
         let mut by_ingress: BTreeMap<_, Vec<Difference>> = BTreeMap::new();
         for finding in findings.iter() {
-            if let Some(served) = by_object.get(&finding.object).filter(|it| changes_a_response(finding, it)) {
+            if let Some(served) = by_object.get(&finding.object).filter(|served| changes_a_response(finding, served)) {
                 let difference = of_finding(finding, served, &catalog);
                 by_ingress.entry(served.ingress.object.reference()).or_default().push(difference);
             }
         }
-        let own = all.iter().flat_map(|served| catalog.of_ingress(served).into_iter().map(move |it| (served, it)));
+        let own = all
+            .iter()
+            .flat_map(|served| catalog.of_ingress(served).into_iter().map(move |difference| (served, difference)));
         for (served, difference) in
             own.chain(hosts::differences(all, &catalog)).chain(backends::differences(all, &catalog))
         {
@@ -67,14 +70,15 @@ impl Analysis {
 
 fn general(all: &[Served<'_>], settings: &[KeyReport], catalog: &Catalog) -> Vec<Difference> {
     let mut general: Vec<Difference> = Vec::new();
-    let examples: BTreeMap<_, _> = all.iter().rev().map(|it| ((it.library, &it.ingress.class), it)).collect();
+    let examples: BTreeMap<_, _> =
+        all.iter().rev().map(|difference| ((difference.library, &difference.ingress.class), difference)).collect();
     for difference in examples.values().flat_map(|example| catalog.of_controller(example)) {
         if !general.iter().any(|other| other.id == difference.id) {
             general.push(Difference { reason: None, ..difference });
         }
     }
     for (setting, example) in
-        settings.iter().filter(|it| it.class == Class::Unsupported).zip(all.iter().take(1).cycle())
+        settings.iter().filter(|setting| setting.class == Class::Unsupported).zip(all.iter().take(1).cycle())
     {
         let fields = [("key", &*setting.key), ("detail", setting.detail.as_deref().unwrap_or_default())];
         general.push(catalog.named("unsupported-setting", &example.target(), &fields));

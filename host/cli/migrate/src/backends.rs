@@ -46,11 +46,15 @@ pub(crate) fn differences<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<F
             // An annotation of the Service applies to all of them.
             for key in keys.split(' ').filter(|key| group[0].own(key) == group[0].annotation(key)) {
                 // ingress-nginx reads only the oldest Ingress, even if that lacks the key.
-                let Some(owner) = group.iter().find(|it| it.library == NGINX || it.own(key).is_some()) else {
+                let Some(owner) = group.iter().find(|member| member.library == NGINX || member.own(key).is_some())
+                else {
                     continue;
                 };
-                let id =
-                    if PROTOCOL_KEYS.split(' ').any(|it| it == key) { "backend-protocol" } else { "shared-backend" };
+                let id = if PROTOCOL_KEYS.split(' ').any(|known| known == key) {
+                    "backend-protocol"
+                } else {
+                    "shared-backend"
+                };
                 for other in group.iter().filter(|other| other.get(key) != owner.get(key)) {
                     let mut routes = other.ingress.routes();
                     let route = routes.find(|(_, path)| service_of(path) == *service);

@@ -106,7 +106,8 @@ impl CompareOptions {
         let takes_classless = classes().any(|class| {
             class.value()["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true"
         });
-        let mut unknown: Vec<_> = self.classes.iter().filter(|name| classes().all(|it| *it.name != ***name)).collect();
+        let mut unknown: Vec<_> =
+            self.classes.iter().filter(|name| classes().all(|class| *class.name != ***name)).collect();
         let mut plan = Plan::default();
         let mut classless = 0;
         for object in input.of_kind("Ingress") {

@@ -48,8 +48,14 @@ impl Controller {
         });
         let mut names: Vec<String> = match config_map {
             Some(name) => vec![name.to_owned()],
-            None if has_workloads => found.iter().filter_map(|it| it.get("--configmap").map(str::to_owned)).collect(),
-            None => input.of_kind("ConfigMap").filter(|it| is_config_map(it)).map(|it| qualified_name(it)).collect(),
+            None if has_workloads => {
+                found.iter().filter_map(|flags| flags.get("--configmap").map(str::to_owned)).collect()
+            }
+            None => input
+                .of_kind("ConfigMap")
+                .filter(|object| is_config_map(object))
+                .map(|object| qualified_name(object))
+                .collect(),
         };
         names.sort();
         names.dedup();
@@ -118,8 +124,9 @@ impl Controller {
 
     fn of_workload(workload: &RawObject) -> Option<Self> {
         let value = workload.value();
-        let container =
-            items(&value["spec"]["template"]["spec"]["containers"]).iter().find(|it| is_ingress_nginx(it))?;
+        let container = items(&value["spec"]["template"]["spec"]["containers"])
+            .iter()
+            .find(|container| is_ingress_nginx(container))?;
         let settings = flags(container, &workload.namespace);
         let tag = container["image"].as_str().and_then(|image| image.split_once("ingress-nginx/controller"));
         let minor_version = tag.and_then(|(_, tag)| tag.split_once(":v1.")?.1.split('.').next()?.parse().ok());

@@ -93,7 +93,7 @@ impl ConvertOptions {
             settings: Value::Null,
             service_ports: input
                 .of_kind("Service")
-                .map(|it| (name_of(it), it.value()["spec"]["ports"].take()))
+                .map(|service| (name_of(service), service.value()["spec"]["ports"].take()))
                 .collect(),
             existing: input.custom().map(existing).collect(),
             fidelity: if self.prefer_standard { Fidelity::PreferStandard } else { Fidelity::Exact },

@@ -48,7 +48,9 @@ impl CustomResources {
                 continue;
             }
             let Some(Some(definition)) = found.checked(name, definitions.get(name).await) else { continue };
-            let Some(version) = items(&definition["spec"]["versions"]).iter().rfind(|it| it["served"] == true) else {
+            let Some(version) =
+                items(&definition["spec"]["versions"]).iter().rfind(|version| version["served"] == true)
+            else {
                 continue;
             };
             let kind = text(&definition["spec"]["names"]["kind"]);
@@ -61,7 +63,11 @@ impl CustomResources {
                 let values: Vec<Value> = found.checked(name, values).unwrap_or_default();
                 for object in values.iter().filter_map(object) {
                     if gateway_api::has_parents(&object) {
-                        extensions.extend(Extension::foreign(&object).into_iter().map(|it| (it.group, it.object.kind)));
+                        extensions.extend(
+                            Extension::foreign(&object)
+                                .into_iter()
+                                .map(|extension| (extension.group, extension.object.kind)),
+                        );
                     }
                     found.objects.push(object);
                 }

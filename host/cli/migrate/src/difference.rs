@@ -102,7 +102,8 @@ impl Catalog {
         value: impl Fn(&str) -> Option<&'a str>,
         is_cause: impl Fn(&str) -> bool,
     ) -> impl Iterator<Item = Difference> {
-        let applies = |row: &&Row| row.libraries.is_empty() || row.libraries.iter().any(|it| it == served.library);
+        let applies =
+            |row: &&Row| row.libraries.is_empty() || row.libraries.iter().any(|library| library == served.library);
         self.0.iter().filter(applies).filter_map(move |row| {
             let text = |names: &str| names.split('|').find_map(&value).unwrap_or_default();
             let holds = |(names, condition): (&String, &Condition)| condition.0.is_match(text(names));
@@ -125,7 +126,7 @@ impl Row {
         let Target { host, path, .. } = target;
         let fill = |text: &String| {
             let own = [("url", &*url), ("host", &**host), ("path", &**path)];
-            own.iter().chain(fields).fold(text.clone(), |text, (name, it)| text.replace(&format!("<{name}>"), it))
+            own.iter().chain(fields).fold(text.clone(), |text, (name, field)| text.replace(&format!("<{name}>"), field))
         };
         Difference {
             id: self.id.clone(),
@@ -185,7 +186,7 @@ mod tests {
     fn every_approximated_key_has_a_row() {
         let catalog = Catalog::new();
         for library in ["ingress-nginx", "haproxytech", "haproxy-ingress"] {
-            let rows = catalog.0.iter().filter(|row| row.libraries.iter().any(|it| it == library));
+            let rows = catalog.0.iter().filter(|row| row.libraries.iter().any(|known| known == library));
             let names = rows.flat_map(|row| row.when.iter().flatten()).flat_map(|(names, _)| names.split(['|', ':']));
             let names: Vec<_> = names.collect();
             let manifest = BundledLibrary::find(library).expect("the library is bundled").object().value();

@@ -71,7 +71,9 @@ impl<'a> Gateways<'a> {
 
     /// Returns whether the input has a Gateway or a route of any class.
     pub(crate) fn exist(&self) -> bool {
-        self.input.custom().any(|it| gateway_api::has_parents(it) || (it.group() == GROUP && &*it.kind == "Gateway"))
+        self.input
+            .custom()
+            .any(|object| gateway_api::has_parents(object) || (object.group() == GROUP && &*object.kind == "Gateway"))
     }
 
     /// Returns notes about what was not checked.
@@ -89,14 +91,16 @@ impl<'a> Gateways<'a> {
     ///
     /// A policy on a Service leaves the verdicts alone, because ingress controllers do not apply it either.
     pub(crate) fn findings(&self, selection: &Selection) -> Vec<Finding> {
-        let ingresses: BTreeMap<_, _> = selection.ingresses.iter().map(|it| (it.object.reference(), it)).collect();
+        let ingresses: BTreeMap<_, _> =
+            selection.ingresses.iter().map(|ingress| (ingress.object.reference(), ingress)).collect();
         let served = self.objects.iter().copied().chain(ingresses.values().map(|ingress| &*ingress.object));
         let targets = Targets::new(served, self.input.of_kind("Service").map(Arc::as_ref));
         let mut findings = self.extension_findings();
         for policy in ForeignPolicy::find(self.input.custom().filter(|object| object.group() != GROUP), &targets) {
             findings.push(policy.finding());
             let named = policy.targets.iter().filter_map(|target| ingresses.get(&target.object));
-            findings.extend(named.map(|it| ignored(it, &policy.object.reference().to_string(), &policy.purpose)));
+            findings
+                .extend(named.map(|target| ignored(target, &policy.object.reference().to_string(), &policy.purpose)));
         }
         findings.extend(self.middleware_findings(selection));
         findings
@@ -105,15 +109,17 @@ impl<'a> Gateways<'a> {
     /// Reports the Middlewares that Ingresses name. One that was not read may restrict access.
     fn middleware_findings(&self, selection: &Selection) -> Vec<Finding> {
         let middlewares =
-            self.input.custom().filter(|it| &*it.kind == MIDDLEWARE && it.group().starts_with("traefik."));
-        let known: BTreeMap<_, _> =
-            middlewares.map(|it| (format!("{}-{}@kubernetescrd", it.namespace, it.name), it)).collect();
+            self.input.custom().filter(|object| &*object.kind == MIDDLEWARE && object.group().starts_with("traefik."));
+        let known: BTreeMap<_, _> = middlewares
+            .map(|middleware| (format!("{}-{}@kubernetescrd", middleware.namespace, middleware.name), middleware))
+            .collect();
         let mut findings = Vec::new();
         for ingress in &selection.ingresses {
             let names = ingress.annotations.get(MIDDLEWARES_ANNOTATION).into_iter().flat_map(|names| names.split(','));
             for name in names.map(str::trim).filter(|name| !name.is_empty()) {
-                let purpose =
-                    known.get(name).map_or_else(Purpose::unknown, |it| Purpose::of(&it.kind, &it.value()["spec"]));
+                let purpose = known.get(name).map_or_else(Purpose::unknown, |middleware| {
+                    Purpose::of(&middleware.kind, &middleware.value()["spec"])
+                });
                 findings.push(ignored(ingress, &format!("Traefik's Middleware {name}"), &purpose));
             }
         }
@@ -121,7 +127,8 @@ impl<'a> Gateways<'a> {
     }
 
     fn extension_findings(&self) -> Vec<Finding> {
-        let known: BTreeMap<_, _> = self.input.custom().map(|it| ((it.group(), it.reference()), it)).collect();
+        let known: BTreeMap<_, _> =
+            self.input.custom().map(|object| ((object.group(), object.reference()), object)).collect();
         let mut findings = Vec::new();
         for route in &self.objects {
             for Extension { field, group, object } in Extension::foreign(route) {
@@ -129,8 +136,9 @@ impl<'a> Gateways<'a> {
                     "{field} names {object} of {group}, which haptic does not support, so its requests get 500"
                 );
                 let extension = known.get(&(group.as_str(), object));
-                let hint =
-                    extension.map_or_else(Purpose::unknown, |it| Purpose::of(&it.kind, &it.value()["spec"])).advice();
+                let hint = extension
+                    .map_or_else(Purpose::unknown, |extension| Purpose::of(&extension.kind, &extension.value()["spec"]))
+                    .advice();
                 let finding = Finding::error(FindingCode::InvalidValue, message).hint(hint);
                 findings.push(finding_about(route, "UnsupportedFilter", finding));
             }

@@ -98,11 +98,13 @@ impl Installations {
             let product = Product::of_name(&object.name).filter(|product| !with_workload.contains(product));
             found.extend(product.map(|product| Installation::of_config_map(product, object)));
         }
-        let Some(object) = input.of_kind("ConfigMap").find(|it| Some(&*qualified_name(it)) == config_map) else {
+        let Some(object) = input.of_kind("ConfigMap").find(|object| Some(&*qualified_name(object)) == config_map)
+        else {
             return Self(found);
         };
-        let selected =
-            input.of_kind("IngressClass").filter(|it| classes.is_empty() || classes.contains(&it.name.to_string()));
+        let selected = input
+            .of_kind("IngressClass")
+            .filter(|class| classes.is_empty() || classes.contains(&class.name.to_string()));
         let mut products: Vec<_> = selected.map(|class| Product::of_class(&class.value())).collect();
         products.dedup();
         let known = found.iter().position(|installation| installation.config_map.as_deref() == config_map);
@@ -132,7 +134,7 @@ impl Installations {
             None => class["metadata"]["annotations"][DEFAULT_CLASS_ANNOTATION] == "true",
         });
         let product = class.as_ref().and_then(Product::of_class);
-        let mut serving: Vec<_> = self.0.iter().filter(|it| it.serves(name, class.as_ref())).collect();
+        let mut serving: Vec<_> = self.0.iter().filter(|candidate| candidate.serves(name, class.as_ref())).collect();
         // A flag can also be set through the environment, so any installation of the product may serve the class.
         if serving.is_empty() {
             serving.extend(self.0.iter().filter(|installation| Some(installation.product) == product));
@@ -148,14 +150,18 @@ impl Installations {
             );
         }
         let installation = serving.first();
-        let Some(product) = installation.map(|it| it.product).or(product) else { return Ok(None) };
-        let workload = installation.and_then(|it| it.workload.clone());
-        let flags = installation.map(|it| it.flags.clone()).unwrap_or_default();
+        let Some(product) = installation.map(|found| found.product).or(product) else { return Ok(None) };
+        let workload = installation.and_then(|found| found.workload.clone());
+        let flags = installation.map(|found| found.flags.clone()).unwrap_or_default();
         let mut globals =
             Globals { product, workload, config_map: None, keys: BTreeMap::new(), flags, unread_parameters: None };
         globals.config_map = names.pop().filter(|name| globals.add(input, name)).map(str::to_owned);
         if let Some(class) = class.filter(|_| product == Product::HaproxyIngress) {
-            globals.add_parameters(input, &class["spec"]["parameters"], installation.map(|it| it.namespace.as_str()));
+            globals.add_parameters(
+                input,
+                &class["spec"]["parameters"],
+                installation.map(|found| found.namespace.as_str()),
+            );
         }
         Ok(Some(globals))
     }

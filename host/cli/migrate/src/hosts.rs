@@ -49,13 +49,17 @@ pub(crate) fn differences<'a>(all: &'a [Served<'a>], catalog: &'a Catalog) -> Ve
 /// Groups Ingresses by their controller, in their order. One without a class is in every group of its library.
 pub(crate) fn by_controller<'a>(sharing: &[&'a Served<'a>]) -> Vec<Vec<&'a Served<'a>>> {
     let mut leaders: Vec<&Served<'_>> = Vec::new();
-    let (with_class, without): (Vec<_>, Vec<_>) = sharing.iter().copied().partition(|it| it.ingress.class.is_some());
+    let (with_class, without): (Vec<_>, Vec<_>) =
+        sharing.iter().copied().partition(|served| served.ingress.class.is_some());
     for served in with_class.into_iter().chain(without) {
         if !leaders.iter().any(|leader| leader.has_controller_of(served)) {
             leaders.push(served);
         }
     }
-    leaders.iter().map(|leader| sharing.iter().copied().filter(|it| it.has_controller_of(leader)).collect()).collect()
+    leaders
+        .iter()
+        .map(|leader| sharing.iter().copied().filter(|served| served.has_controller_of(leader)).collect())
+        .collect()
 }
 
 // === impl Host ===
@@ -77,10 +81,13 @@ impl<'a> Host<'a> {
     }
 
     fn client_certificates(&self) -> Vec<Found<'a>> {
-        let verifies =
-            |it: &Served<'_>| it.get("auth-tls-secret").is_some() && it.get("auth-tls-verify-client") != Some("off");
-        let requires = |it: &Served<'_>| !it.get("auth-tls-verify-client").is_some_and(|it| it.starts_with("optional"));
-        let owners: Vec<_> = self.members.iter().filter(|it| verifies(it)).collect();
+        let verifies = |served: &Served<'_>| {
+            served.get("auth-tls-secret").is_some() && served.get("auth-tls-verify-client") != Some("off")
+        };
+        let requires = |served: &Served<'_>| {
+            !served.get("auth-tls-verify-client").is_some_and(|mode| mode.starts_with("optional"))
+        };
+        let owners: Vec<_> = self.members.iter().filter(|member| verifies(member)).collect();
         let lost = |other: &&'a Served<'a>| {
             owners.iter().find_map(|owner| {
                 let differs = |name: &&str| owner.get(name).is_some() && owner.get(name) != other.get(name);
@@ -96,13 +103,16 @@ impl<'a> Host<'a> {
     }
 
     fn passthrough(&self) -> Vec<Found<'a>> {
-        let passes = |it: &Served<'_>| {
-            let is_on = it.is_on("ssl-passthrough") || matches!(it.get("ssl-passthrough"), Some("on" | "enabled"));
-            is_on && it.switch("global:--enable-ssl-passthrough") != Some(false)
+        let passes = |served: &Served<'_>| {
+            let is_on =
+                served.is_on("ssl-passthrough") || matches!(served.get("ssl-passthrough"), Some("on" | "enabled"));
+            is_on && served.switch("global:--enable-ssl-passthrough") != Some(false)
         };
-        let Some(owner) = self.members.iter().find(|it| passes(it)) else { return Vec::new() };
-        let others = self.members.iter().filter(|it| !passes(it));
-        others.map(|it| self.report("passthrough-of-host", it, &self.target(it), owner, "ssl-passthrough")).collect()
+        let Some(owner) = self.members.iter().find(|member| passes(member)) else { return Vec::new() };
+        let others = self.members.iter().filter(|member| !passes(member));
+        others
+            .map(|other| self.report("passthrough-of-host", other, &self.target(other), owner, "ssl-passthrough"))
+            .collect()
     }
 
     fn server_snippet(&self) -> Vec<Found<'a>> {
@@ -114,19 +124,20 @@ impl<'a> Host<'a> {
 
     fn app_root(&self) -> Vec<Found<'a>> {
         let Some((owner, _)) = self.oldest_with("app-root", |_| true) else { return Vec::new() };
-        let has_root = |it: &&&Served<'_>| self.paths(it).any(|path| path_text(path) == "/");
+        let has_root = |member: &&&Served<'_>| self.paths(member).any(|path| path_text(path) == "/");
         let root = self.members.iter().find(has_root).or(self.members.first());
-        let losing = self.losing(owner, "app-root").filter(|it| root.is_some_and(|root| std::ptr::eq(*root, *it)));
+        let losing =
+            self.losing(owner, "app-root").filter(|loser| root.is_some_and(|root| std::ptr::eq(*root, *loser)));
         let target = owner.target_of(self.name, &Value::Null);
         let concerned = losing.flat_map(|root| [root, owner]);
-        concerned.map(|it| self.report("app-root-of-host", it, &target, owner, "app-root")).collect()
+        concerned.map(|member| self.report("app-root-of-host", member, &target, owner, "app-root")).collect()
     }
 
     /// Reports a `spec.defaultBackend` that ingress-nginx ignores, because it reads only that of the oldest Ingress.
     fn default_backend(&self) -> Option<Found<'a>> {
-        let oldest = self.members.first().filter(|it| !it.ingress.has_default_backend())?;
-        let newer = self.members.iter().find(|it| it.ingress.has_default_backend())?;
-        let mut paths = self.members.iter().flat_map(|it| self.paths(it));
+        let oldest = self.members.first().filter(|member| !member.ingress.has_default_backend())?;
+        let newer = self.members.iter().find(|member| member.ingress.has_default_backend())?;
+        let mut paths = self.members.iter().flat_map(|member| self.paths(member));
         let is_reached = !paths.any(|path| path_text(path) == "/" && path["pathType"] != "Exact");
         let target = newer.target_of(self.name, &Value::Null);
         is_reached.then(|| self.report("default-backend-of-host", newer, &target, oldest, ""))
@@ -140,8 +151,12 @@ impl<'a> Host<'a> {
             target.host = alias.replace('*', "any");
             self.report(id, served, &target, owner, "server-alias")
         };
-        let mut found: Vec<_> =
-            aliases.iter().filter(|it| is_host(it)).take(1).map(|it| report("alias-is-host", owner, it)).collect();
+        let mut found: Vec<_> = aliases
+            .iter()
+            .filter(|alias| is_host(alias))
+            .take(1)
+            .map(|alias| report("alias-is-host", owner, alias))
+            .collect();
         if let Some(alias) = aliases.iter().find(|alias| !is_host(alias)) {
             found.extend(self.losing(owner, "server-alias").map(|other| report("alias-of-host", other, alias)));
         }
@@ -149,31 +164,36 @@ impl<'a> Host<'a> {
     }
 
     fn https_redirect(&self) -> Vec<Found<'a>> {
-        let with_tls: Vec<_> = self.members.iter().filter(|it| it.has_tls()).collect();
+        let with_tls: Vec<_> = self.members.iter().filter(|member| member.has_tls()).collect();
         let Some(owner) = with_tls.first() else { return Vec::new() };
-        let losing = self.members.iter().filter(|it| {
-            !with_tls.iter().any(|other| other.has_namespace_of(it))
-                && it.switch("ssl-redirect") != Some(false)
-                && !it.is_on("force-ssl-redirect")
+        let losing = self.members.iter().filter(|member| {
+            !with_tls.iter().any(|other| other.has_namespace_of(member))
+                && member.switch("ssl-redirect") != Some(false)
+                && !member.is_on("force-ssl-redirect")
         });
-        losing.map(|it| self.report("https-redirect-of-host", it, &self.target(it), owner, "ssl-redirect")).collect()
+        losing
+            .map(|loser| self.report("https-redirect-of-host", loser, &self.target(loser), owner, "ssl-redirect"))
+            .collect()
     }
 
     fn backend_tls(&self) -> Vec<Found<'a>> {
         let Some((owner, _)) = self.oldest_with("proxy-ssl-secret", |_| true) else { return Vec::new() };
-        let losing = self.members.iter().filter(|it| {
-            it.get("backend-protocol").is_some_and(|name| name.eq_ignore_ascii_case("https"))
-                && it.get("proxy-ssl-secret").is_none()
-                && !it.is_on("proxy-ssl-location-only")
+        let losing = self.members.iter().filter(|member| {
+            member.get("backend-protocol").is_some_and(|name| name.eq_ignore_ascii_case("https"))
+                && member.get("proxy-ssl-secret").is_none()
+                && !member.is_on("proxy-ssl-location-only")
         });
-        losing.map(|it| self.report("backend-tls-of-host", it, &self.target(it), owner, "proxy-ssl-secret")).collect()
+        losing
+            .map(|loser| self.report("backend-tls-of-host", loser, &self.target(loser), owner, "proxy-ssl-secret"))
+            .collect()
     }
 
     /// Reports the paths that stay plain, because only another namespace has regular expressions.
     fn regex_mode(&self) -> Vec<Found<'a>> {
-        let owners: Vec<_> = self.members.iter().filter_map(|it| Some((*it, it.regex_key()?))).collect();
+        let owners: Vec<_> = self.members.iter().filter_map(|member| Some((*member, member.regex_key()?))).collect();
         let Some((owner, key)) = owners.first() else { return Vec::new() };
-        let plain = self.members.iter().filter(|it| !owners.iter().any(|(owner, _)| owner.has_namespace_of(it)));
+        let plain =
+            self.members.iter().filter(|member| !owners.iter().any(|(owner, _)| owner.has_namespace_of(member)));
         let lost = |other: &&'a Served<'a>| {
             // As a regular expression, the prefix `/` matches the same requests.
             let path = self.paths(other).find(|path| path_text(path) != "/" || path["pathType"] == "Exact")?;
@@ -192,7 +212,7 @@ impl<'a> Host<'a> {
             let is_typed = served.library != NGINX && matches!(path["pathType"].as_str(), Some("Prefix" | "Exact"));
             served.regex_key().is_some() && !is_typed
         };
-        let routes = self.members.iter().flat_map(|it| self.paths(it).map(move |path| (*it, path)));
+        let routes = self.members.iter().flat_map(|member| self.paths(member).map(move |path| (*member, path)));
         let routes: Vec<_> = routes.map(|(served, path)| (served, path, is_pattern(served, path))).collect();
         let mut found = Vec::new();
         for &(owner, own, _) in routes.iter().filter(|(.., is_pattern)| *is_pattern) {
@@ -222,7 +242,9 @@ impl<'a> Host<'a> {
                     let old = old.name();
                     let new = new.name();
                     let fields = [("old", &*old), ("new", &*new), ("key", owner.regex_key().unwrap_or_default())];
-                    found.extend([owner, other].map(|it| (it, self.catalog.named("pattern-order", &target, &fields))));
+                    found.extend(
+                        [owner, other].map(|member| (member, self.catalog.named("pattern-order", &target, &fields))),
+                    );
                 }
             }
         }
@@ -233,12 +255,12 @@ impl<'a> Host<'a> {
         let mut found = Vec::new();
         for canary in &self.canaries {
             for path in self.paths(canary) {
-                let has_path = |it: &&&Served<'_>| self.paths(it).any(|own| path_text(own) == path_text(path));
+                let has_path = |member: &&&Served<'_>| self.paths(member).any(|own| path_text(own) == path_text(path));
                 let main = self.members.iter().find(has_path).filter(|main| !main.has_namespace_of(canary));
                 let concerned = main.into_iter().flat_map(|main| [main, canary]);
                 let target = canary.target_of(self.name, path);
                 found.extend(
-                    concerned.map(|it| self.report("canary-of-other-namespace", it, &target, canary, "canary")),
+                    concerned.map(|member| self.report("canary-of-other-namespace", member, &target, canary, "canary")),
                 );
             }
         }
@@ -249,7 +271,7 @@ impl<'a> Host<'a> {
     fn contested_paths(&self) -> Vec<Found<'a>> {
         let mut holders = BTreeMap::new();
         let mut found = Vec::new();
-        for served in self.members.iter().filter(|it| it.library == NGINX && it.ingress.created.is_some()) {
+        for served in self.members.iter().filter(|member| member.library == NGINX && member.ingress.created.is_some()) {
             for path in self.paths(served) {
                 let holder = *holders.entry((path_text(path), path["pathType"].as_str())).or_insert(*served);
                 if holder.ingress.created == served.ingress.created && !std::ptr::eq(holder, *served) {
@@ -269,7 +291,7 @@ impl<'a> Host<'a> {
         self.members.iter().copied().filter(move |other| {
             let applied = match other.library {
                 NGINX if other.has_namespace_of(owner) => return false,
-                NGINX => self.oldest_with(key, |it| it.has_namespace_of(other)).map(|(_, text)| text),
+                NGINX => self.oldest_with(key, |member| member.has_namespace_of(other)).map(|(_, text)| text),
                 _ => other.own(key),
             };
             applied != owner.own(key)
@@ -277,7 +299,7 @@ impl<'a> Host<'a> {
     }
 
     fn oldest_with(&self, key: &str, is_wanted: impl Fn(&Served<'_>) -> bool) -> Option<(&'a Served<'a>, &'a str)> {
-        self.members.iter().filter(|it| is_wanted(it)).find_map(|it| Some((*it, it.own(key)?)))
+        self.members.iter().filter(|member| is_wanted(member)).find_map(|member| Some((*member, member.own(key)?)))
     }
 
     fn paths(&self, served: &Served<'a>) -> impl Iterator<Item = &'a Value> + use<'a> {
@@ -297,7 +319,7 @@ impl<'a> Host<'a> {
 fn restricts_access(snippet: &str) -> bool {
     let code = snippet.lines().filter(|line| !line.trim_start().starts_with('#'));
     let words: Vec<&str> =
-        code.flat_map(|line| line.split([' ', '\t', ';', '{', '}'])).filter(|it| !it.is_empty()).collect();
+        code.flat_map(|line| line.split([' ', '\t', ';', '{', '}'])).filter(|word| !word.is_empty()).collect();
     words.iter().any(|word| RESTRICTIONS.iter().any(|start| word.starts_with(start)))
         || words.windows(2).any(|pair| pair[0] == "return" && pair[1].starts_with(['4', '5']))
 }

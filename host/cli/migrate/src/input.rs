@@ -61,12 +61,16 @@ impl MigrationInput {
         let is_wanted = |object: &&Arc<RawObject>| {
             // An Ingress of a removed API version is kept, so that the render reports it.
             let is_ingress = &*object.kind == "Ingress" && matches!(object.group(), "networking.k8s.io" | "extensions");
-            is_ingress || RESOURCES.iter().any(|it| *it.kind == *object.kind && *it.api_version == *object.api_version)
+            is_ingress
+                || RESOURCES
+                    .iter()
+                    .any(|resource| *resource.kind == *object.kind && *resource.api_version == *object.api_version)
         };
         let objects: Vec<_> = scan.objects.values().filter(is_wanted).cloned().collect();
         let kinds = RESOURCES.iter().map(|resource| resource.kind);
         let unread = kinds.filter(|kind| objects.iter().all(|object| *object.kind != **kind)).collect();
-        let custom = scan.objects.values().filter(|it| is_foreign_group(it.group()) || is_route_policy(it));
+        let custom =
+            scan.objects.values().filter(|candidate| is_foreign_group(candidate.group()) || is_route_policy(candidate));
         let custom = CustomResources { objects: custom.cloned().collect(), unread: Vec::new() };
         let configuration = ConfigObjects::select(scan.objects.values().cloned());
         let namespaces = scan.objects.values().filter(|object| *object.kind == *NAMESPACES.kind).cloned().collect();

@@ -50,7 +50,7 @@ impl Placeholders {
             kinds: KINDS.into_iter().filter(|kind| input.is_unread(kind)).collect(),
             known: KINDS
                 .into_iter()
-                .flat_map(|kind| input.of_kind(kind).map(move |it| (kind, qualified_name(it))))
+                .flat_map(|kind| input.of_kind(kind).map(move |object| (kind, qualified_name(object))))
                 .collect(),
             secret_data: entries.into_iter().map(|(name, text)| (name, BASE64_STANDARD.encode(text))).collect(),
             secrets: BTreeSet::new(),
@@ -71,8 +71,11 @@ impl Placeholders {
     /// Removes the findings about references that cannot be checked, and adds placeholders for them. Returns whether
     /// any is new, in which case another render is needed.
     pub(crate) fn absorb(&mut self, findings: &mut Vec<Finding>) -> bool {
-        let closed: BTreeSet<_> =
-            findings.iter().filter(|it| it.reason() == CLOSED).map(|it| it.object.clone()).collect();
+        let closed: BTreeSet<_> = findings
+            .iter()
+            .filter(|finding| finding.reason() == CLOSED)
+            .map(|finding| finding.object.clone())
+            .collect();
         let mut is_changed = false;
         findings.retain(|finding| {
             let reference = self.kinds.iter().find_map(|kind| Some((*kind, referenced(&finding.message, kind)?)));

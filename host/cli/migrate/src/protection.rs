@@ -56,7 +56,8 @@ impl Protection {
                 entry.insert(installations.globals(input, ingress.class.as_deref())?);
             }
         }
-        let count = |class: &Option<String>| selection.ingresses.iter().filter(|it| it.class == *class).count();
+        let count =
+            |class: &Option<String>| selection.ingresses.iter().filter(|ingress| ingress.class == *class).count();
         let served = by_class.iter().filter(|(_, globals)| globals.is_some()).map(|(class, _)| class);
         let main = served.max_by_key(|class| count(class)).cloned().flatten();
         Ok(Self { by_class, main })
@@ -149,7 +150,7 @@ impl Protection {
             }
             for (name, key) in own.iter().flat_map(|globals| &globals.keys) {
                 let target = vocabularies.key_of(main.product.library(), name);
-                if main.keys.get(name).is_none_or(|it| it.text != key.text)
+                if main.keys.get(name).is_none_or(|own| own.text != key.text)
                     && !protects(name, key, &target, vocabularies)
                 {
                     let message = format!("the values lack {name} of ConfigMap {}", key.config_map);
@@ -235,7 +236,7 @@ fn obstacle(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabulari
         || !matches!(class_of(key, target, vocabularies), Some(Class::Supported | Class::Approximated))
     {
         Some("haptic has no default for it. `haptic docs reference/annotations` lists the keys for each Ingress.")
-    } else if key.text.contains(|it| is_control(it) && it != '\n') {
+    } else if key.text.contains(|character| is_control(character) && character != '\n') {
         Some("The value has a control character.")
     } else if (name.ends_with("-secret") || ["server-ca", "server-crt"].contains(&name)) && !key.text.contains('/') {
         Some("A default annotation needs the Secret as NAMESPACE/NAME.")

@@ -188,7 +188,7 @@ fn route_policies<'a>(input: &'a MigrationInput, selection: &'a Selection) -> im
         let is_selected = |target: &&Value| {
             let mut ingresses = selection.ingresses.iter().map(|ingress| &ingress.object);
             target["kind"] == "Ingress"
-                && ingresses.any(|it| it.namespace == policy.namespace && target["name"] == *it.name)
+                && ingresses.any(|ingress| ingress.namespace == policy.namespace && target["name"] == *ingress.name)
         };
         let mut value = policy.value();
         let targets: Vec<_> = items(&value["spec"]["targetRefs"]).iter().filter(is_selected).cloned().collect();

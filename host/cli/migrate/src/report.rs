@@ -180,7 +180,8 @@ impl IngressReport {
                 key.class = Class::Unsupported;
                 key.detail = None;
             }
-            let is_cause = differences.iter().flat_map(|it| &it.keys).any(|name| name == name_of(&key.key));
+            let is_cause =
+                differences.iter().flat_map(|difference| &difference.keys).any(|name| name == name_of(&key.key));
             if key.class == Class::Approximated && !is_cause {
                 key.class = Class::Supported;
                 key.detail = None;
@@ -191,7 +192,7 @@ impl IngressReport {
         let has_unsupported_key = keys.iter().any(|key| key.class == Class::Unsupported);
         let closed = findings.iter().any(|finding| finding.reason() == CLOSED);
         // ingress-nginx also gives a contested route to the older Ingress.
-        let is_error = |it: &Finding| is_rejection(it) && it.code != FindingCode::RouteConflict;
+        let is_error = |finding: &Finding| is_rejection(finding) && finding.code != FindingCode::RouteConflict;
         let verdict = if closed || has_unsupported_key || findings.iter().any(is_error) {
             MigrationVerdict::Unsupported
         } else if differences.is_empty() {
@@ -241,7 +242,7 @@ pub(crate) fn missing_input(
 /// Returns the annotation that a finding names as its cause.
 pub(crate) fn key_of(finding: &Finding) -> Option<&str> {
     let (_, rest) = finding.message.split_once("annotation ")?;
-    let key = rest.split(|it: char| !it.is_ascii_alphanumeric() && !"-_./".contains(it)).next()?;
+    let key = rest.split(|character: char| !character.is_ascii_alphanumeric() && !"-_./".contains(character)).next()?;
     // A key may have no prefix, so the caller compares the result with its own keys.
     Some(key)
 }
@@ -249,7 +250,8 @@ pub(crate) fn key_of(finding: &Finding) -> Option<&str> {
 /// Returns the `NAMESPACE/NAME` that follows `kind` in a message.
 pub(crate) fn referenced<'a>(message: &'a str, kind: &str) -> Option<&'a str> {
     message.split(&format!("{kind} ")).skip(1).find_map(|rest| {
-        let name = rest.split(|it| it != '/' && !is_name_character(it)).next()?.trim_end_matches('.');
+        let name =
+            rest.split(|character| character != '/' && !is_name_character(character)).next()?.trim_end_matches('.');
         split_name(name).map(|_| name)
     })
 }
@@ -293,7 +295,9 @@ impl Summary {
         };
         let mut affected: BTreeMap<_, Vec<String>> = BTreeMap::new();
         for ingress in ingresses {
-            for kind in ingress.differences.iter().map(|it| (it.harm, &it.id)).collect::<BTreeSet<_>>() {
+            for kind in
+                ingress.differences.iter().map(|difference| (difference.harm, &difference.id)).collect::<BTreeSet<_>>()
+            {
                 affected.entry(kind).or_default().push(format!("{}/{}", ingress.namespace, ingress.name));
             }
         }

@@ -70,11 +70,15 @@ impl Selection {
         if !wanted.is_empty() {
             let takes_classless = controller.switch("--watch-ingress-without-class") == Some(true)
                 || wanted.iter().any(|name| selection.classes.get(name).is_some_and(|class| class.is_default));
-            let is_wanted = |it: &Ingress| it.class.as_ref().map_or(takes_classless, |name| wanted.contains(name));
+            let is_wanted =
+                |ingress: &Ingress| ingress.class.as_ref().map_or(takes_classless, |name| wanted.contains(name));
             let (selected, mut others): (Vec<_>, Vec<_>) = selection.ingresses.drain(..).partition(is_wanted);
             let controllers: Vec<_> = wanted.iter().filter_map(|name| selection.controller_of(Some(name))).collect();
-            others
-                .retain(|it| selection.controller_of(it.class.as_deref()).is_some_and(|it| controllers.contains(&it)));
+            others.retain(|other| {
+                selection
+                    .controller_of(other.class.as_deref())
+                    .is_some_and(|controller| controllers.contains(&controller))
+            });
             selection.ingresses = selected;
             selection.also_served = others;
             ensure!(
@@ -107,9 +111,11 @@ impl Selection {
         controller: &Controller,
         notes: &mut Vec<String>,
     ) -> Value {
-        let count = |name: Option<&str>| self.ingresses.iter().filter(|it| it.class.as_deref() == name).count();
-        let controller_of =
-            |name: &str| self.classes.get(name).map_or(controller.controller_class(), |it| it.controller.as_str());
+        let count =
+            |name: Option<&str>| self.ingresses.iter().filter(|ingress| ingress.class.as_deref() == name).count();
+        let controller_of = |name: &str| {
+            self.classes.get(name).map_or(controller.controller_class(), |class| class.controller.as_str())
+        };
         let default = self.classes.iter().find(|(_, class)| class.is_default).map(|(name, _)| name.as_str());
         let used = self.class_names();
         let rank = |name: &&str| (controller_of(name) == controller.controller_class(), count(Some(*name)));
@@ -196,7 +202,8 @@ impl Selection {
 
     /// Returns the controller of the IngressClass with this name, or of the default one.
     pub(crate) fn controller_of(&self, name: Option<&str>) -> Option<&str> {
-        let class = name.map_or_else(|| self.classes.values().find(|it| it.is_default), |name| self.classes.get(name));
+        let class =
+            name.map_or_else(|| self.classes.values().find(|class| class.is_default), |name| self.classes.get(name));
         class.map(|class| class.controller.as_str())
     }
 }

@@ -43,7 +43,8 @@ impl<'a> Served<'a> {
         protection: &Protection,
         vocabularies: &'a Vocabularies,
     ) -> Vec<Self> {
-        let services: BTreeMap<_, _> = input.of_kind("Service").map(|it| ((&*it.namespace, &*it.name), it)).collect();
+        let services: BTreeMap<_, _> =
+            input.of_kind("Service").map(|service| ((&*service.namespace, &*service.name), service)).collect();
         let mut all = Vec::new();
         for ingress in &selection.ingresses {
             let class = ingress.class.as_deref();

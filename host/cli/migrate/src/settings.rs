@@ -176,7 +176,8 @@ impl GlobalSettings {
             let is_blocking = is_invalid && vocabularies.restricts_access(&key);
             let mut reasons: Vec<_> = found.iter().map(|finding| finding.message.as_str()).collect();
             reasons.extend(is_blocking.then_some("haptic rejects the values until you correct it"));
-            for report in self.reports.iter_mut().filter(|it| !found.is_empty() && annotation.sources.contains(&it.key))
+            for report in
+                self.reports.iter_mut().filter(|report| !found.is_empty() && annotation.sources.contains(&report.key))
             {
                 report.class = Class::Unsupported;
                 report.detail = Some(reasons.join("; "));
@@ -360,7 +361,8 @@ impl Table {
 
     fn new(yaml: &str) -> Self {
         let libraries = ["base", "ssl", "tcp", "ingress-nginx"].into_iter().filter_map(BundledLibrary::find);
-        let schemas = libraries.filter_map(|it| it.object().value()["spec"]["extraContextSchema"].as_object().cloned());
+        let schemas =
+            libraries.filter_map(|library| library.object().value()["spec"]["extraContextSchema"].as_object().cloned());
         Self { rows: table(yaml), schemas: schemas.flatten().collect() }
     }
 }

@@ -14,7 +14,9 @@ const NAMED: usize = 3;
 pub(crate) fn report(report: &Report) -> anyhow::Result<String> {
     let mut lines = summary(report);
     let mut ingresses: Vec<_> = report.ingresses.iter().collect();
-    ingresses.sort_by_key(|it| (it.verdict == MigrationVerdict::Works, it.differences.first().map(|first| first.harm)));
+    ingresses.sort_by_key(|ingress| {
+        (ingress.verdict == MigrationVerdict::Works, ingress.differences.first().map(|first| first.harm))
+    });
     lines.extend(ingresses.into_iter().flat_map(ingress));
     lines.extend(section("Differences for every Ingress", report.differences.iter().flat_map(difference)));
     if !report.settings.is_empty() {
@@ -34,7 +36,7 @@ pub(crate) fn report(report: &Report) -> anyhow::Result<String> {
 pub(crate) fn values(report: &Report) -> anyhow::Result<String> {
     let unsupported = report.settings.iter().filter(|setting| setting.class == Class::Unsupported);
     let mut lines: Vec<_> = unsupported
-        .map(|it| format!("# Unsupported: {}. {}", it.key, it.detail.as_deref().unwrap_or_default()))
+        .map(|setting| format!("# Unsupported: {}. {}", setting.key, setting.detail.as_deref().unwrap_or_default()))
         .chain(report.notes.iter().map(|note| format!("# {note}")))
         .collect();
     lines.extend(haptic_api::yaml::write(&report.values)?.lines().map(str::to_owned));
@@ -48,7 +50,13 @@ pub(crate) fn json(report: &Report) -> anyhow::Result<String> {
 
 /// Escapes the characters that could move the cursor or reorder a line, in the notation of JSON and YAML.
 pub(crate) fn printable(text: &str) -> String {
-    text.chars().map(|it| if is_control(it) { format!("\\u{:04x}", u32::from(it)) } else { it.to_string() }).collect()
+    text.chars()
+        .map(
+            |character| {
+                if is_control(character) { format!("\\u{:04x}", u32::from(character)) } else { character.to_string() }
+            },
+        )
+        .collect()
 }
 
 pub(crate) fn is_control(character: char) -> bool {
@@ -74,9 +82,10 @@ fn ingress(ingress: &IngressReport) -> Vec<String> {
     let mut lines = vec![format!("Ingress {}/{}: {verdict}", ingress.namespace, ingress.name)];
     lines.extend(ingress.differences.iter().flat_map(difference).chain(ingress.keys.iter().flat_map(key)));
     // A warning that repeats a difference adds nothing, but an error explains the verdict.
-    let is_new = |it: &&FindingReport| {
-        let repeats = |other: &Difference| it.message.starts_with(&other.request) || other.new.ends_with(&it.message);
-        it.severity == Severity::Error || !ingress.differences.iter().any(repeats)
+    let is_new = |finding: &&FindingReport| {
+        let repeats =
+            |other: &Difference| finding.message.starts_with(&other.request) || other.new.ends_with(&finding.message);
+        finding.severity == Severity::Error || !ingress.differences.iter().any(repeats)
     };
     lines.extend(ingress.findings.iter().filter(is_new).flat_map(finding));
     lines.push(String::new());
@@ -87,7 +96,10 @@ fn difference(difference: &Difference) -> Vec<String> {
     let Difference { id, harm, request, old, new, hint, .. } = difference;
     let details = [Some(format!("before: {old}")), Some(format!("haptic: {new}"))].into_iter();
     let details = details.chain([hint.as_ref().map(|hint| format!("next step: {hint}"))]).flatten();
-    [format!("  {:<13} {id}: {request}", harm.label())].into_iter().chain(details.map(|it| continuation(&it))).collect()
+    [format!("  {:<13} {id}: {request}", harm.label())]
+        .into_iter()
+        .chain(details.map(|detail| continuation(&detail)))
+        .collect()
 }
 
 fn key(key: &KeyReport) -> Vec<String> {

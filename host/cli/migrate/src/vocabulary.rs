@@ -99,12 +99,20 @@ impl Vocabularies {
         known: &[Option<&str>],
         loader: &PluginLoader,
     ) -> Self {
-        let unknown =
-            || selection.ingresses.iter().zip(known).filter(|(_, it)| it.is_none()).map(|(ingress, _)| ingress);
-        let mut keys: Vec<String> = unknown().flat_map(|it| it.annotations.keys().cloned()).collect();
+        let unknown = || {
+            selection
+                .ingresses
+                .iter()
+                .zip(known)
+                .filter(|(_, vocabulary)| vocabulary.is_none())
+                .map(|(ingress, _)| ingress)
+        };
+        let mut keys: Vec<String> = unknown().flat_map(|ingress| ingress.annotations.keys().cloned()).collect();
         let backends: BTreeSet<_> = unknown().flat_map(Ingress::services).collect();
         let may_be_nginx = unknown().next().is_some() && (controller.is_found() || selection.has_nginx_class());
-        for service in input.of_kind("Service").filter(|it| backends.contains(&(&*it.namespace, &*it.name))) {
+        for service in
+            input.of_kind("Service").filter(|service| backends.contains(&(&*service.namespace, &*service.name)))
+        {
             keys.extend(texts(&service.value()["metadata"]["annotations"]).into_keys());
         }
         let is_used = |prefixes: &[String]| keys.iter().any(|key| strip(prefixes, key).is_some());
@@ -120,7 +128,7 @@ impl Vocabularies {
         // Several controllers share the fallback prefix, so it selects a vocabulary only if nothing else does.
         if this.used.iter().all(|vocabulary| vocabulary.library == NATIVE) {
             let prefixed = keys.iter().filter(|key| key.contains('/')).map(|key| (key.clone(), String::new()));
-            let rank = this.resolve(&unused, &prefixed.collect()).into_values().find_map(|it| it.rank);
+            let rank = this.resolve(&unused, &prefixed.collect()).into_values().find_map(|entry| entry.rank);
             this.used.extend(unused.into_iter().filter(|vocabulary| Some(vocabulary.rank) == rank));
         }
         this
@@ -134,14 +142,19 @@ impl Vocabularies {
     /// Returns the chart value `libraries`.
     pub(crate) fn libraries(&self) -> Vec<&'static str> {
         // Every other vocabulary loads the native one.
-        let needed = self.used.iter().map(|it| it.library).filter(|library| *library != NATIVE || self.used.len() == 1);
+        let needed = self
+            .used
+            .iter()
+            .map(|vocabulary| vocabulary.library)
+            .filter(|library| *library != NATIVE || self.used.len() == 1);
         ["base", "ssl", "ingress"].into_iter().chain(needed).collect()
     }
 
     /// Returns the libraries whose keys an Ingress has, or else the one whose defaults it gets.
     pub(crate) fn libraries_of(&self, ingress: &Ingress) -> Vec<&'static str> {
         let foreign = || self.used.iter().filter(|vocabulary| vocabulary.library != NATIVE);
-        let is_used = |it: &&Vocabulary| ingress.annotations.keys().any(|key| strip(&it.prefixes, key).is_some());
+        let is_used =
+            |vocabulary: &&Vocabulary| ingress.annotations.keys().any(|key| strip(&vocabulary.prefixes, key).is_some());
         let used: Vec<_> = foreign().filter(is_used).map(|vocabulary| vocabulary.library).collect();
         if used.is_empty() { vec![foreign().next().map_or(NATIVE, |vocabulary| vocabulary.library)] } else { used }
     }
@@ -153,7 +166,11 @@ impl Vocabularies {
 
     /// Returns a name under the main prefix of a library.
     pub(crate) fn key_of(&self, library: &str, name: &str) -> String {
-        let prefix = self.used.iter().find(|it| it.library == library).and_then(|it| it.prefixes.first());
+        let prefix = self
+            .used
+            .iter()
+            .find(|vocabulary| vocabulary.library == library)
+            .and_then(|vocabulary| vocabulary.prefixes.first());
         format!("{}{name}", prefix.map_or("", String::as_str))
     }
 
@@ -167,7 +184,7 @@ impl Vocabularies {
         let vocabulary = self.used.iter().find(|vocabulary| vocabulary.library == library)?;
         let prefixes = vocabulary.prefixes.iter().chain(&vocabulary.fallback_prefixes);
         let mut texts =
-            prefixes.filter_map(|it| annotations.get(&format!("{}{name}", it.trim_start_matches(NO_PREFIX))));
+            prefixes.filter_map(|prefix| annotations.get(&format!("{}{name}", prefix.trim_start_matches(NO_PREFIX))));
         texts.next().map(|text| text.trim()).filter(|text| !text.is_empty())
     }
 

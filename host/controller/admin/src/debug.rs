@@ -51,7 +51,8 @@ impl DebugState {
     }
 
     pub(crate) fn values(&self) -> Map<String, Value> {
-        let registered = self.registered.read().as_ref().map(|it| (it.iteration, it.variables.clone()));
+        let registered =
+            self.registered.read().as_ref().map(|registered| (registered.iteration, registered.variables.clone()));
         let mut values = Map::new();
         values.extend(self.overview.route_list_work().map(|work| ("routeList".to_owned(), work)));
         // Evaluate without the lock, because a variable may take its own lock.

@@ -95,7 +95,8 @@ impl Proposal {
     /// Returns whether a new error of a unit is only a warning for this write.
     fn tolerates(&self, error: &Finding) -> bool {
         self.lenient.as_ref().is_some_and(|lenient| {
-            error.object.as_ref() != Some(&self.object) || lenient.warn_reasons.iter().any(|it| it == error.reason())
+            error.object.as_ref() != Some(&self.object)
+                || lenient.warn_reasons.iter().any(|reason| reason == error.reason())
         })
     }
 }

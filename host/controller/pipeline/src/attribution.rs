@@ -70,7 +70,8 @@ fn rejected_line(
         finding.hint = sandbox::hint(message, rendered).or(finding.hint);
     }
     // The rejection discards the render's warnings, although one about the same template line is the likely cause.
-    let is_about_line = |it: &&Finding| it.object.is_none() && it.location.is_some() && it.location == finding.location;
+    let is_about_line =
+        |other: &&Finding| other.object.is_none() && other.location.is_some() && other.location == finding.location;
     if let Some(Finding { message, hint: Some(hint), .. }) = rendered.findings.iter().find(is_about_line) {
         finding.hint = Some(format!("{hint} ({message})"));
     }

@@ -185,7 +185,10 @@ impl BundledLibrary {
     }
 
     pub fn in_edition(&self, edition: LibraryEdition) -> &'static Self {
-        libraries_of(edition).iter().find(|it| it.name == self.name).expect("all editions have the same libraries")
+        libraries_of(edition)
+            .iter()
+            .find(|library| library.name == self.name)
+            .expect("all editions have the same libraries")
     }
 
     /// Returns whether the editions differ in this library. Otherwise it works beside each, and selects none.
@@ -222,7 +225,10 @@ impl BundledLibrary {
 
     /// Returns the text of a snippet.
     pub fn snippet(&self, name: &str) -> Option<&str> {
-        self.may_have(name).then(|| self.spec().template_snippets.get(name)).flatten().map(|it| it.template.as_str())
+        self.may_have(name)
+            .then(|| self.spec().template_snippets.get(name))
+            .flatten()
+            .map(|snippet| snippet.template.as_str())
     }
 
     pub(crate) fn has_file(&self, name: &str) -> bool {
@@ -232,7 +238,7 @@ impl BundledLibrary {
     /// Searches the manifest for a name, which avoids decoding the libraries that are not in use.
     fn may_have(&self, name: &str) -> bool {
         let key_of =
-            |line: &'static str| line.strip_prefix("    ").filter(|it| !it.starts_with(' '))?.split(':').next();
+            |line: &'static str| line.strip_prefix("    ").filter(|key| !key.starts_with(' '))?.split(':').next();
         self.keys.get_or_init(|| self.text().lines().filter_map(key_of).collect()).contains(name)
     }
 

@@ -228,7 +228,8 @@ impl ConfigObjects {
     /// Reports the user's libraries that the configuration does not name. Copies of bundled ones may be for reference.
     fn unused_libraries(&self, config: &HAProxyTemplateConfig) -> Vec<Finding> {
         let is_used = |name: &str| {
-            BundledLibrary::find(name).is_some() || config.spec.library_refs.iter().any(|it| it.name == name)
+            BundledLibrary::find(name).is_some()
+                || config.spec.library_refs.iter().any(|reference| reference.name == name)
         };
         let warning = |library: &Arc<RawObject>| {
             let finding = invalid_config(
@@ -336,11 +337,11 @@ pub fn references(plugin: &RawObject) -> Vec<RawKey> {
             name: name?.as_str()?.into(),
         })
     };
-    let keys = sources.flat_map(|it| {
+    let keys = sources.flat_map(|source| {
         [
-            key("ConfigMap", it.pointer("/configMap/name")),
-            key("Secret", it.pointer("/oci/pullSecret")),
-            key("Secret", it.get("credentialsSecret")),
+            key("ConfigMap", source.pointer("/configMap/name")),
+            key("Secret", source.pointer("/oci/pullSecret")),
+            key("Secret", source.get("credentialsSecret")),
         ]
     });
     keys.flatten().collect()

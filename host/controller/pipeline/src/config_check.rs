@@ -172,7 +172,10 @@ impl From<ConfigCheckVerdict> for ConfigCheckResult {
         let mut messages: Vec<_> = with_severity(ConfigCheckSeverity::Error).map(convert).collect();
         if messages.iter().any(|message| message.text.contains("'zero-warning' is set")) {
             let warnings = with_severity(ConfigCheckSeverity::Warning).map(convert);
-            messages.extend(warnings.map(|it| ConfigCheckMessage { text: format!("zero-warning: {}", it.text), ..it }));
+            messages.extend(
+                warnings
+                    .map(|warning| ConfigCheckMessage { text: format!("zero-warning: {}", warning.text), ..warning }),
+            );
         }
         if messages.is_empty() {
             messages = verdict.messages.iter().map(convert).collect();

@@ -150,7 +150,7 @@ impl Pipeline {
         let mut warnings = lint(&output.rendered, &self.renderer);
         // Newer versions of HAProxy report some of these lines themselves.
         warnings.retain(|warning| {
-            output.findings.iter().all(|it| it.location != warning.location || !it.message.contains("NOOP"))
+            output.findings.iter().all(|other| other.location != warning.location || !other.message.contains("NOOP"))
         });
         for findings in [&mut output.rendered.findings, &mut output.findings] {
             findings.extend_from_slice(&warnings);

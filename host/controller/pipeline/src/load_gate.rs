@@ -166,8 +166,14 @@ impl ValidatedConfig {
         warnings.splice(0..0, losses);
         warnings.extend(candidate.warnings.iter().cloned());
         // Later renders log only their errors.
-        warnings
-            .extend(compiled.store.lock().unmatched_resources().filter(|it| it.severity == Severity::Warning).cloned());
+        warnings.extend(
+            compiled
+                .store
+                .lock()
+                .unmatched_resources()
+                .filter(|finding| finding.severity == Severity::Warning)
+                .cloned(),
+        );
         let mut backends = strict_output.rendered.plan.backends.values();
         let has_servers = backends.any(|backend| backend.servers.iter().any(|server| !server.disabled));
         Ok(AcceptedConfig { compiled, warnings, template_warnings, rejected: strict_output.rejected, has_servers })

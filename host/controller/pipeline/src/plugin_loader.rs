@@ -167,7 +167,9 @@ impl PluginLoader {
                         _ => error.hint("fix spec.requires of the library, or upgrade haptic"),
                     });
                 }
-                (_, module) => uses.extend(module.map(|it| PluginUse { plugin: it.plugin, validators: Vec::new() })),
+                (_, module) => {
+                    uses.extend(module.map(|module| PluginUse { plugin: module.plugin, validators: Vec::new() }))
+                }
             }
         }
         let set = if errors.is_empty() { result.build_set(candidate, uses, checks) } else { Err(errors) };

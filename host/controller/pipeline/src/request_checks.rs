@@ -128,7 +128,8 @@ impl CheckCatalog {
             (Kind::Plugin, Some(name)) => {
                 let plugin = self.plugin(&name)?;
                 // Without the other features, a large body is rejected and a log field is only missing.
-                let is_lacking = |it: &String| matches!(it.as_str(), "responses" | "target") && !features.contains(it);
+                let is_lacking =
+                    |grant: &String| matches!(grant.as_str(), "responses" | "target") && !features.contains(grant);
                 if let Some(grant) = plugin.features().find(is_lacking) {
                     return Err(format!(
                         "the plugin `{name}` has the grant `{grant}`, which needs the current edition of the libraries"

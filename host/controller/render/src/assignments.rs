@@ -73,7 +73,7 @@ pub(crate) fn mark(source: &str) -> Cow<'_, str> {
         let target = &found[1];
         let expression = found.get(2).expect("the group is not optional");
         let value = appended(target, expression.as_str()).unwrap_or(expression.as_str());
-        let namespaces: String = ATTRIBUTE.captures_iter(target).map(|it| format!("{},", &it[1])).collect();
+        let namespaces: String = ATTRIBUTE.captures_iter(target).map(|found| format!("{},", &found[1])).collect();
         let end = tag.start + expression.end();
         marked += &format!("{}({value})|_assigned({namespaces})", &source[copied..end - value.len()]);
         copied = end;

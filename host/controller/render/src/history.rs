@@ -104,7 +104,7 @@ impl History {
     /// Takes over the versions that another history has for the objects of a namespace.
     pub(crate) fn copy_units(&mut self, other: &Self, namespace: &str) {
         let is_in = |good: &GoodUnit| {
-            Object::from_value(&good.item.value).is_some_and(|it| *it.reference().namespace == *namespace)
+            Object::from_value(&good.item.value).is_some_and(|object| *object.reference().namespace == *namespace)
         };
         for (key, versions) in other.units.iter().filter(|(_, versions)| versions.iter().any(is_in)) {
             self.units.insert(Arc::clone(key), versions.clone());

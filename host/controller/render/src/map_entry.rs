@@ -49,9 +49,9 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
     let value: Value = kwargs.get("value")?;
     let join = kwargs.get::<Option<&str>>("join")?.map(separator).transpose()?;
     let order = kwargs.get::<Option<Value>>("order")?.map(sort_key).transpose()?.unwrap_or_default();
-    let shadowed_by_guards = kwargs.get::<Option<Value>>("shadowed_by_guards")?.is_some_and(|it| it.is_true());
+    let shadowed_by_guards = kwargs.get::<Option<Value>>("shadowed_by_guards")?.is_some_and(|flag| flag.is_true());
     let condition = kwargs.get::<Option<&str>>("condition")?.map(strings::shared);
-    let overflow = kwargs.get::<Option<Value>>("overflow")?.map(|it| overflow(&it, join)).transpose()?;
+    let overflow = kwargs.get::<Option<Value>>("overflow")?.map(|value| overflow(&value, join)).transpose()?;
     let backends = kwargs.get::<Option<Value>>("backends")?.as_ref().map(words).transpose()?.unwrap_or_default();
     let guard = kwargs.get::<Option<Value>>("guard")?.is_some_and(|guard| guard.is_true());
     let yields = kwargs.get::<Option<Value>>("yields")?.is_some_and(|yields| yields.is_true());

@@ -331,7 +331,9 @@ impl UnitOutput {
     pub(crate) fn with_fallback(&self) -> Self {
         let own: HashSet<_> = self.claims.map_entries.iter().map(|claim| (&claim.map, &claim.key)).collect();
         let mut claims = Claims::clone(&self.claims);
-        claims.map_entries.extend(self.fallback.iter().filter(|it| !own.contains(&(&it.map, &it.key))).cloned());
+        claims
+            .map_entries
+            .extend(self.fallback.iter().filter(|entry| !own.contains(&(&entry.map, &entry.key))).cloned());
         Self { claims: Arc::new(claims), ..self.clone() }
     }
 

@@ -63,7 +63,9 @@ pub(crate) fn hook(state: &mut State, name: &str, kwargs: Kwargs) -> Result<Valu
             Ok(session.is_outermost() && session.frame().open_parts == 0)
         })?;
         let rendered = match &variables {
-            Some(variables) => state.env().get_template(&snippet).and_then(|it| it.render(variables.clone())),
+            Some(variables) => {
+                state.env().get_template(&snippet).and_then(|template| template.render(variables.clone()))
+            }
             None if outermost => render_cached(state, &snippet),
             None => render(state, &snippet),
         };

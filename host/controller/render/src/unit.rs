@@ -233,7 +233,9 @@ impl Attempts<'_> {
             };
             let usable = with(|session| {
                 let quarantined = &session.inputs.quarantined;
-                output.filter(|it| self.rejection(quarantined, it).is_none() && !quarantined.contains_any(&it.claims))
+                output.filter(|output| {
+                    self.rejection(quarantined, output).is_none() && !quarantined.contains_any(&output.claims)
+                })
             })?;
             let hint = match reuse {
                 Some(_) => "fix the error",

@@ -34,8 +34,9 @@ pub fn used_modules(files: &FileSet, modules: &RequestModules) -> RequestModules
             CheckKind::Plugin(plugin) => Some(plugin),
             _ => None,
         });
-    let find =
-        |digest: &str| modules.get_key_value(&digest.parse::<Digest>().ok()?).map(|(key, it)| (*key, it.clone()));
+    let find = |digest: &str| {
+        modules.get_key_value(&digest.parse::<Digest>().ok()?).map(|(key, module)| (*key, module.clone()))
+    };
     let mut used = BTreeMap::new();
     for plugin in plugins {
         used.extend(find(&plugin.module));

@@ -220,7 +220,7 @@ impl RenderGate {
         // the one before the error first, so that they keep those of the whole pause.
         let reverts = checked.is_rejected() && !self.blames_unit(&checked);
         let unverified = self.pause.as_ref().and_then(|pause| pause.unverified.clone());
-        if let Some(earlier) = unverified.filter(|it| reverts && it.plan() != checked.render.plan()) {
+        if let Some(earlier) = unverified.filter(|earlier| reverts && earlier.plan() != checked.render.plan()) {
             let earlier = self.check_all(earlier).await;
             if earlier.is_rejected() {
                 self.needs_check = true;

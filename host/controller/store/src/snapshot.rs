@@ -238,7 +238,9 @@ impl Snapshot {
     pub fn with_namespaces_of(&self, other: &Self, is_wanted: impl Fn(&str) -> bool) -> Self {
         let mut mixed = self.clone();
         for (name, state) in &mut mixed.resources {
-            let Some(theirs) = other.resources.get(name).filter(|it| it.revision != state.revision) else { continue };
+            let Some(theirs) = other.resources.get(name).filter(|resource| resource.revision != state.revision) else {
+                continue;
+            };
             let mut objects = state.objects.clone();
             let mut has_own = false;
             let mut has_theirs = false;

@@ -56,7 +56,7 @@ pub(super) fn contents() -> Vec<ListedPage> {
             contents.extend(pages.map(|page| listed(page, section.title, summary)));
         }
     }
-    let others: Vec<_> = Page::all().filter(|page| contents.iter().all(|it| it.path != page.path)).collect();
+    let others: Vec<_> = Page::all().filter(|page| contents.iter().all(|listed| listed.path != page.path)).collect();
     contents.extend(others.into_iter().map(|page| listed(page, "Other pages", page.title())));
     contents
 }

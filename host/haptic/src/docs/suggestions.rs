@@ -36,13 +36,18 @@ pub(super) fn sections_of(page: Page, anchor: &str) -> Vec<String> {
     let sections = page.sections();
     let anchors: Vec<_> = sections.iter().map(|section| section.anchor.as_str()).collect();
     let similar = nearest(anchor, &anchors);
-    sections.iter().filter(|section| similar.is_none_or(|it| it == section.anchor)).map(Section::topic).collect()
+    sections
+        .iter()
+        .filter(|section| similar.is_none_or(|anchor| anchor == section.anchor))
+        .map(Section::topic)
+        .collect()
 }
 
 /// Ranks the sections that contain the lower-case text: first by their heading, then by how often they have it.
 fn mentions(sections: impl Iterator<Item = Section>, wanted: &str) -> Vec<String> {
     let count = |text: &str| text.to_lowercase().matches(wanted).count();
-    let mut ranked: Vec<_> = sections.map(|it| ((count(it.title), count(it.own_text)), it)).collect();
+    let mut ranked: Vec<_> =
+        sections.map(|section| ((count(section.title), count(section.own_text)), section)).collect();
     ranked.retain(|((_, in_text), _)| *in_text > 0);
     ranked.sort_by_key(|(rank, _)| Reverse(*rank));
     ranked.iter().take(MAX_SUGGESTIONS).map(|(_, section)| section.topic()).collect()

@@ -33,14 +33,14 @@ fn resolve_with<'a>(topic: &'a str, moves: &[Move]) -> Option<Target<'a>> {
         return whole;
     }
     let old_anchor = markdown::anchor(anchor);
-    let mut sections = moves.iter().filter(|it| it.old_anchor == old_anchor);
-    if let Some(moved) = sections.clone().find(|it| it.old_topic == topic_of(name)) {
+    let mut sections = moves.iter().filter(|moved| moved.old_anchor == old_anchor);
+    if let Some(moved) = sections.clone().find(|moved| moved.old_topic == topic_of(name)) {
         return Some(moved.target);
     }
     let page = whole?.page;
     if page.section(anchor).is_none() {
         // The line can have another name of the same page.
-        let is_same_page = |it: &&Move| find_page(&it.old_topic, moves).is_some_and(|old| old.page == page);
+        let is_same_page = |moved: &&Move| find_page(&moved.old_topic, moves).is_some_and(|old| old.page == page);
         if let Some(moved) = sections.find(is_same_page) {
             return Some(moved.target);
         }
@@ -53,11 +53,11 @@ fn find_page(name: &str, moves: &[Move]) -> Option<Target<'static>> {
     let topic = topic_of(name);
     let last_part = format!("/{topic}");
     let whole = |page| Target { page, anchor: "" };
-    let moved_pages = || moves.iter().filter(|it| it.old_anchor.is_empty());
+    let moved_pages = || moves.iter().filter(|moved| moved.old_anchor.is_empty());
     Page::at(name.trim_start_matches("./"))
         .or_else(|| Page::all().find(|page| page.topic() == topic))
         .map(whole)
-        .or_else(|| moved_pages().find(|it| it.old_topic == topic).map(|it| it.target))
+        .or_else(|| moved_pages().find(|moved| moved.old_topic == topic).map(|moved| moved.target))
         .or_else(|| only(Page::all().filter(|page| page.topic().ends_with(&last_part))).map(whole))
 }
 
@@ -98,8 +98,9 @@ mod tests {
     fn every_moved_topic_has_one_line_that_leads_to_a_section() {
         let mut seen = BTreeSet::new();
         let mut is_valid = |line: &'static str| {
-            Move::parse(line).is_some_and(|it| {
-                it.target.page.section(it.target.anchor).is_some() && seen.insert((it.old_topic, it.old_anchor))
+            Move::parse(line).is_some_and(|moved| {
+                moved.target.page.section(moved.target.anchor).is_some()
+                    && seen.insert((moved.old_topic, moved.old_anchor))
             })
         };
         let invalid: Vec<_> = lines(MOVED).filter(|line| !is_valid(line)).collect();
@@ -123,7 +124,7 @@ mod tests {
             ("reference/metrics#gone", "docs/reference/metrics.md", "gone"),
             ("annotations", "docs/routing/annotations.md", ""),
         ] {
-            let target = resolve_with(topic, &moves).map(|it| (it.page.path, it.anchor));
+            let target = resolve_with(topic, &moves).map(|target| (target.page.path, target.anchor));
             assert_eq!(target, Some((path, anchor)), "{topic}");
         }
         assert!(resolve_with("annotations", &[]).is_none());

@@ -57,7 +57,7 @@ fn check_haproxy(binary: &HaproxyBinary, report: &mut Report) {
         Err(error) => return report.fail("features", error.to_string(), "reinstall HAProxy"),
     };
     let (present, absent): (Vec<_>, Vec<_>) =
-        FEATURES.iter().partition(|(name, _)| features.iter().any(|it| it == name));
+        FEATURES.iter().partition(|(name, _)| features.iter().any(|feature| feature == name));
     if !present.is_empty() {
         report.ok("features", present.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", "));
     }

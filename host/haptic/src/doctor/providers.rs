@@ -44,7 +44,9 @@ pub(super) fn check(
             serde_json::from_str(text).ok().with_context(|| format!("{path} is not a valid check"))?;
         let (kind, name) = spec.owner.split_once('/').unwrap_or_default();
         let name = format!("{}/{name}", spec.tenant);
-        if !matches!(spec.kind, CheckKind::Jwt { .. } | CheckKind::Oidc { .. }) || policy.is_some_and(|it| it != name) {
+        if !matches!(spec.kind, CheckKind::Jwt { .. } | CheckKind::Oidc { .. })
+            || policy.is_some_and(|other| other != name)
+        {
             continue;
         }
         let about = |text: String| format!("{kind} {name}: {text}");
@@ -57,8 +59,10 @@ pub(super) fn check(
         }
     }
     if report.checks.is_empty() {
-        let message =
-            format!("found no valid JWT or OIDC policy{}", policy.map(|it| format!(" {it}")).unwrap_or_default());
+        let message = format!(
+            "found no valid JWT or OIDC policy{}",
+            policy.map(|policy| format!(" {policy}")).unwrap_or_default()
+        );
         report.fail(TOPIC, message, "check the path and the name; `haptic validate` reports invalid policies");
     }
     Ok(())
@@ -90,8 +94,10 @@ fn read_state(root: &Path) -> anyhow::Result<Files> {
 /// Returns the origins of the routes with a check. A map's key is `HOST/PATH` or `LISTENER|HOST|PATH`.
 fn origins_of(id: &str, files: &Files) -> BTreeSet<String> {
     let maps = files.iter().filter(|(path, _)| path.starts_with(MAPS_DIRECTORY));
-    let keys =
-        maps.flat_map(|(_, text)| text.lines()).filter(|line| line.contains(id)).filter_map(|it| it.split(' ').next());
+    let keys = maps
+        .flat_map(|(_, text)| text.lines())
+        .filter(|line| line.contains(id))
+        .filter_map(|line| line.split(' ').next());
     let hosts =
         keys.filter(|key| !key.starts_with('@')).filter_map(|key| key.split('|').nth(1).or(key.split('/').next()));
     let origins: BTreeSet<_> =

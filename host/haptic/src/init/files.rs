@@ -189,7 +189,7 @@ impl ImportedFiles {
         let original = source.to_string_lossy().into_owned();
         let rendered = match self.copies.get(&source) {
             Some(rendered) => rendered.clone(),
-            None if *role == FileRole::Ca && SYSTEM_CAS.iter().any(|it| source == Path::new(it)) => original,
+            None if *role == FileRole::Ca && SYSTEM_CAS.iter().any(|bundle| source == Path::new(bundle)) => original,
             None if *is_optional && !source.exists() => {
                 self.notes.push(format!("the optional file {original} does not exist, so its copy is empty"));
                 let name = self.unused_name(&source);
@@ -253,7 +253,8 @@ impl ImportedFiles {
         for entry in fs::read_dir(source)? {
             let entry = entry?;
             let path = entry.path();
-            let is_companion = path.extension().is_some_and(|it| COMPANIONS.iter().any(|known| it == *known));
+            let is_companion =
+                path.extension().is_some_and(|extension| COMPANIONS.iter().any(|known| extension == *known));
             if path.is_file() && !is_companion && !entry.file_name().to_string_lossy().starts_with('.') {
                 let copy = self.add_file(&path, &format!("{name}/{}", file_name(&path)), role)?;
                 directory = copy.rsplit_once('/').map(|(directory, _)| directory.to_owned());
@@ -306,7 +307,7 @@ impl ImportedFiles {
         let companion = |extension: &str| {
             [source.with_added_extension(extension), source.with_extension(extension)]
                 .into_iter()
-                .find(|it| it.exists())
+                .find(|companion| companion.exists())
         };
         for path in ["issuer", "ocsp", "sctl"].into_iter().filter_map(companion) {
             self.notes.push(format!("{} is not copied; for OCSP stapling, use `ocsp-update on`", path.display()));
@@ -339,7 +340,9 @@ impl ImportedFiles {
         for module in names.filter(|name| !["coroutine", "io", "math", "os", "string", "table"].contains(name)) {
             let path = module.replace('.', "/").trim_start_matches('/').to_owned();
             let patterns = self.lua_paths.iter().map(String::as_str).chain(LUA_PATHS);
-            let found = patterns.map(|it| self.locate(&it.replace('?', &path), FileRole::Lua)).find(|it| it.is_file());
+            let found = patterns
+                .map(|pattern| self.locate(&pattern.replace('?', &path), FileRole::Lua))
+                .find(|candidate| candidate.is_file());
             let Some(found) = found else {
                 let remedy = "install it in the HAProxy image, and list the script in config.haproxyPod.files";
                 self.notes.push(format!("{} requires `{module}`, which is no Lua file; {remedy}", source.display()));
@@ -354,7 +357,7 @@ impl ImportedFiles {
             }
         }
         if code()
-            .any(|line| ["io.open", "io.lines", "dofile", "loadfile", "Map.new"].iter().any(|it| line.contains(it)))
+            .any(|line| ["io.open", "io.lines", "dofile", "loadfile", "Map.new"].iter().any(|call| line.contains(call)))
         {
             self.notes.push(format!(
                 "{} opens files; add them to config.files and open general/NAME, or mount them",

@@ -53,13 +53,16 @@ impl<'a> Report<'a> {
         limit: Severity,
     ) -> Self {
         let errors = findings.iter().filter(|finding| finding.severity == Severity::Error).count();
-        let unapplied =
-            findings.iter().filter(|it| NOT_APPLIED.contains(&it.reason())).filter_map(|it| it.object.as_ref());
-        let unapplied_policies = unapplied.filter(|it| &*it.kind == "RoutePolicy").collect::<BTreeSet<_>>().len();
+        let unapplied = findings
+            .iter()
+            .filter(|finding| NOT_APPLIED.contains(&finding.reason()))
+            .filter_map(|finding| finding.object.as_ref());
+        let unapplied_policies =
+            unapplied.filter(|reference| &*reference.kind == "RoutePolicy").collect::<BTreeSet<_>>().len();
         let warnings = findings.len() - errors;
         let report =
             Self { valid: false, results, errors, warnings, closed_routes, unapplied_policies, findings, limit };
-        Self { valid: results.failed_tests == 0 && !findings.iter().any(|it| report.fails(it)), ..report }
+        Self { valid: results.failed_tests == 0 && !findings.iter().any(|finding| report.fails(finding)), ..report }
     }
 
     fn fails(&self, finding: &Finding) -> bool {
@@ -117,7 +120,7 @@ impl<'a> Report<'a> {
             };
             subjects.entry(subject).or_default().push(finding);
         }
-        let failed = subjects.values().filter(|findings| findings.iter().any(|it| self.fails(it))).count();
+        let failed = subjects.values().filter(|findings| findings.iter().any(|finding| self.fails(finding))).count();
         let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
         let _ = writeln!(
             xml,

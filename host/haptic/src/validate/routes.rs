@@ -20,8 +20,11 @@ pub(super) fn without_backend(list: &RouteList, rendered: &Rendered) -> Vec<Find
     let declared: BTreeSet<_> = config.lines().filter_map(name_in).collect();
     let mut findings = BTreeSet::new();
     for route in list.search("") {
-        for name in
-            route.targets.iter().filter_map(|target| target.backend.as_deref()).filter(|it| !declared.contains(it))
+        for name in route
+            .targets
+            .iter()
+            .filter_map(|target| target.backend.as_deref())
+            .filter(|backend| !declared.contains(backend))
         {
             let message =
                 format!("the route {}{} has the backend `{name}`, which no template declares", route.host, route.path);

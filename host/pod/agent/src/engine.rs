@@ -340,7 +340,8 @@ impl AgentTask {
                         Ok(result)
                     }
                 };
-                if !matches!(&outcome, Err(ApplyRejection::Conflict(it)) if it.reason == ConflictReason::Loading) {
+                if !matches!(&outcome, Err(ApplyRejection::Conflict(conflict)) if conflict.reason == ConflictReason::Loading)
+                {
                     self.settle_checks();
                 }
                 if outcome.is_ok() && !is_delta {

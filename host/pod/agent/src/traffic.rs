@@ -46,7 +46,7 @@ impl TrafficReader {
         let mut figures = Vec::new();
         for name in names {
             let key = (worker, name);
-            let is_fresh = self.readings.lock().get(&key).is_some_and(|it| it.is_newer_than(MIN_INTERVAL));
+            let is_fresh = self.readings.lock().get(&key).is_some_and(|reading| reading.is_newer_than(MIN_INTERVAL));
             if !is_fresh {
                 let Some(counters) = self.inspector.backend_counters(worker, &key.1).await? else { continue };
                 self.readings.lock().entry(key.clone()).or_default().push(Instant::now(), counters);

@@ -271,13 +271,15 @@ impl Tree {
     /// Returns the work of [`Self::stage`], which may run on another thread.
     pub(crate) fn stage_job(&self, changes: &Changes) -> impl FnOnce() -> Result<(), AgentError> + use<> {
         let numbered = changes.written.iter().enumerate();
-        let files: Vec<_> = numbered.map(|(number, it)| (self.staged(number), it.mode(), it.content.clone())).collect();
+        let files: Vec<_> =
+            numbered.map(|(number, file)| (self.staged(number), file.mode(), file.content.clone())).collect();
         move || files.iter().try_for_each(|(path, mode, content)| write_file(path, *mode, content))
     }
 
     /// Returns whether the file system has ample space for so many bytes.
     pub(crate) fn has_space(&self, bytes: usize) -> bool {
-        rustix::fs::statvfs(&self.stage).is_ok_and(|it| it.f_bavail.saturating_mul(it.f_frsize) / 4 > bytes as u64)
+        rustix::fs::statvfs(&self.stage)
+            .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) / 4 > bytes as u64)
     }
 
     /// Hard-links every file that `changes` replaces or removes into the backup directory and adds it to `journal`,
@@ -293,7 +295,9 @@ impl Tree {
                 self.next_backup += 1;
                 let target = self.base.join(path.as_str());
                 fs::hard_link(&target, self.backup_path(number)).map_err(file_error("back up", &target))?;
-                if let Some(FileWrite { base: Some(base), content, .. }) = written.filter(|it| it.content.is_large()) {
+                if let Some(FileWrite { base: Some(base), content, .. }) =
+                    written.filter(|file| file.content.is_large())
+                {
                     self.reversals.candidates.insert(number, (base.clone(), content.clone()));
                 }
                 Before::Kept(number)
@@ -417,9 +421,11 @@ impl Changes {
         let is_moved = |written: &FileWrite| {
             written.base.is_some() && matches!(written.kind, FileKind::Config | FileKind::Map | FileKind::CrtList)
         };
-        let bytes = self.written.iter().filter(|it| is_moved(it)).map(|it| it.content.len()).sum();
-        (self.written.iter().all(|it| is_moved(it) || !it.is_config()) && is_wanted(bytes))
-            .then(|| Self { written: self.written.extract_if(.., |it| is_moved(it)).collect(), removed: Vec::new() })
+        let bytes = self.written.iter().filter(|file| is_moved(file)).map(|file| file.content.len()).sum();
+        (self.written.iter().all(|file| is_moved(file) || !file.is_config()) && is_wanted(bytes)).then(|| Self {
+            written: self.written.extract_if(.., |file| is_moved(file)).collect(),
+            removed: Vec::new(),
+        })
     }
 }
 

@@ -87,8 +87,8 @@ impl ClaimRules {
         self.required
             .iter()
             .map(|Requirement(name, _)| name)
-            .chain(self.headers.iter().map(|(_, it)| it))
-            .map(|it| &**it)
+            .chain(self.headers.iter().map(|(_, claim)| claim))
+            .map(|claim| &**claim)
     }
 
     pub(crate) fn header_names(&self) -> impl Iterator<Item = &str> {
@@ -109,7 +109,8 @@ impl ClaimRules {
                 && !requirements.is_empty()
                 && !self.headers.iter().any(|(_, name)| name == claim)
             {
-                let counts = |it: &&Requirement| items.iter().find(|item| it.is_met_by_item(item)).cloned();
+                let counts =
+                    |requirement: &&Requirement| items.iter().find(|item| requirement.is_met_by_item(item)).cloned();
                 *items = requirements.iter().filter_map(counts).collect();
             }
         }

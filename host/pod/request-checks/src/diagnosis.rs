@@ -82,7 +82,12 @@ async fn check_tokens(jwt: &Jwt, found: &mut Vec<Observation>) {
 
 fn check_token_keys(jwt: &Jwt, keys: &KeySet, found: &mut Vec<Observation>) {
     let offered = algorithms_of(keys, found);
-    let usable: Vec<_> = jwt.algorithms.iter().map(|it| format!("{it:?}")).filter(|it| offered.contains(it)).collect();
+    let usable: Vec<_> = jwt
+        .algorithms
+        .iter()
+        .map(|algorithm| format!("{algorithm:?}"))
+        .filter(|algorithm| offered.contains(algorithm))
+        .collect();
     found.push(if usable.is_empty() {
         let problem = format!("no key fits {:?}; the keys are for [{}]", jwt.algorithms, join(&offered, ", "));
         Observation::Failure(problem, "set `jwt-algorithms` to what the provider signs with".to_owned())

@@ -39,7 +39,9 @@ static SHARED_POOL: Pool = Pool { private_cas: Vec::new(), client: OnceLock::new
 
 /// Returns whether `url` has the origin of one of the prefixes, and starts with its path segments.
 pub fn is_allowed(prefixes: &[String], url: &str) -> bool {
-    parse_url(url).is_some_and(|url| prefixes.iter().filter_map(|it| parse_prefix(it)).any(|it| is_under(&it, &url)))
+    parse_url(url).is_some_and(|url| {
+        prefixes.iter().filter_map(|prefix| parse_prefix(prefix)).any(|prefix| is_under(&prefix, &url))
+    })
 }
 
 /// Reads the system's CAs now instead of at the first request.
@@ -80,12 +82,12 @@ impl HttpClient {
         let failed = |reason: &str| CheckError::Unavailable(format!("the request to {origin} failed: {reason}"));
         let transport_error = |error: reqwest::Error| failed(&root_cause(&error.without_url()));
 
-        let method = method.parse::<Method>().ok().filter(|it| !it.as_str().eq_ignore_ascii_case("CONNECT"));
+        let method = method.parse::<Method>().ok().filter(|method| !method.as_str().eq_ignore_ascii_case("CONNECT"));
         let method = method.ok_or_else(|| failed("the method is not allowed"))?;
         let mut request =
             self.own_pool.as_deref().unwrap_or(&SHARED_POOL).client().map_err(failed)?.request(method, url);
         for (name, value) in headers {
-            if RESERVED_HEADERS.iter().any(|it| it.eq_ignore_ascii_case(name)) {
+            if RESERVED_HEADERS.iter().any(|reserved| reserved.eq_ignore_ascii_case(name)) {
                 return Err(failed(&format!("the header `{name}` cannot be set")));
             }
             request = request.header(name.as_str(), value.as_slice());

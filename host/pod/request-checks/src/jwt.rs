@@ -99,7 +99,7 @@ impl Jwt {
             (None, _) if settings.has_key_secret => {
                 return Err(invalid("a Secret with keys beside a login needs edition v3 of the libraries"));
             }
-            (None, _) if algorithms.iter().any(|it| it.family() == AlgorithmFamily::Hmac) => {
+            (None, _) if algorithms.iter().any(|algorithm| algorithm.family() == AlgorithmFamily::Hmac) => {
                 return Err(invalid("the keys for HS256, HS384 and HS512 must come from a Secret"));
             }
             (None, _) => {

@@ -121,11 +121,12 @@ impl Oidc {
     pub fn new(spec: &CheckSpec, providers: &mut Providers, store: Store) -> Result<Self, CheckError> {
         let invalid = |reason: &str| CheckError::Settings(reason.to_owned());
         let mut settings = OidcSettings::deserialize(&spec.settings).map_err(|error| invalid(&error.to_string()))?;
-        settings.cookie_domain = settings.cookie_domain.map(|it| it.trim_start_matches('.').to_ascii_lowercase());
-        settings.redirect_host = settings.redirect_host.map(|it| it.to_ascii_lowercase());
+        settings.cookie_domain =
+            settings.cookie_domain.map(|domain| domain.trim_start_matches('.').to_ascii_lowercase());
+        settings.redirect_host = settings.redirect_host.map(|host| host.to_ascii_lowercase());
         settings.validate().map_err(invalid)?;
         let secret = |key: &str| spec.secrets.get(key).map(|value| value.trim_ascii());
-        let client_secret = secret("client-secret").filter(|it| !it.is_empty());
+        let client_secret = secret("client-secret").filter(|value| !value.is_empty());
         let client_secret = client_secret.ok_or_else(|| invalid("`client-secret` is missing or empty"))?;
         let session_secret = secret("session-secret").unwrap_or(client_secret);
         if session_secret.len() < MIN_SECRET_BYTES {
@@ -203,14 +204,15 @@ impl OidcSettings {
         };
         if self.client_id.is_empty() || self.session_seconds == 0 {
             Err("the client ID must not be empty, and the session must last at least 1 s")
-        } else if self.scopes.iter().any(|it| it.is_empty() || !it.bytes().all(|byte| byte.is_ascii_graphic())) {
+        } else if self.scopes.iter().any(|scope| scope.is_empty() || !scope.bytes().all(|byte| byte.is_ascii_graphic()))
+        {
             Err("a scope must be one word")
         } else if !is_plain_path(&self.redirect_path)
             || !is_plain_path(&self.logout_path)
             || self.redirect_path == self.logout_path
         {
             Err("the redirect path and the logout path must be two different paths, like `/a/b`")
-        } else if self.post_logout_url.as_ref().is_some_and(|it| !it.starts_with('/') && parse_url(it).is_none()) {
+        } else if self.post_logout_url.as_ref().is_some_and(|url| !url.starts_with('/') && parse_url(url).is_none()) {
             Err("the address after a logout must be a path, or an http or https URL")
         } else if self.post_logout_url.as_ref() == Some(&self.logout_path) {
             Err("the address after a logout must not be the logout path")

@@ -157,7 +157,7 @@ impl Provider {
     pub(crate) fn is_due(&self) -> bool {
         let state = self.state.borrow();
         let backoff = if state.has_keys() { REFRESH_AGE } else { RETRY_INTERVAL };
-        let is_old = state.snapshot.as_ref().is_none_or(|it| it.requested_at.elapsed() >= IDLE_REFRESH_AGE);
+        let is_old = state.snapshot.as_ref().is_none_or(|snapshot| snapshot.requested_at.elapsed() >= IDLE_REFRESH_AGE);
         let may_retry = state.failure.as_ref().is_none_or(|(at, _)| at.elapsed() >= backoff);
         state.attempted_at.is_none() || (is_old && may_retry && !state.is_fetching)
     }
@@ -219,7 +219,9 @@ impl Provider {
             was_fetching = std::mem::replace(&mut state.is_fetching, true);
             start = match state.attempted_at.filter(|_| was_fetching) {
                 Some(running_since) => running_since,
-                None => state.snapshot.as_ref().map_or(start, |it| start.max(it.requested_at + MIN_INTERVAL)),
+                None => {
+                    state.snapshot.as_ref().map_or(start, |snapshot| start.max(snapshot.requested_at + MIN_INTERVAL))
+                }
             };
             state.attempted_at = Some(start);
             false

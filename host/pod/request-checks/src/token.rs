@@ -66,7 +66,8 @@ impl TokenRules {
             validation.leeway = LEEWAY_SECONDS;
             validation
         };
-        let client_ids = audiences.iter().filter_map(|it| it.strip_prefix("client_id=")).map(str::to_owned).collect();
+        let client_ids =
+            audiences.iter().filter_map(|audience| audience.strip_prefix("client_id=")).map(str::to_owned).collect();
         Self { validations: algorithms.iter().map(validation).collect(), client_ids, required_type: None }
     }
 
@@ -83,9 +84,9 @@ impl TokenRules {
     /// Returns the token's claims. Keys and URLs in the token's own header are never used.
     pub(crate) fn verify(&self, token: &[u8], keys: &KeySet) -> Result<Claims, InvalidToken> {
         let header = jsonwebtoken::decode_header(token).map_err(|_| InvalidToken::Malformed)?;
-        let validation = self.validations.iter().find(|it| it.algorithms == [header.alg]);
+        let validation = self.validations.iter().find(|validation| validation.algorithms == [header.alg]);
         let validation = validation.ok_or(InvalidToken::Algorithm)?;
-        let has_type = |name: &str| header.typ.as_deref().is_some_and(|it| media_type(it) == media_type(name));
+        let has_type = |name: &str| header.typ.as_deref().is_some_and(|actual| media_type(actual) == media_type(name));
         if has_type("logout+jwt") || self.required_type.as_deref().is_some_and(|name| !has_type(name)) {
             return Err(InvalidToken::Type);
         }
@@ -118,7 +119,7 @@ impl TokenRules {
     pub(crate) fn is_plausible(&self, token: &[u8]) -> bool {
         let claims = unverified_claims(token);
         let issuer = claims.get("iss").and_then(Value::as_str).unwrap_or_default();
-        self.validations.iter().filter_map(|it| it.iss.as_ref()).any(|issuers| issuers.contains(issuer))
+        self.validations.iter().filter_map(|validation| validation.iss.as_ref()).any(|issuers| issuers.contains(issuer))
             && expiry(&claims).saturating_add(LEEWAY_SECONDS) >= jsonwebtoken::get_current_timestamp()
     }
 }

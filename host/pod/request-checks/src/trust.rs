@@ -30,7 +30,7 @@ static PROCESS_CAS: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| {
             tracing::warn!(%error, "cannot read the CAs in SSL_CERT_FILE or SSL_CERT_DIR");
         }
         let system = SYSTEM_DIRECTORIES.map(|directory| load_certs_from_paths(None, Some(Path::new(directory))));
-        loaded.certs.extend(system.into_iter().flat_map(|it| it.certs));
+        loaded.certs.extend(system.into_iter().flat_map(|store| store.certs));
     }
     loaded.certs
 });
@@ -53,7 +53,9 @@ pub(crate) fn parse_pem(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
 pub(crate) fn client_config(private_cas: &[CertificateDer<'static>]) -> Result<ClientConfig, Error> {
     let provider = crypto::ring::default_provider();
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(PROCESS_CAS.iter().chain(private_cas).map(|it| CertificateDer::from(&**it)));
+    roots.add_parsable_certificates(
+        PROCESS_CAS.iter().chain(private_cas).map(|certificate| CertificateDer::from(&**certificate)),
+    );
     let algorithms = provider.signature_verification_algorithms;
     let verifier = Arc::new(Verifier { roots, private_cas: private_cas.to_vec(), algorithms });
     let builder = ClientConfig::builder_with_provider(Arc::new(provider)).with_safe_default_protocol_versions()?;

@@ -32,7 +32,8 @@ pub(crate) fn find_groups(
     tenant: &str,
     search: Search<'_>,
 ) -> Result<Option<Groups>, Interrupt> {
-    let text = |range: Option<Range<usize>>| range.and_then(|it| search.subject.get(it)).unwrap_or_default().to_vec();
+    let text =
+        |range: Option<Range<usize>>| range.and_then(|range| search.subject.get(range)).unwrap_or_default().to_vec();
     Ok(environment.search(tenant, search)?.map(|ranges| ranges.into_iter().map(text).collect()))
 }
 
@@ -56,8 +57,12 @@ impl Search<'_> {
     }
 
     fn has_one_meaning(self) -> bool {
-        let flags =
-            |group: &str| group.chars().take_while(|it| it.is_alphabetic() || *it == '-').all(|it| "isP-".contains(it));
+        let flags = |group: &str| {
+            group
+                .chars()
+                .take_while(|character| character.is_alphabetic() || *character == '-')
+                .all(|flag| "isP-".contains(flag))
+        };
         self.pattern.is_ascii()
             && self.pattern.split("(?").skip(1).all(flags)
             && !AMBIGUOUS.iter().any(|syntax| self.pattern.contains(syntax))
@@ -94,7 +99,7 @@ mod tests {
             for subject in [&b""[..], b"aab/B", b"/\xc3\xa4\xffab\x85", b"ab\n"] {
                 let Ok(linear) = (Search { pattern: &pattern, subject }).in_linear_time() else { continue };
                 let ranges = |all: pcre2::bytes::Captures| {
-                    (0..all.len()).map(|it| all.get(it).map(|it| it.start()..it.end())).collect()
+                    (0..all.len()).map(|index| all.get(index).map(|found| found.start()..found.end())).collect()
                 };
                 assert_eq!(linear, pcre.captures(subject).unwrap().map(ranges), "{pattern} on {subject:?}");
                 compared += 1;

@@ -51,7 +51,8 @@ impl Protection {
             let has_service = policy.auth.as_ref().is_some_and(|auth| !can_be_skipped(auth, path));
             let can_be_skipped = policy.satisfy_any && (has_snippet_lists || policy.auth.is_some() && !has_service);
             let has_login = !can_be_skipped && (policy.basic.is_some() || policy.api_key.is_some() || has_service);
-            let can_list_admit = policy.satisfy_any && policy.addresses.iter().any(|(it, _)| *it == Access::Allow);
+            let can_list_admit =
+                policy.satisfy_any && policy.addresses.iter().any(|(access, _)| *access == Access::Allow);
             if has_required_login(level) || has_login && !can_list_admit {
                 return Self::Login;
             }
@@ -79,7 +80,8 @@ impl Protection {
 /// Returns whether the level has a login that `satisfy_any` does not affect.
 fn has_required_login(level: &Level) -> bool {
     let mut logins = level.checks.iter().filter(|check| ["jwt", "oidc", "jwt-or-oidc"].contains(&&*check.name));
-    logins.any(|check| !check.is_optional) || level.policy.certificate.as_ref().is_some_and(|it| it.required)
+    logins.any(|check| !check.is_optional)
+        || level.policy.certificate.as_ref().is_some_and(|certificate| certificate.required)
 }
 
 /// Returns whether a request can pass without the service, by its path or by the `return` of a snippet.

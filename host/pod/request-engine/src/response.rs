@@ -120,7 +120,8 @@ impl ResponsePlan {
     /// Returns the request for the page that replaces a response with this status.
     pub fn error_page_request(&self, status: u16) -> Option<Subrequest> {
         let status = status.to_string();
-        let mut request = self.error_service.as_ref().filter(|it| it.statuses.contains(&status))?.request.clone();
+        let mut request =
+            self.error_service.as_ref().filter(|service| service.statuses.contains(&status))?.request.clone();
         request.headers.retain(|(name, _)| name != b"x-code");
         request.headers.push((b"x-code".to_vec(), status.into_bytes()));
         Some(request)
@@ -192,10 +193,12 @@ impl BackendEdits {
             headers.remove(name);
             for value in values {
                 let edited = match name {
-                    "set-cookie" => match self.stickiness.as_ref().and_then(|it| it.cookie(&value, headers)) {
-                        Some(cookie) => cookie,
-                        None => self.edit_cookie(environment, replace, &value)?,
-                    },
+                    "set-cookie" => {
+                        match self.stickiness.as_ref().and_then(|stickiness| stickiness.cookie(&value, headers)) {
+                            Some(cookie) => cookie,
+                            None => self.edit_cookie(environment, replace, &value)?,
+                        }
+                    }
                     "location" => self.replace(environment, &replace.location, &value)?,
                     _ => match value.to_ascii_lowercase().find("url=").map(|at| value.split_at(at + 4)) {
                         Some((start, url)) => [start, &self.replace(environment, &replace.location, url)?].concat(),
@@ -241,7 +244,11 @@ impl BackendEdits {
                 expanded.extend(match part {
                     Part::Text(text) => text.as_bytes(),
                     Part::Group(index) => groups.get(index).map_or(&[][..], Vec::as_slice),
-                    Part::Variable(name) => self.variables.iter().find(|it| it.0 == name).map_or(&[][..], |it| &it.1),
+                    Part::Variable(name) => self
+                        .variables
+                        .iter()
+                        .find(|variable| variable.0 == name)
+                        .map_or(&[][..], |variable| &variable.1),
                 });
                 crate::policy::check_expansion(expanded.len())?;
             }

@@ -58,8 +58,11 @@ impl ParsedTarget {
             level.default_copy.clone_from(&outer.copy);
             level.claim_headers = checks.iter().flat_map(|check| check.headers.clone()).collect();
             inner_claims.retain(|name| !level.claim_headers.contains(name));
-            inner_checks
-                .retain(|check| !checks.iter().any(|it| it.id == check.id && it.is_firewall() == check.is_firewall()));
+            inner_checks.retain(|check| {
+                !checks
+                    .iter()
+                    .any(|own_check| own_check.id == check.id && own_check.is_firewall() == check.is_firewall())
+            });
             level.set_checks(checks);
         }
         // The first access control lists the headers of all levels, and `copy` only those of its own.
@@ -86,7 +89,11 @@ impl ParsedTarget {
 
     /// Returns whether the route has nginx's defaults, without an exception for this one.
     pub(crate) fn follows_nginx(&self, default: &str) -> bool {
-        self.model.filters.nginx.as_ref().is_some_and(|exceptions| !exceptions.iter().any(|it| it == default))
+        self.model
+            .filters
+            .nginx
+            .as_ref()
+            .is_some_and(|exceptions| !exceptions.iter().any(|exception| exception == default))
     }
 
     pub(crate) fn is_nginx(&self) -> bool {
@@ -101,7 +108,7 @@ impl Level {
         let block =
             Block { request: take(&mut policy.request), response: take(&mut policy.response), ..Block::default() };
         let [server, location] = [&mut policy.server, &mut policy.location]
-            .map(|block| Some(take(block)).filter(|it| *it != Block::default()));
+            .map(|block| Some(take(block)).filter(|taken| *taken != Block::default()));
         Self { policy, block, server, location, filters: filters.clone(), ..Self::default() }
     }
 

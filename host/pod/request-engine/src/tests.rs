@@ -66,8 +66,14 @@ impl World {
     fn declare(&mut self, route: Value) {
         let route = Route { format: TableFormat::Fragments, ..serde_json::from_value(route).unwrap() };
         let all = route.entries(&route.matching.lookup()).unwrap();
-        let plain = all.entries.into_iter().map(|it| (it.map, it.key, it.value.unwrap_or(all.value.clone()), it.join));
-        let candidates = all.candidates.iter().flat_map(|it| it.keys.iter().map(|key| (key.clone(), it.value.clone())));
+        let plain = all
+            .entries
+            .into_iter()
+            .map(|entry| (entry.map, entry.key, entry.value.unwrap_or(all.value.clone()), entry.join));
+        let candidates = all
+            .candidates
+            .iter()
+            .flat_map(|candidate| candidate.keys.iter().map(|key| (key.clone(), candidate.value.clone())));
         let of_tables = candidates.chain(all.fragments).map(|(key, value)| ("routes.map", key, value, Some('^')));
         for (map, key, value, join) in plain.chain(of_tables) {
             match self.entries.iter_mut().find(|(own_map, own_key, _)| (*own_map, own_key) == (map, &key)) {
@@ -85,7 +91,7 @@ impl World {
         self.entries
             .iter()
             .filter(|(file, own, _)| map.file().ends_with(&format!("/{file}")) && matches(own))
-            .max_by_key(|it| it.1.len())
+            .max_by_key(|entry| entry.1.len())
     }
 
     /// Decides on `METHOD TARGET` followed by header lines.
@@ -129,7 +135,8 @@ impl Environment for World {
         let regex = pcre2::bytes::RegexBuilder::new().jit_if_available(true).build(&search.source());
         let regex = regex.map_err(|_| EngineError::InvalidPattern)?;
         let groups = regex.captures(search.subject).map_err(|_| EngineError::Backtracking)?;
-        Ok(groups.map(|all| (0..all.len()).map(|index| all.get(index).map(|it| it.start()..it.end())).collect()))
+        Ok(groups
+            .map(|all| (0..all.len()).map(|index| all.get(index).map(|found| found.start()..found.end())).collect()))
     }
 
     fn charge(&mut self, _: &str) -> Result<(), Interrupt> {

@@ -45,7 +45,7 @@ impl Checks {
     }
 
     pub(crate) fn get_for_response(&self, id: &str) -> Option<Arc<LoadedCheck>> {
-        self.get(id).or_else(|| Some(Arc::clone(&self.removed.lock().iter().rfind(|it| it.id == id)?.check)))
+        self.get(id).or_else(|| Some(Arc::clone(&self.removed.lock().iter().rfind(|removed| removed.id == id)?.check)))
     }
 
     /// Returns the previous check, so that its instances are freed outside the lock.
@@ -70,7 +70,7 @@ impl Checks {
 
     pub(crate) fn expire_removed(&self) {
         let mut removed = self.removed.lock();
-        let count = removed.partition_point(|it| it.since.elapsed() > RESPONSE_GRACE);
+        let count = removed.partition_point(|entry| entry.since.elapsed() > RESPONSE_GRACE);
         let _expired: Vec<_> = removed.drain(..count).collect();
         drop(removed);
     }

@@ -31,14 +31,14 @@ impl NetEdits {
         let (name, removes, value) = split(edit);
         // A client could otherwise make the next proxy drop the field.
         if let Some(options) = connection_without(headers, &name) {
-            self.apply(headers, "connection".to_owned(), true, Some(options).filter(|it| !it.is_empty()));
+            self.apply(headers, "connection".to_owned(), true, Some(options).filter(|options| !options.is_empty()));
         }
         self.apply(headers, name, removes, value);
     }
 
     fn apply(&mut self, headers: &mut Headers, name: String, removes: bool, value: Option<Vec<u8>>) {
         if removes {
-            let fields = headers.extract_if(.., |(it, _)| is_same_name(it.as_bytes(), &name));
+            let fields = headers.extract_if(.., |(header, _)| is_same_name(header.as_bytes(), &name));
             self.remove(&name, fields.map(|(spelling, _)| spelling).chain(self.lists_absent.then(|| name.clone())));
         }
         if let Some(value) = value {
@@ -48,7 +48,7 @@ impl NetEdits {
     }
 
     fn remove(&mut self, name: &str, spellings: impl IntoIterator<Item = String>) {
-        self.added.retain(|(it, _)| !is_same_name(it.as_bytes(), name));
+        self.added.retain(|(added, _)| !is_same_name(added.as_bytes(), name));
         for spelling in spellings {
             if !self.removed.contains(&spelling) {
                 self.removed.push(spelling);
@@ -71,7 +71,7 @@ fn split(edit: HeaderEdit) -> (String, bool, Option<Vec<u8>>) {
 
 /// Returns the other options of the `connection` header, if it lists `name`.
 fn connection_without(headers: &Headers, name: &str) -> Option<Vec<u8>> {
-    let values = headers.iter().filter(|(it, _)| it == "connection");
+    let values = headers.iter().filter(|(header, _)| header == "connection");
     let options = values.flat_map(|(_, value)| value.split(|byte| *byte == b',')).map(<[u8]>::trim_ascii);
     options.clone().find(|option| is_same_name(option, name))?;
     Some(options.filter(|option| !option.is_empty() && !is_same_name(option, name)).collect::<Vec<_>>().join(&b','))

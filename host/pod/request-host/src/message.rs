@@ -14,7 +14,7 @@ use crate::{
 /// Reads a message. One with a `status` is for the response phase, and its headers are the response's. An argument that
 /// HAProxy could not fetch is null.
 pub(crate) fn read_call(arguments: &[(&[u8], Value<'_>)], frame_bytes: usize) -> Result<(Call, Record), InvalidFrame> {
-    let value = |name: &str| arguments.iter().find(|(it, _)| *it == name.as_bytes()).map(|(_, value)| *value);
+    let value = |name: &str| arguments.iter().find(|(key, _)| *key == name.as_bytes()).map(|(_, value)| *value);
     let bytes = |name| match value(name) {
         Some(Value::Text(bytes) | Value::Binary(bytes)) => bytes,
         _ => &[],
@@ -46,8 +46,8 @@ pub(crate) fn read_call(arguments: &[(&[u8], Value<'_>)], frame_bytes: usize) ->
         body: bytes("body").to_vec(),
         is_body_complete: matches!(value("complete"), Some(Value::Boolean(true) | Value::Integer(1))),
         claims: Some(bytes("claims"))
-            .filter(|it| !it.is_empty())
-            .and_then(|it| serde_json::from_slice(it).ok())
+            .filter(|claims| !claims.is_empty())
+            .and_then(|claims| serde_json::from_slice(claims).ok())
             .map(Arc::new),
         response,
     };
@@ -58,7 +58,7 @@ pub(crate) fn read_call(arguments: &[(&[u8], Value<'_>)], frame_bytes: usize) ->
         contexts: if bytes("contexts").is_empty() { Vec::new() } else { spop::parse_headers(bytes("contexts"))? },
     };
     let has_more = !bytes("more").is_empty();
-    let upload = Some(text(bytes("upload"))).filter(|it| !it.is_empty());
+    let upload = Some(text(bytes("upload"))).filter(|upload| !upload.is_empty());
     Ok((Call { check_ids: text(bytes("checks")), request, bytes: frame_bytes, has_more, upload }, record))
 }
 
@@ -89,7 +89,8 @@ pub(crate) fn acknowledge(id: FrameId, verdict: &Verdict, record: &Record) -> Ac
         Verdict::Respond(response) => set_response(&mut ack, response),
         Verdict::Review { replacement: None, edits } if edits.is_empty() => "unchanged",
         Verdict::Review { replacement, edits } => {
-            let parts: Vec<_> = edits.iter().flat_map(|(id, it)| [id.clone().into(), removed(it), added(it)]).collect();
+            let parts: Vec<_> =
+                edits.iter().flat_map(|(id, edit)| [id.clone().into(), removed(edit), added(edit)]).collect();
             ack.set("edits", Value::Binary(&spop::string_list(parts.iter().map(Vec::as_slice))));
             replacement.as_ref().map_or("continue", |response| set_response(&mut ack, response))
         }

@@ -154,7 +154,8 @@ fn confine_calls() -> io::Result<()> {
         let condition = SeccompCondition::new(argument, SeccompCmpArgLen::Dword, operation, value);
         SeccompRule::new(vec![condition.expect("the argument exists")]).expect("the rule has a condition")
     };
-    let one_of = |argument, values: &[i32]| values.iter().map(|it| rule(argument, SeccompCmpOp::Eq, *it)).collect();
+    let one_of =
+        |argument, values: &[i32]| values.iter().map(|value| rule(argument, SeccompCmpOp::Eq, *value)).collect();
     let masked =
         |argument, mask: i32, value| vec![rule(argument, SeccompCmpOp::MaskedEq(mask.cast_unsigned().into()), value)];
     let writing = libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC;

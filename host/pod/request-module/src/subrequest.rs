@@ -73,12 +73,15 @@ fn client_argument(lua: &Lua, worker: &Worker, request: &Subrequest, internal: (
     for (position, (name, _)) in request.headers.iter().enumerate() {
         if !request.headers[..position].iter().any(|(earlier, _)| earlier == name) {
             let values = request.headers[position..].iter().filter(|(own, _)| own == name);
-            headers
-                .raw_set(LuaString::wrap(name), lua.create_sequence_from(values.map(|(_, it)| LuaString::wrap(it)))?)?;
+            headers.raw_set(
+                LuaString::wrap(name),
+                lua.create_sequence_from(values.map(|(_, value)| LuaString::wrap(value)))?,
+            )?;
         }
     }
     let remote = request.remote.as_ref();
-    let remote = remote.map(|it| [format!("{}|{}|{}", it.name, it.port, address_of(worker, it).unwrap_or_default())]);
+    let remote = remote
+        .map(|remote| [format!("{}|{}|{}", remote.name, remote.port, address_of(worker, remote).unwrap_or_default())]);
     headers.raw_set("x-haptic-remote", remote)?;
     headers.raw_set(internal.0, [internal.1])?;
     let argument = lua.create_table_from([("headers", headers)])?;

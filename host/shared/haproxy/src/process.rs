@@ -114,7 +114,7 @@ pub struct Exit {
 /// or memory.
 pub fn is_rejection(output: &str) -> bool {
     let text = output.to_lowercase();
-    text.contains("[alert]") && !["cannot bind", "out of memory"].iter().any(|it| text.contains(it))
+    text.contains("[alert]") && !["cannot bind", "out of memory"].iter().any(|symptom| text.contains(symptom))
 }
 
 // === impl Launch ===

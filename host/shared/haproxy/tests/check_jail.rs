@@ -536,6 +536,6 @@ fn reports_why_a_corrupt_request_engine_does_not_load() {
     static CORRUPT: EngineModule = EngineModule::new(&[0; 4096]);
     for case in &cases() {
         let failure = check_failure(&case.checker(ConfigCheckLimits::STANDARD).with_engine(&CORRUPT)).unwrap();
-        assert!(failure.as_ref().is_some_and(|it| it.contains("invalid ELF header")), "{case}: {failure:?}");
+        assert!(failure.as_ref().is_some_and(|message| message.contains("invalid ELF header")), "{case}: {failure:?}");
     }
 }

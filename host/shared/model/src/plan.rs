@@ -172,7 +172,7 @@ impl MapEntry {
     /// a worker receives it before all of them and loses it after them.
     pub fn is_fragment(key: &str) -> bool {
         let is_digest =
-            |text: &str| text.len() == Self::FRAGMENT_DIGITS && text.bytes().all(|it| it.is_ascii_hexdigit());
+            |text: &str| text.len() == Self::FRAGMENT_DIGITS && text.bytes().all(|byte| byte.is_ascii_hexdigit());
         key.strip_prefix('@').is_some_and(is_digest)
     }
 }

@@ -106,7 +106,8 @@ pub fn parse_keywords(words: &[&str]) -> Vec<Keyword> {
     let mut words = words.iter().copied();
     let mut keywords = Vec::new();
     while let Some(name) = words.next() {
-        let is_flag = FLAGS.contains(&name) || ["no-", "force-", "send-proxy"].iter().any(|it| name.starts_with(it));
+        let is_flag =
+            FLAGS.contains(&name) || ["no-", "force-", "send-proxy"].iter().any(|prefix| name.starts_with(prefix));
         let value = if is_flag { None } else { words.next() };
         keywords.push(Keyword { name: name.into(), value: value.map(Into::into) });
     }

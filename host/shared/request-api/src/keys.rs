@@ -84,7 +84,7 @@ impl CheckSpec {
         let others = settings["other_issuers"].as_array().into_iter().flatten();
         let issuers: Vec<_> = [&settings["issuer"]].into_iter().chain(others).filter_map(Value::as_str).collect();
         // Google also writes its issuer without the scheme.
-        let is_alias = |issuer: &str| issuers.iter().any(|it| it.strip_prefix("https://") == Some(issuer));
+        let is_alias = |issuer: &str| issuers.iter().any(|known| known.strip_prefix("https://") == Some(issuer));
         // A login may know that the issuer's document is not below it.
         let source_of = |issuer: &'a str| match self.login_key_source() {
             Some(source @ KeySource::CustomDiscovery { issuer: of_login, has_tenants: false, .. })

@@ -69,7 +69,7 @@ impl LocalState {
                 let number = entry.map_or(Some(0_i64), |entry| str::from_utf8(&entry.value).ok()?.parse().ok());
                 let sum = number.and_then(|number| number.checked_add(amount)).ok_or(StateError::NotACounter)?;
                 let value = sum.to_string().into_bytes();
-                let expires_at = entry.map_or(now + ttl, |it| it.expires_at);
+                let expires_at = entry.map_or(now + ttl, |entry| entry.expires_at);
                 self.insert(key, value.clone(), expires_at).map(|()| Some(value))
             }
             StateOperation::Remove => {

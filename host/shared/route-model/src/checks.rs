@@ -131,7 +131,8 @@ impl Target {
     }
 
     pub(crate) fn validate_checks(&self) -> Result<(), String> {
-        let is_valid = |it: &Check| text::is_lower_word(&it.id, if it.is_firewall() { 1..=63 } else { 16..=16 }, "_-");
+        let is_valid =
+            |check: &Check| text::is_lower_word(&check.id, if check.is_firewall() { 1..=63 } else { 16..=16 }, "_-");
         if let Some(check) = self.checks.iter().find(|check| !is_valid(check)) {
             return Err(format!("`{}` is not the ID of a check", check.id));
         }

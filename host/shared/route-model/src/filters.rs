@@ -109,24 +109,28 @@ impl Filters {
         let is_status = |status: u64| Self::REDIRECT_STATUSES.contains(&status);
         let is_duration = |milliseconds: &u64| (1..=Self::MAX_MILLISECONDS).contains(milliseconds);
         let is_port = |port: &String| port.strip_prefix(':').is_some_and(|number| number.parse::<u16>().is_ok());
-        let is_one_of = |value: &Option<String>, known: &[&str]| value.as_deref().is_none_or(|it| known.contains(&it));
+        let is_one_of =
+            |value: &Option<String>, known: &[&str]| value.as_deref().is_none_or(|value| known.contains(&value));
         let lists = [&self.cors, &self.cors_methods, &self.cors_headers, &self.cors_expose];
         let is_mirror = |mirror: &String| mirror.split_once(':').is_some_and(|(share, _)| share.parse::<u64>().is_ok());
         let requirements = [
             (self.host.iter().all(|host| text::is_word(host, 1..=4096, "._:-")), "`host` must be a host name"),
             (
-                self.path.iter().chain(&self.prefix).all(|it| text::is_path(it, "'")),
+                self.path.iter().chain(&self.prefix).all(|path| text::is_path(path, "'")),
                 "`path` or `prefix` must be a URL path",
             ),
             (self.redirect.is_none_or(is_status), "`redirect` must be 301, 302, 303, 307 or 308"),
-            (self.https.is_none_or(|it| it == 0 || is_status(it)), "`https` must be 0 or the status of a redirect"),
+            (
+                self.https.is_none_or(|status| status == 0 || is_status(status)),
+                "`https` must be 0 or the status of a redirect",
+            ),
             (self.port.iter().chain(&self.https_port).all(is_port), "`port` or `https_port` must be `:PORT`"),
             (is_one_of(&self.scheme, &["http", "https"]), "`scheme` must be http or https"),
             (is_one_of(&self.cors_mode, &["pass", "options"]), "`cors_mode` must be pass or options"),
             (is_one_of(&self.cors_credentials, &["true"]), "`cors_credentials` must be \"true\""),
             (self.mirror.iter().flatten().all(is_mirror), "`mirror` must list PER_MILLION:BACKEND"),
             (
-                lists.into_iter().flatten().flatten().chain(&self.hsts).all(|it| text::is_line(it, usize::MAX)),
+                lists.into_iter().flatten().flatten().chain(&self.hsts).all(|line| text::is_line(line, usize::MAX)),
                 "for CORS or HSTS must have no control characters",
             ),
             (
@@ -141,7 +145,10 @@ impl Filters {
                 self.attempt.is_none_or(|attempt| self.timeout.is_some_and(|timeout| timeout <= attempt)),
                 "`attempt` needs a `timeout` that is not longer",
             ),
-            (self.retries.is_none_or(|it| (1..=Self::MAX_RETRIES).contains(&it)), "`retries` must be from 1 to 10"),
+            (
+                self.retries.is_none_or(|retries| (1..=Self::MAX_RETRIES).contains(&retries)),
+                "`retries` must be from 1 to 10",
+            ),
             (self.retries.is_some() || self.backoff.is_none() && self.codes.is_none(), "`retries` is missing"),
             (
                 self.codes.iter().flatten().all(|code| Self::RETRY_STATUSES.contains(code)),

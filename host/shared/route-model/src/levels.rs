@@ -90,7 +90,7 @@ impl Level {
         self.checks
             .strip_prefix("checks=")
             .and_then(|rest| rest.split('&').next())
-            .map_or(0, |it| it.split(',').count())
+            .map_or(0, |checks| checks.split(',').count())
     }
 
     /// Returns whether a filter edits only the headers in one of a level's lists.
@@ -138,8 +138,8 @@ impl Target {
         let Filters { request_add, request_remove, response_add, response_remove, .. } = &self.filters;
         let [request, response] =
             [(request_add, request_remove), (response_add, response_remove)].map(|(add, remove)| {
-                let added = add.iter().flat_map(|it| &it.0).map(|[name, _]| name);
-                added.chain(remove.iter().flat_map(|it| &it.0))
+                let added = add.iter().flat_map(|headers| &headers.0).map(|[name, _]| name);
+                added.chain(remove.iter().flat_map(|names| &names.0))
             });
         let mut filters = self.filters.clone();
         if Level::covers(&level.response, response) {

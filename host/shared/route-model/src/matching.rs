@@ -128,7 +128,7 @@ impl Match {
             return Lookup {
                 kind: self.kind,
                 path: text::encode_path(path),
-                pattern: regex.and_then(|it| pattern(it, literal)),
+                pattern: regex.and_then(|regex| pattern(regex, literal)),
             };
         }
         let rest = &path[literal.len()..];

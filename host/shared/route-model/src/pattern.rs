@@ -53,7 +53,9 @@ pub fn literal_prefix(pattern: &str) -> String {
         match node {
             Ast::Literal(literal) => prefix.push(literal.c),
             Ast::Assertion(_) => {}
-            Ast::Group(group) => return group.flags().is_none_or(|it| it.items.is_empty()) && push(&group.ast, prefix),
+            Ast::Group(group) => {
+                return group.flags().is_none_or(|flags| flags.items.is_empty()) && push(&group.ast, prefix);
+            }
             Ast::Concat(concat) => return concat.asts.iter().all(|node| push(node, prefix)),
             _ => return false,
         }

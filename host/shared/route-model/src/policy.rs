@@ -141,13 +141,15 @@ impl Policy {
     pub(crate) fn backends(&self) -> impl Iterator<Item = &str> {
         let auth = self.guards.iter().flat_map(|access| &access.auth).chain(&self.auth).map(|auth| &auth.destination);
         let destinations = auth.chain(self.errors.iter().map(|errors| &errors.destination)).chain(&self.mirror);
-        destinations.map(|it| it.backend.as_str()).chain(self.canary.iter().map(|it| it.backend.as_str()))
+        destinations
+            .map(|destination| destination.backend.as_str())
+            .chain(self.canary.iter().map(|canary| canary.backend.as_str()))
     }
 
     pub(crate) fn validate(&self) -> Result<(), String> {
         self.guards.iter().try_for_each(|access| Self::from(access.clone()).validate())?;
         let inline = self.addresses.iter().map(|(_, list)| list).filter(|list| ListReference::parse(list).is_none());
-        let lists = inline.chain(self.limits.iter().flat_map(|it| &it.exempt));
+        let lists = inline.chain(self.limits.iter().flat_map(|limit| &limit.exempt));
         let mut networks =
             lists.chain(&self.trusted_proxies).filter(|list| *list != "all").flat_map(|list| list.split(','));
         if let Some(invalid) = networks.find(|network| !text::is_network(network)) {
@@ -161,8 +163,8 @@ impl Policy {
         if let Some(name) = names.chain(of_keys).chain(&self.address_header).find(|name| !text::is_token(name)) {
             return Err(format!("`{name}` is not a header name"));
         }
-        let is_response = |it: &FixedResponse| {
-            (200..600).contains(&it.status) && it.content_type.iter().all(|kind| text::is_line(kind, 1024))
+        let is_response = |response: &FixedResponse| {
+            (200..600).contains(&response.status) && response.content_type.iter().all(|kind| text::is_line(kind, 1024))
         };
         if !self.fixed_response.iter().all(is_response) {
             return Err("`fixed_response` needs a status from 200 to 599, and a content type of one line".to_owned());

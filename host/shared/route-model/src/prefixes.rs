@@ -59,7 +59,9 @@ pub fn can_match_path(pattern: &str) -> bool {
 fn segments(text: &str) -> String {
     let is_plain = |name: &str| text::is_word(name, 1..=usize::MAX, "-._~!$&*+,=:@") && !matches!(name, "." | "..");
     let mut prefix = "/".to_owned();
-    for segment in text.split_inclusive('/').skip(1).take_while(|it| it.strip_suffix('/').is_some_and(is_plain)) {
+    for segment in
+        text.split_inclusive('/').skip(1).take_while(|segment| segment.strip_suffix('/').is_some_and(is_plain))
+    {
         if prefix.len() + segment.len() > MAX_PREFIX_BYTES {
             break;
         }
@@ -74,7 +76,9 @@ fn parse(pattern: &str) -> Starts {
 
 fn starts(node: &Ast) -> Starts {
     let found = match node {
-        Ast::Assertion(it) if matches!(it.kind, AssertionKind::EndLine | AssertionKind::EndText) => empty(Rest::End),
+        Ast::Assertion(assertion) if matches!(assertion.kind, AssertionKind::EndLine | AssertionKind::EndText) => {
+            empty(Rest::End)
+        }
         Ast::Empty(_) | Ast::Flags(_) | Ast::Assertion(_) => empty(Rest::Complete),
         Ast::Literal(literal) => [Start::of(literal.c)].into(),
         // The author of `/v1.0/` means a dot.
@@ -110,7 +114,9 @@ fn of_repetition(repetition: &Repetition) -> Starts {
             empty(Rest::Unknown)
         }
         _ => {
-            let repeated = |it: Start| if it.rest == Rest::Complete { Start { rest: Rest::Unknown, ..it } } else { it };
+            let repeated = |start: Start| {
+                if start.rest == Rest::Complete { Start { rest: Rest::Unknown, ..start } } else { start }
+            };
             once.into_iter().map(repeated).collect()
         }
     }

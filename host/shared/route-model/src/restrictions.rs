@@ -29,7 +29,12 @@ impl Restrictions {
         let policy = &target.policy;
         let levels = policy.guards.iter().cloned().chain([policy.clone().into()]);
         let mut all: Vec<_> = levels.flat_map(|level| of_level(&level)).collect();
-        all.extend([&policy.server, &policy.location].into_iter().filter(|it| !is_default(*it)).map(|it| json!(it)));
+        all.extend(
+            [&policy.server, &policy.location]
+                .into_iter()
+                .filter(|block| !is_default(*block))
+                .map(|block| json!(block)),
+        );
         if all.is_empty() && target.checks.is_empty() && target.guard {
             all.push(json!(target.backend));
         }

@@ -227,7 +227,8 @@ impl Route {
     fn stored_texts(&self, lookup: &Lookup, fragments: &mut Fragments) -> Result<(Vec<String>, String), String> {
         let mut tests: Vec<_> = self.matching.tests.iter().map(Test::encode).collect();
         if tests.iter().map(String::len).sum::<usize>() > INLINE_TEST_BYTES {
-            tests = self.matching.tests.iter().map(|test| test.encode_with(&mut |it| fragments.shorten(it))).collect();
+            tests =
+                self.matching.tests.iter().map(|test| test.encode_with(&mut |text| fragments.shorten(text))).collect();
         }
         let mut targets = self.weighted(self.encode_targets(lookup, &mut |value| value));
         if targets.len() > INLINE_TARGET_BYTES {
@@ -256,7 +257,8 @@ impl Route {
     }
 
     fn weighted(&self, encoded: Vec<String>) -> String {
-        let weighted = self.targets.iter().zip(encoded).map(|(it, text)| format!("{}*{text}", it.weight.unwrap_or(1)));
+        let weighted =
+            self.targets.iter().zip(encoded).map(|(target, text)| format!("{}*{text}", target.weight.unwrap_or(1)));
         weighted.collect::<Vec<_>>().join("!")
     }
 
@@ -306,7 +308,7 @@ fn condition_of(tests: &[String]) -> String {
 
 /// Returns the other spelling of a path with escapes, because a backend reads `/%40admin` and `/@admin` as the same.
 fn decoded_path(path: &str) -> Option<String> {
-    let decoded = text::rewrite_escapes(path, |it| b"@:!$&'()*+,=".contains(&it).then(|| char::from(it).into()));
+    let decoded = text::rewrite_escapes(path, |byte| b"@:!$&'()*+,=".contains(&byte).then(|| char::from(byte).into()));
     (decoded != path).then_some(decoded)
 }
 

@@ -74,7 +74,8 @@ impl Target {
         if targets.iter().try_fold(Self::MAX_PASSED_BYTES, remaining).is_some() {
             return fragments;
         }
-        for target in targets.iter_mut().filter(|it| it.validate().and_then(|()| it.check_size("")).is_ok()) {
+        for target in targets.iter_mut().filter(|target| target.validate().and_then(|()| target.check_size("")).is_ok())
+        {
             // These depend on the match.
             let prefix = target.filters.prefix.take();
             let cut = target.filters.cut.take();

@@ -26,11 +26,12 @@ fn entries_in(format: TableFormat, fields: Value) -> Result<RouteEntries, String
 #[test]
 fn valid_vectors_encode_to_the_same_text_and_invalid_ones_are_rejected() {
     let vectors: Vec<_> =
-        VECTORS.lines().filter(|it| !it.starts_with('#')).map(|it| it.split_once(' ').unwrap()).collect();
+        VECTORS.lines().filter(|line| !line.starts_with('#')).map(|line| line.split_once(' ').unwrap()).collect();
     assert!(vectors.len() > 20);
     for (verdict, policy) in vectors {
         let encoded = format!("web|shop/web|policy={policy}{}", if verdict == "guard" { "&guard=1" } else { "" });
-        let again = Target::decode(&format!("web|shop/web|policy={policy}")).map(|(it, route)| it.encode(&route));
+        let again =
+            Target::decode(&format!("web|shop/web|policy={policy}")).map(|(target, route)| target.encode(&route));
         assert_eq!(again, (verdict != "invalid").then_some(encoded), "{policy}");
     }
 }
@@ -58,7 +59,7 @@ fn a_restriction_covers_every_spelling_of_its_path() {
     let keys: Vec<_> = route.entries.iter().map(|entry| format!("{} {}", entry.map, entry.key)).collect();
     assert_eq!(keys, ["decoded-hosts.map a.test", "path-exact.map a.test/%40a", "path-exact.map a.test/@a"]);
     let route = entries(json!({ "listener": "l", "match": { "path": "/%24a" }, "targets": [target] })).unwrap();
-    assert!(route.candidates.iter().flat_map(|it| &it.keys).eq(["l|a.test|/$a/", "l|a.test|/%24a/"]));
+    assert!(route.candidates.iter().flat_map(|candidate| &candidate.keys).eq(["l|a.test|/$a/", "l|a.test|/%24a/"]));
 }
 
 #[test]
@@ -86,7 +87,8 @@ fn the_largest_rule_has_a_short_candidate_and_its_settings_once() {
     target.filters.prefix = Some("/new".to_owned());
     target.policy =
         serde_json::from_value(json!({ "addresses": [["deny", "all"]], "hash": "h".repeat(5000) })).unwrap();
-    let tests: Vec<_> = (0..32).map(|it| json!(["header", format!("h{it}"), "equals", " ".repeat(4096)])).collect();
+    let tests: Vec<_> =
+        (0..32).map(|index| json!(["header", format!("h{index}"), "equals", " ".repeat(4096)])).collect();
     let plain = vec![target.clone(); 16];
     let mut stored = plain.clone();
     let shared = Target::store_large(&mut stored);
@@ -151,12 +153,20 @@ fn a_path_pattern_stays_on_the_root_and_its_prefixes_get_pointers() {
         entries(route).unwrap().candidates
     };
     let open = route(json!({ "target": { "backend": "web" } }));
-    assert!(open.iter().map(|it| format!("{} {} {}", it.keys[0], it.value, it.shadowed_by_guards)).eq([
-        "l|a.test|/ ?1&path::matches:%2Fa%2Fb>1*web|shop/web false",
-        "l|a.test|/a/ ?3&path::matches:%2Fa%2Fb>|shop/web true",
-        "l|a.test|/a/b/ ?5&path::matches:%2Fa%2Fb>|shop/web true",
-    ]));
-    assert!(route(json!({ "target": { "backend": "haptic-closed" } })).iter().all(|it| !it.shadowed_by_guards));
+    assert!(
+        open.iter()
+            .map(|candidate| format!("{} {} {}", candidate.keys[0], candidate.value, candidate.shadowed_by_guards))
+            .eq([
+                "l|a.test|/ ?1&path::matches:%2Fa%2Fb>1*web|shop/web false",
+                "l|a.test|/a/ ?3&path::matches:%2Fa%2Fb>|shop/web true",
+                "l|a.test|/a/b/ ?5&path::matches:%2Fa%2Fb>|shop/web true",
+            ])
+    );
+    assert!(
+        route(json!({ "target": { "backend": "haptic-closed" } }))
+            .iter()
+            .all(|candidate| !candidate.shadowed_by_guards)
+    );
     assert_eq!(route(json!({ "target": { "backend": "web" }, "yields": true })).len(), 1);
 }
 

@@ -34,7 +34,8 @@ mod tests {
             (OptionGroup::ExternalAuth, OptionName::AuthUrl, OptionName::AuthBlock),
             (OptionGroup::ClientCertificate, OptionName::ClientCaSecret, OptionName::ClientPassCertificate),
         ] {
-            let members: Vec<_> = OptionName::ALL.iter().copied().filter(|it| group.contains(it.as_str())).collect();
+            let members: Vec<_> =
+                OptionName::ALL.iter().copied().filter(|option| group.contains(option.as_str())).collect();
             assert_eq!(members, OptionName::ALL[position(first)..=position(last)]);
         }
     }

@@ -394,7 +394,7 @@ impl Fetcher {
             return Err(invalid());
         }
         let mut request = FetchRequest::get(url.clone());
-        request.authorization = authorization.map(|it| it.0.clone());
+        request.authorization = authorization.map(|header| header.0.clone());
         if !url.username().is_empty() {
             if authorization.is_some() {
                 let message = format!("both {field} and credentialsSecret have credentials");

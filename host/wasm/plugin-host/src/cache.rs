@@ -223,7 +223,8 @@ mod tests {
                 start.wait();
                 key(directory.path()).unwrap()
             };
-            let keys = thread::scope(|scope| [(); THREADS].map(|()| scope.spawn(open)).map(|it| it.join().unwrap()));
+            let keys =
+                thread::scope(|scope| [(); THREADS].map(|()| scope.spawn(open)).map(|thread| thread.join().unwrap()));
             assert_eq!(keys, [keys[0]; THREADS]);
             assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
         }

@@ -66,7 +66,8 @@ pub(crate) fn can_restrict(directive: &Directive) -> bool {
         ("location", Some(_)) => {
             // A location that does not proxy hides its paths. A named location has no paths.
             let named = matches!(directive.words().as_slice(), [name] if name.starts_with('@'));
-            let proxies = children.iter().any(is_backend_pass) && !children.iter().any(|it| it.name == "try_files");
+            let proxies =
+                children.iter().any(is_backend_pass) && !children.iter().any(|child| child.name == "try_files");
             !(named || proxies) || children.iter().any(|child| !is_backend_pass(child) && can_restrict(child))
         }
         ("types", _) => false,

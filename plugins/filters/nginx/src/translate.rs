@@ -89,7 +89,8 @@ struct Translator {
 
 impl Translator {
     fn block(&mut self, directives: &[Directive], mut frame: Frame<'_>) -> Block {
-        let returns_no_body = directives.iter().any(|it| it.name == "return" && it.arguments.len() == 1);
+        let returns_no_body =
+            directives.iter().any(|directive| directive.name == "return" && directive.arguments.len() == 1);
         for directive in directives {
             let line = directive.line;
             let name = printable(&directive.name);
@@ -108,7 +109,7 @@ impl Translator {
             // This precedes all other directives, and nested locations inherit it.
             return Block { rules: vec![Rule::Return { status: 404, text: String::new() }], ..Block::default() };
         }
-        frame.block.proxy &= !directives.iter().any(|it| it.name == "try_files");
+        frame.block.proxy &= !directives.iter().any(|directive| directive.name == "try_files");
         frame.block
     }
 

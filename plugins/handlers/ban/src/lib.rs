@@ -62,7 +62,8 @@ impl RequestHandler for Ban {
     fn new(_: NoConfig, settings: BanSettings) -> Result<Self, String> {
         let BanSettings { failures, window, duration, statuses, exempt, lift } = settings;
         let parse = |name: &str, text: &str| {
-            let duration = values::duration(text).filter(|it| (Duration::from_secs(1)..=MAX_DURATION).contains(it));
+            let duration =
+                values::duration(text).filter(|duration| (Duration::from_secs(1)..=MAX_DURATION).contains(duration));
             duration.ok_or_else(|| format!("`{name}` must be a duration from 1s to 24h, such as `10m`"))
         };
         if failures == 0 {

@@ -94,7 +94,9 @@ impl Database {
     }
 
     fn country_at(&self, leaf: u32) -> Result<Code, PluginError> {
-        let Some(offset) = leaf.checked_sub(self.tree.node_count).and_then(|it| it.checked_sub(SEPARATOR_BYTES)) else {
+        let Some(offset) =
+            leaf.checked_sub(self.tree.node_count).and_then(|offset| offset.checked_sub(SEPARATOR_BYTES))
+        else {
             return Ok(Code::UNKNOWN);
         };
         let record = self.records.value(offset.into())?;

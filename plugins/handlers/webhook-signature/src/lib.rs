@@ -70,7 +70,7 @@ impl RequestHandler for WebhookSignature {
             return Err("`secret` must be NAME/KEY of a granted Secret, such as `webhooks/github`".to_owned());
         }
         let window = values::duration(window.as_deref().unwrap_or("5m"));
-        let window = window.filter(|it| (Duration::from_secs(1)..=MAX_WINDOW).contains(it));
+        let window = window.filter(|window| (Duration::from_secs(1)..=MAX_WINDOW).contains(window));
         let window = window.ok_or("`window` must be a duration from 1s to 6h, such as `5m`")?;
         Ok(Self { format, secret, window, receiver })
     }
@@ -189,7 +189,7 @@ impl Format {
                 let timestamp = items.clone().find_map(|item| item.strip_prefix("t="))?;
                 Signatures {
                     timestamp: Some(timestamp),
-                    candidates: items.filter_map(|it| it.strip_prefix("v1=")).collect(),
+                    candidates: items.filter_map(|item| item.strip_prefix("v1=")).collect(),
                 }
             }
         })

@@ -61,7 +61,10 @@ impl Details {
     }
 
     pub(crate) fn add_subrequest(&mut self, aspect: &str, request: &Subrequest) {
-        let server = request.remote.as_ref().map_or(request.backend.clone(), |it| format!("{}:{}", it.name, it.port));
+        let server = request
+            .remote
+            .as_ref()
+            .map_or(request.backend.clone(), |remote| format!("{}:{}", remote.name, remote.port));
         self.add(aspect, &format!("{} {} at {server}", request.method, lossy(&request.target)));
         self.add_fields(&format!("{aspect} header"), &request.headers);
     }
@@ -71,13 +74,16 @@ impl Details {
         let Target { filters, policy, .. } = target;
         self.add(
             "HSTS",
-            hsts.map(|all| filters.hsts.as_deref().unwrap_or(all)).filter(|it| *it != "false").unwrap_or_default(),
+            hsts.map(|all| filters.hsts.as_deref().unwrap_or(all))
+                .filter(|value| *value != "false")
+                .unwrap_or_default(),
         );
         if !is_forwarded {
             return;
         }
         // This exception concerns only requests through a proxy.
-        let exceptions = filters.nginx.as_ref().map(|all| all.iter().filter(|it| *it != "hsts").collect::<Vec<_>>());
+        let exceptions =
+            filters.nginx.as_ref().map(|all| all.iter().filter(|part| *part != "hsts").collect::<Vec<_>>());
         let settings = json!({
             "the defaults of ingress-nginx, except": exceptions,
             "body limit": filters.body,
@@ -86,8 +92,8 @@ impl Details {
             "connect timeout": filters.connect,
             "queue timeout": filters.queue,
             "limits": policy.limits,
-            "affinity": policy.affinity.as_ref().map(|it| (&it.name, &it.attributes, it.secure, it.private)),
-            "error pages": policy.errors.as_ref().map(|it| (&it.statuses, &it.destination.backend)),
+            "affinity": policy.affinity.as_ref().map(|affinity| (&affinity.name, &affinity.attributes, affinity.secure, affinity.private)),
+            "error pages": policy.errors.as_ref().map(|errors| (&errors.statuses, &errors.destination.backend)),
             "edits of cookies and redirects": policy.replace,
         });
         for (aspect, value) in settings.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
@@ -97,7 +103,7 @@ impl Details {
 
     fn add_edits(&mut self, aspect: &str, edits: &HeaderEdits) {
         let mut removed: Vec<_> =
-            edits.removed.iter().filter(|name| edits.added.iter().all(|it| it.0 != **name)).collect();
+            edits.removed.iter().filter(|name| edits.added.iter().all(|added| added.0 != **name)).collect();
         removed.sort_unstable();
         removed.dedup();
         for name in removed {
@@ -120,7 +126,8 @@ impl OfflineEnvironment<'_, '_> {
             Action::Forward(forward) => {
                 self.details.add_edits("request header", &forward.headers);
                 self.details.add("hash key", forward.hash.as_deref().unwrap_or_default());
-                self.details.add("bandwidth", &forward.bandwidth.map(|it| it.to_string()).unwrap_or_default());
+                self.details
+                    .add("bandwidth", &forward.bandwidth.map(|bandwidth| bandwidth.to_string()).unwrap_or_default());
                 forward.mirrors.iter().for_each(|mirror| self.details.add_subrequest("mirror", &mirror.request));
                 decision.response.edits_of_response(self, 200, Headers::parse(BACKEND_RESPONSE)).unwrap_or_default()
             }

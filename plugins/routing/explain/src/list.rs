@@ -119,6 +119,7 @@ pub(crate) fn routes(translation: &mut Translation, entries: Vec<Entry>) -> tran
         (row.owner, row.position.0, &row.targets) == (calls.owner, calls.position.0, &calls.targets)
             && calls.conditions.split_last() == Some((&"header content-type".to_owned(), &row.conditions[..]))
     };
-    let is_rest: Vec<_> = rows.iter().map(|row| row.is_grpc && rows.iter().any(|it| is_rest_of(row, it))).collect();
+    let is_rest: Vec<_> =
+        rows.iter().map(|row| row.is_grpc && rows.iter().any(|other| is_rest_of(row, other))).collect();
     Ok(rows.into_iter().zip(is_rest).filter_map(|(row, is_rest)| (!is_rest).then_some(row)).collect())
 }

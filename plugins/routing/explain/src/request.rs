@@ -50,7 +50,7 @@ pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> tran
         0 => NO_ROUTE.to_owned(),
         _ if listeners
             .iter()
-            .all(|listener| listener.decision.as_ref().is_some_and(|it| it.is_closed_by_namespace)) =>
+            .all(|listener| listener.decision.as_ref().is_some_and(|decision| decision.is_closed_by_namespace)) =>
         {
             CLOSED.to_owned()
         }
@@ -117,7 +117,7 @@ impl Trace {
 /// Returns the position of the lookup that has found the route. The lookups for other readings of the path follow those
 /// for the path itself, and one of them may have replaced its target.
 fn selecting_lookup(tried: &[Lookup], found: &FoundRoute) -> Option<usize> {
-    let own = tried.iter().position(|it| it.entry.is_some() && it.pattern == found.pattern)?;
-    let has_target = |it: &Lookup| it.entry.as_ref().map(|entry| &*entry.value) == found.target.as_deref();
+    let own = tried.iter().position(|lookup| lookup.entry.is_some() && lookup.pattern == found.pattern)?;
+    let has_target = |lookup: &Lookup| lookup.entry.as_ref().map(|entry| &*entry.value) == found.target.as_deref();
     Some(own + tried[own..].iter().position(has_target).unwrap_or(0))
 }

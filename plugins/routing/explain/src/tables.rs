@@ -99,7 +99,7 @@ fn candidates(render: &mut Render<'_>, listener: &str, names: &[String], path: &
         let root = format!("{listener}|{name}|/");
         for entry in render.prefixes(ROUTES, &format!("{listener}|{name}|{path}/?")) {
             let (pointers, others): (Vec<_>, _) =
-                of_line(render, &entry).into_iter().partition(|it| it.targets.is_empty());
+                of_line(render, &entry).into_iter().partition(|candidate| candidate.targets.is_empty());
             for candidate in others {
                 if !pointers.is_empty() {
                     candidates.extend(patterns_before(render, &root, &pointers, &candidate));
@@ -118,9 +118,9 @@ fn candidates(render: &mut Render<'_>, listener: &str, names: &[String], path: &
 /// Returns the candidates of a line, up to the first without conditions.
 fn of_line(render: &mut Render<'_>, entry: &MapEntry) -> Vec<Candidate> {
     let mut candidates = Vec::new();
-    for (text, entry) in pages(render, entry).iter().flat_map(|it| it.value.split('^').zip(repeat(it))) {
+    for (text, entry) in pages(render, entry).iter().flat_map(|page| page.value.split('^').zip(repeat(page))) {
         candidates.extend(Candidate::parse(render, text, entry));
-        if candidates.last().is_some_and(|it| it.conditions.is_empty()) {
+        if candidates.last().is_some_and(|candidate| candidate.conditions.is_empty()) {
             break;
         }
     }
@@ -130,7 +130,7 @@ fn of_line(render: &mut Render<'_>, entry: &MapEntry) -> Vec<Candidate> {
 /// Returns the patterns of the line `root` that compete with a prefix with these pointers.
 fn patterns_before(render: &mut Render<'_>, root: &str, pointers: &[Candidate], prefix: &Candidate) -> Vec<Candidate> {
     let mut patterns = render.entry(ROUTES, root).map(|entry| of_line(render, &entry)).unwrap_or_default();
-    let is_pointed_at = |pattern: &Candidate| pointers.iter().any(|it| it.conditions == pattern.conditions);
+    let is_pointed_at = |pattern: &Candidate| pointers.iter().any(|pointer| pointer.conditions == pattern.conditions);
     patterns.truncate(patterns.iter().rposition(is_pointed_at).map_or(0, |last| last + 1));
     for pattern in &mut patterns {
         if !is_pointed_at(pattern) {
@@ -178,7 +178,8 @@ impl Candidate {
         };
         let targets = list.split('!').filter(|text| !text.starts_with('|')).map(weighted).collect();
         // A fifth field is the digest of the value.
-        let words = |test: &str| test.split(':').take(4).filter(|it| !it.is_empty()).map(decode).collect::<Vec<_>>();
+        let words =
+            |test: &str| test.split(':').take(4).filter(|part| !part.is_empty()).map(decode).collect::<Vec<_>>();
         Some(Self {
             route,
             conditions: tests.split('&').skip(1).map(|test| words(&expand(render, test)).join(" ")).collect(),

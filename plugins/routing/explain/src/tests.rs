@@ -41,7 +41,7 @@ fn entries_of(routes: &Value) -> Entries {
         for entry in encoded.entries {
             let value = entry.value.unwrap_or(encoded.value.clone());
             let line = entries.entry((format!("maps/{}", entry.map), entry.key));
-            line.and_modify(|line| line.extend(entry.join.map(|it| format!("{it}{value}")))).or_insert(value);
+            line.and_modify(|line| line.extend(entry.join.map(|join| format!("{join}{value}")))).or_insert(value);
         }
     }
     entries
@@ -199,7 +199,12 @@ fn a_listener_has_its_own_scheme_and_a_shared_one_needs_the_host() {
     lines.extend(sockets.iter().map(|key| ("listeners.map", &**key, if key.contains("/sni") { "hop" } else { "l" })));
     let actions = |lines: &[_]| {
         let trace = trace_with(&entries_of_lines(lines), json!({}));
-        trace["listeners"].as_array().unwrap().iter().map(|it| it["decision"]["action"].clone()).collect::<Value>()
+        trace["listeners"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|listener| listener["decision"]["action"].clone())
+            .collect::<Value>()
     };
     assert_eq!(actions(&lines), json!(["forward", "reply", null]));
     lines.push(("shared-hosts.map", "shop.example", "a/edge"));

@@ -97,7 +97,9 @@ fn of_policy(policy: &Policy) -> Vec<String> {
     });
     all.add(address_header, |name| format!("reads the client's address from the header {name}"));
     all.add(trusted_proxies, |list| format!("trusts the forwarding headers of {}", list.replace(',', ", ")));
-    all.add(certificate, |it| format!("{} a client certificate", if it.required { "requires" } else { "requests" }));
+    all.add(certificate, |certificate| {
+        format!("{} a client certificate", if certificate.required { "requires" } else { "requests" })
+    });
     all.add(basic, |basic| match basic.realm.as_str() {
         "" => "requires a password".to_owned(),
         realm => format!("requires a password for the realm {realm}"),
@@ -151,7 +153,10 @@ fn of_filters(filters: &Filters) -> Vec<String> {
         ("response", &filters.response_add, &filters.response_remove),
     ] {
         all.add_names(&format!("removes the {side} headers"), removed.iter().flat_map(|names| &names.0));
-        all.add_names(&format!("adds the {side} headers"), added.iter().flat_map(|it| &it.0).map(|[name, _]| name));
+        all.add_names(
+            &format!("adds the {side} headers"),
+            added.iter().flat_map(|headers| &headers.0).map(|[name, _]| name),
+        );
     }
     all.add_names("allows CORS requests from", filters.cors.iter().flatten().chain(&filters.cors_pattern));
     all.add_names("copies requests to", filters.mirror.iter().flatten());

@@ -56,7 +56,7 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> 
         ..Gateway::default()
     };
     gateway.read_addresses(&spec);
-    if gateway.minimum_tls_version.take_if(|it| !["TLSv1.2", "TLSv1.3"].contains(&it.as_str())).is_some() {
+    if gateway.minimum_tls_version.take_if(|version| !["TLSv1.2", "TLSv1.3"].contains(&version.as_str())).is_some() {
         let message = format!("the annotation {MINIMUM_TLS_VERSION} must be TLSv1.2 or TLSv1.3");
         gateway.problem = Some(Problem(Reason::Invalid, message));
     }

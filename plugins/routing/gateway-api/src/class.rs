@@ -63,7 +63,8 @@ fn check_versions(translation: &mut Translation, conditions: &mut Conditions) {
         );
         return conditions.push(SUPPORTED_VERSION, "Unknown", "VersionNotChecked".into(), &message);
     }
-    let is_tested = versions.iter().all(|version| RELEASES.iter().any(|it| version.starts_with(&format!("{it}."))));
+    let is_tested =
+        versions.iter().all(|version| RELEASES.iter().any(|release| version.starts_with(&format!("{release}."))));
     let found = Vec::from_iter(versions).join(" and ");
     let message = format!("the CRDs have {found}, and are served with best effort; haptic supports {supported}");
     conditions.add(SUPPORTED_VERSION, (!is_tested).then_some(Problem(Reason::UnsupportedVersion, message)).as_ref());

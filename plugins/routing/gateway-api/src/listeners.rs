@@ -135,7 +135,7 @@ impl Section {
 
     /// Returns whether it also takes routes of this kind.
     pub(crate) fn is_selected(&self, reference: &Reference, kind: &str) -> bool {
-        self.has_section(reference) && self.kinds.iter().any(|it| it == kind)
+        self.has_section(reference) && self.kinds.iter().any(|allowed| allowed == kind)
     }
 
     /// Returns the intersections of a route's host names with that of the listener.
@@ -146,7 +146,7 @@ impl Section {
         if hostnames.is_empty() {
             vec![&self.host]
         } else {
-            hostnames.iter().filter(|it| is_name(it)).filter_map(narrower).collect()
+            hostnames.iter().filter(|hostname| is_name(hostname)).filter_map(narrower).collect()
         }
     }
 }

@@ -29,9 +29,9 @@ impl Referrer<'_> {
             return Ok(());
         }
         let is_source =
-            |it: &Value| it["group"] == GROUP && it["kind"] == self.kind && it["namespace"] == self.namespace;
+            |from: &Value| from["group"] == GROUP && from["kind"] == self.kind && from["namespace"] == self.namespace;
         let is_target =
-            |it: &Value| is_unset(&it["group"]) && it["kind"] == kind && (is_unset(&it["name"]) || it["name"] == name);
+            |to: &Value| is_unset(&to["group"]) && to["kind"] == kind && (is_unset(&to["name"]) || to["name"] == name);
         let allows =
             |spec: &Value| items(&spec["from"]).iter().any(is_source) && items(&spec["to"]).iter().any(is_target);
         let grants = translation.value(Query::objects("referencegrants", &[namespace]).field(&["spec"]));

@@ -44,7 +44,7 @@ pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Resul
         };
     let referrer = Referrer { kind: "BackendTLSPolicy", namespace: &metadata.namespace };
     let authorities = check_authorities(translation, referrer, &references, Reason::InvalidKind)?;
-    let hostname = validation.get("hostname").filter(|it| !it.is_null()).map(text_of).unwrap_or_default();
+    let hostname = validation.get("hostname").filter(|hostname| !hostname.is_null()).map(text_of).unwrap_or_default();
     let invalid = |message| Some(Problem::new(Reason::Invalid, message));
     let well_known = &validation["wellKnownCACertificates"];
     let alternatives = &validation["subjectAltNames"];
@@ -140,8 +140,11 @@ fn verified_name<'a>(hostname: &'a str, alternatives: &'a Value) -> Option<&'a s
     if !is_set(alternatives) {
         return Some(hostname);
     }
-    let names = items(alternatives).iter().filter(|it| it["type"] == "Hostname");
-    names.filter_map(|it| it["hostname"].as_str()).filter(|name| is_dns_name(name)).min_by_key(|name| *name != hostname)
+    let names = items(alternatives).iter().filter(|alternative| alternative["type"] == "Hostname");
+    names
+        .filter_map(|alternative| alternative["hostname"].as_str())
+        .filter(|name| is_dns_name(name))
+        .min_by_key(|name| *name != hostname)
 }
 
 fn is_dns_name(name: &str) -> bool {
@@ -150,9 +153,11 @@ fn is_dns_name(name: &str) -> bool {
 
 /// Returns the name of each Service that the policy targets, with that of its port or nothing.
 fn targets(input: &GatewayInput) -> impl Iterator<Item = (&str, &str)> {
-    let services =
-        items(&input.item["spec"]["targetRefs"]).iter().filter(|it| !is_set(&it["group"]) && it["kind"] == "Service");
-    let named = services.filter_map(|it| Some((it["name"].as_str()?, it["sectionName"].as_str().unwrap_or_default())));
+    let services = items(&input.item["spec"]["targetRefs"])
+        .iter()
+        .filter(|target| !is_set(&target["group"]) && target["kind"] == "Service");
+    let named = services
+        .filter_map(|target| Some((target["name"].as_str()?, target["sectionName"].as_str().unwrap_or_default())));
     named.filter(|(name, _)| !name.is_empty())
 }
 

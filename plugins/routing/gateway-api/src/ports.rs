@@ -134,8 +134,9 @@ pub(crate) fn bind_pod(translation: &mut Translation, input: GatewayInput) -> Re
             continue;
         }
         let service = services.get(&*services::name(translation, &input.settings, &gateway)?).copied();
-        let current = service.unwrap_or_default().iter().find(|it| it["port"] == port);
-        let bind_port = pool.assign(&format!("{gateway}:{port}"), current.and_then(|it| it["targetPort"].as_u64()));
+        let current = service.unwrap_or_default().iter().find(|entry| entry["port"] == port);
+        let bind_port =
+            pool.assign(&format!("{gateway}:{port}"), current.and_then(|entry| entry["targetPort"].as_u64()));
         let message = "all pod ports for Gateways are in use; raise gateway_ports.count";
         let problem = bind_port.is_none().then(|| Problem::new(Reason::PortUnavailable, message));
         let address = input.settings.bind_address.clone();
@@ -264,8 +265,9 @@ impl Pool {
         let start = u64::from_str_radix(&text::digest(name, 8), 16).unwrap_or_default();
         let steps = if (self.used.len() as u64) < count { count } else { 0 };
         let kept = current.filter(|port| (first..first + count).contains(port) && !self.assigned.contains(port));
-        let port =
-            kept.or_else(|| (0..steps).map(|step| first + (start + step) % count).find(|it| self.used.insert(*it)));
+        let port = kept.or_else(|| {
+            (0..steps).map(|step| first + (start + step) % count).find(|candidate| self.used.insert(*candidate))
+        });
         self.assigned.extend(port);
         port
     }

@@ -118,7 +118,8 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
     route.publish_callbacks(translation, used.callbacks);
     callbacks::report_cookie_domains(translation, &used.cookie_domains);
     route.report_closure(translation, &attachments);
-    let entries: Vec<_> = parents.iter().filter(|it| it.problem.is_none()).map(|it| &it.entry).collect();
+    let entries: Vec<_> =
+        parents.iter().filter(|parent| parent.problem.is_none()).map(|parent| &parent.entry).collect();
     for backend in used.backends {
         let resource = format!("{}s", route.kind.to_ascii_lowercase());
         let owner = json!({ "resource": resource, "namespace": namespace, "name": name, "parents": entries });
@@ -210,7 +211,7 @@ impl Scope<'_> {
 
     /// Emits the matches of a rule on a shared Gateway, where the Ingresses may still hold its host.
     fn publish_shared(&self, translation: &mut Translation, translated: &TranslatedRule) {
-        let is_shared = self.group.iter().any(|it| self.route.settings.sharing.includes(&it.gateway));
+        let is_shared = self.group.iter().any(|attachment| self.route.settings.sharing.includes(&attachment.gateway));
         if !is_shared || self.kind == RouteKind::Stream {
             return;
         }
@@ -232,13 +233,14 @@ impl Scope<'_> {
             translation.map_entry("routes.map", &key, &text);
         }
         let places = |yields: bool| -> Vec<_> {
-            let place = |it: &&Attachment| json!({ "name": self.name, "listener": it.listener, "hosts": it.hosts, "yields": yields });
+            let place = |attachment: &&Attachment| json!({ "name": self.name, "listener": attachment.listener, "hosts": attachment.hosts, "yields": yields });
             self.group.iter().map(place).collect()
         };
         // A gRPC rule for all paths takes gRPC calls from an HTTPRoute on its host, and leaves it all other requests.
-        let is_general = |it: &Match| it.path == "/" && it.tests.iter().all(|test| test.0 != Subject::Path);
+        let is_general =
+            |matching: &Match| matching.path == "/" && matching.tests.iter().all(|test| test.0 != Subject::Path);
         let mut others = Vec::new();
-        for matching in matches.iter_mut().filter(|it| self.kind == RouteKind::Grpc && is_general(it)) {
+        for matching in matches.iter_mut().filter(|matching| self.kind == RouteKind::Grpc && is_general(matching)) {
             others.push(matching.clone());
             let pattern = "application/grpc.*".to_owned();
             matching.tests.push(Test(Subject::Header, "content-type".to_owned(), Operator::Matches, pattern));

@@ -232,8 +232,9 @@ impl Translator<'_, '_> {
 
     fn settings(&mut self) -> RuleSettings {
         let rule = self.rule;
-        let settings =
-            settings::read(&rule.timeouts, rule.retry.as_ref()).inspect_err(|it| self.fail(it)).unwrap_or_default();
+        let settings = settings::read(&rule.timeouts, rule.retry.as_ref())
+            .inspect_err(|problem| self.fail(problem))
+            .unwrap_or_default();
         settings.limitation.iter().for_each(|limitation| self.serve_without(limitation));
         settings
     }
@@ -292,7 +293,9 @@ impl Translator<'_, '_> {
                     (_, false) => self.fail("the filter ExternalAuth needs the library annotations"),
                     (None, _) => self.output.blocked = Some(format!("{}: ExternalAuth has no backend", self.field)),
                     (Some(backend), _) => {
-                        filtered.access_controls.extend(auth.access_control(backend).inspect_err(|it| self.fail(it)));
+                        filtered
+                            .access_controls
+                            .extend(auth.access_control(backend).inspect_err(|problem| self.fail(problem)));
                     }
                 }
             }

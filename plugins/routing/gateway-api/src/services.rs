@@ -70,10 +70,18 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
     let mut addresses = usable_addresses(&gateway.unwrap_or_default().addresses).to_vec();
     let mut families = addresses.len();
     if ports.is_empty() {
-        let kept =
-            |it: &Value| port(&it["name"], it["protocol"].as_str().unwrap_or("TCP"), &it["port"], &it["targetPort"]);
+        let kept = |service_port: &Value| {
+            port(
+                &service_port["name"],
+                service_port["protocol"].as_str().unwrap_or("TCP"),
+                &service_port["port"],
+                &service_port["targetPort"],
+            )
+        };
         ports = items(&existing["ports"]).iter().map(kept).collect();
-        addresses = Vec::from_iter(existing["loadBalancerIP"].as_str().filter(|it| !it.is_empty()).map(str::to_owned));
+        addresses = Vec::from_iter(
+            existing["loadBalancerIP"].as_str().filter(|address| !address.is_empty()).map(str::to_owned),
+        );
         families = items(&existing["ipFamilies"]).len();
     }
     if ports.is_empty() {

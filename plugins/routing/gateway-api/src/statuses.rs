@@ -33,7 +33,7 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> 
     } else {
         let names = names(&reports, |report| report.unresolved.is_some());
         let message = names.map(|names| format!("these listeners have unresolved references: {names}"));
-        conditions.add(RESOLVED_REFS, message.map(|it| Problem(Reason::ListenersNotResolved, it)).as_ref());
+        conditions.add(RESOLVED_REFS, message.map(|message| Problem(Reason::ListenersNotResolved, message)).as_ref());
     }
     if has_insecure_fallback(&gateway) {
         let problem = Problem::new(Reason::ConfigurationChanged, "clients without a valid certificate are accepted");
@@ -101,7 +101,8 @@ fn listener_statuses(
                 Some(_) => conditions.add(kind, problem.as_ref()),
             }
         }
-        let invalid = || rejected.as_ref().or(unresolved.as_ref()).map(|it| Problem::new(Reason::Invalid, &it.1));
+        let invalid =
+            || rejected.as_ref().or(unresolved.as_ref()).map(|problem| Problem::new(Reason::Invalid, &problem.1));
         let waiting = unbound(std::slice::from_ref(report)).unwrap_or_else(pending);
         conditions.add(PROGRAMMED, if *valid { Some(waiting) } else { conflict.clone().or_else(invalid) }.as_ref());
         match conflict {

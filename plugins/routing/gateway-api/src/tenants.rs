@@ -110,7 +110,7 @@ pub(crate) fn competes(
     if !names.is_outsider(translation, name, namespace)? {
         return Ok(true);
     }
-    let is_of_tenant = names.closest(translation, name)?.iter().any(|it| it.is_tenant);
+    let is_of_tenant = names.closest(translation, name)?.iter().any(|listener| listener.is_tenant);
     Ok(!is_of_tenant && Round::EARLY.of(gateway).best(translation, name)?.is_none_or(|best| best.is_outsider))
 }
 
@@ -167,13 +167,14 @@ impl Round {
         let kind = input.item["kind"].as_str().unwrap_or_default();
         // The route's own unit reports fields of the wrong type.
         let Ok(hostnames) = read::<Vec<String>>("spec.hostnames", &spec["hostnames"]) else { return Ok(()) };
-        let references = items(&spec["parentRefs"]).iter().filter_map(|it| read("spec.parentRefs", it).ok());
+        let references =
+            items(&spec["parentRefs"]).iter().filter_map(|parent_ref| read("spec.parentRefs", parent_ref).ok());
         for reference in references.filter(Reference::is_gateway_api) {
             let namespace = reference.namespace_or(&own);
             let query = Query::first(self.parents, json!([reference.kind_or("Gateway"), namespace, reference.name]));
             let Some(parent) = translation.get::<Option<Parent>>(query)? else { continue };
             let names = self.of(&parent.gateway);
-            for listener in parent.listeners.iter().filter(|it| it.is_selected(&reference, kind)) {
+            for listener in parent.listeners.iter().filter(|listener| listener.is_selected(&reference, kind)) {
                 if !admits(translation, &listener.namespaces, namespace, &own) {
                     continue;
                 }
@@ -250,8 +251,8 @@ impl Names<'_> {
     fn closest(self, translation: &mut Translation, name: &str) -> Result<Vec<NamedListener>> {
         for host in with_wildcards(name) {
             let mut listeners = self.listeners(translation, &host)?;
-            if listeners.iter().any(|it| it.is_tenant) {
-                listeners.retain(|it| it.is_tenant);
+            if listeners.iter().any(|listener| listener.is_tenant) {
+                listeners.retain(|listener| listener.is_tenant);
             }
             if !listeners.is_empty() {
                 return Ok(listeners);
@@ -263,7 +264,7 @@ impl Names<'_> {
     /// Returns whether a listener gets the requests for a name, and not a more specific one of its port.
     fn reaches(self, translation: &mut Translation, listener: &Section, name: &str) -> Result<bool> {
         for host in with_wildcards(name).take_while(|host| *host != listener.host) {
-            if self.listeners(translation, &host)?.iter().any(|it| it.port == listener.port) {
+            if self.listeners(translation, &host)?.iter().any(|other| other.port == listener.port) {
                 return Ok(false);
             }
         }
@@ -277,8 +278,9 @@ impl Names<'_> {
 
 /// Returns whether there are listeners, and none of them is meant for a namespace.
 fn excludes(translation: &mut Translation, listeners: &[NamedListener], namespace: &str) -> bool {
-    let is_for = |it: &NamedListener| {
-        (it.is_tenant && it.namespace == namespace) || admits(translation, &it.allowed, &it.namespace, namespace)
+    let is_for = |listener: &NamedListener| {
+        (listener.is_tenant && listener.namespace == namespace)
+            || admits(translation, &listener.allowed, &listener.namespace, namespace)
     };
     !listeners.is_empty() && !listeners.iter().any(is_for)
 }

@@ -143,7 +143,8 @@ fn read_tables(input: &AnnotationInput) -> Result<(Reading, Pending), String> {
     let mut controller = input.tables.iter().find(|table| !table.is_native());
     // The lowest rank comes last, so that its options win.
     for table in input.tables.iter().rev() {
-        let own: Vec<&Annotation<'_>> = annotations.iter().filter(|it| table.reads(it.prefix, fallback)).collect();
+        let own: Vec<&Annotation<'_>> =
+            annotations.iter().filter(|annotation| table.reads(annotation.prefix, fallback)).collect();
         if let Some(options) = TableReader::new(input, table, &mut progress).read(&own)? {
             progress.reading.combine(options, table, &input.origin);
             controller = if table.is_native() { controller } else { Some(table) };
@@ -208,8 +209,8 @@ impl Reading {
 
     /// Reports the native options for CORS if nothing turns it on or off.
     fn check_cors(&mut self, input: &AnnotationInput) {
-        let is_unset =
-            input.origin == Origin::Ingress && self.summary.options.as_ref().is_some_and(|it| it.cors.is_none());
+        let is_unset = input.origin == Origin::Ingress
+            && self.summary.options.as_ref().is_some_and(|options| options.cors.is_none());
         if let Some(key) = input.annotations.keys().find(|key| is_unset && key.starts_with("haptic.rs/cors-")) {
             let message = format!("{key} has no effect, because CORS is off");
             self.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "set haptic.rs/cors to true"));

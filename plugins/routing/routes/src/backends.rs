@@ -226,7 +226,9 @@ impl Backend {
     /// Validates the arguments of `declare_backend`.
     fn apply_options(&mut self) -> Result<()> {
         let Some(options) = self.options else { return Ok(()) };
-        if let Some(protocol) = self.policy.get("protocol").filter(|it| parse::<Option<BackendProtocol>>(it).is_err()) {
+        if let Some(protocol) =
+            self.policy.get("protocol").filter(|protocol| parse::<Option<BackendProtocol>>(protocol).is_err())
+        {
             let message = format!("the protocol {} is unknown", text_of(protocol));
             return Err(Stop::invalid(message, "use http, https, h2c, h2, grpc or grpcs"));
         }
@@ -269,7 +271,7 @@ impl BackendInput {
             let is_address = host.split('.').count() == 4 && host.split('.').all(|part| part.parse::<u64>().is_ok());
             resolved.external = Some(ExternalName { host, port: port.port, is_address });
         } else if let Some(address) =
-            service.cluster_ip.as_deref().filter(|it| backend.is_upstream && !["", "None"].contains(it))
+            service.cluster_ip.as_deref().filter(|address| backend.is_upstream && !["", "None"].contains(address))
         {
             resolved.servers = only_server(address);
         } else {
@@ -288,11 +290,9 @@ impl BackendInput {
             ));
         };
         let ports = || {
-            service
-                .ports
-                .iter()
-                .flatten()
-                .filter(|it| !wanted.is_null() && it.protocol != "UDP" && it.protocol != "SCTP")
+            service.ports.iter().flatten().filter(|service_port| {
+                !wanted.is_null() && service_port.protocol != "UDP" && service_port.protocol != "SCTP"
+            })
         };
         let named = ports().find(|port| wanted == if wanted.is_string() { &port.name } else { &port.port });
         let found = named.or_else(|| ports().find(|port| *by_target_port && port.target_port == *wanted));

@@ -53,7 +53,7 @@ macro_rules! options {
             /// Returns the name and the value of each field that is set, and that `other` lacks or sets differently.
             fn fields_unlike(&self, other: Option<&Self>) -> Vec<(String, &dyn Field)> {
                 let mut found = Vec::new();
-                $(add_if_unlike(&mut found, stringify!($field), &self.$field, other.map(|it| &it.$field));)*
+                $(add_if_unlike(&mut found, stringify!($field), &self.$field, other.map(|other| &other.$field));)*
                 found
             }
         }
@@ -104,7 +104,8 @@ pub(crate) fn restricting_options() -> impl Iterator<Item = String> {
     // The native table adds the snippets where they have an effect.
     let is_snippet = |option: OptionName| option.as_str().ends_with("-snippet");
     let restricts = |option: OptionName| matches!(option.access().role(), Some(Role::Restriction | Role::Switch));
-    let options = OptionName::ALL.iter().filter(move |&&it| restricts(it) && !is_check(it) && !is_snippet(it));
+    let options =
+        OptionName::ALL.iter().filter(move |&&option| restricts(option) && !is_check(option) && !is_snippet(option));
     options.map(|option| option.as_str().to_owned())
 }
 
@@ -217,8 +218,10 @@ impl Options {
     }
 
     fn names_unlike(&self, other: Option<&Self>) -> Vec<String> {
-        let others =
-            self.others.iter().filter(|(name, value)| other.and_then(|it| it.others.get(*name)) != Some(value));
+        let others = self
+            .others
+            .iter()
+            .filter(|(name, value)| other.and_then(|options| options.others.get(*name)) != Some(value));
         let fields = self.fields_unlike(other).into_iter().map(|(name, _)| name);
         let mut names: Vec<_> = fields.chain(others.map(|(name, _)| name.clone())).collect();
         names.sort_unstable();

@@ -195,8 +195,9 @@ fn every_option_of_a_check_is_a_restriction() {
 
 /// Resolves a backend for a Service whose endpoints have these conditions.
 fn backend(fields: Value, conditions: &[Value]) -> Translated {
-    let endpoints =
-        (1..).zip(conditions).map(|(host, it)| json!({ "addresses": [format!("192.0.2.{host}")], "conditions": it }));
+    let endpoints = (1..)
+        .zip(conditions)
+        .map(|(host, condition)| json!({ "addresses": [format!("192.0.2.{host}")], "conditions": condition }));
     let input = json!({
         "backend": merged(json!({ "name": "b", "namespace": "shop", "service": "web", "port": 80 }), fields),
         "service": { "ports": [{ "port": 80, "targetPort": 8080 }] },

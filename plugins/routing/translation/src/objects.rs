@@ -64,7 +64,7 @@ pub fn without_nulls(value: Value) -> Value {
         Value::Object(fields) => fields
             .into_iter()
             .filter(|(_, field)| !field.is_null())
-            .map(|(name, it)| (name, without_nulls(it)))
+            .map(|(name, field)| (name, without_nulls(field)))
             .collect(),
         scalar => scalar,
     }

@@ -133,7 +133,7 @@ impl Level {
             attached.iter().filter(|policy| policy.section == section).map(|policy| policy.name.clone()).collect()
         };
         let scopes = [scope(""), if section.is_empty() { Vec::new() } else { scope(section) }];
-        let scopes = scopes.into_iter().filter(|it| !it.is_empty()).collect();
+        let scopes = scopes.into_iter().filter(|scope| !scope.is_empty()).collect();
         Self { namespace: namespace.to_owned(), scopes, misplaced: Vec::new() }
     }
 

@@ -116,7 +116,7 @@ impl Kind {
     pub fn of(object: &Value) -> Result<Self> {
         let api_version = object["apiVersion"].as_str();
         let kind = object["kind"].as_str();
-        let (group, version) = api_version.map_or(("", ""), |it| it.split_once('/').unwrap_or(("", it)));
+        let (group, version) = api_version.map_or(("", ""), |version| version.split_once('/').unwrap_or(("", version)));
         let known =
             ALL.into_iter().find(|known| (known.group, known.version, Some(known.kind)) == (group, version, kind));
         known.with_context(|| format!("{api_version:?} {kind:?} is not in the table of kinds: add it there"))

@@ -299,8 +299,9 @@ impl TestEnv {
             let definition: Value = serde_norway::from_str(&text).context("parse a CRD")?;
             self.objects.apply(&definition).await?;
             let name = definition["metadata"]["name"].as_str().unwrap_or_default();
-            let established =
-                |found: &Value| condition(found, "Established").is_some_and(|it| it["status"] == "True").then_some(());
+            let established = |found: &Value| {
+                condition(found, "Established").is_some_and(|established| established["status"] == "True").then_some(())
+            };
             self.objects
                 .until((CUSTOM_RESOURCE_DEFINITION, "", name), "the CRD to be established", established)
                 .await?;

@@ -68,10 +68,18 @@ fn check(name: &str) -> Result<()> {
             ensure!(known.contains(variable), "{name}: `{variable}` is not defined: {arguments}");
         }
     }
-    let is_offline = found.iter().all(|it| it.name != "RUN" && (it.name != "FROM" || it.arguments == "scratch"));
+    let is_offline = found.iter().all(|instruction| {
+        instruction.name != "RUN" && (instruction.name != "FROM" || instruction.arguments == "scratch")
+    });
     ensure!(is_offline, "{name} needs a base image or a container runtime");
     ensure!(!text.contains("latest"), "{name} uses the `latest` tag");
-    let last = |wanted: &str| found.iter().rev().find(|it| it.name == wanted).map(|it| it.arguments.as_str());
+    let last = |wanted: &str| {
+        found
+            .iter()
+            .rev()
+            .find(|instruction| instruction.name == wanted)
+            .map(|instruction| instruction.arguments.as_str())
+    };
     let user = last("USER").context("the image sets no USER")?;
     let number: u32 = user.split(':').next().unwrap_or_default().parse().with_context(|| format!("`{user}`"))?;
     ensure!(number == 65532, "{name} runs as {user}, but the charts expect 65532");

@@ -83,7 +83,8 @@ async fn run_lifecycle(release: Release, check: impl AsyncFnOnce(&Release) -> Re
     release.all_ready().await?;
     release.check_routes().await?;
     release.wait_for_header(HTTP, "x-revision", Some("first")).await?;
-    let accepted = |config: &Value| Some(condition_summary(config, "Accepted")).filter(|it| it.starts_with("True "));
+    let accepted =
+        |config: &Value| Some(condition_summary(config, "Accepted")).filter(|summary| summary.starts_with("True "));
     let config = (TEMPLATE_CONFIG, env.system(), "haptic");
     let summary = env.objects.until(config, "the configuration to be accepted", accepted).await?;
     assert!(summary.starts_with("True Accepted:"), "the configuration must have no warning: {summary}");

@@ -130,8 +130,12 @@ fn check_sboms(work: &Path) -> Result<()> {
         let debian = debian_architecture(architecture);
         let sbom = fs::read(work.join(format!("haptic-{VERSION}-linux-{architecture}.cdx.json")))?;
         let sbom: Value = serde_json::from_slice(&sbom)?;
-        let urls: Vec<_> =
-            sbom["components"].as_array().into_iter().flatten().filter_map(|it| it["purl"].as_str()).collect();
+        let urls: Vec<_> = sbom["components"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|component| component["purl"].as_str())
+            .collect();
         let count = |name: &str| urls.iter().filter(|url| url.contains(&format!("/{name}@"))).count();
         // These are in the binary, a plugin and the request engine. Only tests use the last.
         assert_eq!(["wasmtime", "serde_json_path", "mlua", "proptest"].map(count), [1, 1, 1, 0]);
@@ -192,7 +196,8 @@ impl Podman {
         let index =
             run(Command::new("skopeo").args(["inspect", "--raw", "--tls-verify=false", &format!("docker://{name}")]))?;
         let index: Value = serde_json::from_str(&index)?;
-        let platforms = index["manifests"].as_array().into_iter().flatten().map(|it| &it["platform"]["architecture"]);
+        let platforms =
+            index["manifests"].as_array().into_iter().flatten().map(|manifest| &manifest["platform"]["architecture"]);
         let expected: Vec<_> = architectures()?.split_whitespace().map(debian_architecture).collect();
         assert_eq!(platforms.collect::<Vec<_>>(), expected, "{name}");
 
@@ -204,7 +209,8 @@ impl Podman {
         for pin in pins {
             assert_eq!(config["Labels"][format!("rs.haptic.haproxy.{}", minor(pin))], *pin, "{name}");
         }
-        let variables = config["Env"].as_array().into_iter().flatten().filter_map(|it| it.as_str()?.split_once('='));
+        let variables =
+            config["Env"].as_array().into_iter().flatten().filter_map(|variable| variable.as_str()?.split_once('='));
         let variables: Map<_, _> = variables.map(|(name, value)| (name.to_owned(), value.into())).collect();
         Ok(json!({
             "podman": self.0, "entrypoint": config["Entrypoint"], "args": config["Cmd"], "env": variables, "user": 65532,

@@ -71,8 +71,9 @@ fn describe(cluster: &Cluster) -> String {
         "get pods,services,endpointslices,ingresses --all-namespaces",
         "logs --namespace haptic --selector app.kubernetes.io/instance=haptic --prefix --tail 40",
     ];
-    let outputs = commands.iter().filter_map(|it| cluster.kubectl_command().args(it.split(' ')).output().ok());
-    outputs.map(|it| String::from_utf8_lossy(&[it.stdout, it.stderr].concat()).into_owned()).collect()
+    let outputs =
+        commands.iter().filter_map(|command| cluster.kubectl_command().args(command.split(' ')).output().ok());
+    outputs.map(|output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()).collect()
 }
 
 /// Runs the section that copies the images from the output of `make images` to a registry without TLS.

@@ -113,8 +113,9 @@ impl Release {
 
     /// Waits until a condition of the configuration contains all the given strings.
     pub(crate) async fn wait_for_condition(&self, kind: &str, needles: &[&str]) -> Result<()> {
-        let has_all =
-            |config: &Value| needles.iter().all(|it| condition_summary(config, kind).contains(it)).then_some(());
+        let has_all = |config: &Value| {
+            needles.iter().all(|needle| condition_summary(config, kind).contains(needle)).then_some(())
+        };
         let config = (TEMPLATE_CONFIG, self.env.system(), "haptic");
         self.env.objects.until(config, &format!("{kind} to contain {needles:?}"), has_all).await
     }

@@ -59,7 +59,7 @@ async fn plugin_runs(haproxy: &str) -> Result<()> {
         let (response, _) = within(Duration::from_mins(2), &format!("a response from {host}"), served).await;
         assert!(response.pod().is_some_and(|pod| pod.starts_with("web-")), "{response:?}");
         assert_eq!(response.header("x-secret"), Some("hunter2"), "{response:?}");
-        assert!(response.header("x-fetch").is_some_and(|it| it.starts_with("200 ")), "{response:?}");
+        assert!(response.header("x-fetch").is_some_and(|status| status.starts_with("200 ")), "{response:?}");
     }
     let published = "haproxycfgs,haproxygeneralfiles,haproxymapfiles,haproxytemplateconfigs,haproxyplugins,events";
     let published = env.cluster().kubectl(&["get", published, "--all-namespaces", "--output=json"]).await?;

@@ -116,7 +116,11 @@ async fn controllers_catch_up_after_network_partition() -> Result<()> {
     let all_route_to = async |pod: usize| {
         for (_, tunnel) in &tunnels {
             for name in &names {
-                get(tunnel.address(), name, "/").await.ok()?.pod().filter(|it| web[pod]["metadata"]["name"] == *it)?;
+                get(tunnel.address(), name, "/")
+                    .await
+                    .ok()?
+                    .pod()
+                    .filter(|pod_name| web[pod]["metadata"]["name"] == *pod_name)?;
             }
         }
         Some(())

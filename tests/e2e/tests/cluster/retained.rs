@@ -113,8 +113,9 @@ async fn a_new_pod_gets_the_modules_of_the_retained_checks() -> Result<()> {
     let plugins = plugin.select(&json!({ "respond": { "status": 418 } })).to_string();
     env.apply_text(&ingress("checked", "checked.localhost", "/", &[("haptic.rs/plugins", &plugins)], "web")).await?;
     for (_, tunnel) in stack.tunnels(HTTP).await? {
-        let responds =
-            async || get(tunnel.address(), "checked.localhost", "/").await.ok().filter(|it| it.status == 418);
+        let responds = async || {
+            get(tunnel.address(), "checked.localhost", "/").await.ok().filter(|response| response.status == 418)
+        };
         within(Duration::from_mins(3), "the plugin to respond", responds).await;
     }
     retained_plan(&stack).await;

@@ -66,7 +66,10 @@ async fn leader_and_follower_report_status_and_answer_explain_queries() -> Resul
         let object = format!("Ingress {}/found", stack.env.shop());
         ensure!(route["route"]["entry"]["object"] == object.as_str(), "{role}: {route}");
         let servers = route["route"]["backend"]["servers"].as_array().context("the servers are not a list")?;
-        ensure!(servers.iter().any(|it| it["name"].as_str().is_some_and(|name| name.starts_with("web-"))), "{route}");
+        ensure!(
+            servers.iter().any(|server| server["name"].as_str().is_some_and(|name| name.starts_with("web-"))),
+            "{route}"
+        );
         let lines =
             json(address, "/debug/explain?line=found.localhost").await.context("no response from /debug/explain")?;
         ensure!(lines["lines"]["matches"][0]["object"] == object.as_str(), "{role}: {lines}");

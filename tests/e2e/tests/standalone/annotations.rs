@@ -172,8 +172,9 @@ fn every_native_key_is_set_in_a_policy_with_requests() -> Result<()> {
         let Some(field) = vocabulary::field_name(key).filter(|field| !is_tested_elsewhere(key, field)) else {
             continue;
         };
-        let sets = |it: &&Source| !it.case.requests.is_empty() && it.case.policy_fields().any(|set| *set == field);
-        let is_on_a_route = translated.iter().chain(&written).filter(sets).any(|it| !it.case.routes.is_empty());
+        let sets =
+            |source: &&Source| !source.case.requests.is_empty() && source.case.policy_fields().any(|set| *set == field);
+        let is_on_a_route = translated.iter().chain(&written).filter(sets).any(|source| !source.case.routes.is_empty());
         if translated.iter().find(sets).is_none() {
             untested.push(format!("{key} in a native case without `annotations_only`"));
         } else if !is_on_a_route && !translation::is_ingress_only(key) {

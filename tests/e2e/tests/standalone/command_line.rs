@@ -49,7 +49,8 @@ async fn line_with(directory: &Directory, file: &str, text: &str) -> String {
 fn every_command_has_json_output_and_takes_its_input_as_a_plain_argument() -> Result<()> {
     let mut without_input = Vec::new();
     // A command whose only usage is `NAME <COMMAND>` just groups others.
-    for command in commands()?.iter().filter(|it| !it.usage.iter().all(|usage| usage.ends_with("<COMMAND>"))) {
+    for command in commands()?.iter().filter(|command| !command.usage.iter().all(|usage| usage.ends_with("<COMMAND>")))
+    {
         let output = command.arguments.iter().find(|argument| argument.flags().any(|flag| flag == "--output"));
         let has_json = output.is_some_and(|output| output.values.iter().any(|(value, _)| value == "json"));
         assert!(has_json, "`{}` lacks `--output json`; add an `OutputOption`", command.name);

@@ -160,7 +160,8 @@ fn verdict_changes_only_for_what_names_the_ingress() -> Result<()> {
 
     let (code, report) = migrate(&workspace, &["--class", "old"])?;
     for (name, _, verdict) in cases {
-        let ingress = items(&report["ingresses"]).iter().find(|it| it["name"] == name).context("not reported")?;
+        let ingress =
+            items(&report["ingresses"]).iter().find(|ingress| ingress["name"] == name).context("not reported")?;
         assert_eq!(ingress["verdict"], verdict, "{ingress:#}");
     }
     // The policy on the Ingresses' Service is reported, and those on the Gateways are not.

@@ -201,7 +201,7 @@ async fn rejections(haproxy: HaproxyBuild) -> Result<()> {
     wait_until_restricted(&shop).await;
     let has_bad_page = || {
         std::fs::read_to_string(shop.state().join("haproxy/general/503.page"))
-            .is_ok_and(|it| it.contains("no response"))
+            .is_ok_and(|page| page.contains("no response"))
     };
     kill_worker(&shop, &haptic).await?;
     let is_rejected = || haptic.status("config").is_ok_and(|config| config["validated"]["status"] == "False");

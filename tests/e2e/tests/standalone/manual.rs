@@ -30,7 +30,9 @@ fn json(arguments: &[&str]) -> Result<Value> {
 }
 
 fn pages() -> Result<Vec<String>> {
-    let all = files(&root().join("docs"))?.into_iter().filter(|file| file.extension().is_some_and(|it| it == "md"));
+    let all = files(&root().join("docs"))?
+        .into_iter()
+        .filter(|file| file.extension().is_some_and(|extension| extension == "md"));
     Ok(all.map(|file| format!("docs/{}", file.display())).collect())
 }
 
@@ -154,15 +156,15 @@ fn every_pointer_to_the_manual_resolves() -> Result<()> {
     let path = Regex::new(r"\bdocs/[\w/-]+\.md(?:#[\w-]+)?")?;
     let mut pointers = BTreeMap::new();
     for (file, text) in shipped_sources()? {
-        let commands = command.captures_iter(&text).map(|it| it[1].to_owned());
-        let paths = path.find_iter(&text).map(|it| it.as_str().to_owned());
+        let commands = command.captures_iter(&text).map(|found| found[1].to_owned());
+        let paths = path.find_iter(&text).map(|found| found.as_str().to_owned());
         pointers.extend(commands.chain(paths).map(|topic| (topic, file.clone())));
     }
     assert!(pointers.contains_key("docs/operations/runbooks.md#hapticnoleader"), "{pointers:?}");
     assert!(pointers.contains_key("annotations#passwords"), "{pointers:?}");
     for page in pages()?.into_iter().chain(["README.md".to_owned()]) {
         let text = read(&root().join(&page))?;
-        pointers.extend(command.captures_iter(&text).map(|it| (it[1].to_owned(), page.clone().into())));
+        pointers.extend(command.captures_iter(&text).map(|found| (found[1].to_owned(), page.clone().into())));
     }
     let mut broken = Vec::new();
     for (topic, file) in &pointers {
@@ -180,11 +182,11 @@ fn every_pointer_to_the_manual_resolves() -> Result<()> {
 fn messages_name_the_command_instead_of_a_file() -> Result<()> {
     // The libraries of edition v1 are never edited, and the others have the paths as data.
     let exempt = ["host/controller/pipeline/editions", "host/haptic/src/docs", "charts/haptic/alerts"];
-    let is_checked = |file: &Path| !exempt.iter().any(|it| file.starts_with(it));
+    let is_checked = |file: &Path| !exempt.iter().any(|prefix| file.starts_with(prefix));
     // A path after a slash or a dot is part of a link or of `include_str!`.
     let path = Regex::new(r#"[ "'(]docs/[\w/-]+\.md"#)?;
     let is_comment =
-        |line: &str| ["//", "#", "{#", "--", "{{/*", "{{- /*"].iter().any(|it| line.trim().starts_with(it));
+        |line: &str| ["//", "#", "{#", "--", "{{/*", "{{- /*"].iter().any(|marker| line.trim().starts_with(marker));
     let mut found = Vec::new();
     for (file, text) in shipped_sources()?.iter().filter(|(file, _)| is_checked(file)) {
         let lines = text.lines().filter(|line| path.is_match(line) && !is_comment(line));

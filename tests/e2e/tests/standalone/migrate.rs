@@ -136,10 +136,11 @@ fn classes_every_key_and_gives_each_ingress_a_verdict() -> Result<()> {
     assert_eq!(items(&report["notes"]).filter(|note| note.to_string().contains("not checked")).count(), 1);
 
     let summary = &report["summary"];
-    let totals = ["ingresses", "works", "differs", "unsupported", "closed", "annotated", "keys"].map(|it| &summary[it]);
+    let totals =
+        ["ingresses", "works", "differs", "unsupported", "closed", "annotated", "keys"].map(|field| &summary[field]);
     assert_eq!(json!(totals), json!([13, 7, 1, 5, 1, 12, 18]));
     let counts: Value =
-        items(&summary["classes"]).map(|it| json!([it["class"], it["ingresses"], it["keys"]])).collect();
+        items(&summary["classes"]).map(|class| json!([class["class"], class["ingresses"], class["keys"]])).collect();
     let expected = json!([
         ["supported", 2, 7],
         ["approximated", 1, 1],

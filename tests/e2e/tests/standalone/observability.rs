@@ -112,8 +112,8 @@ async fn a_change_is_a_trace(haproxy: HaproxyBuild) -> Result<()> {
         assert!(!span.failed, "{span:?}");
     }
     // The spans end in this order, regardless of their durations.
-    let ends =
-        ["watch", "render", "validate rendered output", "deploy", "change"].map(|name| named(name).map(|it| it.end));
+    let ends = ["watch", "render", "validate rendered output", "deploy", "change"]
+        .map(|name| named(name).map(|span| span.end));
     let ends = ends.into_iter().collect::<Result<Vec<_>>>()?;
     assert!(ends.is_sorted(), "{all:#?}");
     let apply = named("apply")?;

@@ -30,7 +30,9 @@ pub(crate) fn render(paths: Vec<PathBuf>) -> Result<OfflineRender> {
 fn built_modules() -> BuiltinModules {
     let plugins = modules::builtin_plugins().iter();
     BuiltinModules {
-        plugins: plugins.map(|it| (it.name, EmbeddedModule { module: it.module, image: it.image })).collect(),
+        plugins: plugins
+            .map(|plugin| (plugin.name, EmbeddedModule { module: plugin.module, image: plugin.image }))
+            .collect(),
         request_engine: EngineModule::new(fs::read(modules::request_engine()).expect("the module is readable").leak()),
     }
 }

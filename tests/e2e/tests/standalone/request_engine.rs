@@ -242,7 +242,7 @@ async fn equals_the_previous_edition(haproxy: HaproxyBuild) -> Result<()> {
     config["spec"]["templating"]["libraryEdition"] = json!("v2");
     shop.write(CONFIG, &serde_norway::to_string(&config)?)?;
     let has_scripts = || haptic.config().is_ok_and(|config| config.contains("lua.start_policy"));
-    let deployed = async || haptic.deployed_plan().filter(|it| *it != plan && has_scripts());
+    let deployed = async || haptic.deployed_plan().filter(|deployed| *deployed != plan && has_scripts());
     within(Duration::from_mins(1), "the previous edition", deployed).await;
     let mut differences = Vec::new();
     for (request, response) in requests.iter().zip(responses) {

@@ -58,7 +58,8 @@ async fn prefers_nearby_endpoints(haproxy: HaproxyBuild) -> Result<()> {
     load.finish().await.assert_clean();
 
     slow(json!([{ "addresses": [shop.address(21)] }, { "addresses": [shop.address(22)] }]))?;
-    let count_new = async || served_by(shop.http(), "slow.test", 64).await.iter().filter(|it| *it == "api-2").count();
+    let count_new =
+        async || served_by(shop.http(), "slow.test", 64).await.iter().filter(|server| *server == "api-2").count();
     eventually("a request at the new endpoint", async || (count_new().await > 0).then_some(())).await;
     assert!(count_new().await < 16);
     assert_eq!(haptic.processes()?, processes);

@@ -65,7 +65,9 @@ impl RequestHandler for Guest {
             Some(Mistake::CopyHeader) => return Ok(set_user(user.unwrap_or_default()).into()),
             Some(Mistake::FailOnHeader) => _ = user.ok_or_else(|| PluginError::new("no user"))?,
             Some(Mistake::TrapOnBody) => assert!(str::from_utf8(&request.body).is_ok()),
-            Some(Mistake::TrapOnClaims) => assert!(request.claims.as_ref().is_none_or(|it| it.contains_key("sub"))),
+            Some(Mistake::TrapOnClaims) => {
+                assert!(request.claims.as_ref().is_none_or(|claims| claims.contains_key("sub")))
+            }
             Some(Mistake::TrapOnSecret) => assert!(secret("api/token").is_some()),
             Some(Mistake::CountCalls) => {
                 self.seen.push(Vec::new());

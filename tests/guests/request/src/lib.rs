@@ -199,7 +199,8 @@ fn use_grants(settings: &Settings) -> Vec<(String, String)> {
     }
     if let Some(url) = &settings.fetch {
         let headers = settings.fetch_headers.iter().cloned();
-        let request = headers.fold(HttpRequest::new("GET", url), |it, (name, value)| it.with_header(name, value));
+        let request =
+            headers.fold(HttpRequest::new("GET", url), |request, (name, value)| request.with_header(name, value));
         let result = match request.send() {
             Ok(response) => format!("{} {}", response.status, line(&response.body)),
             Err(error) => format!("error: {error}"),

@@ -113,8 +113,8 @@ fn restricts(name: &str, value: &Value) -> bool {
 /// Returns the outermost known fields.
 fn counterparts_of(name: &str, value: &Value) -> Vec<(String, &'static str)> {
     let is_in = |names: &str| names.split(' ').any(|known| known == name);
-    let exception = EXCEPTIONS.iter().find(|(names, inner, _)| is_in(names) && contains(value, inner)).map(|it| it.2);
-    match exception.or(COUNTERPARTS.iter().find(|(names, _)| is_in(names)).map(|it| it.1)) {
+    let exception = EXCEPTIONS.iter().find(|(names, inner, _)| is_in(names) && contains(value, inner)).map(|row| row.2);
+    match exception.or(COUNTERPARTS.iter().find(|(names, _)| is_in(names)).map(|row| row.1)) {
         Some(counterpart) => vec![(name.to_owned(), counterpart)],
         None => entries(value).flat_map(|(name, value)| counterparts_of(name, value)).collect(),
     }

@@ -36,7 +36,8 @@ pub fn foreign_policies(objects: &Objects<'_>, rendered: &Rendered, settings: &V
 /// Reports the routes and ListenerSets that no controller would serve.
 pub fn orphans(objects: &Objects<'_>, rendered: &Rendered) -> Vec<Finding> {
     let is_parent = |object: &&RawObject| object.group() == GROUP && matches!(&*object.kind, "Gateway" | "ListenerSet");
-    let existing: BTreeMap<_, _> = objects.all().filter(is_parent).map(|it| (it.reference(), it.value())).collect();
+    let existing: BTreeMap<_, _> =
+        objects.all().filter(is_parent).map(|candidate| (candidate.reference(), candidate.value())).collect();
     let served = served(rendered);
     let has_foreign_default =
         existing.iter().any(|(gateway, value)| value["spec"]["defaultScope"] == "All" && !served.contains(gateway));
@@ -44,7 +45,7 @@ pub fn orphans(objects: &Objects<'_>, rendered: &Rendered) -> Vec<Finding> {
         let spec = &object.value()["spec"];
         let parents = gateway_api::parents(object, spec).into_iter();
         let missing: Vec<_> =
-            parents.map(|parent| parent.filter(|it| !existing.contains_key(it))).collect::<Option<_>>()?;
+            parents.map(|parent| parent.filter(|key| !existing.contains_key(key))).collect::<Option<_>>()?;
         let uses_defaults = spec["useDefaultGateways"] == "All";
         let (message, hint) = match missing.first() {
             _ if uses_defaults && has_foreign_default => return None,
@@ -65,19 +66,25 @@ pub fn orphans(objects: &Objects<'_>, rendered: &Rendered) -> Vec<Finding> {
         // The store finds the line of the reference.
         Some(Finding { location: None, ..finding_about(object, "NoParent", finding.hint(hint)) })
     };
-    objects.all().filter(|it| gateway_api::has_parents(it) && objects.is_watched(it)).filter_map(check).collect()
+    objects
+        .all()
+        .filter(|route| gateway_api::has_parents(route) && objects.is_watched(route))
+        .filter_map(check)
+        .collect()
 }
 
 /// Reports the Gateways and routes if no library reads them, unless the manifests show that they are another controller's.
 pub fn without_library(objects: &Objects<'_>) -> Vec<Finding> {
     let of_gateway_api = || objects.all().filter(|object| object.group() == GROUP);
-    let classes: Vec<_> = of_gateway_api().filter(|it| &*it.kind == "GatewayClass").map(RawObject::value).collect();
+    let classes: Vec<_> =
+        of_gateway_api().filter(|reference| &*reference.kind == "GatewayClass").map(RawObject::value).collect();
     let is_own = |class: &Value| class["spec"]["controllerName"].as_str().is_some_and(|name| name.contains("haptic"));
     if !classes.is_empty() && !classes.iter().any(is_own) {
         return Vec::new();
     }
-    let unread = of_gateway_api()
-        .filter(|it| (&*it.kind == "Gateway" || gateway_api::has_parents(it)) && !objects.is_watched(it));
+    let unread = of_gateway_api().filter(|reference| {
+        (&*reference.kind == "Gateway" || gateway_api::has_parents(reference)) && !objects.is_watched(reference)
+    });
     let finding =
         Finding::warning(FindingCode::ConfigInvalid, "nothing serves this object, because no library reads its kind");
     let finding = finding.hint("add `{name: gateway, bundled: true}` to spec.libraryRefs of the configuration");
@@ -92,10 +99,11 @@ fn served(rendered: &Rendered) -> BTreeSet<&ObjectRef> {
 }
 
 fn correction(parent: &ObjectRef, existing: &BTreeMap<ObjectRef, Value>) -> String {
-    let neighbours = existing.keys().filter(|it| it.kind == parent.kind && it.namespace == parent.namespace);
-    let names: Vec<&str> = neighbours.map(|it| &*it.name).collect();
+    let neighbours =
+        existing.keys().filter(|neighbour| neighbour.kind == parent.kind && neighbour.namespace == parent.namespace);
+    let names: Vec<&str> = neighbours.map(|neighbour| &*neighbour.name).collect();
     let name = haptic_api::nearest(&parent.name, &names);
-    match (existing.keys().find(|it| it.name == parent.name), name) {
+    match (existing.keys().find(|namesake| namesake.name == parent.name), name) {
         (Some(other), _) if other.kind == parent.kind => {
             format!("add `namespace: {}` to the reference", other.namespace)
         }

@@ -68,7 +68,9 @@ fn check_fields(object: &RawObject, schema: &Value, mut reported: Vec<&mut Findi
     }
     let mut errors = haptic_api::validate(schema, &spec, vec![field("spec")]);
     errors.retain(|error| match error.path.get(1) {
-        Some(Step::Field(name)) => !reported.iter().any(|it| it.severity == Severity::Error && is_named(it, name)),
+        Some(Step::Field(name)) => {
+            !reported.iter().any(|finding| finding.severity == Severity::Error && is_named(finding, name))
+        }
         _ => true,
     });
     let names = value.as_object().into_iter().flat_map(serde_json::Map::keys);
@@ -100,13 +102,13 @@ fn check_fields(object: &RawObject, schema: &Value, mut reported: Vec<&mut Findi
 fn is_named(finding: &Finding, name: &str) -> bool {
     let has = |text: String| finding.message.contains(&text);
     words(&finding.message).any(|word| word == name)
-        && (name.contains(|it: char| !it.is_ascii_lowercase())
+        && (name.contains(|character: char| !character.is_ascii_lowercase())
             || has(format!("spec.{name}"))
             || has(format!("`{name}`")))
 }
 
 fn words(message: &str) -> impl Iterator<Item = &str> {
-    message.split(|it: char| !it.is_alphanumeric() && !"-_".contains(it))
+    message.split(|character: char| !character.is_alphanumeric() && !"-_".contains(character))
 }
 
 fn field(name: &str) -> Step {

@@ -9,7 +9,11 @@ fn compare(old: &[&str], new: &[&str]) -> Vec<(Aspect, bool)> {
         Observation { status: words().next().and_then(|status| status.parse().ok()), values }
     };
     let rounds = Rounds { old: old.iter().map(observation).collect(), new: new.iter().map(observation).collect() };
-    rounds.differences(&[]).into_iter().map(|it| (it.aspect.clone(), it.is_consistent())).collect()
+    rounds
+        .differences(&[])
+        .into_iter()
+        .map(|difference| (difference.aspect.clone(), difference.is_consistent()))
+        .collect()
 }
 
 #[test]

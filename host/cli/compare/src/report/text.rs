@@ -32,9 +32,9 @@ impl Report {
         {
             lines.extend(groups.iter().flat_map(|group| group.lines(title)));
         }
-        let skipped = self.skipped.iter().map(|it| {
-            let rule = format!("{}{}", it.host, it.path);
-            format!("  {}: {}", format!("{} {rule}", it.ingress).trim_end(), it.reason)
+        let skipped = self.skipped.iter().map(|skipped| {
+            let rule = format!("{}{}", skipped.host, skipped.path);
+            format!("  {}: {}", format!("{} {rule}", skipped.ingress).trim_end(), skipped.reason)
         });
         lines.extend(section("Skipped", skipped.collect()));
         lines.extend(section("Notes", self.notes.iter().map(|note| format!("  {note}")).collect()));
@@ -59,7 +59,7 @@ impl Group {
         }
         // The Ingress of the first request comes first, because the values are from that request.
         let first = self.requests.first().and_then(|reported| reported.ingresses.first());
-        for ingress in first.into_iter().chain(self.ingresses.iter().filter(|it| Some(*it) != first)) {
+        for ingress in first.into_iter().chain(self.ingresses.iter().filter(|other| Some(*other) != first)) {
             let mut requests = self.requests.iter().filter(|reported| reported.ingresses.contains(ingress));
             let Some(example) = requests.next() else { continue };
             let more = match requests.count() {
@@ -82,7 +82,11 @@ fn counted(count: usize, singular: &str, plural: &str) -> String {
 
 /// Escapes the characters that could move the cursor or reorder a line, in the notation of JSON, and ends the line.
 fn printable(line: &str) -> String {
-    let is_control = |it: char| it.is_control() || matches!(it, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let escape = |it: char| if is_control(it) { format!("\\u{:04x}", u32::from(it)) } else { it.to_string() };
+    let is_control = |character: char| {
+        character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
+    let escape = |character: char| {
+        if is_control(character) { format!("\\u{:04x}", u32::from(character)) } else { character.to_string() }
+    };
     line.chars().map(escape).collect::<String>() + "\n"
 }

@@ -81,7 +81,8 @@ pub(super) fn all(sources: &[Source], installation: &Installation, hosts: &Hosts
 
 fn sites_of_ingress(Source { outline, .. }: &Source) -> Vec<Site<'_>> {
     let paths = outline.plan.paths.iter().map(|path| (&path.route, outline.options_of(path), outline.target_of(path)));
-    let implicit = outline.implicit_routes().iter().map(|it| (&it.selector, &outline.plain, Some(&it.targets[0])));
+    let implicit =
+        outline.implicit_routes().iter().map(|route| (&route.selector, &outline.plain, Some(&route.targets[0])));
     let mut sites = Vec::new();
     for (selector, options, target) in paths.chain(implicit) {
         let mut samples = samples(&selector.matching);

@@ -46,7 +46,7 @@ impl Reader<'_> {
     fn read_addresses(&mut self) {
         let rules = items(self.get("authorization/rules")).to_vec();
         let has_only = |value: &Value, known: &[&str]| {
-            value.as_object().is_some_and(|it| it.keys().all(|key| known.contains(&key.as_str())))
+            value.as_object().is_some_and(|fields| fields.keys().all(|key| known.contains(&key.as_str())))
         };
         let is_plain = |rule: &Value| {
             has_only(rule, &["name", "action", "principal"]) && has_only(&rule["principal"], &["clientCIDRs"])
@@ -142,7 +142,7 @@ impl Reader<'_> {
         {
             return;
         }
-        let header = |it: &Value| json!({ "name": it["header"], "claim": it["claim"] });
+        let header = |claim: &Value| json!({ "name": claim["header"], "claim": claim["claim"] });
         let headers: Vec<_> = items(&self.take("jwt/providers/0/claimToHeaders")).iter().map(header).collect();
         self.copy(
             "jwt/providers/0",

@@ -98,10 +98,9 @@ impl Reader<'_> {
                 _ => return,
             }
         }
-        if conditions
-            .iter()
-            .all(|it| it.contains('-') || ["403", "404", "429", "500", "502", "503", "504"].contains(&it.as_str()))
-        {
+        if conditions.iter().all(|condition| {
+            condition.contains('-') || ["403", "404", "429", "500", "502", "503", "504"].contains(&condition.as_str())
+        }) {
             self.take("retry/retryOn");
             self.set("retryOn", conditions);
             self.note("only idempotent requests are repeated after they have reached a backend");
@@ -111,10 +110,10 @@ impl Reader<'_> {
     fn read_compression(&mut self) {
         for field in ["compression", "compressor"] {
             let all = items(self.get(field)).to_vec();
-            if all.iter().any(|it| it["type"] == "Gzip") {
+            if all.iter().any(|compressor| compressor["type"] == "Gzip") {
                 self.set("compression", true);
                 self.take(field);
-                let others = all.iter().map(|it| text(&it["type"])).filter(|kind| *kind != "Gzip");
+                let others = all.iter().map(|compressor| text(&compressor["type"])).filter(|kind| *kind != "Gzip");
                 self.remarks
                     .unconverted
                     .extend(others.map(|kind| format!("spec.{field} with {kind}; clients get gzip")));

@@ -27,7 +27,10 @@ pub(super) fn report_unlisted_hosts(source: &mut Source, has_listener: impl Fn(&
     // An issuer puts only the listed hosts into a certificate.
     let is_issued = metadata::has_issuer(ingress) || metadata::has_default_issuer(ingress);
     let is_nginx = outline.plain.has(OptionName::LikeNginx) && !is_issued;
-    let Some(certificate) = outline.certificates.iter().find(|it| is_nginx || it.hosts.is_empty()) else { return };
+    let Some(certificate) = outline.certificates.iter().find(|certificate| is_nginx || certificate.hosts.is_empty())
+    else {
+        return;
+    };
     for host in rules.iter().map(|rule| &rule.host).filter(|host| !has_listener(host)) {
         attempt.unconverted.insert(format!(
             "the certificate for {host}, which spec.tls does not list; add a listener if Secret {} is valid for it",

@@ -22,10 +22,10 @@ pub(super) enum Side {
 
 /// Removes the options that the returned filters replace.
 pub(super) fn header_filters(options: &mut Options) -> Vec<Filter> {
-    let request =
-        header_edits(options, Side::Request).map(|it| Filter::RequestHeaderModifier { request_header_modifier: it });
-    let response =
-        header_edits(options, Side::Response).map(|it| Filter::ResponseHeaderModifier { response_header_modifier: it });
+    let request = header_edits(options, Side::Request)
+        .map(|edits| Filter::RequestHeaderModifier { request_header_modifier: edits });
+    let response = header_edits(options, Side::Response)
+        .map(|edits| Filter::ResponseHeaderModifier { response_header_modifier: edits });
     request.into_iter().chain(response).collect()
 }
 
@@ -72,7 +72,7 @@ fn header_edits(options: &mut Options, side: Side) -> Option<HeaderEdits> {
     let set: Vec<Header> = serde_json::from_value(list(side.set())).ok()?;
     let mut removed: Vec<String> = serde_json::from_value(list(side.removed())).ok()?;
     let mut names: Vec<_> =
-        set.iter().map(|[name, _]| name).chain(&removed).map(|it| it.to_ascii_lowercase()).collect();
+        set.iter().map(|[name, _]| name).chain(&removed).map(|header| header.to_ascii_lowercase()).collect();
     if side == Side::Request {
         // An option also removes the spellings with `_`, which CGI-style servers take for the same header.
         if removed.iter().any(|name| name.matches('-').count() > 1) {

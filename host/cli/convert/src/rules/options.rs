@@ -106,7 +106,8 @@ impl<'a> Settled<'a> {
             self.take(OptionName::ReplacePrefix);
             self.set(OptionName::ReplacePath, json!(policy.replace_path));
         }
-        let cookie_path = policy.affinity.as_ref().and_then(|it| regex!("; Path=(/[^;]+)").captures(&it.attributes));
+        let cookie_path =
+            policy.affinity.as_ref().and_then(|affinity| regex!("; Path=(/[^;]+)").captures(&affinity.attributes));
         if let Some(path) = cookie_path {
             self.set(OptionName::AffinityCookiePath, &path[1]);
         }
@@ -214,7 +215,7 @@ impl Reader<'_> {
             settled.append(OptionName::RequestHeaders, json!(["X-Forwarded-Prefix", prefix]));
         }
         let conditions = settled.options.get_mut(OptionName::RetryOn).and_then(Value::as_array_mut);
-        if conditions.is_some_and(|all| all.extract_if(.., |it| *it == "non-idempotent").count() > 0) {
+        if conditions.is_some_and(|all| all.extract_if(.., |condition| *condition == "non-idempotent").count() > 0) {
             self.lose("the retries of requests that are not idempotent".to_owned());
         }
         if let directives @ Value::String(_) = settled.take(OptionName::BackendDirectives) {

@@ -38,7 +38,7 @@ pub(crate) fn resolve(sources: &mut [Source], installation: &Installation) -> bo
         let rules = &mut sources[owner].rules;
         let rule = &rules[index];
         let header = Some(header);
-        if !rules.iter().any(|it| (&it.host, &it.path, &it.header) == (&rule.host, &rule.path, &header)) {
+        if !rules.iter().any(|other| (&other.host, &other.path, &other.header) == (&rule.host, &rule.path, &header)) {
             let matches = rule.matches.iter().filter(|path| path.is_pattern()).cloned().collect();
             rules.push(Rule { matches, header, ..rule.clone() });
         }

@@ -43,8 +43,9 @@ fn is_fixed_path(path: &str) -> bool {
 }
 
 fn take_cors(options: &mut Options) -> Option<Cors> {
-    let list =
-        |option: OptionName| options.get(option).map(|all| items(all).iter().map(|it| text(it).to_owned()).collect());
+    let list = |option: OptionName| {
+        options.get(option).map(|all| items(all).iter().map(|item| text(item).to_owned()).collect())
+    };
     let or_all = |option: OptionName| list(option).unwrap_or_else(|| vec!["*".to_owned()]);
     let cors = Cors {
         allow_origins: or_all(OptionName::CorsOrigins),
@@ -57,7 +58,8 @@ fn take_cors(options: &mut Options) -> Option<Cors> {
             .and_then(Value::as_u64)
             .map_or(MAX_AGE, |time| (time / 1000).max(1)),
     };
-    let has_methods = cors.allow_methods == ["*"] || cors.allow_methods.iter().all(|it| METHODS.contains(&it.as_str()));
+    let has_methods =
+        cors.allow_methods == ["*"] || cors.allow_methods.iter().all(|method| METHODS.contains(&method.as_str()));
     let needs_policy =
         [OptionName::CorsOriginPattern, OptionName::CorsPreflight].iter().any(|option| options.has(*option));
     if !options.has(OptionName::Cors) || needs_policy || !has_methods || cors.allow_origins.is_empty() {

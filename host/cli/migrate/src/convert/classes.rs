@@ -90,8 +90,12 @@ fn skip_other_classes(current: &mut Current<'_>, controller: &str, document: &mu
     for ingress in selection.ingresses.iter().filter(|ingress| !is_served(ingress)) {
         *skipped.entry(describe_class(ingress)).or_default() += 1;
     }
-    let served: BTreeSet<_> =
-        selection.ingresses.iter().filter(|it| is_served(it)).map(|it| name_of(&it.object)).collect();
+    let served: BTreeSet<_> = selection
+        .ingresses
+        .iter()
+        .filter(|ingress| is_served(ingress))
+        .map(|ingress| name_of(&ingress.object))
+        .collect();
     ensure!(
         !served.is_empty(),
         "the input does not show that haptic serves the Ingresses {}; name the class to convert with --class",

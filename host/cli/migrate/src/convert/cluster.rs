@@ -51,10 +51,14 @@ impl<'a> Simulation<'a> {
         ingresses: &[Ingress],
         installation: &Installation,
     ) -> anyhow::Result<Self> {
-        let is_served = |it: &&RawObject| is_route_policy(it) || (it.group() == GROUP && &*it.kind != "GatewayClass");
+        let is_served = |object: &&RawObject| {
+            is_route_policy(object) || (object.group() == GROUP && &*object.kind != "GatewayClass")
+        };
         let ingresses = ingresses.iter().map(|ingress| (&*ingress.object, INGRESS_CREATED));
         let mut manifests = Manifests::new();
-        for (object, created) in ingresses.chain(input.custom().filter(is_served).map(|it| (it, OTHERS_CREATED))) {
+        for (object, created) in
+            ingresses.chain(input.custom().filter(is_served).map(|object| (object, OTHERS_CREATED)))
+        {
             let mut manifest = object.value();
             let name = name_of(object);
             manifest["metadata"]["namespace"] = json!(name.namespace);
@@ -140,6 +144,7 @@ fn objects(surroundings: &Surroundings, manifests: &Manifests) -> Vec<Arc<RawObj
 
 fn plugin_failures(rendering: &Rendering) -> impl Iterator<Item = String> {
     let calls = rendering.findings.iter().filter(|finding| finding.object.is_none());
-    let failures = rendering.prepared.warnings.iter().chain(calls).filter(|it| it.code == FindingCode::PluginFailed);
+    let failures =
+        rendering.prepared.warnings.iter().chain(calls).filter(|finding| finding.code == FindingCode::PluginFailed);
     failures.map(|finding| format!("In this run, {}.", finding.message))
 }

@@ -24,7 +24,8 @@ impl Document {
         let originals: Vec<_> = self.converted.iter().filter(|converted| !converted.source.is_empty()).collect();
         let equal = originals.iter().filter(|converted| converted.remarks.has_no_difference()).count();
         let differences: usize = originals.iter().map(|converted| converted.remarks.differences.len()).sum();
-        let is_checked = self.unchecked.is_empty() && originals.iter().all(|it| it.remarks.unchecked.is_empty());
+        let is_checked =
+            self.unchecked.is_empty() && originals.iter().all(|source| source.remarks.unchecked.is_empty());
         let mut summary = format!(
             "{equal} of {} objects converted {}, and {differences} of {} requests differ",
             originals.len(),

@@ -58,14 +58,15 @@ impl<'a> Inspector<'a> {
         let Decision { route, backend, target, mut status, location, mut details } = serde_json::from_value(result)?;
         let server = backend
             .as_ref()
-            .and_then(|name| rendered.plan.backends.get(name.as_str())?.servers.iter().find(|it| !it.disabled));
+            .and_then(|name| rendered.plan.backends.get(name.as_str())?.servers.iter().find(|server| !server.disabled));
         let is_reply = backend.is_none();
         status = status.or((backend.is_some() && server.is_none()).then_some(503));
         let decision = match (server, status, location) {
             (Some(server), ..) => {
                 let keywords = server.keywords.iter().filter(|keyword| !IDENTIFIERS.contains(&&*keyword.name));
-                let keywords =
-                    keywords.map(|it| [&*it.name, it.value.as_deref().unwrap_or_default()].join(" ").trim().to_owned());
+                let keywords = keywords.map(|keyword| {
+                    [&*keyword.name, keyword.value.as_deref().unwrap_or_default()].join(" ").trim().to_owned()
+                });
                 details.extend(
                     keywords.reduce(|all, next| format!("{all}, {next}")).map(|all| ("server".to_owned(), all)),
                 );

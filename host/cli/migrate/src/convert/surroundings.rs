@@ -52,7 +52,9 @@ impl Surroundings {
         let mut manifests = vec![class];
         let used = ingresses.iter().map(|ingress| &*ingress.object).chain(input.custom());
         let mut namespaces: BTreeMap<&str, Value> = used.map(|object| (&*object.namespace, json!({}))).collect();
-        namespaces.extend(input.namespaces.iter().map(|it| (&*it.name, it.value()["metadata"]["labels"].take())));
+        namespaces.extend(
+            input.namespaces.iter().map(|namespace| (&*namespace.name, namespace.value()["metadata"]["labels"].take())),
+        );
         for (name, mut labels) in namespaces {
             labels["kubernetes.io/metadata.name"] = json!(name);
             let metadata = json!({ "name": name, "labels": labels });

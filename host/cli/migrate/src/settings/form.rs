@@ -80,7 +80,9 @@ impl Form {
                 0 => Value::Null,
                 seconds => format!("{seconds}s").into(),
             },
-            Self::HaproxyTime => text.parse::<u64>().map_or_else(|_| text.to_owned(), |it| format!("{it}ms")).into(),
+            Self::HaproxyTime => {
+                text.parse::<u64>().map_or_else(|_| text.to_owned(), |milliseconds| format!("{milliseconds}ms")).into()
+            }
             Self::List if text.starts_with("TLS_") => text.split(':').collect(),
             Self::List => words().collect(),
             Self::Count if text == "auto" => Value::Null,
@@ -96,7 +98,7 @@ impl Form {
             }
             Self::Hsts => hsts(controller)?.into(),
             Self::Proxies if switch()? => match controller.get("proxy-real-ip-cidr") {
-                Some(networks) => networks.split(',').map(str::trim).filter(|it| !it.is_empty()).collect(),
+                Some(networks) => networks.split(',').map(str::trim).filter(|network| !network.is_empty()).collect(),
                 None => json!(["0.0.0.0/0"]),
             },
             Self::Proxies => Value::Null,
@@ -108,12 +110,17 @@ impl Form {
                 (if oldest == "TLSv1" { "TLSv1.0" } else { oldest }).into()
             }
             // haptic lists the ciphers of TLS 1.3 separately, and nginx ignores them here. An exclusion adds no cipher.
-            Self::Ciphers => text.split(':').filter(|it| !it.starts_with('!') && !it.starts_with("TLS_")).collect(),
+            Self::Ciphers => {
+                text.split(':').filter(|cipher| !cipher.starts_with('!') && !cipher.starts_with("TLS_")).collect()
+            }
             Self::Alpn => (!switch()?).then_some("http/1.1").into(),
-            Self::MediaTypes => ["text/html"].into_iter().chain(words().filter(|it| *it != "text/html")).collect(),
+            Self::MediaTypes => {
+                ["text/html"].into_iter().chain(words().filter(|media_type| *media_type != "text/html")).collect()
+            }
             Self::Prefix => json!([format!("{}/", plain(text)?)]),
             Self::Headers => {
-                let lines: String = config_map()?.iter().map(|(name, it)| format!("{name}: {}\n", it.trim())).collect();
+                let lines: String =
+                    config_map()?.iter().map(|(name, value)| format!("{name}: {}\n", value.trim())).collect();
                 (!lines.is_empty()).then_some(plain(&lines)?).into()
             }
             Self::TcpServices => tcp_services(&config_map()?)?,
@@ -199,7 +206,7 @@ fn bytes(text: &str) -> Option<u64> {
 
 /// Rejects text that could not be printed as it is.
 fn plain(text: &str) -> Result<&str, String> {
-    let has_control = text.contains(|it| is_control(it) && !matches!(it, '\n' | '\r' | '\t'));
+    let has_control = text.contains(|character| is_control(character) && !matches!(character, '\n' | '\r' | '\t'));
     if has_control { Err("The value has a control character.".to_owned()) } else { Ok(text) }
 }
 

@@ -82,7 +82,8 @@ impl RequestDocument {
         for request in &mut requests {
             request.is_body_complete &= project.body_bytes > 0;
         }
-        if let Some(CheckRequest { body, .. }) = requests.iter().find(|it| it.body.len() > project.body_bytes as usize)
+        if let Some(CheckRequest { body, .. }) =
+            requests.iter().find(|request| request.body.len() > project.body_bytes as usize)
         {
             return Err(format!(
                 "a body has {} bytes, but the plugin reads {}; raise `request.bodyBytes` in {MANIFEST}",

@@ -24,7 +24,8 @@ const MIN_JAVASCRIPT_MEMORY_BYTES: u64 = 128 << 20;
 type Argument = fn(&mut Environment) -> &mut Value;
 
 /// The two JSON arguments of `configure`.
-const ARGUMENTS: [(&str, Argument); 2] = [("config", |it| &mut it.config), ("settings", |it| &mut it.settings)];
+const ARGUMENTS: [(&str, Argument); 2] =
+    [("config", |environment| &mut environment.config), ("settings", |environment| &mut environment.settings)];
 
 pub(super) fn configure(ctx: &Context<'_>) -> TestOutcome {
     let samples = match &ctx.ready().requests {
@@ -72,7 +73,8 @@ pub(super) fn wrong_types(ctx: &Context<'_>) -> TestOutcome {
     let mut rejected = 0;
     let mut accepted = 0;
     for (name, argument) in ARGUMENTS {
-        let valid: Vec<_> = samples(ctx).iter().map(|it| object(argument(&mut it.environment.clone()))).collect();
+        let valid: Vec<_> =
+            samples(ctx).iter().map(|sample| object(argument(&mut sample.environment.clone()))).collect();
         for invalid in config::invalid_configs(&valid).variants {
             let mut environment = samples(ctx)[0].environment.clone();
             *argument(&mut environment) = invalid.clone();

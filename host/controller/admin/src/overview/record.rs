@@ -171,7 +171,7 @@ impl Record {
     }
 
     pub(super) fn discovered_pods(&self) -> Vec<Pod> {
-        self.pods.values().filter_map(|it| it.pod.clone()).collect()
+        self.pods.values().filter_map(|record| record.pod.clone()).collect()
     }
 
     /// Returns the discovered pods if the newest render has checks.

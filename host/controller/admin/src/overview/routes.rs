@@ -181,7 +181,9 @@ impl RoutePage {
 impl RouteEntry {
     fn new(route: &ListedRoute, list: &RouteList, render: &Render, of_pods: &[Finding], now: Timestamp) -> Self {
         let mut findings = list.findings(route).to_vec();
-        findings.extend(of_pods.iter().filter(|it| it.object.is_some() && it.object == route.object).cloned());
+        findings.extend(
+            of_pods.iter().filter(|finding| finding.object.is_some() && finding.object == route.object).cloned(),
+        );
         findings.sort_by_key(|finding| finding.severity != Severity::Error);
         let expires = route.certificate.as_ref().and_then(|certificate| certificate.expires);
         Self {
@@ -206,7 +208,7 @@ impl TargetEntry {
         let backend = render.output.rendered.plan.backends.get(name);
         Self {
             routes: list.users(name),
-            endpoints: backend.map(|backend| backend.servers.iter().filter(|it| is_endpoint(it)).count()),
+            endpoints: backend.map(|backend| backend.servers.iter().filter(|server| is_endpoint(server)).count()),
             target,
             figures: None,
             failing: false,

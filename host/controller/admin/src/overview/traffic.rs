@@ -91,13 +91,15 @@ impl FleetTraffic {
     }
 
     fn of(responses: Vec<Result<Vec<BackendTraffic>, String>>) -> Self {
-        let mut unknown: Vec<_> = responses.iter().filter_map(|it| it.as_ref().err().cloned()).collect();
+        let mut unknown: Vec<_> = responses.iter().filter_map(|response| response.as_ref().err().cloned()).collect();
         unknown.sort();
         if unknown.len() > MAX_REASONS {
             let others = unknown.split_off(MAX_REASONS).len();
             unknown.push(format!("{others} more pods did not report them"));
         }
-        let by_name = |backends: Vec<BackendTraffic>| backends.into_iter().map(|it| (it.name.clone(), it)).collect();
+        let by_name = |backends: Vec<BackendTraffic>| {
+            backends.into_iter().map(|backend| (backend.name.clone(), backend)).collect()
+        };
         let by_pod = responses.into_iter().flatten().filter(|_| unknown.is_empty()).map(by_name).collect();
         Self { by_pod, unknown }
     }
@@ -110,13 +112,14 @@ impl FleetTraffic {
     pub(super) fn figures(&self, target: &ListedTarget) -> Option<Figures> {
         let backend = target.backend.as_ref()?;
         let healthy: Vec<_> = self.by_pod.iter().map(|pod| Some(pod.get(backend)?.healthy)).collect::<Option<_>>()?;
-        let all = self.by_pod.iter().flat_map(|pod| [backend].into_iter().chain(&target.copies).map(|it| pod.get(it)));
+        let all =
+            self.by_pod.iter().flat_map(|pod| [backend].into_iter().chain(&target.copies).map(|copy| pod.get(copy)));
         let all: Vec<_> = all.collect::<Option<_>>()?;
         Some(Figures {
             healthy: *healthy.iter().min()?,
             healthy_at_most: *healthy.iter().max()?,
-            requests: all.iter().map(|it| it.requests).fold(0, u64::saturating_add),
-            errors: all.iter().map(|it| it.errors).fold(0, u64::saturating_add),
+            requests: all.iter().map(|counters| counters.requests).fold(0, u64::saturating_add),
+            errors: all.iter().map(|counters| counters.errors).fold(0, u64::saturating_add),
             rates: all.iter().try_fold(Rates::default(), |sum, backend| {
                 let rates = backend.rates?;
                 Some(Rates {

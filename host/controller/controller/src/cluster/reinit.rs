@@ -194,7 +194,7 @@ impl Reinitialization {
     async fn next_iteration(&mut self) -> Iteration {
         self.number += 1;
         // The first iteration exists from the start, because it reports the wait for the configuration.
-        let first = self.successor.take_if(|it| it.number == self.number);
+        let first = self.successor.take_if(|successor| successor.number == self.number);
         let mut next = first.unwrap_or_else(|| Iteration::new(self.shared.clone(), self.number));
         next.inheritance.last_good = self.last_good.clone();
         if self.last_active.is_none() {

@@ -136,7 +136,8 @@ impl TermState {
                 self.intend(render.seq, render.plan());
             }
             Event::DeploymentCompleted { render, reports, .. } => {
-                let runs = reports.iter().any(|it| it.outcome == PodOutcome::Serving && it.plan == render.plan());
+                let runs =
+                    reports.iter().any(|report| report.outcome == PodOutcome::Serving && report.plan == render.plan());
                 if runs && self.acknowledged.as_ref().is_none_or(|known| known.seq <= render.seq) {
                     let rendered = &render.output.rendered;
                     let plan = rendered.plan.clone();

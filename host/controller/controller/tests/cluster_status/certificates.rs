@@ -110,7 +110,7 @@ impl Fixture {
             .names
             .webhook
             .as_ref()
-            .and_then(|it| it.configuration.as_deref())
+            .and_then(|webhook| webhook.configuration.as_deref())
             .context("a webhook configuration is set")
     }
 

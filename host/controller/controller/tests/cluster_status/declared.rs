@@ -99,7 +99,12 @@ impl Widgets {
         room.send(Method::POST, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", &crd).await?;
         eventually("the CRD is served", || async {
             let served = room.send(Method::GET, &format!("/{}", self.api()), &Value::Null).await?;
-            Ok(served["resources"].as_array().into_iter().flatten().any(|it| it["name"] == *plural).then_some(()))
+            Ok(served["resources"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .any(|resource| resource["name"] == *plural)
+                .then_some(()))
         })
         .await
     }
@@ -150,7 +155,8 @@ impl Widgets {
     async fn write_failure(&self, name: &str) -> Result<String> {
         eventually(&format!("{name} has an Event"), || async {
             let events = self.fixture.list("apis/events.k8s.io/v1", "events").await?;
-            let event = events.iter().find(|it| it["reason"] == "WriteFailed" && it["regarding"]["name"] == name);
+            let event =
+                events.iter().find(|event| event["reason"] == "WriteFailed" && event["regarding"]["name"] == name);
             Ok(event.map(|event| event["note"].to_string()))
         })
         .await

@@ -160,7 +160,7 @@ async fn resource_recreated_with_another_scope_leaves_no_stale_objects() -> Resu
     let gone = async { while env.send(Method::GET, &path, &Value::Null).await.is_ok() {} };
     tokio::time::timeout(crate::test_source::TIMEOUT, gone).await.context("the CRD was not deleted")?;
     watched
-        .state("widgets", |state| matches!(state.api_error().map(|it| &**it), Some(ApiError::Missing { .. })))
+        .state("widgets", |state| matches!(state.api_error().map(|error| &**error), Some(ApiError::Missing { .. })))
         .await?;
     assert_eq!(watched.names("widgets"), ["a"], "objects of a required resource are kept");
 

@@ -311,7 +311,7 @@ fn returns_warnings_to_the_proposal_that_causes_them() {
         write(&with(service("c", "deny"), "/spec/note", "third")),
     ]);
     let reported: Vec<Vec<&str>> =
-        decisions.iter().map(|it| allowed(it).iter().map(|warning| &*warning.message).collect()).collect();
+        decisions.iter().map(|decision| allowed(decision).iter().map(|warning| &*warning.message).collect()).collect();
     assert_eq!(reported, [vec!["first"], vec![], vec!["third"]]);
     assert_eq!(fixture.checks(), 1, "the proposals are reviewed as one batch");
 }

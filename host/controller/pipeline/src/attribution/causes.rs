@@ -29,7 +29,7 @@ pub fn from_haproxy(messages: &[ConfigCheckMessage], rendered: &Rendered, render
             finding.hint("move it behind them, for example into a snippet `routed/99-own`")
         }
         None => {
-            let located = at_header(message, rendered).filter(|it| is_users(it.line));
+            let located = at_header(message, rendered).filter(|location| is_users(location.line));
             message_finding(located.as_ref().unwrap_or(message), Severity::Warning, rendered, renderer).0
         }
     };

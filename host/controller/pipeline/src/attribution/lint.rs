@@ -126,7 +126,8 @@ impl<'a> Linter<'a> {
     fn process_setting(&mut self, number: u32, line: &str) {
         let is_read_only = |path: &str| {
             let path = path.trim_start_matches("unix@");
-            ["/etc/", "/run/", "/usr/", "/var/"].iter().any(|it| path.starts_with(it)) && !path.contains("/run/haptic/")
+            ["/etc/", "/run/", "/usr/", "/var/"].iter().any(|directory| path.starts_with(directory))
+                && !path.contains("/run/haptic/")
         };
         match syntax::texts(&syntax::words(line))[..] {
             [keyword @ ("chroot" | "user" | "group" | "uid" | "gid"), ..] => {

@@ -25,7 +25,7 @@ pub(super) fn hint(message: &ConfigCheckMessage, rendered: &Rendered) -> Option<
     } else if message.text.contains("is not a valid IPv4 or IPv6 address") && !line.contains(" -f ") {
         "write an IP address or a network; the check runs in a sandbox without DNS"
     } else if message.text.contains("Lua")
-        && ["Permission denied", "' not found"].iter().any(|it| message.text.contains(it))
+        && ["Permission denied", "' not found"].iter().any(|symptom| message.text.contains(symptom))
     {
         "the check runs in a sandbox that has only rendered files; add what the script loads to spec.files"
     } else {

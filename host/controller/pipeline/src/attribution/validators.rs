@@ -58,8 +58,11 @@ impl<'a> ValidatedOutput<'a> {
             let sensitive = self.rendered.files.iter().filter(|(_, file)| file.sensitive);
             let sensitive: FileSet = sensitive.map(|(path, file)| (path.clone(), file.clone())).collect();
             for (diagnostics, severity) in [(&report.errors, Severity::Error), (&report.warnings, Severity::Warning)] {
-                findings
-                    .extend(diagnostics.iter().map(|it| Finding { severity, ..self.finding(report, it, &sensitive) }));
+                findings.extend(
+                    diagnostics
+                        .iter()
+                        .map(|diagnostic| Finding { severity, ..self.finding(report, diagnostic, &sensitive) }),
+                );
             }
         }
         if let Some(failure) = &report.failure {

@@ -134,7 +134,7 @@ fn select_rules(
         return Err(needs.iter().map(|need| located(need.layer, need.describe(&summary))).collect());
     }
     let obstacle_to_second_edition = named
-        .map(|it| format!("spec.templating.libraryEdition is {}", it.name()))
+        .map(|named| format!("spec.templating.libraryEdition is {}", named.name()))
         .or_else(|| obstacle_to_older(layers, current))
         .or_else(|| v2::missing_template(layers, current, &interfaces).map(|name| only_current(&name)));
     let options = RuleOptions { usual_interface, obstacles_to_interfaces, obstacle_to_second_edition };
@@ -216,10 +216,12 @@ fn replace((_, library): &Library, wanted: &BundledLibrary) -> Library {
     let known = || wanted.versions().into_iter().map(BundledLibrary::spec);
     spec.template_snippets.clone_from(&wanted.spec().template_snippets);
     let has_released_main = spec.haproxy_config.as_ref().is_some_and(|main| released::has_text(&main.template));
-    if has_released_main || known().any(|it| it.haproxy_config == spec.haproxy_config) {
+    if has_released_main || known().any(|known_spec| known_spec.haproxy_config == spec.haproxy_config) {
         spec.haproxy_config.clone_from(&wanted.spec().haproxy_config);
     }
-    spec.files.retain(|name, file| !known().any(|it| has_file(it, name, file)) && !released::has_text(&file.template));
+    spec.files.retain(|name, file| {
+        !known().any(|known_spec| has_file(known_spec, name, file)) && !released::has_text(&file.template)
+    });
     for (name, file) in &wanted.spec().files {
         spec.files.entry(name.clone()).or_insert_with(|| file.clone());
     }

@@ -34,7 +34,7 @@ impl Layers {
             let mut names = spec.template_snippets.keys();
             // A library that is only a table of settings has no snippets.
             (spec.template_snippets.is_empty() && spec.requires == library.spec().requires && spec.requires.is_some())
-                || names.any(|name| library.versions().iter().any(|it| it.snippet(name).is_some()))
+                || names.any(|name| library.versions().iter().any(|version| version.snippet(name).is_some()))
         });
         let group = if is_bundled || is_guard(raw) { &mut self.bundled } else { &mut self.own };
         group.add(raw, &spec.extra_context);

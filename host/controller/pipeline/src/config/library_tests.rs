@@ -41,7 +41,10 @@ fn snippet(name: &str, text: &str) -> Value {
 
 fn edition(candidate: &Candidate) -> LibraryEdition {
     let marks = [("routing-macros", V1), ("_ingress-routes", V2)];
-    marks.into_iter().find(|(name, _)| candidate.templates.snippets.contains_key(*name)).map_or(V3, |(_, it)| it)
+    marks
+        .into_iter()
+        .find(|(name, _)| candidate.templates.snippets.contains_key(*name))
+        .map_or(V3, |(_, edition)| edition)
 }
 
 #[test]
@@ -49,7 +52,7 @@ fn every_library_of_the_chart_is_bundled() {
     let directory = repository_path("charts/libraries");
     assert_eq!(std::fs::read_dir(directory).unwrap().count(), BUNDLED_LIBRARIES.len());
     for library in &BUNDLED_LIBRARIES {
-        assert_eq!(library.editions().map(|it| &*it.object().name), [library.name; 3]);
+        assert_eq!(library.editions().map(|version| &*version.object().name), [library.name; 3]);
         assert_eq!(library.object().value()["metadata"]["annotations"]["haptic.rs/library-edition"], V3.name());
         assert!(!library.text().contains("find_templates"), "{} searches other templates", library.name);
     }
@@ -95,7 +98,9 @@ fn rules_that_an_older_edition_would_skip_are_an_error() {
     let mut spec = snippet("ingress-backend-rules", "http-request deny");
     spec["templateSnippets"]["ingress-policy"] = json!({ "template": "" });
     let findings = load("base ingress", &[], spec.clone()).unwrap_err();
-    assert!(["`ingress-backend-rules`", "`ingress-policy`"].iter().all(|it| findings[0].message.contains(it)));
+    assert!(
+        ["`ingress-backend-rules`", "`ingress-policy`"].iter().all(|snippet| findings[0].message.contains(snippet))
+    );
 
     spec["templateSnippets"]["ingress-policy"]["template"] = "{% include 'ingress-backend-rules' %}".into();
     assert_eq!(edition(&load("base ingress", &[], spec).unwrap()), V2);
@@ -217,10 +222,14 @@ fn second_edition_replaces_only_libraries_that_need_an_unavailable_engine() {
     ] {
         let candidate = load_without_engine(names, &[], spec);
         assert_eq!((edition(&candidate), candidate.warnings.len()), expected, "{names}");
-        assert!(candidate.warnings.iter().all(|it| it.message.contains("the reason")), "{:?}", candidate.warnings);
+        assert!(
+            candidate.warnings.iter().all(|warning| warning.message.contains("the reason")),
+            "{:?}",
+            candidate.warnings
+        );
         assert!(!candidate.templates.files.contains_key("request-engine.lua"), "{names}");
         let other = EngineFailure::new(EnginePart::Module, "another reason");
-        assert!(candidate.engine.is_none_or(|it| it.is_outdated(None) && !it.is_outdated(Some(&other))));
+        assert!(candidate.engine.is_none_or(|engine| engine.is_outdated(None) && !engine.is_outdated(Some(&other))));
     }
     let older = load_without_engine("annotations", &[], json!({ "files": { "routing.lua": { "template": "" } } }));
     assert!(edition(&older) == V2 && older.engine.is_none(), "an override has selected the edition");
@@ -253,7 +262,8 @@ fn exported(release: &str, name: &str) -> Value {
 
 #[test]
 fn the_first_edition_replaces_the_copies_of_the_last_release() {
-    let names: Vec<_> = BUNDLED_LIBRARIES.iter().filter(|it| it.has_editions()).map(|it| it.name).collect();
+    let names: Vec<_> =
+        BUNDLED_LIBRARIES.iter().filter(|library| library.has_editions()).map(|library| library.name).collect();
     let texts = |copies: &[Value]| {
         let templates = load(&names.join(" "), copies, snippet("annotation-form/mine", "")).unwrap().templates;
         let all = templates.snippets.into_values().chain(templates.files.into_values().map(|file| file.template));

@@ -106,7 +106,8 @@ impl<'a> OwnKeys<'a> {
         let Layers { bundled, own } = self.layers;
         let is_used =
             |field: &str| readers.iter().any(|usage| usage.attributes.contains(field) || usage.strings.contains(field));
-        let has_typo = settings::misspelt_fields(&bundled.schemas[name], &own.settings[name]).any(|it| !is_used(it));
+        let has_typo =
+            settings::misspelt_fields(&bundled.schemas[name], &own.settings[name]).any(|field| !is_used(field));
         let Some((raw, _)) = own.last_with(&setting_path(name)).filter(|_| !readers.is_empty() && !has_typo) else {
             return;
         };

@@ -75,7 +75,8 @@ impl AddressList {
         let libraries = BUNDLED_LIBRARIES.iter().filter(|library| library.text().contains("addressList:"));
         let mut bundled = libraries.flat_map(|library| library.spec().watched_resources.values());
         let group = |watch: &WatchedResource| Some(watch.versions().next()?.split_once('/')?.0.to_owned());
-        let inherited = bundled.find(|it| it.resources == watch.resources && group(it) == group(watch));
+        let inherited =
+            bundled.find(|resource| resource.resources == watch.resources && group(resource) == group(watch));
         let list = watch.address_list.as_ref().or_else(|| inherited?.address_list.as_ref())?;
         let fields = list.split('.').map(str::to_owned).collect();
         Some(Self { watch: name.clone(), resources: watch.resources.clone(), fields })

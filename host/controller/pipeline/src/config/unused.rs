@@ -46,8 +46,10 @@ impl<'a> Uses<'a> {
     pub(super) fn unused_settings(&self, watched: &BTreeMap<String, WatchedResource>) -> Vec<Finding> {
         let Layers { bundled, own } = self.layers;
         let declared = bundled.settings.keys().chain(bundled.schemas.keys()).chain(own.schemas.keys());
-        let entries = watched.values().filter_map(|resource| resource.status.as_ref()).flat_map(|it| &it.own_entries);
-        let mut known: Vec<&str> = declared.chain(entries.flat_map(|it| &it.setting)).map(String::as_str).collect();
+        let entries =
+            watched.values().filter_map(|resource| resource.status.as_ref()).flat_map(|status| &status.own_entries);
+        let mut known: Vec<&str> =
+            declared.chain(entries.flat_map(|entry| &entry.setting)).map(String::as_str).collect();
         known.extend(self.own.iter().flat_map(|usage| &usage.settings));
         let is_used = |name: &str| {
             // A bundled template computes the name of a setting only if a library declares it.

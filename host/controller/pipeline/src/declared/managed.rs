@@ -29,7 +29,7 @@ pub fn is_only_writer(metadata: &Value, manager: &str, condition: &str) -> bool 
     let key = format!("k:{}", json!({ "type": condition }));
     // A list that is not keyed by type has one owner, who is recorded without any entries.
     let has_condition =
-        |status: &Value| status[&list].as_object().is_some_and(|it| it.is_empty() || it.contains_key(&key));
+        |status: &Value| status[&list].as_object().is_some_and(|fields| fields.is_empty() || fields.contains_key(&key));
     let mut writers = writers(metadata, has_condition).peekable();
     writers.peek().is_some() && writers.all(|writer| writer == manager)
 }

@@ -174,7 +174,8 @@ impl ListedRoute {
             RouteState::Shadowed => "shadowed",
         };
         let severity = |finding: &Finding| if finding.severity == Severity::Error { "error" } else { "warning" };
-        let codes: BTreeSet<_> = findings.iter().flat_map(|it| [severity(it), it.code.label()]).collect();
+        let codes: BTreeSet<_> =
+            findings.iter().flat_map(|finding| [severity(finding), finding.code.label()]).collect();
         let place = format!("{}{}", self.host, self.path);
         let object = self.object.as_ref().map(ToString::to_string);
         let texts = [&place, &self.matching].into_iter().chain(&object).chain(&self.listener);

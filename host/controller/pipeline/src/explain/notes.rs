@@ -35,12 +35,14 @@ impl Explainer<'_> {
         names: &[String],
     ) -> Result<Vec<Note>, BuiltinError> {
         let objects = self.snapshot.resources().flat_map(|resource| self.snapshot.of_resource(resource));
-        let objects: Vec<_> = objects.filter(|it| mentions(&field(it, &["spec"]), names)).collect();
+        let objects: Vec<_> = objects.filter(|object| mentions(&field(object, &["spec"]), names)).collect();
         let naming: BTreeSet<_> = objects.iter().map(|object| object.reference()).collect();
         let findings = self.rendered.findings.iter().filter_map(|finding| Some((finding.object.as_ref()?, finding)));
-        let mut findings: Vec<_> = findings.filter(|(it, _)| matching.contains(it) || naming.contains(it)).collect();
+        let mut findings: Vec<_> =
+            findings.filter(|(reference, _)| matching.contains(reference) || naming.contains(reference)).collect();
         findings.sort_by_key(|(object, finding)| (!matching.contains(object), finding.severity != Severity::Error));
-        let mut explained = self.rendered.owners.as_ref().map(|it| it.objects_with_output()).unwrap_or_default();
+        let mut explained =
+            self.rendered.owners.as_ref().map(|owners| owners.objects_with_output()).unwrap_or_default();
         explained.extend(findings.iter().map(|(object, _)| *object));
 
         let notes = findings.into_iter().take(MAX_NOTES).map(|(object, finding)| Note {

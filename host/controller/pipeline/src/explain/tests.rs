@@ -363,7 +363,7 @@ fn route_shows_patterns_policies_and_why_an_object_has_no_effect() {
     let result = fixture.result("shop.example", "/admin/x");
     assert!(result.trace.summary.contains("closed"), "{result}");
     assert!(
-        result.notes.iter().any(|it| it.object == "Ingress shop/closed" && it.message.contains("shop/gone")),
+        result.notes.iter().any(|note| note.object == "Ingress shop/closed" && note.message.contains("shop/gone")),
         "{result}"
     );
     let ignored: Vec<_> = result.notes.iter().filter(|note| note.kind == "ignored").collect();

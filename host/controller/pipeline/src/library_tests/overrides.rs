@@ -17,7 +17,8 @@ fn render(snippet: &str, template: &str) -> (String, [String; 2]) {
     );
     let objects = format!("{SHOP}ingresses:\n{listed}{}", ingress("plain", &rule("plain.example", "/a", "Prefix")));
     let fixture = Fixture::of("annotations").snippet(snippet, template);
-    let editions: Vec<_> = fixture.candidate().warnings.iter().map(|it| it.message.contains("edition v2")).collect();
+    let editions: Vec<_> =
+        fixture.candidate().warnings.iter().map(|warning| warning.message.contains("edition v2")).collect();
     assert_eq!(editions, if REPLACEABLE_SNIPPETS.contains(&snippet) { &[][..] } else { &[true] });
     let rendered = fixture.render(&objects);
     assert_eq!(findings(&rendered), [] as [&str; 0]);
@@ -34,7 +35,7 @@ fn render(snippet: &str, template: &str) -> (String, [String; 2]) {
 fn own_rules_reach_both_backends() {
     let (config, _) =
         render("ingress-backend-rules", "http-request set-header X-{{ item.metadata.name }} {{ backend.service }}");
-    assert!(["X-listed web\n", "X-plain web\n", "retries 1\n"].iter().all(|it| config.contains(it)), "{config}");
+    assert!(["X-listed web\n", "X-plain web\n", "retries 1\n"].iter().all(|line| config.contains(line)), "{config}");
 }
 
 #[test]

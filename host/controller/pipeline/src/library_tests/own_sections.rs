@@ -90,8 +90,11 @@ fn a_written_server_inherits_and_drains() {
     let rendered =
         own(&format!("defaults\ndefault-server weight 7\nbackend app\n{PODS}\n{extra}\nbackend off\n# {PODS}"))
             .render(&pods(&[1, 1, 9]));
-    let servers: Vec<_> =
-        rendered.plan.backends["app"].servers.iter().map(|it| (&*it.name, it.weight, it.disabled)).collect();
+    let servers: Vec<_> = rendered.plan.backends["app"]
+        .servers
+        .iter()
+        .map(|server| (&*server.name, server.weight, server.disabled))
+        .collect();
     assert_eq!(servers, [("p1", 7, false), ("p9", 7, true), ("x", 3, false)]);
     assert_eq!(text(&rendered, "haproxy.cfg").matches("server p1 ").count(), 1);
 }
@@ -118,7 +121,7 @@ fn only_a_constant_address_is_bound_without_a_call() {
     let fixture = fixture.snippet("unit", "frontend tenant\n{{ bind('tenant', item.spec.ports[0].port) }}\n");
     let rendered = fixture.render(&pods(&[]));
     assert_eq!(
-        rendered.plan.binds.iter().map(|it| (&*it.frontend, it.port)).collect::<Vec<_>>(),
+        rendered.plan.binds.iter().map(|bind| (&*bind.frontend, bind.port)).collect::<Vec<_>>(),
         [("f", 80), ("f", 81)]
     );
     assert!(findings(&rendered)[0].contains("port 80 is already taken"));

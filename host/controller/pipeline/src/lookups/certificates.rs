@@ -73,8 +73,9 @@ impl<'a> Certificates<'a> {
             }
             by_name
         });
-        let excludes =
-            |entry: &CrtListEntry| name != host && entry.sni.iter().any(|it| it.strip_prefix('!') == Some(host));
+        let excludes = |entry: &CrtListEntry| {
+            name != host && entry.sni.iter().any(|filter| filter.strip_prefix('!') == Some(host))
+        };
         let entries = by_name.get(name).into_iter().flatten().copied();
         entries.filter(|entry| !excludes(entry)).map(|entry| &entry.certificate).collect()
     }

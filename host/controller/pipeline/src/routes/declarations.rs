@@ -47,10 +47,11 @@ pub(super) fn of_changed_entries(
     rendered: &Rendered,
 ) -> (Declarations, Declarations) {
     let all = |map: Option<RenderedMap<'_>>| map.map(|map| map.declarations(map.lines(0..map.entries.len())));
-    let (before, after) = match (earlier.and_then(|it| RenderedMap::of(it, path)), RenderedMap::of(rendered, path)) {
-        (Some(before), Some(after)) => (before, after),
-        (before, after) => return (all(before).unwrap_or_default(), all(after).unwrap_or_default()),
-    };
+    let (before, after) =
+        match (earlier.and_then(|render| RenderedMap::of(render, path)), RenderedMap::of(rendered, path)) {
+            (Some(before), Some(after)) => (before, after),
+            (before, after) => return (all(before).unwrap_or_default(), all(after).unwrap_or_default()),
+        };
     let (start, end) = before.common_ends(after);
     let mut removed: HashMap<&str, Line<'_>> =
         before.lines(start..before.entries.len() - end).map(|line| (&*line.0.key, line)).collect();
@@ -126,7 +127,7 @@ impl<'a> RenderedMap<'a> {
         let mut declarations = Declarations::new();
         for (entry, origin) in lines.into_iter().filter(|(entry, _)| !MapEntry::is_fragment(&entry.key)) {
             let mut add = |origin: Option<&Arc<Origin>>, value: &Arc<str>| {
-                let owner = origin.map(|it| Owner { object: it.object.clone(), unit: it.unit.clone() });
+                let owner = origin.map(|origin| Owner { object: origin.object.clone(), unit: origin.unit.clone() });
                 let key = Arc::clone(&entry.key);
                 let map = self.path.clone();
                 let value = Arc::clone(value);

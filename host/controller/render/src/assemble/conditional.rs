@@ -49,7 +49,7 @@ impl ConditionalIndex {
     pub(super) fn findings(&self, shared: &SharedFiles) -> Vec<(Arc<str>, Finding)> {
         let mut findings = Vec::new();
         for (map, units) in self.0.iter().filter(|(_, units)| !units.is_empty()) {
-            let Some(Entries::Map { entries, ordered }) = shared.records.get(map).map(|it| &it.entries) else {
+            let Some(Entries::Map { entries, ordered }) = shared.records.get(map).map(|record| &record.entries) else {
                 continue;
             };
             // The cost follows the smaller side, because either can have an item for every route.
@@ -58,16 +58,19 @@ impl ConditionalIndex {
             } else {
                 units
                     .keys()
-                    .map(|it| &it.key)
-                    .filter(|key| entries.binary_search_by(|it| it.key.cmp(key)).is_ok())
+                    .map(|claim| &claim.key)
+                    .filter(|key| entries.binary_search_by(|entry| entry.key.cmp(key)).is_ok())
                     .collect()
             };
             for key in keys {
                 let from_key = units.range(Dependency { key: Arc::clone(key), unit: None }..);
-                for (Dependency { unit: name, .. }, unit) in from_key.take_while(|(it, _)| it.key == *key) {
-                    let own =
-                        unit.claims.conditional_findings.iter().filter(|it| it.map == *map && it.keys.contains(key));
-                    let own = own.map(|it| it.finding.clone().about(unit.origin.object.clone()));
+                for (Dependency { unit: name, .. }, unit) in from_key.take_while(|(claim, _)| claim.key == *key) {
+                    let own = unit
+                        .claims
+                        .conditional_findings
+                        .iter()
+                        .filter(|conditional| conditional.map == *map && conditional.keys.contains(key));
+                    let own = own.map(|conditional| conditional.finding.clone().about(unit.origin.object.clone()));
                     findings.extend(own.filter_map(|finding| Some((name.clone()?, finding))));
                 }
             }

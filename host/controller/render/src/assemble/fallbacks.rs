@@ -12,8 +12,9 @@ pub(super) fn add(
     shared: &SharedFiles,
     units: &SharedList<Arc<UnitOutput>>,
 ) -> Result<Option<SharedFiles>, RenderError> {
-    let dropped = shared.rejected_claims().map(|(rejected, _)| rejected).filter(|it| it.claim.join.is_some());
-    let losers: BTreeSet<_> = dropped.filter_map(|it| it.origin.unit.as_ref()).collect();
+    let dropped =
+        shared.rejected_claims().map(|(rejected, _)| rejected).filter(|rejected| rejected.claim.join.is_some());
+    let losers: BTreeSet<_> = dropped.filter_map(|origin| origin.origin.unit.as_ref()).collect();
     if losers.is_empty() {
         return Ok(None);
     }

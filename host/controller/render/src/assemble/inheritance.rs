@@ -54,7 +54,9 @@ impl Inheritance {
         let mut parents: BTreeMap<_, _> =
             profiles.iter().map(|(name, used)| (Arc::clone(name), parent_of(&used.section))).collect();
         for BackendRecord { name, profile, .. } in backends.iter().map(|backend| &*backend.record) {
-            if let Some(&parent) = core.preceding_defaults.get(name).filter(|it| Some(**it) != core.last_defaults) {
+            if let Some(&parent) =
+                core.preceding_defaults.get(name).filter(|defaults| Some(**defaults) != core.last_defaults)
+            {
                 let variant: Arc<str> = format!("{profile}-{parent}").into();
                 profiles.insert(Arc::clone(&variant), UsedProfile::of_core(Arc::clone(&profiles[profile].section)));
                 parents.insert(Arc::clone(&variant), Some(parent));
@@ -64,7 +66,8 @@ impl Inheritance {
         let mut referenced = HashSet::new();
         for (name, parent) in parents {
             let mut section = ProfileSection::clone(&profiles[&name].section);
-            let is_tcp = parent.is_some_and(|it| core.mode(it) == "tcp") && !section.text.lines().any(needs_http);
+            let is_tcp =
+                parent.is_some_and(|defaults| core.mode(defaults) == "tcp") && !section.text.lines().any(needs_http);
             let parent_lines = core.effective_lines(parent).map(|line| line.text.as_str());
             let cookies = CookieSettings::default().with_lines(parent_lines).with_lines(section.text.lines());
             section.record.name = Arc::clone(&name);

@@ -207,8 +207,9 @@ impl Layout {
         let origin = |units: &SharedList<Arc<UnitOutput>>, index: &str| {
             Some(Arc::clone(&units.get(index.parse().ok()?)?.origin))
         };
-        let is_same_unit =
-            |old, new| origin(&self.units, old).is_some_and(|it| Some(it) == origin(&outcome.units, new));
+        let is_same_unit = |old, new| {
+            origin(&self.units, old).is_some_and(|old_origin| Some(old_origin) == origin(&outcome.units, new))
+        };
         let [old, new]: [Vec<_>; 2] = [self.core.split(MARK).collect(), outcome.core.split(MARK).collect()];
         // MARK index MARK text MARK MARK
         old.len() == new.len()
@@ -252,7 +253,7 @@ impl Layout {
     /// Returns true if no profile is added or removed and none changes its owner.
     fn keeps_profiles(&self, versions: &UnitVersions<'_>) -> bool {
         let declared = |unit: Option<&UnitOutput>, name: &str| {
-            unit.is_some_and(|unit| unit.profiles.iter().any(|it| *it.record.name == *name))
+            unit.is_some_and(|unit| unit.profiles.iter().any(|profile| *profile.record.name == *name))
         };
         let old = versions.old.map(|(_, unit)| unit);
         let new = versions.new.map(|(_, unit)| unit);
@@ -262,8 +263,8 @@ impl Layout {
         let won = |name: &str| !declared(old, name) && owner(name).is_some_and(|owner| owner >= versions.after);
         let before = old.iter().flat_map(|unit| unit.profiles.iter());
         let mut now = new.iter().flat_map(|unit| unit.profiles.iter());
-        !before.into_iter().any(|it| lost(&it.record.name))
-            && now.all(|it| self.profiles.contains_key(&it.record.name) && !won(&it.record.name))
+        !before.into_iter().any(|profile| lost(&profile.record.name))
+            && now.all(|profile| self.profiles.contains_key(&profile.record.name) && !won(&profile.record.name))
     }
 
     fn count_profiles(&mut self, units: &SharedList<Arc<UnitOutput>>, steps: &[UnitChange]) {

@@ -41,10 +41,18 @@ impl OutputOwners for Owners {
     }
 
     fn entry_parts(&self, map: &str, key: &str) -> Vec<EntryPart> {
-        let claims = self.resolved_keys.get(map).and_then(|keys| keys.get(key)).into_iter().flat_map(|it| &it.accepted);
+        let claims = self
+            .resolved_keys
+            .get(map)
+            .and_then(|keys| keys.get(key))
+            .into_iter()
+            .flat_map(|resolved| &resolved.accepted);
         claims
-            .filter(|it| it.claim.join.is_some())
-            .map(|it| EntryPart { value: Arc::clone(&it.claim.value), origin: Arc::clone(&it.origin) })
+            .filter(|accepted| accepted.claim.join.is_some())
+            .map(|accepted| EntryPart {
+                value: Arc::clone(&accepted.claim.value),
+                origin: Arc::clone(&accepted.origin),
+            })
             .collect()
     }
 
@@ -77,18 +85,20 @@ impl OutputOwners for Owners {
         let backends = |name| output.backends.iter().filter(move |backend| &*backend.record.name == name);
         match part {
             DeclaredPart::MapEntry { map, key } => {
-                let claims = output.claims.map_entries.iter().filter(|it| it.map.as_str() == map && &*it.key == key);
+                let claims =
+                    output.claims.map_entries.iter().filter(|entry| entry.map.as_str() == map && &*entry.key == key);
                 claims.filter_map(|claim| claim.writer.clone()).collect()
             }
             DeclaredPart::CrtListEntry { list, line } => {
                 let name = |path: &str| path.rsplit('/').next().map(str::to_owned);
                 let file = line.split_whitespace().next().and_then(name);
                 let claims = output.claims.crt_list_entries.iter();
-                let claims = claims.filter(|it| it.list.as_str() == list && name(it.certificate.as_str()) == file);
+                let claims =
+                    claims.filter(|claim| claim.list.as_str() == list && name(claim.certificate.as_str()) == file);
                 claims.filter_map(|claim| claim.writer.clone()).collect()
             }
             DeclaredPart::Backend(name) => backends(name).filter_map(|backend| backend.writer.clone()).collect(),
-            DeclaredPart::Servers(name) => backends(name).filter_map(|it| it.server_writer.clone()).collect(),
+            DeclaredPart::Servers(name) => backends(name).filter_map(|backend| backend.server_writer.clone()).collect(),
         }
     }
 }

@@ -115,7 +115,8 @@ fn parse_server(line: &Line, defaults: &ServerDefaults) -> Option<ServerRecord> 
         None => 1,
     };
     let is_state = |keyword: &&Keyword| matches!(&*keyword.name, "disabled" | "enabled");
-    let disabled = defaults.keywords.iter().chain(&keywords).rfind(is_state).is_some_and(|it| &*it.name == "disabled");
+    let disabled =
+        defaults.keywords.iter().chain(&keywords).rfind(is_state).is_some_and(|keyword| &*keyword.name == "disabled");
     keywords.retain(|keyword| !is_state(&keyword) && &*keyword.name != "weight");
     let port = address.port();
     let address = ServerAddress::Ip(address.ip());

@@ -67,7 +67,7 @@ fn parse(line: &str, frontend: &Arc<str>, conditions: i32) -> Vec<BindLine> {
     let is_local = !["transparent", "interface", "namespace"].into_iter().any(has);
     let parse_address = |address: &str| {
         let parsed = ListenAddress::parse(address);
-        let is_testable = is_certain && is_local && parsed.as_ref().is_none_or(|it| it.ip.is_some());
+        let is_testable = is_certain && is_local && parsed.as_ref().is_none_or(|address| address.ip.is_some());
         let socket = match parsed {
             Some(ListenAddress { is_tcp, ip, ports }) => Socket::Network(NetworkSocket {
                 transport: if is_tcp { Transport::Tcp } else { Transport::Quic },

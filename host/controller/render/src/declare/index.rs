@@ -164,7 +164,10 @@ impl DeclarationIndex {
         }
         let joined = |unit: &UnitOutput| unit.claims.map_entries.iter().filter(|claim| claim.join.is_some()).count();
         let units = self.units.iter().filter_map(|unit| Some((unit.origin.unit.as_ref()?, unit)));
-        units.filter(|(key, unit)| dropped.get(key).is_some_and(|it| *it >= joined(unit))).map(|(key, _)| key).collect()
+        units
+            .filter(|(key, unit)| dropped.get(key).is_some_and(|count| *count >= joined(unit)))
+            .map(|(key, _)| key)
+            .collect()
     }
 
     fn set_unit(&mut self, unit: &UnitOutput, touched: &mut Touched) {

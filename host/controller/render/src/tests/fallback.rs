@@ -71,9 +71,9 @@ fn fallback_snippet_has_its_own_fuel_and_can_emit() {
     let fixture = Fixture::new(&main, &[("unit", unit), ("closed", &closed)]);
     let steps = ["", "once", "twice", "revoked", "once", ""].map(|value| [thing("a", value)]);
     let renders = history(&fixture, &steps.each_ref().map(|step| &step[..]));
-    let maps: Vec<_> = renders.iter().map(|it| text(it, "maps/m.map")).collect();
+    let maps: Vec<_> = renders.iter().map(|render| text(render, "maps/m.map")).collect();
     assert_eq!(maps, ["", "exact closed\n", "a closed\n", "", "exact closed\n", ""]);
-    let emitted: Vec<_> = renders.iter().map(|it| text(it, "haproxy.cfg").contains("emitted")).collect();
+    let emitted: Vec<_> = renders.iter().map(|render| text(render, "haproxy.cfg").contains("emitted")).collect();
     assert_eq!(emitted, [false, true, false, false, true, false]);
 }
 

@@ -178,7 +178,7 @@ fn parts_of_line(rendered: &Rendered) -> Vec<String> {
 
 #[test]
 fn a_line_overflows_into_fragments_that_leave_with_it() {
-    let parts = |name: &str, count: usize| (0..count).map(|it| format!("{name}{it:099}")).collect::<Vec<_>>();
+    let parts = |name: &str, count: usize| (0..count).map(|index| format!("{name}{index:099}")).collect::<Vec<_>>();
     let step = |young: usize, old: usize| {
         let other = json!({ "key": "other", "parts": parts("a", old) });
         things(&[json!({ "parts": parts("b", young) }), json!({ "parts": parts("a", old) }), other])
@@ -220,7 +220,7 @@ fn any_guard_with_a_higher_order_shadows_a_claim() {
         step(&["first-guard"], &["first"]),
     ];
     let rendered = history(&Fixture::new(EACH, &[("unit", claim)]), &steps.each_ref().map(Vec::as_slice));
-    assert!(rendered.iter().map(|it| it.findings.len()).eq([0, 1, 1, 1, 0]));
+    assert!(rendered.iter().map(|render| render.findings.len()).eq([0, 1, 1, 1, 0]));
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn a_claim_after_another_with_its_condition_is_reported() {
     };
     let steps = [step("new", json!("b")), step("new", json!("a")), step("old", json!("a")), step("new", Value::Null)];
     let rendered = history(&Fixture::new(EACH, &[("unit", claim)]), &steps.each_ref().map(Vec::as_slice));
-    assert!(rendered.iter().map(|it| it.findings.len()).eq([0, 1, 0, 0]));
+    assert!(rendered.iter().map(|render| render.findings.len()).eq([0, 1, 0, 0]));
     assert_eq!(&*rendered[1].findings[0].object.as_ref().unwrap().name, "t0");
 }
 
@@ -251,6 +251,6 @@ fn a_conditional_finding_lasts_as_long_as_its_entry() {
         step(&["b"], &["a"]),
     ];
     let rendered = history(&Fixture::new(EACH, &[("unit", unit)]), &steps.each_ref().map(Vec::as_slice));
-    assert!(rendered.iter().map(|it| it.findings.len()).eq([0, 1, 0, 1, 0, 0]));
+    assert!(rendered.iter().map(|render| render.findings.len()).eq([0, 1, 0, 1, 0, 0]));
     assert_eq!(&*rendered[1].findings[0].object.as_ref().unwrap().name, "t1");
 }

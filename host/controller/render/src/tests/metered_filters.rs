@@ -36,6 +36,10 @@ fn many_large_calls_exhaust_a_unit_even_if_they_are_cached() {
         let fixture = Fixture::new("global\n{{ render_each('unit', [1]) }}", &[("unit", &unit)]);
         let renderer = Renderer::compile(fixture.set.clone(), Arc::new(Constant)).unwrap();
         let findings = renderer.render(&fixture.inputs("{}"), &mut Memo::default()).unwrap().findings;
-        assert_eq!(findings.iter().any(|it| it.message.contains("out of fuel")), is_exhausted, "{filter} {calls}");
+        assert_eq!(
+            findings.iter().any(|finding| finding.message.contains("out of fuel")),
+            is_exhausted,
+            "{filter} {calls}"
+        );
     }
 }

@@ -28,7 +28,9 @@ impl Query {
         Ok(match kind.as_str() {
             "object" | "objects" if resource()?.is_undefined() => Value::from(()),
             "object" => dig(&resource()?.call_method(state, "get_single", key)?, path),
-            "objects" => resource()?.call_method(state, "fetch", key)?.try_iter()?.map(|it| dig(&it, path)).collect(),
+            "objects" => {
+                resource()?.call_method(state, "fetch", key)?.try_iter()?.map(|object| dig(&object, path)).collect()
+            }
             "collected" => collected()?,
             "first" => dig(&collected()?.get_item_by_index(0)?, path),
             "count" => collected()?.len().into(),

@@ -69,7 +69,9 @@ struct Writer {
 impl Collections {
     /// Returns true if the last render left so many collections unused that they should be discarded.
     pub(crate) fn is_bloated(&self) -> bool {
-        let is_unused = |it: &&Collection| it.phase != Phase::Sealed && it.writers == 0 && it.values.is_empty();
+        let is_unused = |collection: &&Collection| {
+            collection.phase != Phase::Sealed && collection.writers == 0 && collection.values.is_empty()
+        };
         self.list.iter().filter(is_unused).count() > MAX_UNUSED
     }
 
@@ -147,7 +149,10 @@ impl Collections {
         let before = self.writers.remove(unit);
         let access = version.access().map(|id| &self.accesses[id]).filter(|access| !access.writes.is_empty());
         let now = access.map(|access| {
-            let emitter = before.as_ref().map(|it| &it.emitter).filter(|it| it.precedence == output.precedence);
+            let emitter = before
+                .as_ref()
+                .map(|emitted| &emitted.emitter)
+                .filter(|emitter| emitter.precedence == output.precedence);
             let new = || Arc::new(Emitter { precedence: output.precedence.clone(), unit: Arc::clone(unit) });
             let access = Arc::clone(access);
             let emissions = Arc::clone(&output.emissions);

@@ -122,7 +122,7 @@ fn group_of(values: &Values, key: &Key) -> Option<Arc<Key>> {
 }
 
 fn count(namespaces: &mut BTreeMap<Arc<str>, usize>, slot: &Slot, is_added: bool) {
-    let namespace = slot.emitter.as_ref().map(|it| Arc::clone(&it.precedence.namespace)).unwrap_or_default();
+    let namespace = slot.emitter.as_ref().map(|emitter| Arc::clone(&emitter.precedence.namespace)).unwrap_or_default();
     match namespaces.entry(namespace) {
         entry if is_added => *entry.or_default() += 1,
         Entry::Occupied(entry) if *entry.get() == 1 => drop(entry.remove()),

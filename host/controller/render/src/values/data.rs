@@ -48,7 +48,8 @@ impl Data {
         }
         let mut copier = Copier::default();
         let value = copier.copy(value, 0)?;
-        Ok(exact(&value).map_or_else(|| Self::Other(Arc::new((value, copier.framer.finish()))), |it| Self::pack(&it)))
+        Ok(exact(&value)
+            .map_or_else(|| Self::Other(Arc::new((value, copier.framer.finish()))), |plain| Self::pack(&plain)))
     }
 
     fn pack(json: &Json) -> Self {

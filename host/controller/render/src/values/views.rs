@@ -52,7 +52,11 @@ impl Collected {
         let is_listed = |slot: &Slot| slot.key.0.starts_with(&self.prefix.0);
         let differences = earlier.values.diff(&self.values).filter_map(|difference| match difference {
             DiffItem::Add(slot, data) if is_listed(slot) => {
-                let after = earlier.values.get_prev(slot).filter(|(slot, _)| is_listed(slot)).map(|(_, it)| it.value());
+                let after = earlier
+                    .values
+                    .get_prev(slot)
+                    .filter(|(slot, _)| is_listed(slot))
+                    .map(|(_, slot_value)| slot_value.value());
                 Some(Difference::Added { item: data.value(), after })
             }
             DiffItem::Update { old: (slot, before), new: (_, now) } if is_listed(slot) => {

@@ -35,7 +35,8 @@ pub(super) async fn scatter(
     let mut results: BTreeMap<ConfigValidator, Vec<Finding>> = BTreeMap::new();
     let mut incomplete = false;
     while !incomplete {
-        let pending: Vec<_> = ConfigValidator::ALL.into_iter().filter(|it| !results.contains_key(it)).collect();
+        let pending: Vec<_> =
+            ConfigValidator::ALL.into_iter().filter(|validator| !results.contains_key(validator)).collect();
         let Some(limit) = pending.iter().map(|validator| timeout(request, *validator)).min() else { break };
         match timeout_at(started + limit, responses.next()).await {
             Ok(Some(Event::ConfigValidationResponse { correlation, validator, findings }))

@@ -109,7 +109,8 @@ impl PodBaseline {
 
     /// Returns the plan that the next manifest may be a delta from.
     pub(super) fn delta_base(&self) -> Option<&Arc<Plan>> {
-        let accepts_deltas = self.api_version == API_VERSION && self.features.iter().any(|it| it == FEATURE_FILE_DELTA);
+        let accepts_deltas =
+            self.api_version == API_VERSION && self.features.iter().any(|feature| feature == FEATURE_FILE_DELTA);
         self.acknowledged.as_ref().filter(|plan| accepts_deltas && Some(plan.id) == self.applied)
     }
 
@@ -168,7 +169,10 @@ impl PodBaseline {
             pending_deletes: &self.pending_deletes,
             reload_pending: self.reload_pending,
             pending: self.applied_document.as_deref(),
-            deletes_crt_list_entries: self.features.iter().any(|it| it == haptic_agent_api::FEATURE_CRT_LIST_DEL_ENTRY),
+            deletes_crt_list_entries: self
+                .features
+                .iter()
+                .any(|feature| feature == haptic_agent_api::FEATURE_CRT_LIST_DEL_ENTRY),
         }
     }
 

@@ -66,7 +66,8 @@ impl Fallback {
 
     /// Returns the render for a pod whose HAProxy has failed to load `render`, if there is a safer one.
     pub(super) fn after_failed_load(&self, render: &Render) -> Option<Arc<Render>> {
-        let reverted = self.is_rejected.then(|| self.reverted()).flatten().filter(|it| it.plan() != render.plan())?;
+        let reverted =
+            self.is_rejected.then(|| self.reverted()).flatten().filter(|reverted| reverted.plan() != render.plan())?;
         self.target().filter(|target| target.plan() != render.plan()).or(Some(reverted))
     }
 

@@ -105,7 +105,9 @@ async fn agent_with_only_the_first_interface_gets_no_script_for_the_second() {
         Arc::new(needing)
     };
     let mut fixture = Fixture::new();
-    fixture.agent.modify_state(|state| state.features.retain(|it| it != haptic_agent_api::FEATURE_ENGINE_INTERFACE_2));
+    fixture
+        .agent
+        .modify_state(|state| state.features.retain(|feature| feature != haptic_agent_api::FEATURE_ENGINE_INTERFACE_2));
     fixture.schedule(&with_script(1, "a", "assert(module.newest_interface)"));
     assert_eq!(fixture.report().await.outcome, PodOutcome::Failed);
     assert!(fixture.agent.applies().is_empty());
@@ -505,7 +507,8 @@ async fn only_an_agent_with_chunks_gets_the_chunk_digest_of_a_large_file() {
             if is_supported { file.digest } else { Digest::of(&file.content) }
         });
         let applies = fixture.agent.applies();
-        let sent = applies.iter().flat_map(haptic_agent_api::ApplyManifest::listed_files).filter(|it| it.path == map);
+        let sent =
+            applies.iter().flat_map(haptic_agent_api::ApplyManifest::listed_files).filter(|file| file.path == map);
         let sent: Vec<_> = sent.map(|file| (file.digest, file.patch.map(|patch| patch.base))).collect();
         assert_eq!(sent, [(old, None), (new, Some(old))]);
     }

@@ -121,7 +121,7 @@ pub(super) fn deployed(inputs: &StatusInputs, generation: Option<i64>) -> Condit
     // The other reasons report failures, which matter more.
     let is_healthy = [Reason::AllPodsServe, Reason::Deploying, Reason::ReloadScheduled]
         .iter()
-        .any(|it| it.to_string() == rollout.reason);
+        .any(|reason| reason.to_string() == rollout.reason);
     match inputs.newest.as_ref().and_then(|newest| newest.describe_deferred()).filter(|_| is_healthy) {
         Some(message) => ConditionDraft::new(Kind::Deployed, Unknown, Reason::Pending, message, generation),
         None => rollout,

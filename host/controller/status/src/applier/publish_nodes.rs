@@ -50,13 +50,14 @@ impl PublishNodes {
 }
 
 fn node_if_ready(pod: Pod) -> Option<String> {
-    let is_ready = pod.status?.conditions?.iter().any(|it| it.type_ == "Ready" && it.status == "True");
+    let is_ready =
+        pod.status?.conditions?.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
     pod.spec?.node_name.filter(|_| is_ready && pod.metadata.deletion_timestamp.is_none())
 }
 
 /// Returns the external addresses, or else the internal ones.
 fn node_addresses(node: Node) -> Vec<Arc<str>> {
     let all = node.status.and_then(|status| status.addresses).unwrap_or_default();
-    let kind = if all.iter().any(|it| it.type_ == "ExternalIP") { "ExternalIP" } else { "InternalIP" };
-    all.into_iter().filter(|it| it.type_ == kind).map(|it| it.address.into()).collect()
+    let kind = if all.iter().any(|address| address.type_ == "ExternalIP") { "ExternalIP" } else { "InternalIP" };
+    all.into_iter().filter(|address| address.type_ == kind).map(|address| address.address.into()).collect()
 }

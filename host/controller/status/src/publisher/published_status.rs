@@ -98,7 +98,8 @@ impl PublishedSet {
     /// Returns a key that sorts the set which a previous leader published last after the others. The creation time is
     /// not enough: it has whole seconds, and a reverted change reuses an older object.
     pub(super) fn publication_order(&self) -> (bool, Option<jiff::Timestamp>) {
-        let is_superseded = self.status.conditions.iter().any(|it| it.reason == Reason::Superseded.to_string());
+        let is_superseded =
+            self.status.conditions.iter().any(|condition| condition.reason == Reason::Superseded.to_string());
         (!is_superseded, self.created)
     }
 

@@ -30,7 +30,8 @@ impl Rollout {
     ///
     /// They never outnumber the pods that take changes, because the controller itself may be the one that is cut off.
     pub(crate) fn out_of_date(&self, marked: &BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
-        let is_working = |record: &PodRecord| record.status.as_ref().is_some_and(|it| it.consecutive_errors == 0);
+        let is_working =
+            |record: &PodRecord| record.status.as_ref().is_some_and(|status| status.consecutive_errors == 0);
         let (mut stale, others): (Vec<_>, Vec<_>) = self.all().partition(|(name, record)| {
             record.has_missed_for(OUT_OF_DATE_AFTER) || marked.contains(*name) && !is_working(record)
         });

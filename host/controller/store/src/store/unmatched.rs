@@ -50,7 +50,7 @@ impl Unmatched {
                 RawChange::Upsert(object) => {
                     let key = object.key();
                     if *key.group != *haptic_api::GROUP
-                        && !resources.iter().any(|it| it.spec.serves_group(&key.group, &key.kind))
+                        && !resources.iter().any(|resource| resource.spec.serves_group(&key.group, &key.kind))
                     {
                         self.unread.insert(key.clone(), object.source.clone());
                         touched.push(key);
@@ -59,7 +59,8 @@ impl Unmatched {
             }
         }
         let empty = resources.iter().filter(|resource| resource.entries.is_empty());
-        let findings = empty.filter_map(|it| Some((Arc::clone(&it.spec.name), self.check(&it.spec)?))).collect();
+        let findings =
+            empty.filter_map(|resource| Some((Arc::clone(&resource.spec.name), self.check(&resource.spec)?))).collect();
         let before = std::mem::replace(&mut self.findings, findings);
         let names = resources.iter().map(|resource| &resource.spec.name);
         for name in names.filter(|name| before.get(*name) != self.findings.get(*name)) {
@@ -99,8 +100,10 @@ impl Unmatched {
             return Some(Finding::warning(FindingCode::ConfigInvalid, message).hint(hint));
         }
         // Only an inferred kind can be wrong because of an irregular plural.
-        let manifest =
-            self.unread.iter().find(|(key, _)| spec.kind.is_none() && groups(spec).any(|it| *it == *key.group))?;
+        let manifest = self
+            .unread
+            .iter()
+            .find(|(key, _)| spec.kind.is_none() && groups(spec).any(|group| *group == *key.group))?;
         Some(about(Finding::warning(FindingCode::ConfigInvalid, unread()), manifest))
     }
 }
@@ -124,7 +127,9 @@ fn is_misspelt(spec: &WatchedResource, key: &RawKey) -> bool {
             && spec.is_kind(&key.kind)
             && groups(spec).any(|group| is_near(group, &key.group));
     }
-    [plural_of(&key.kind), format!("{}s", key.kind), key.kind.to_string()].iter().any(|it| is_near(it, &spec.resources))
+    [plural_of(&key.kind), format!("{}s", key.kind), key.kind.to_string()]
+        .iter()
+        .any(|plural| is_near(plural, &spec.resources))
         || spec.kind.as_ref().is_some_and(|kind| is_near(kind, &key.kind))
 }
 

@@ -23,7 +23,8 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
         let service = &webhook["clientConfig"]["service"];
         service["namespace"] == *namespace && services.contains(&text(&service["name"]))
     };
-    let webhooks: Vec<_> = configurations.iter().flat_map(|it| items(&it["webhooks"])).filter(is_own).collect();
+    let webhooks: Vec<_> =
+        configurations.iter().flat_map(|configuration| items(&configuration["webhooks"])).filter(is_own).collect();
     if webhooks.is_empty() {
         let message = format!("no webhook calls a controller of {namespace}/{name}, so invalid objects are not denied");
         report.warn("webhook", message, "set webhook.enabled in the chart, and check the controller pods");

@@ -164,7 +164,7 @@ impl AgentTask {
             self.inventory.iter().any(|Inventory { maps, patterns, certificates, ca_files, crl_files, crt_lists }| {
                 [maps, patterns, certificates, ca_files, crl_files, crt_lists]
                     .iter()
-                    .any(|it| it.binary_search(path).is_ok())
+                    .any(|paths| paths.binary_search(path).is_ok())
             })
         };
         let paths = changes.written.iter().map(|written| &written.path);

@@ -50,7 +50,8 @@ impl AgentTask {
             return None;
         }
         let mut late = changes.split_patched(|bytes| bytes >= MIN_BYTES && self.tree.has_space(bytes))?;
-        let patches = late.written.iter().filter_map(|it| Some((it.path.clone(), parts.get(&it.path)?.clone())));
+        let patches =
+            late.written.iter().filter_map(|written| Some((written.path.clone(), parts.get(&written.path)?.clone())));
         let (paths, patches): (Vec<_>, Vec<_>) = patches.unzip();
         let body = ApplyBody::encode(&ApplyManifest { parts: paths, ..manifest.clone() }, &patches);
         if body.is_ok_and(|body| write_file(&self.patches_path(), 0o600, &body.into()).is_ok()) {

@@ -130,7 +130,7 @@ impl AgentTask {
         }
         // A crashed worker's master exits a moment later. Loading instead of restarting would not count the crash, and
         // would make the files last known good.
-        if self.running.is_some_and(|it| !it.worker.is_alive()) && self.launch.adopt().await.is_none() {
+        if self.running.is_some_and(|running| !running.worker.is_alive()) && self.launch.adopt().await.is_none() {
             return self.on_master_exit().await;
         }
         let target = self.record.applied;

@@ -124,7 +124,8 @@ impl Table {
     /// Returns this check with another module, if the table has such a version and the host has compiled its module.
     pub(super) fn with_compiled_module(&self, file: &CheckFile) -> Option<CheckFile> {
         let is_compiled = |module| matches!(self.host_modules.get(&module), Some(Ok(())));
-        let other = self.files().find(|it| it.equals_except_module(file) && it.module.is_some_and(is_compiled))?;
+        let other =
+            self.files().find(|known| known.equals_except_module(file) && known.module.is_some_and(is_compiled))?;
         Some(CheckFile { path: file.path.clone(), ..other.clone() })
     }
 
@@ -206,7 +207,7 @@ impl Table {
 
     /// Returns the check that the host must process next.
     pub(super) fn next(&self) -> Option<FilePath> {
-        let due = self.rejected.iter().filter(|(_, it)| it.is_due()).map(|(path, _)| path);
+        let due = self.rejected.iter().filter(|(_, rejection)| rejection.is_due()).map(|(path, _)| path);
         self.pending.iter().chain(due).find(|path| !self.postponed.contains(*path)).cloned()
     }
 

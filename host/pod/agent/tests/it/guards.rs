@@ -51,7 +51,7 @@ fn routes(pod: &Pod, maps: &[(&str, &str)]) -> Set {
     );
     let mut set = Set { files: Vec::new() };
     for &(map, content) in maps {
-        let method = [(PREFIX, "beg"), (ORDERED, "reg")].iter().find(|it| it.0 == map).map_or("str", |it| it.1);
+        let method = [(PREFIX, "beg"), (ORDERED, "reg")].iter().find(|pair| pair.0 == map).map_or("str", |pair| pair.1);
         writeln!(config, " http-request set-var(txn.route,ifnotset) path,map_{method}({map})").unwrap();
         set.put(map, FileKind::Map, content);
     }

@@ -36,10 +36,10 @@ async fn patching(
         let before = Content::from(before.clone());
         let after = Content::from(part.clone());
         let splices = before.diff(&after);
-        let mut ranges = splices.iter().map(|it| PatchRange {
-            offset: it.range.start as u64,
-            replaced: it.range.len() as u64,
-            length: it.text.len() as u64,
+        let mut ranges = splices.iter().map(|splice| PatchRange {
+            offset: splice.range.start as u64,
+            replaced: splice.range.len() as u64,
+            length: splice.text.len() as u64,
         });
         let PatchRange { offset, replaced, length } = ranges.next().unwrap();
         let file = manifest.files.iter_mut().find(|file| file.path == *name).unwrap();

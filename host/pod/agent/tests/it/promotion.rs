@@ -45,7 +45,8 @@ async fn kill_worker(pod: &Pod) -> AgentState {
 
 async fn kill(pod: &Pod, worker: ProcessIdentity) -> AgentState {
     worker.signal(Signal::KILL);
-    let is_replaced = |state: &AgentState| state.haproxy.as_ref().is_some_and(|it| it.worker.pid != worker.pid);
+    let is_replaced =
+        |state: &AgentState| state.haproxy.as_ref().is_some_and(|haproxy| haproxy.worker.pid != worker.pid);
     pod.until_state("a new worker", is_replaced).await;
     pod.state().await
 }

@@ -94,7 +94,7 @@ async fn corrupt_module_is_reported_and_leaves_the_adopted_worker_running() {
     pod.configure = |config| config.request_engine = Some(&CORRUPT);
     assert!(!restart_reloads(&mut pod).await);
     let probed = pod.state().await.request_engine;
-    assert!(matches!(&probed, Some(RequestEngine::Error(it)) if it.contains("invalid ELF header")), "{probed:?}");
+    assert!(matches!(&probed, Some(RequestEngine::Error(error)) if error.contains("invalid ELF header")), "{probed:?}");
     assert_eq!(pod.get("any").await, INTERFACE.to_string());
     assert!(pod.reload(&Set::new(&pod, "", "")).await.ok, "other files still load");
 }

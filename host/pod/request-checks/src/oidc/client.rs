@@ -80,7 +80,8 @@ impl Client {
     ) -> Result<Self, CheckError> {
         let query = settings.login_parameters.trim_start_matches('?').as_bytes();
         let login_parameters: Vec<_> = form_urlencoded::parse(query).into_owned().collect();
-        let is_reserved = |name: &str| name.is_empty() || RESERVED_PARAMETERS.split(' ').any(|it| it == name);
+        let is_reserved =
+            |name: &str| name.is_empty() || RESERVED_PARAMETERS.split(' ').any(|reserved| reserved == name);
         if let Some((name, _)) = login_parameters.iter().find(|(name, _)| is_reserved(name)) {
             return Err(CheckError::Settings(format!("the login parameter `{name}` cannot be set")));
         }
@@ -126,7 +127,7 @@ impl Client {
     pub(super) async fn login_url(&self, callback: &Url, state: &str, login: &Login) -> Result<Url, CheckError> {
         let mut url = self.provider.snapshot().await?.metadata.endpoint("authorization_endpoint")?;
         let challenge = URL_SAFE_NO_PAD.encode(digest(&SHA256, login.verifier.as_bytes()));
-        let of_others = login.needs.iter().flat_map(|it| it.scopes.difference(&self.needs.scopes));
+        let of_others = login.needs.iter().flat_map(|needs| needs.scopes.difference(&self.needs.scopes));
         let scopes: Vec<_> = self.scopes.iter().chain(of_others).map(String::as_str).collect();
         url.query_pairs_mut()
             .extend_pairs([("response_type", "code"), ("client_id", &self.id), ("state", state)])
@@ -146,7 +147,7 @@ impl Client {
     ) -> Result<Session, LoginError> {
         let metadata = &self.provider.snapshot().await?.metadata;
         let is_other =
-            |issuer: &str| issuer != metadata.issuer() && !self.issuers(metadata).iter().any(|it| it == issuer);
+            |issuer: &str| issuer != metadata.issuer() && !self.issuers(metadata).iter().any(|known| known == issuer);
         if issuer.map_or(metadata.is_true("authorization_response_iss_parameter_supported"), is_other) {
             self.reject_other_tenant(metadata, issuer.unwrap_or_default())?;
             return Err(LoginError::Rejected("the code is from another issuer".to_owned()));
@@ -232,7 +233,8 @@ impl Client {
     ) -> Option<(Url, Vec<(&'static str, String)>)> {
         let metadata = &self.provider.snapshot().await.ok()?.metadata;
         let url = metadata.endpoint("end_session_endpoint").ok()?;
-        let hint = session.map(|it| &*it.id_token).filter(|it| (1..=MAX_HINT_BYTES).contains(&it.len()));
+        let hint =
+            session.map(|session| &*session.id_token).filter(|token| (1..=MAX_HINT_BYTES).contains(&token.len()));
         // Cognito has its own name for the target.
         let fields = [
             ("client_id", Some(&*self.id)),
@@ -240,7 +242,8 @@ impl Client {
             ("post_logout_redirect_uri", target),
             ("logout_uri", target),
         ];
-        let mut fields: Vec<_> = fields.into_iter().filter_map(|(name, it)| Some((name, it?.to_owned()))).collect();
+        let mut fields: Vec<_> =
+            fields.into_iter().filter_map(|(name, value)| Some((name, value?.to_owned()))).collect();
         // Cognito accepts no form, and needs no hint. No document states that, but Cognito's has only the basic fields.
         let is_of_cognito = |session: &Session| session.claims().keys().any(|name| name.starts_with("cognito:"));
         let accepts_form = !metadata.list("claims_supported").is_empty() && !session.is_some_and(is_of_cognito);
@@ -354,7 +357,8 @@ impl Client {
     async fn verify_id_token(&self, id_token: &str) -> Result<Claims, LoginError> {
         let result = self.verify(id_token.as_bytes(), |rules| rules).await?;
         let claims = result.map_err(|reason| invalid_id_token(&reason))?;
-        let has_other_audiences = claims.get("aud").and_then(Value::as_array).is_some_and(|it| it.len() > 1);
+        let has_other_audiences =
+            claims.get("aud").and_then(Value::as_array).is_some_and(|audiences| audiences.len() > 1);
         if claims.get("azp").map_or(has_other_audiences, |party| *party != self.id) {
             return Err(invalid_id_token("it was issued to another client"));
         }
@@ -459,7 +463,8 @@ fn issuer_of(claims: &Claims) -> Option<&str> {
 
 /// A subject is unique only for its issuer. Google has two spellings, and a reduced session lacks a long one.
 fn is_same_user(known: &Claims, other: &Claims) -> bool {
-    let [known_issuer, issuer] = [known, other].map(|it| issuer_of(it).map(|it| it.trim_start_matches("https://")));
+    let [known_issuer, issuer] =
+        [known, other].map(|client| issuer_of(client).map(|issuer| issuer.trim_start_matches("https://")));
     known.get("sub") == other.get("sub") && (known_issuer.is_none() || known_issuer == issuer)
 }
 

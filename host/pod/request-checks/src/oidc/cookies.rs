@@ -161,7 +161,7 @@ impl<'a> Cookies<'a> {
         let sealed = self.cipher.seal(&format!("{LOGIN}{state}"), login)?;
         let chunks = login_names(state).into_iter().zip(sealed.as_bytes().chunks(CHUNK_BYTES));
         let mut headers: Headers =
-            chunks.map(|(name, it)| self.set(&name, &String::from_utf8_lossy(it), LOGIN_SECONDS)).collect();
+            chunks.map(|(name, chunk)| self.set(&name, &String::from_utf8_lossy(chunk), LOGIN_SECONDS)).collect();
         let mut bytes = sealed.len();
         // Browsers send the oldest cookie first.
         for (name, value) in self.own.iter().rev().filter(|(name, _)| is_login_name(name)).take(32) {
@@ -201,7 +201,7 @@ impl<'a> Cookies<'a> {
     }
 
     fn get(&self, name: &str) -> Option<&'a str> {
-        self.own.iter().find(|(it, _)| *it == name).map(|(_, value)| *value)
+        self.own.iter().find(|(own, _)| *own == name).map(|(_, value)| *value)
     }
 
     fn set(&self, name: &str, value: &str, seconds: u64) -> (String, Vec<u8>) {

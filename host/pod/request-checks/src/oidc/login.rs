@@ -75,7 +75,7 @@ impl Visit<'_> {
         let redirect_uri = self.redirect_uri();
         let origin = (redirect_uri != self.callback).then(|| self.callback.origin().ascii_serialization());
         let other_bytes = needs.as_ref().map_or(0, |needs| json!([needs, origin]).to_string().len());
-        let is_usable = |it: &&str| json!(it).to_string().len() + other_bytes <= MAX_TARGET_BYTES;
+        let is_usable = |target: &&str| json!(target).to_string().len() + other_bytes <= MAX_TARGET_BYTES;
         let target = [target, path].into_iter().find(is_usable).unwrap_or("/").to_owned();
         let nonce = random_text::<16>()?;
         let verifier = random_text::<32>()?;
@@ -133,7 +133,8 @@ impl Visit<'_> {
             let cause = "The login has expired, or this browser did not begin it or blocks its cookie.";
             return Ok(self.abandon(400, cause, &self.url_of(&self.return_path()), Vec::new()).await);
         };
-        let url = login.origin.as_ref().map_or_else(|| self.url_of(&login.target), |it| url_on(it, &login.target));
+        let url =
+            login.origin.as_ref().map_or_else(|| self.url_of(&login.target), |origin| url_on(origin, &login.target));
         let mut cookies = self.cookies.clear_login(&self.parameter("state").unwrap_or_default());
         let Some(code) = self.parameter("code") else {
             let parts = ["error", "error_description"].into_iter().filter_map(|name| self.parameter(name));
@@ -185,7 +186,10 @@ impl Visit<'_> {
         let wanted = if self.request.path() == self.oidc.redirect_path {
             self.parameter("target").or_else(|| Some(State::parse(&self.parameter("state")?)?.path))
         } else {
-            [&*self.request.target, self.request.path()].into_iter().find(|it| it.len() <= 1024).map(str::to_owned)
+            [&*self.request.target, self.request.path()]
+                .into_iter()
+                .find(|target| target.len() <= 1024)
+                .map(str::to_owned)
         };
         let is_page = |target: &String| {
             let url = self.url_of(target);
@@ -202,7 +206,7 @@ impl Visit<'_> {
 
     /// Returns a query parameter, unless it is repeated.
     fn parameter(&self, name: &str) -> Option<String> {
-        let mut values = form_urlencoded::parse(self.request.query().as_bytes()).filter(|(it, _)| it == name);
+        let mut values = form_urlencoded::parse(self.request.query().as_bytes()).filter(|(key, _)| key == name);
         values.next().filter(|_| values.next().is_none()).map(|(_, value)| value.into_owned())
     }
 }

@@ -31,14 +31,17 @@ impl Visit<'_> {
             cookies.extend(unshared.clear_session());
         }
         let revoke = async {
-            let Some(session) = session.as_ref().filter(|it| !it.refresh_token.is_empty()) else { return };
+            let Some(session) = session.as_ref().filter(|session| !session.refresh_token.is_empty()) else { return };
             let result = timeout(MAX_WAIT, client.revoke(&session.refresh_token)).await;
             if let Err(error) = result.unwrap_or_else(|elapsed| Err(CheckError::Unavailable(elapsed.to_string()))) {
                 tracing::warn!(policy = %client.policy, %error, "cannot revoke a refresh token");
             }
         };
-        let target =
-            self.oidc.post_logout_url.as_ref().map(|it| if it.starts_with('/') { self.url_of(it) } else { it.clone() });
+        let target = self
+            .oidc
+            .post_logout_url
+            .as_ref()
+            .map(|url| if url.starts_with('/') { self.url_of(url) } else { url.clone() });
         cookies.extend(target.as_deref().and_then(page_of).map(|page| self.cookies.set_logout_page(&page)));
         let logout = timeout(MAX_WAIT, client.logout_request(session.as_ref(), target.as_deref()));
         match (tokio::join!(logout, revoke).0, &target) {

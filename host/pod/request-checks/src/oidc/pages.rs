@@ -78,7 +78,8 @@ impl Page {
 
     pub(super) fn response(self, mut headers: Headers) -> Response {
         if self.is_html {
-            let links = self.links.iter().map(|(label, it)| format!(r#"<p><a href="{}">{label}</a>"#, html_escape(it)));
+            let links =
+                self.links.iter().map(|(label, link)| format!(r#"<p><a href="{}">{label}</a>"#, html_escape(link)));
             return html(self.status, &format!("<p>{}{}", html_escape(&self.text), links.collect::<String>()), headers);
         }
         let lines =

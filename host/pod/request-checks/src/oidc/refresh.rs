@@ -59,10 +59,11 @@ pub(super) async fn keep_fresh(
 ) -> Result<Freshness, LoginError> {
     let now = now_ms();
     let forwards_id_token = client.needs.id_token;
-    let lacks_token = |it: &Session| {
-        (client.needs.access_token && it.access_token.is_empty()) || (forwards_id_token && it.id_token.is_empty())
+    let lacks_token = |session: &Session| {
+        (client.needs.access_token && session.access_token.is_empty())
+            || (forwards_id_token && session.id_token.is_empty())
     };
-    let is_valid = |it: &Session| now < it.expires_at && !lacks_token(it);
+    let is_valid = |session: &Session| now < session.expires_at && !lacks_token(session);
     if session.refresh_token.is_empty() {
         let continues = is_valid(&session) || !(client.needs.access_token || forwards_id_token);
         return Ok(if continues { Freshness::Current(session) } else { Freshness::Ended });
@@ -138,7 +139,7 @@ async fn refresh_once(client: &Arc<Client>, storage: &Storage, cipher: &Cipher, 
             refresh
         })
     };
-    let result = refresh.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
+    let result = refresh.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
     result.map_or_else(|| Err(LoginError::Failed("the refresh was cancelled".to_owned())), |(_, result)| result)
 }
 

@@ -86,7 +86,9 @@ impl Session {
             for part in token.splitn(MAX_PARTS, '.') {
                 let (tag, part) = match URL_SAFE_NO_PAD.decode(part) {
                     Ok(plain) => {
-                        match compress(&plain).filter(|it| it.len() < plain.len() && plain.len() <= MAX_PART_BYTES) {
+                        match compress(&plain)
+                            .filter(|compressed| compressed.len() < plain.len() && plain.len() <= MAX_PART_BYTES)
+                        {
                             Some(compressed) => (b'z', compressed),
                             None => (b'b', plain),
                         }

@@ -73,7 +73,7 @@ impl Storage {
                 refreshes: Cache::new(CACHE_BYTES).into(),
                 sessions: Cache::new(CACHE_BYTES).into(),
             });
-            tenants.retain(|_, it| it.strong_count() > 0);
+            tenants.retain(|_, tenant| tenant.strong_count() > 0);
             tenants.insert(tenant.to_owned(), Arc::downgrade(&caches));
             caches
         });

@@ -133,7 +133,8 @@ impl<'a> Visit<'a> {
         }
         let mut request_edits = self.identity_edits(session, &claims)?;
         request_edits.extend(self.session_cookies().hide());
-        let mut response_edits: Vec<_> = cookies.into_iter().map(|(name, it)| HeaderEdit::Add(name, it)).collect();
+        let mut response_edits: Vec<_> =
+            cookies.into_iter().map(|(name, cookie)| HeaderEdit::Add(name, cookie)).collect();
         if !response_edits.is_empty() {
             // A shared cache would give the session to other users.
             response_edits.push(HeaderEdit::Set("cache-control".to_owned(), b"no-store".to_vec()));

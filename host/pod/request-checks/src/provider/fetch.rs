@@ -64,8 +64,9 @@ impl Source {
             KeySource::Discovery { issuer } => (None, Some(issuer), false),
             KeySource::CustomDiscovery { issuer, url, has_tenants } => (url, Some(issuer), has_tenants),
         };
-        let of_issuer = issuer.filter(|it| parse_url(it).is_some() && !it.contains(['?', '#']));
-        let of_issuer = of_issuer.map(|it| format!("{}/.well-known/openid-configuration", it.trim_end_matches('/')));
+        let of_issuer = issuer.filter(|issuer| parse_url(issuer).is_some() && !issuer.contains(['?', '#']));
+        let of_issuer =
+            of_issuer.map(|issuer| format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/')));
         let url = url.or(of_issuer.as_deref());
         let url = url.ok_or_else(|| invalid("the issuer must be an http or https URL without a query"))?;
 
@@ -133,7 +134,10 @@ impl Source {
             }));
         }
         let algorithms = metadata.list("id_token_signing_alg_values_supported");
-        if !metadata.has("jwks_uri") && !algorithms.is_empty() && algorithms.iter().all(|it| it.starts_with("HS")) {
+        if !metadata.has("jwks_uri")
+            && !algorithms.is_empty()
+            && algorithms.iter().all(|algorithm| algorithm.starts_with("HS"))
+        {
             return Ok((metadata, None));
         }
         let url = self.http.allowed_url(metadata.endpoint("jwks_uri")?.as_str()).map_err(CheckError::Unavailable)?;

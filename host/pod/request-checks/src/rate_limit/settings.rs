@@ -131,8 +131,10 @@ impl TryFrom<RateSettings> for Rate {
     type Error = &'static str;
 
     fn try_from(RateSettings { requests, period_ms, burst }: RateSettings) -> Result<Self, Self::Error> {
-        let interval =
-            period_ms.saturating_mul(1000).checked_div(requests).filter(|it| (1..=MAX_INTERVAL).contains(it));
+        let interval = period_ms
+            .saturating_mul(1000)
+            .checked_div(requests)
+            .filter(|interval| (1..=MAX_INTERVAL).contains(interval));
         let interval = interval.ok_or("a rate must be from 1 request per day to 1000000 per second")?;
         if !(1..=MAX_MICROSECONDS).contains(&interval.saturating_mul(burst)) {
             return Err("a burst must be at least 1, and at most the requests of 35 years");

@@ -116,7 +116,11 @@ fn split_urls(list: &str) -> Vec<&str> {
     let mut urls = Vec::new();
     let mut start = 0;
     for (comma, _) in list.match_indices(',') {
-        if list[comma + 1..].trim_start().split_once("://").is_some_and(|(it, _)| matches!(it, "redis" | "rediss")) {
+        if list[comma + 1..]
+            .trim_start()
+            .split_once("://")
+            .is_some_and(|(scheme, _)| matches!(scheme, "redis" | "rediss"))
+        {
             urls.push(&list[start..comma]);
             start = comma + 1;
         }

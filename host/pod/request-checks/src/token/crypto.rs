@@ -59,8 +59,9 @@ impl Verifier<Vec<u8>> for RingVerifier {
                 }
             }
             DecodingKeyKind::SecretOrDer(key) => {
-                let curve =
-                    |it: &'static dyn VerificationAlgorithm| UnparsedPublicKey::new(it, key).verify(message, tag);
+                let curve = |algorithm: &'static dyn VerificationAlgorithm| {
+                    UnparsedPublicKey::new(algorithm, key).verify(message, tag)
+                };
                 let mac = |digest| hmac::verify(&hmac::Key::new(digest, key), message, tag);
                 match self.algorithm {
                     Algorithm::ES256 => curve(&signature::ECDSA_P256_SHA256_FIXED),

@@ -114,7 +114,7 @@ impl Key {
 
 fn is_for_signatures(key: &Value) -> bool {
     key["use"].as_str().is_none_or(|purpose| purpose == "sig")
-        && key["key_ops"].as_array().is_none_or(|operations| operations.iter().any(|it| it == "verify"))
+        && key["key_ops"].as_array().is_none_or(|operations| operations.iter().any(|operation| operation == "verify"))
 }
 
 /// Rewrites what some providers write differently from RFC 7517, and removes the fields that are not used.

@@ -68,7 +68,7 @@ pub(crate) async fn logged_in(settings: &Value, prepare: impl FnOnce(&mut Behavi
 pub(crate) fn group_ids(count: usize) -> Vec<String> {
     let id = |number: usize| {
         let hex: String =
-            digest(&SHA256, &number.to_be_bytes()).as_ref().iter().map(|it| format!("{it:02x}")).collect();
+            digest(&SHA256, &number.to_be_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
         [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..32]].join("-")
     };
     (0..count).map(id).collect()
@@ -92,7 +92,7 @@ impl Browser {
             assert!(line.contains("; HttpOnly; SameSite=Lax;") && line.ends_with("; Secure"), "{line}");
             assert_eq!(response_headers(&decision, "cache-control"), ["no-store"]);
             let (name, value) = line.split(';').next().unwrap().split_once('=').unwrap();
-            self.0.retain(|(it, _)| it != name);
+            self.0.retain(|(own, _)| own != name);
             // Tests log in faster than a user can, so only the test of loops keeps the time of the last login.
             if !line.contains("Max-Age=0;") && !name.ends_with("-last") {
                 self.0.push((name.to_owned(), value.to_owned()));

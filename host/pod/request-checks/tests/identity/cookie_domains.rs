@@ -32,7 +32,7 @@ fn application(provider: &Provider, name: &str, changes: &Value) -> Oidc {
 }
 
 fn parameter(decision: &Decision, name: &str) -> String {
-    Url::parse(location(decision)).unwrap().query_pairs().find(|(it, _)| it == name).unwrap().1.into_owned()
+    Url::parse(location(decision)).unwrap().query_pairs().find(|(key, _)| key == name).unwrap().1.into_owned()
 }
 
 #[tokio::test]
@@ -150,7 +150,8 @@ async fn only_the_first_request_of_a_valid_session_waits_for_a_silent_provider()
 /// Returns a cookie in the released format, whose key depends on the policy's name. Its tokens last 10 minutes.
 fn released_cookie(issuer: &str, age_ms: u64) -> (String, String) {
     let parts = ["shop", "Ingress/old", issuer, "shop", "shop.example"];
-    let identity = digest(&SHA256, &parts.map(|it| [&it.len().to_le_bytes()[..], it.as_bytes()].concat()).concat());
+    let identity =
+        digest(&SHA256, &parts.map(|part| [&part.len().to_le_bytes()[..], part.as_bytes()].concat()).concat());
     let prefix = format!("__Secure-haptic-{:08x}-", u32::from_be_bytes(identity.as_ref()[..4].try_into().unwrap()));
     let issued_at = get_current_timestamp() * 1000 - age_ms;
     let id_token = token(issuer, 1, &json!({}));

@@ -93,8 +93,10 @@ async fn a_browser_that_loses_its_session_is_not_redirected_forever() {
 async fn a_refresh_that_fails_or_loses_a_claim_begins_a_new_login() {
     let settings = json!({ "required_claims": [["groups", "staff"]], "claim_headers": [["x-mail", "email"]] });
     let full = json!({ "sub": "ada", "groups": ["staff"], "email": "ada@shop.example" });
-    let log_in =
-        async || logged_in(&settings, |it| (it.claims, it.tokens) = (full.clone(), json!({ "expires_in": 1 }))).await;
+    let log_in = async || {
+        logged_in(&settings, |provider| (provider.claims, provider.tokens) = (full.clone(), json!({ "expires_in": 1 })))
+            .await
+    };
     for (claims, error) in
         [(json!({}), None), (json!({ "groups": ["staff"] }), None), (full.clone(), Some("invalid_request"))]
     {
@@ -120,7 +122,8 @@ async fn a_refresh_that_fails_or_loses_a_claim_begins_a_new_login() {
 
 #[tokio::test]
 async fn the_result_of_a_refresh_outlasts_its_lost_response() {
-    let (provider, oidc, browser) = logged_in(&json!({}), |it| it.tokens = json!({ "expires_in": 1 })).await;
+    let (provider, oidc, browser) =
+        logged_in(&json!({}), |provider| provider.tokens = json!({ "expires_in": 1 })).await;
     provider.behaviour().tokens = json!({});
     let is_refreshed =
         async || backend_header(&browser.clone().open(&oidc, "/").await, "authorization") == Some("Bearer access-2");
@@ -189,7 +192,8 @@ async fn a_login_without_user_info_leaves_no_session_and_links_to_a_new_one() {
 
 #[tokio::test]
 async fn a_claim_that_the_login_did_not_look_for_begins_one_new_login() {
-    let (provider, _, browser) = logged_in(&json!({}), |it| it.user_info = json!({ "sub": "ada", "team": "a" })).await;
+    let (provider, _, browser) =
+        logged_in(&json!({}), |provider| provider.user_info = json!({ "sub": "ada", "team": "a" })).await;
     for (changes, expected) in [
         (json!({ "required_claims": [["team", "a"]] }), 0),
         (json!({ "claim_headers": [["x-team", "team"]] }), 0),

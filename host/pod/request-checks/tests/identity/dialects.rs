@@ -18,10 +18,11 @@ async fn a_token_response_may_have_other_types_and_a_provider_no_keys() {
         json!({ "expires_in": 3599.5, "scope": ["openid"], "refresh_token": "" }),
         json!({ "expires_in": 0, "token_type": "bearer" }),
     ] {
-        let (_provider, oidc, mut browser) = logged_in(&json!({}), |it| it.tokens = tokens).await;
+        let (_provider, oidc, mut browser) = logged_in(&json!({}), |provider| provider.tokens = tokens).await;
         assert_eq!(browser.status(&oidc, "/").await, 0);
     }
-    let (provider, oidc, _) = logged_in(&json!({}), |it| (it.keys, it.hmac_secret) = (Vec::new(), Some(SECRET))).await;
+    let (provider, oidc, _) =
+        logged_in(&json!({}), |provider| (provider.keys, provider.hmac_secret) = (Vec::new(), Some(SECRET))).await;
     provider.behaviour().hmac_secret = Some("another secret of at least 32 bytes");
     assert_eq!(Browser::default().log_in(&provider, &oidc).await, 503);
 }
@@ -30,15 +31,15 @@ async fn a_token_response_may_have_other_types_and_a_provider_no_keys() {
 async fn user_info_adds_only_missing_claims_of_the_same_user() {
     let settings = json!({ "required_claims": [["groups", "staff"]], "claim_headers": [["x-mail", "email"]] });
     let info = |user: &str, group: &str| json!({ "sub": user, "groups": [group], "email": "other@shop.example" });
-    let (provider, oidc, mut browser) = logged_in(&settings, |it| {
-        it.claims = json!({ "email": "ada@shop.example" });
-        it.tokens = json!({ "expires_in": 1 });
-        it.user_info = info("ada", "staff");
+    let (provider, oidc, mut browser) = logged_in(&settings, |provider| {
+        provider.claims = json!({ "email": "ada@shop.example" });
+        provider.tokens = json!({ "expires_in": 1 });
+        provider.user_info = info("ada", "staff");
     })
     .await;
     assert_eq!(backend_header(&browser.open(&oidc, "/").await, "x-mail"), Some("ada@shop.example"));
     provider.behaviour().user_info = info("ada", "guests");
-    assert_eq!(eventually(async || Some(browser.status(&oidc, "/").await).filter(|it| *it != 0)).await, 403);
+    assert_eq!(eventually(async || Some(browser.status(&oidc, "/").await).filter(|status| *status != 0)).await, 403);
 
     provider.behaviour().user_info = info("eve", "staff");
     assert_eq!((browser.status(&oidc, "/logout").await, browser.log_in(&provider, &oidc).await), (303, 503));
@@ -66,8 +67,8 @@ async fn signed_user_info_needs_the_key_the_issuer_and_the_audience() {
 
 #[tokio::test]
 async fn a_login_needs_an_access_token_only_to_forward_it() {
-    let (provider, oidc, mut browser) = logged_in(&json!({ "forward_token": false }), |it| {
-        it.tokens = json!({ "access_token": null, "expires_in": null });
+    let (provider, oidc, mut browser) = logged_in(&json!({ "forward_token": false }), |provider| {
+        provider.tokens = json!({ "access_token": null, "expires_in": null });
     })
     .await;
     assert_eq!(browser.status(&oidc, "/").await, 0);
@@ -78,9 +79,9 @@ async fn a_login_needs_an_access_token_only_to_forward_it() {
 #[tokio::test]
 async fn a_logout_at_cognito_is_a_get_whatever_the_size_of_the_token() {
     for (claim, metadata) in [("cognito:groups", json!({})), ("groups", json!({ "claims_supported": null }))] {
-        let (provider, oidc, mut browser) = logged_in(&json!({ "post_logout_url": "/bye" }), |it| {
-            it.claims = json!({ claim: group_ids(80) });
-            it.metadata = metadata;
+        let (provider, oidc, mut browser) = logged_in(&json!({ "post_logout_url": "/bye" }), |provider| {
+            provider.claims = json!({ claim: group_ids(80) });
+            provider.metadata = metadata;
         })
         .await;
         let target = "https%3A%2F%2Fshop.example%2Fbye";
@@ -91,13 +92,13 @@ async fn a_logout_at_cognito_is_a_get_whatever_the_size_of_the_token() {
 
 #[tokio::test]
 async fn a_session_outlasts_one_refresh_without_user_info() {
-    let (provider, oidc, mut browser) = logged_in(&json!({ "required_claims": [["team", null]] }), |it| {
-        it.user_info = json!({ "sub": "ada", "team": "a" });
-        it.tokens = json!({ "expires_in": 1 });
+    let (provider, oidc, mut browser) = logged_in(&json!({ "required_claims": [["team", null]] }), |provider| {
+        provider.user_info = json!({ "sub": "ada", "team": "a" });
+        provider.tokens = json!({ "expires_in": 1 });
     })
     .await;
     provider.behaviour().user_info = json!({});
-    assert_eq!(eventually(async || Some(browser.status(&oidc, "/").await).filter(|it| *it != 0)).await, 303);
+    assert_eq!(eventually(async || Some(browser.status(&oidc, "/").await).filter(|status| *status != 0)).await, 303);
     assert_eq!(provider.requests("/token"), 3);
 }
 
@@ -126,7 +127,7 @@ async fn only_the_listed_tenants_log_in_at_a_document_of_its_own() {
     let callback = browser.begin_login(&provider, &oidc, "/").await;
     assert_eq!(browser.status(&oidc, &format!("{callback}/a/v2")).await, 303);
     provider.behaviour().claims = json!({ "iss": format!("{url}/b/v2") });
-    assert_eq!(eventually(async || Some(browser.status(&oidc, "/").await).filter(|it| *it != 0)).await, 303);
+    assert_eq!(eventually(async || Some(browser.status(&oidc, "/").await).filter(|status| *status != 0)).await, 303);
 }
 
 #[tokio::test]
@@ -144,14 +145,15 @@ async fn options_reach_the_provider_and_the_backend() {
     let logout = browser.open(&oidc, "/logout").await;
     assert!(location(&logout).ends_with(&format!("&post_logout_redirect_uri={target}&logout_uri={target}")));
 
-    let (provider, oidc, mut browser) = logged_in(&settings, |it| it.claims = json!({ "groups": group_ids(80) })).await;
+    let (provider, oidc, mut browser) =
+        logged_in(&settings, |provider| provider.claims = json!({ "groups": group_ids(80) })).await;
     let form = browser.open(&oidc, "/logout").await;
     let start = format!(r#"<form method="post" action="{}/logout">"#, provider.url);
     assert!(body(&form).contains(&start) && body(&form).contains(r#"name="id_token_hint" value="ey"#));
     assert!(browser.0.iter().all(|(name, _)| name.ends_with("-out")));
 
     let (_provider, oidc, mut browser) =
-        logged_in(&settings, |it| it.metadata = json!({ "end_session_endpoint": null })).await;
+        logged_in(&settings, |provider| provider.metadata = json!({ "end_session_endpoint": null })).await;
     assert_eq!(location(&browser.open(&oidc, "/logout").await), "https://shop.example/bye");
 }
 
@@ -161,7 +163,9 @@ async fn the_hosts_of_a_cookie_domain_share_a_session() {
     let oidc = load(&policy(&provider.url, &json!({ "cookie_domain": ".Shop.example" }))).unwrap();
     let cookies = |decision: &Decision| {
         let lines = response_headers(decision, "set-cookie");
-        assert!(lines.iter().all(|it| it.starts_with("__Secure-") && it.ends_with("; Domain=shop.example; Secure")));
+        assert!(
+            lines.iter().all(|line| line.starts_with("__Secure-") && line.ends_with("; Domain=shop.example; Secure"))
+        );
         lines.iter().map(|line| line.split(';').next().unwrap()).collect::<Vec<_>>().join("; ")
     };
     let begun = decide(&oidc, &Browser::default().request("/")).await;
@@ -198,7 +202,7 @@ async fn a_token_or_a_session_is_enough_and_neither_carries_the_other_identity()
     assert_eq!(status(&send(&Browser::default(), "other").await), 401);
     let by_session = send(&browser, "other").await;
     assert_eq!(
-        ["x-user", "x-program", "authorization"].map(|it| backend_header(&by_session, it)),
+        ["x-user", "x-program", "authorization"].map(|header| backend_header(&by_session, header)),
         [Some("ada"), None, None]
     );
 

@@ -71,14 +71,15 @@ fn response_headers<'a>(decision: &'a Decision, name: &str) -> Vec<&'a str> {
         Decision::Respond(response) => response.headers.iter().map(|(name, value)| (name, value)).collect(),
         Decision::Continue { response_edits, .. } => response_edits.iter().filter_map(field).collect(),
     };
-    fields.into_iter().filter(|(it, _)| *it == name).map(|(_, value)| str::from_utf8(value).unwrap()).collect()
+    fields.into_iter().filter(|(key, _)| *key == name).map(|(_, value)| str::from_utf8(value).unwrap()).collect()
 }
 
 /// Returns the value that the backend gets instead of the client's. Panics if the header is not edited.
 fn backend_header<'a>(decision: &'a Decision, name: &str) -> Option<&'a str> {
     let Decision::Continue { request_edits, .. } = decision else { panic!("{decision:?}") };
-    let edit =
-        request_edits.iter().find(|it| matches!(it, HeaderEdit::Set(it, _) | HeaderEdit::Remove(it) if it == name));
+    let edit = request_edits
+        .iter()
+        .find(|edit| matches!(edit, HeaderEdit::Set(edit, _) | HeaderEdit::Remove(edit) if edit == name));
     field(edit.unwrap()).map(|(_, value)| str::from_utf8(value).unwrap())
 }
 

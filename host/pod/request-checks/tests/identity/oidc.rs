@@ -136,7 +136,8 @@ async fn a_callback_needs_this_browsers_login_and_a_valid_id_token() {
 async fn cookies_hold_hundreds_of_groups_and_otherwise_only_those_that_count() {
     let groups = group_ids(400);
     let settings = json!({ "claim_headers": [["x-groups", "groups"]] });
-    let (provider, oidc, mut browser) = logged_in(&settings, |it| it.claims = json!({ "groups": groups[..200] })).await;
+    let (provider, oidc, mut browser) =
+        logged_in(&settings, |provider| provider.claims = json!({ "groups": groups[..200] })).await;
     assert_eq!(backend_header(&browser.open(&oidc, "/").await, "x-groups"), Some(&*groups[..200].join(",")));
     assert!(body(&browser.clone().open(&oidc, "/logout").await).contains("id_token_hint"));
 
@@ -153,7 +154,7 @@ async fn cookies_hold_hundreds_of_groups_and_otherwise_only_those_that_count() {
     assert!(status(&decision) == 503 && body(&decision).contains("use a shared store"), "{}", body(&decision));
 
     let requiring = |index: usize| json!({ "required_claims": [["groups", ["other", groups[index]]]] });
-    let (provider, oidc, mut browser) = logged_in(&requiring(399), |it| it.claims = many).await;
+    let (provider, oidc, mut browser) = logged_in(&requiring(399), |provider| provider.claims = many).await;
     let Decision::Continue { claims: Some(claims), .. } = browser.open(&oidc, "/").await else { panic!("denied") };
     assert_eq!((&claims["groups"], &claims["email"]), (&json!([groups[399]]), &json!("ada@shop.example")));
     assert!(browser.0.len() == 1 && browser.0[0].1.len() < 1000);
@@ -175,7 +176,7 @@ async fn parallel_and_late_requests_use_a_rotating_refresh_token_once() {
             requests.spawn(async move { browser.open(&oidc, "/").await });
         }
         let decisions = requests.join_all().await;
-        let is_old = |it: &&Decision| backend_header(it, "authorization") != Some("Bearer access-2");
+        let is_old = |decision: &&Decision| backend_header(decision, "authorization") != Some("Bearer access-2");
         (decisions.iter().filter(is_old).count() == 0).then_some(())
     })
     .await;
@@ -196,8 +197,10 @@ async fn a_session_that_cannot_be_refreshed_stops_with_its_token() {
     let statuses = tokio::join!(
         status_after(json!({ "expires_in": 1, "refresh_token": null }), |_| ()),
         status_after(json!({ "expires_in": 1 }), |provider| provider.refresh_token = None),
-        status_after(json!({ "expires_in": 1 }), |it| (it.refresh_token, it.error) = (None, Some("invalid_request"))),
-        status_after(json!({ "expires_in": 1 }), |it| (it.refresh_token, it.error) = (None, Some("invalid_client"))),
+        status_after(json!({ "expires_in": 1 }), |provider| (provider.refresh_token, provider.error) =
+            (None, Some("invalid_request"))),
+        status_after(json!({ "expires_in": 1 }), |provider| (provider.refresh_token, provider.error) =
+            (None, Some("invalid_client"))),
         status_after(json!({ "expires_in": 1 }), |provider| provider.is_down = true),
         status_after(json!({ "expires_in": 1 }), |provider| provider.claims = json!({ "sub": "eve" })),
     );

@@ -80,7 +80,10 @@ impl Provider {
                 std::future::pending::<()>().await;
             }
             let mut state = state.lock();
-            headers.get("authorization").map_or("", |it| it.to_str().unwrap()).clone_into(&mut state.authorization);
+            headers
+                .get("authorization")
+                .map_or("", |value| value.to_str().unwrap())
+                .clone_into(&mut state.authorization);
             // A pooled connection could expire when a test moves the clock.
             ([("connection", "close")], state.respond(uri.path(), &body))
         };
@@ -93,7 +96,7 @@ impl Provider {
     }
 
     pub(crate) fn requests(&self, path: &str) -> usize {
-        self.behaviour().paths.iter().filter(|it| *it == path).count()
+        self.behaviour().paths.iter().filter(|requested| *requested == path).count()
     }
 
     /// Logs the user in, and returns the target of the callback.
@@ -146,7 +149,7 @@ impl Behaviour {
                 |tokens| Json(tokens).into_response(),
             ),
             "/revoke" => {
-                self.refresh_token.take_if(|it| *it == form["token"]);
+                self.refresh_token.take_if(|current| *current == form["token"]);
                 StatusCode::OK.into_response()
             }
             "/redirect" => Redirect::temporary("/keys").into_response(),
@@ -165,7 +168,7 @@ impl Behaviour {
         } else if self.refresh_token.take()? != form["refresh_token"] {
             return None;
         }
-        let number = self.paths.iter().filter(|it| *it == "/token").count();
+        let number = self.paths.iter().filter(|requested| *requested == "/token").count();
         self.refresh_token = Some(format!("refresh.{number}"));
         let changes = merged(json!({ "nonce": nonce }), &self.claims);
         let id_token = match self.hmac_secret {

@@ -93,8 +93,9 @@ impl Evaluation<'_> {
                 Verdict::Deny(denial) if !policy.satisfy_any => return Err(self.deny(denial)),
                 // A challenge lets the client try again, so it wins over other denials.
                 Verdict::Deny(denial) => {
-                    let is_challenge =
-                        |it: &Denial| it.status == 401 && (!it.headers.is_empty() || denial.headers.is_empty());
+                    let is_challenge = |challenge: &Denial| {
+                        challenge.status == 401 && (!challenge.headers.is_empty() || denial.headers.is_empty())
+                    };
                     denied = denied.filter(is_challenge).or(Some(denial));
                 }
             }

@@ -27,7 +27,7 @@ impl Evaluation<'_> {
             None => Err(Reply::error_page(503).into()),
             Some(CheckResult::Respond { status, headers, body }) => {
                 let caching: Vec<_> =
-                    headers.iter().filter(|(name, _)| name == b"cache-control").map(|it| &it.1).collect();
+                    headers.iter().filter(|(name, _)| name == b"cache-control").map(|header| &header.1).collect();
                 self.response.check_caching = (!caching.is_empty()).then(|| bstr::join(", ", caching));
                 let headers = if has_login { self.sessions.keep_issued(headers) } else { headers.clone() };
                 Err(self.reply_with(*status, headers, Some(body.clone()).filter(|body| !body.is_empty())))

@@ -11,8 +11,9 @@ use crate::{Reply, response::Edit};
 fn is_allowed(allowed: &str, origin: &[u8], others: &[u8]) -> bool {
     let Some((before, after)) = allowed.rsplit_once('*') else { return allowed.as_bytes() == origin };
     let middle = origin.strip_prefix(before.as_bytes()).and_then(|rest| rest.strip_suffix(after.as_bytes()));
-    let is_labels =
-        |it: &[u8]| !it.is_empty() && it.iter().all(|byte| byte.is_ascii_alphanumeric() || others.contains(byte));
+    let is_labels = |labels: &[u8]| {
+        !labels.is_empty() && labels.iter().all(|byte| byte.is_ascii_alphanumeric() || others.contains(byte))
+    };
     allowed == "*" || allowed.as_bytes() == origin || middle.is_some_and(is_labels)
 }
 

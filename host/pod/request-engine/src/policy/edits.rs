@@ -83,7 +83,8 @@ impl Evaluation<'_> {
         let mut edits = Vec::new();
         for kinds in [&["hide"][..], &["add", "always"], &["set"]] {
             let is_of_kind = |[kind, ..]: &&[String; 3]| kinds.contains(&kind.as_str());
-            let innermost = blocks.iter().rposition(|block: &&Block| block.response.iter().any(|it| is_of_kind(&it)));
+            let innermost =
+                blocks.iter().rposition(|block: &&Block| block.response.iter().any(|edit| is_of_kind(&edit)));
             let Some(innermost) = innermost else { continue };
             let first = if kinds == ["set"] { 0 } else { innermost };
             for [kind, name, text] in blocks[first..].iter().flat_map(|block| &block.response).filter(is_of_kind) {
@@ -156,7 +157,9 @@ impl Evaluation<'_> {
             edits.extend(edits_caching.then_some(Edit::EndOuter));
         }
         edits.extend(
-            check_caching.into_iter().flat_map(|it| [Edit::remove("cache-control"), Edit::add("cache-control", it)]),
+            check_caching
+                .into_iter()
+                .flat_map(|value| [Edit::remove("cache-control"), Edit::add("cache-control", value)]),
         );
         edits.extend(take(&mut self.sessions).into_edits());
         ResponsePlan { edits, backend, error_service, checks: self.response_checks() }

@@ -26,7 +26,7 @@ impl<'a> Evaluation<'a> {
     pub(super) fn check_external_auth(&mut self) -> Step<Verdict> {
         let Some(auth) = &self.level.policy.auth else { return Ok(Verdict::NotApplicable) };
         let is_under =
-            |start: &String| [self.rules.path(), self.request.target].iter().all(|it| it.starts_with_str(start));
+            |start: &String| [self.rules.path(), self.request.target].iter().all(|path| path.starts_with_str(start));
         if auth.exempt.as_ref().is_some_and(is_under) {
             return Ok(Verdict::NotApplicable);
         }
@@ -161,8 +161,9 @@ impl<'a> Evaluation<'a> {
         let remote = match &destination.name {
             None => None,
             Some(name) => {
-                let name =
-                    String::from_utf8(self.expand(name)?).ok().filter(|it| text::is_word(it, 1..=usize::MAX, "._:-"));
+                let name = String::from_utf8(self.expand(name)?)
+                    .ok()
+                    .filter(|host| text::is_word(host, 1..=usize::MAX, "._:-"));
                 let name = name.ok_or(EngineError::InvalidRemoteName)?;
                 Some(Remote { name, port: destination.port, address: destination.address.clone() })
             }

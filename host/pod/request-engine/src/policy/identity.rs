@@ -41,7 +41,7 @@ enum Reservation<'a> {
 /// service has returned, except those that describe its response.
 fn is_copied(names: &[String], name: &[u8], is_returned: impl Fn() -> bool) -> bool {
     let has_start = |start: &str| name.get(..start.len()).is_some_and(|own| is_same_name(own, start.as_bytes()));
-    let is_any = |list: &[&str]| list.iter().any(|it| is_same_name(name, it.as_bytes()));
+    let is_any = |list: &[&str]| list.iter().any(|listed| is_same_name(name, listed.as_bytes()));
     let covers = |text: &String| match text.strip_suffix('*') {
         Some("") => is_returned() && !has_start("content-") && !is_any(&["date", "server", "set-cookie"]),
         Some(start) => has_start(start),
@@ -69,7 +69,7 @@ impl<'a> Identity<'a> {
         self.reservations[..count].iter().any(|reservation| match reservation {
             Reservation::Name(own) => is_same_name(own, name) && !is_hop_header(name),
             Reservation::Copied(names, response) => is_copied(names, name, || {
-                response.iter().flat_map(|it| &it.headers).any(|(returned, _)| is_same_name(returned, name))
+                response.iter().flat_map(|response| &response.headers).any(|(returned, _)| is_same_name(returned, name))
             }),
         })
     }
@@ -87,7 +87,8 @@ impl<'a> Evaluation<'a> {
         let policy = &self.level.policy;
         if policy.basic.is_some() && self.entered < self.target.levels.len() && self.identity.hidden_password.is_none()
         {
-            let is_basic = |header: &&[u8]| header.get(..6).is_some_and(|it| it.eq_ignore_ascii_case(b"basic "));
+            let is_basic =
+                |header: &&[u8]| header.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"basic "));
             if let Some(header) = self.headers.last("authorization").filter(is_basic) {
                 self.identity.hidden_password = Some((header.to_vec(), self.entered));
                 self.headers.remove("authorization");

@@ -30,7 +30,8 @@ impl Evaluation<'_> {
             }
             self.limits.limiting.push(level);
             if limits.connections > 0 && self.limits.connections.is_none() {
-                let key = format!("{}|{}", self.request.route, client.map(|it| it.to_string()).unwrap_or_default());
+                let key =
+                    format!("{}|{}", self.request.route, client.map(|address| address.to_string()).unwrap_or_default());
                 self.limits.connections = Some(self.environment.count_connection(&key)?);
             }
             if let Some(rates) = limits.rates.as_deref().filter(|_| self.limits.exceeded.is_none())

@@ -22,7 +22,7 @@ impl Evaluation<'_> {
 
     pub(super) fn send_mirrors(&mut self, destination: Option<&Subrequest>) -> Step {
         let Some(mirrors) = &self.filters.mirror else { return Ok(()) };
-        let omits_body = self.level.policy.mirror.as_ref().is_some_and(|it| it.body.as_deref() == Some(""));
+        let omits_body = self.level.policy.mirror.as_ref().is_some_and(|mirror| mirror.body.as_deref() == Some(""));
         let Some(body_bytes) = omits_body.then_some(0).or_else(|| self.mirrored_bytes()) else { return Ok(()) };
         let mut headers = self.headers.clone();
         headers.remove_where(|name| HOP_HEADERS.contains(&name));

@@ -29,8 +29,8 @@ impl<'a> Evaluation<'a> {
         let reads_path = !self.target.model.checks.is_empty()
             || self.target.levels.iter().any(|level| level.has_blocks() || level.policy.auth.is_some());
         // A backend may not resolve `/admin/../a`, and a URL parser takes `//a/admin` for `/admin`.
-        let has_host =
-            segments.first().is_some_and(Vec::is_empty) && segments.iter().filter(|it| !it.is_empty()).count() > 1;
+        let has_host = segments.first().is_some_and(Vec::is_empty)
+            && segments.iter().filter(|segment| !segment.is_empty()).count() > 1;
         if has_host || segments.iter().any(|segment| segment == b".." || reads_path && segment == b".") {
             return Ok(false);
         }

@@ -133,7 +133,7 @@ impl<'a> Evaluation<'a> {
             self.rules.blocks.truncate(outer);
             let location = self.select_location()?;
             self.rules.is_in_location = location.is_some();
-            self.rules.is_not_found = location.is_some_and(|it| !it.proxy);
+            self.rules.is_not_found = location.is_some_and(|location| !location.proxy);
             if round > 0 && location.is_none() && !self.is_on_route()? {
                 return Ok(Flow::Break);
             }
@@ -319,7 +319,7 @@ impl<'a> Evaluation<'a> {
         let wanted = &other.policy;
         let block = &own.policy.location;
         let wanted_block = &wanted.location;
-        other.checks.iter().all(|check| own.checks.iter().any(|it| it.id == check.id))
+        other.checks.iter().all(|check| own.checks.iter().any(|own_check| own_check.id == check.id))
             && covers(&own.policy.guards, &wanted.guards)
             && covers(&block.access, &wanted_block.access)
             && covers(&block.locations, &wanted_block.locations)

@@ -67,7 +67,8 @@ impl Sessions {
 /// Removes the cookies of logins from a request, and returns them.
 fn take_cookies(headers: &mut Headers<'_>) -> Vec<Vec<u8>> {
     let pairs = headers.values("cookie").flat_map(|value| value.split_str(";")).map(<[u8]>::trim_ascii);
-    let (of_logins, others): (Vec<_>, Vec<_>) = pairs.filter(|it| !it.is_empty()).partition(|it| is_of_login(it));
+    let (of_logins, others): (Vec<_>, Vec<_>) =
+        pairs.filter(|pair| !pair.is_empty()).partition(|pair| is_of_login(pair));
     if of_logins.is_empty() {
         return Vec::new();
     }

@@ -52,7 +52,7 @@ impl Evaluation<'_> {
                     continue;
                 }
                 Part::Group(index) => {
-                    groups.unwrap_or(&self.rules.groups).get(index).map(|it| escape(it)).unwrap_or_default()
+                    groups.unwrap_or(&self.rules.groups).get(index).map(|group| escape(group)).unwrap_or_default()
                 }
                 Part::Variable(name) => {
                     // Even a variable without a value may have scanned a long header.
@@ -106,7 +106,9 @@ impl Evaluation<'_> {
     fn family_variable(&mut self, name: &str) -> Step<Vec<u8>> {
         let header = name.strip_prefix("http_").map(|rest| rest.replace('_', "-"));
         // The proxy replaces these headers, but nginx's variables have the client's own.
-        if let Some((header, sent)) = header.as_ref().and_then(|it| Some((it, self.request.forwarding.get(it)?))) {
+        if let Some((header, sent)) =
+            header.as_ref().and_then(|header| Some((header, self.request.forwarding.get(header)?)))
+        {
             return Ok(if self.target.is_nginx() {
                 sent.to_vec()
             } else {

@@ -245,8 +245,9 @@ impl Router<'_> {
         let targets: Vec<_> = targets.collect::<Option<_>>().ok_or(EngineError::InvalidTarget)?;
         let Some(routed) = lookup.routed else {
             let mut rest = self.environment.draw(targets.iter().map(|(weight, _)| u64::from(*weight)).sum());
-            let drawn =
-                targets.iter().find(|(weight, _)| rest.checked_sub((*weight).into()).map(|it| rest = it).is_none());
+            let drawn = targets
+                .iter()
+                .find(|(weight, _)| rest.checked_sub((*weight).into()).map(|remainder| rest = remainder).is_none());
             if targets.len() > 1 {
                 self.environment.note(format_args!("one of {} backends is drawn by weight", targets.len()));
             }

@@ -174,7 +174,7 @@ impl Router<'_> {
         let of_pattern = TargetText::split(&pattern);
         let of_prefix = TargetText::split(&prefix);
         let restrictions =
-            |text| Target::decode(text).map(|(it, _)| Restrictions::of(&it)).ok_or(EngineError::InvalidTarget);
+            |text| Target::decode(text).map(|(target, _)| Restrictions::of(&target)).ok_or(EngineError::InvalidTarget);
         let winner = if !of_prefix.is_guarded() || of_pattern.is_closed() {
             Winner::Pattern
         } else if !of_pattern.is_guarded() || of_prefix.is_closed() {

@@ -17,7 +17,9 @@ fn auth(fields: Value) -> Value {
 /// Returns the backend's target, or the status followed by the location or the body.
 fn outcome(world: &mut World, target: &Target, request: &str) -> String {
     match world.decide(target, request).unwrap().action {
-        Action::Forward(forward) => forward.target.map_or("unchanged".to_owned(), |it| it.to_str_lossy().into()),
+        Action::Forward(forward) => {
+            forward.target.map_or("unchanged".to_owned(), |target| target.to_str_lossy().into())
+        }
         Action::Reply(Reply { status, headers, body }) => {
             let location = headers.into_iter().find(|(name, _)| name == b"location").map(|(_, value)| value);
             let body = if let ReplyBody::Text(text) = body { text } else { b"page".to_vec() };

@@ -81,9 +81,9 @@ fn access_control() -> impl Strategy<Value = AccessControl> {
         ("auth", rarely(services).boxed()),
         (
             "certificate",
-            option::weighted(0.1, any::<bool>().prop_map(|it| json!({ "ca": "", "required": it }))).boxed(),
+            option::weighted(0.1, any::<bool>().prop_map(|required| json!({ "ca": "", "required": required }))).boxed(),
         ),
-        ("satisfy_any", any::<bool>().prop_map(|it| Some(json!(it))).boxed()),
+        ("satisfy_any", any::<bool>().prop_map(|flag| Some(json!(flag))).boxed()),
     ];
     fields
         .map(|(name, value)| value.prop_map(move |value| Some((name.to_owned(), value?))))
@@ -140,7 +140,7 @@ proptest! {
             let address: std::net::IpAddr = client.parse().unwrap();
             let is_excluded = match &protection {
                 Protection::Login => true,
-                Protection::Networks(all) => all.iter().all(|it| !it.parse::<IpNet>().unwrap().contains(&address)),
+                Protection::Networks(all) => all.iter().all(|network| !network.parse::<IpNet>().unwrap().contains(&address)),
                 Protection::None => false,
             };
             // A trusted proxy or a source of the PROXY protocol can name any client.

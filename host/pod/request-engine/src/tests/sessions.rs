@@ -33,7 +33,7 @@ fn each_login_gets_all_sessions_and_the_backend_none() {
     let mut world = World { check_results: results.into(), ..World::default() };
     assert_eq!(request_edits(&mut world, &target, "").added, [field("cookie", "cart=7; haptic-theme=dark")]);
     let sessions = field("x-haptic-sessions", &format!("{OWN}; {OTHER}"));
-    assert!(world.check_headers.len() == 2 && world.check_headers.iter().all(|it| it.contains(&sessions)));
+    assert!(world.check_headers.len() == 2 && world.check_headers.iter().all(|headers| headers.contains(&sessions)));
 }
 
 #[test]

@@ -63,8 +63,8 @@ impl Memory {
     fn add(&self, used: &AtomicU64, bytes: u64, limit: u64, is_eligible: impl Fn(&Pool) -> bool) -> bool {
         while !try_add(used, bytes, limit) {
             let pools = self.pools().into_iter().filter(|pool| bytes <= limit && is_eligible(pool));
-            let sizes =
-                pools.filter_map(|it| Some(((it.tenant.memory_bytes.load(Relaxed), it.evictable_bytes()?), it)));
+            let sizes = pools
+                .filter_map(|pool| Some(((pool.tenant.memory_bytes.load(Relaxed), pool.evictable_bytes()?), pool)));
             let Some((_, largest)) = sizes.max_by_key(|(size, _)| *size) else { return false };
             largest.evict();
         }

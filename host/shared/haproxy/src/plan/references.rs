@@ -111,8 +111,10 @@ impl<'a> References<'a> {
                 _ => Some(Usage::Other),
             }
         });
-        let enclosing = index.directories.iter().filter(|it| last_component(it.word) == last_component(directory));
-        let enclosing = enclosing.map(|it| if it.keyword.ends_with("crt") { Usage::Directory } else { Usage::Other });
+        let enclosing =
+            index.directories.iter().filter(|listed| last_component(listed.word) == last_component(directory));
+        let enclosing =
+            enclosing.map(|directory| if directory.keyword.ends_with("crt") { Usage::Directory } else { Usage::Other });
         named.chain(enclosing).collect()
     }
 
@@ -141,7 +143,7 @@ impl<'a> References<'a> {
     fn searched(&self) -> impl Iterator<Item = &'a File> {
         let records = &self.input.next.files;
         self.texts().iter().copied().filter(move |file| {
-            file.kind != FileKind::CrtList || records.get(&file.path).is_none_or(|it| it.entries.is_opaque())
+            file.kind != FileKind::CrtList || records.get(&file.path).is_none_or(|record| record.entries.is_opaque())
         })
     }
 
@@ -183,8 +185,10 @@ impl<'a> References<'a> {
             for file in self.searched() {
                 // A crt-list names its certificates without a keyword.
                 let is_list = file.kind == FileKind::CrtList;
-                let parts =
-                    file.content.chunks().flat_map(|it| if is_list { vec![it] } else { lines_with(it, &finders) });
+                let parts = file
+                    .content
+                    .chunks()
+                    .flat_map(|chunk| if is_list { vec![chunk] } else { lines_with(chunk, &finders) });
                 for line in parts.flat_map(statements) {
                     self.search(line, file.kind, &mut index);
                 }

@@ -272,7 +272,8 @@ impl Run<'_> {
             return Err(dump.to_error(&show));
         }
         let wanted: HashSet<_> = lines::map_entries(&content).collect();
-        let (kept, deleted): (Vec<_>, Vec<_>) = lines::dumped_entries(&dump.text).partition(|it| wanted.contains(it));
+        let (kept, deleted): (Vec<_>, Vec<_>) =
+            lines::dumped_entries(&dump.text).partition(|entry| wanted.contains(entry));
         if deleted.is_empty() {
             return Ok(());
         }

@@ -66,7 +66,7 @@ fn entry_changes_after_its_new_backend_and_before_its_old_one_is_removed() {
     next.backends.remove(1);
     let decided = diff(&declaring(next, "b3|y", "b3"), &settled(&old, MinorVersion::new(3, 4), &inventory(&old)));
     let ops = short(&decided.ops);
-    let position = |op: &str| ops.iter().position(|it| it.starts_with(op)).unwrap();
+    let position = |op: &str| ops.iter().position(|actual| actual.starts_with(op)).unwrap();
     assert!(position("publish b3") < position("map_set") && position("map_set") < position("unpublish b2"), "{ops:?}");
 }
 

@@ -168,7 +168,8 @@ fn stats(worker: &Worker, name: &str) -> Vec<String> {
     let text = worker.show(&format!("show stat {name} -1 -1"));
     let mut rows = text.lines().map(|line| line.split(',').collect::<Vec<_>>());
     let header = rows.next().unwrap();
-    let columns = ["svname", "slim", "status", "check_status"].map(|name| header.iter().position(|it| *it == name));
+    let columns =
+        ["svname", "slim", "status", "check_status"].map(|name| header.iter().position(|column| *column == name));
     // Without `fullconn`, a backend's limit is 0 or 1, and both mean that servers take their full `maxconn`.
     let cell = |text: &str| if text == "1" { "0".to_owned() } else { text.trim_start_matches("* ").to_owned() };
     let mut rows: Vec<_> = rows.map(|row| columns.map(|column| cell(row[column.unwrap()])).join(" ")).collect();

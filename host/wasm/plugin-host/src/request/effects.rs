@@ -34,7 +34,8 @@ fn ensure(condition: bool, message: impl FnOnce() -> String) -> Result<(), Strin
 fn may_escape(path: &str) -> bool {
     let decoded: Vec<u8> = percent_decode_str(path).collect();
     let mut segments = decoded.split(|byte| b"/\\".contains(byte));
-    matches!(decoded[..], [_, b'/' | b'\\', ..]) || segments.any(|it| it == b".." || it.starts_with(b"..;"))
+    matches!(decoded[..], [_, b'/' | b'\\', ..])
+        || segments.any(|segment| segment == b".." || segment.starts_with(b"..;"))
 }
 
 impl Granted {
@@ -57,7 +58,7 @@ impl Granted {
         self.require_request_phase()?;
         self.need(self.grants.target, "target")?;
         ensure(
-            text.len() <= MAX_TARGET_PART_BYTES && text.bytes().all(|it| it.is_ascii_graphic() && it != b'#'),
+            text.len() <= MAX_TARGET_PART_BYTES && text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#'),
             || format!("a path or query must be percent-encoded, and have at most {MAX_TARGET_PART_BYTES} bytes"),
         )
     }

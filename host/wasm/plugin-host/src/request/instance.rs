@@ -239,7 +239,7 @@ fn call_with_request(
     request: &CheckRequest,
     client: &str,
 ) -> GuestResult {
-    let claims = request.claims.as_deref().map(|it| serde_json::to_string(it).expect("claims are JSON values"));
+    let claims = request.claims.as_deref().map(|claims| serde_json::to_string(claims).expect("claims are JSON values"));
     let request = abi::AbiRequest {
         method: &request.method,
         scheme: &request.scheme,

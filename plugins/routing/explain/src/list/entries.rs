@@ -54,7 +54,7 @@ fn implied_entries(entry: &Entry) -> Vec<(String, String, String)> {
         TLS_HOSTS => entry
             .value
             .strip_suffix(":tls")
-            .map(|it| with(PREFIX, &format!("{}/", entry.key), it))
+            .map(|stem| with(PREFIX, &format!("{}/", entry.key), stem))
             .into_iter()
             .collect(),
         _ => Vec::new(),
@@ -68,7 +68,7 @@ fn pattern(key: &str) -> Option<(&str, Match)> {
     let rest = regex.strip_prefix("(?i)");
     let ignore_case = rest.is_some();
     let rest = rest.unwrap_or(&regex).strip_prefix('^')?;
-    let (kind, path) = match rest.strip_prefix("(?:").and_then(|it| it.strip_suffix(')')) {
+    let (kind, path) = match rest.strip_prefix("(?:").and_then(|inner| inner.strip_suffix(')')) {
         Some(path) => (PathType::Regex, path.to_owned()),
         None if !ignore_case => (PathType::Root, "/".to_owned()),
         None => match rest.strip_suffix('$').filter(|start| !start.ends_with('\\')) {

@@ -52,7 +52,7 @@ impl Listener {
         let (socket, host) = entries.first().and_then(|entry| entry.key.split_once('|')).unwrap_or_default();
         let mut listener = Self { description: format!("listener {name}"), host: host.to_owned(), ..Self::default() };
         // The socket of a Gateway is `routes:NAMESPACE/NAME:PORT`, and a suffix names its hop.
-        let Some((gateway, rest)) = socket.strip_prefix("routes:").and_then(|it| it.split_once(':')) else {
+        let Some((gateway, rest)) = socket.strip_prefix("routes:").and_then(|address| address.split_once(':')) else {
             return listener;
         };
         let (port, hop) = rest.split_once('/').unwrap_or((rest, ""));

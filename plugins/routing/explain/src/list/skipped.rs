@@ -41,7 +41,8 @@ impl Object {
         let of_rules = items("rules").map(|rule| &rule["host"]);
         let all = of_rules.chain(items("hostnames")).chain(items("hosts"));
         let names = all.chain([&self.spec["host"], &self.spec["hostname"]]).filter_map(Value::as_str);
-        let hosts = translation::distinct(names.filter(|it| !it.is_empty()).take(MAX_HOSTS).map(printable).collect());
+        let hosts =
+            translation::distinct(names.filter(|name| !name.is_empty()).take(MAX_HOSTS).map(printable).collect());
         if hosts.is_empty() && ROUTE_KINDS.contains(&self.kind.as_str()) { vec![String::new()] } else { hosts }
     }
 }

@@ -76,7 +76,8 @@ pub(crate) fn read(render: &mut Render<'_>, row: &mut Row, value: &str) -> Optio
         add_test(row, &expand(render, test));
     }
     let list = if targets.starts_with('@') { expand(render, targets.split('|').next()?) } else { targets.into() };
-    let target = |text: &str| text.split_once('*').map(|(weight, it)| (weight.parse().ok(), expand(render, it)));
+    let target =
+        |text: &str| text.split_once('*').map(|(weight, target)| (weight.parse().ok(), expand(render, target)));
     translation::non_empty(list.split('!').filter_map(target).collect())
 }
 
@@ -123,7 +124,8 @@ fn add_target(row: &mut Row, target: &route_model::Target, weight: Option<u64>, 
     let canary = target.policy.canary.as_ref();
     let rest = canary.map(|canary| canary.total.saturating_sub(canary.weight));
     row.targets.push(Target { weight: weight.or(rest), ..Target::of_backend(&target.backend) });
-    row.targets.extend(canary.map(|it| Target { weight: Some(it.weight), ..Target::of_backend(&it.backend) }));
+    row.targets
+        .extend(canary.map(|canary| Target { weight: Some(canary.weight), ..Target::of_backend(&canary.backend) }));
 }
 
 /// Returns whether `routed/10-closed-paths` or `routed/10-closed-routes` denies all requests of the route.

@@ -108,7 +108,7 @@ impl Listeners<'_> {
         let closest = if host.is_empty() { Vec::new() } else { closest_certificates(loaded, host) };
         let mut served = Vec::new();
         for pair in loaded {
-            let mut names = Vec::from_iter(closest.iter().any(|it| it.path == pair.path).then(|| host.clone()));
+            let mut names = Vec::from_iter(closest.iter().any(|other| other.path == pair.path).then(|| host.clone()));
             for name in pair.names().filter(|name| name != host) {
                 if self.is_closest(translation, listener, name)? {
                     names.push(name.to_owned());
@@ -118,7 +118,8 @@ impl Listeners<'_> {
         }
         for (index, (KeyPair { path, .. }, names)) in loaded.iter().zip(&served).enumerate() {
             // HAProxy prefers a wildcard's ECDSA certificate to a host's own RSA one.
-            let is_covered = |name: &&String| with_wildcards(name).nth(1).is_some_and(|it| names.contains(&it));
+            let is_covered =
+                |name: &&String| with_wildcards(name).nth(1).is_some_and(|wildcard| names.contains(&wildcard));
             let mut of_gateway = Vec::new();
             for wildcard in names.iter().filter(|name| self.verdicts.is_some() && name.starts_with('*')) {
                 of_gateway.extend(tenants::sets::own_hosts(translation, self.id, &listener.port, wildcard)?);

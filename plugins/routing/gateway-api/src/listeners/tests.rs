@@ -64,7 +64,8 @@ fn a_class_reports_a_supported_version_only_from_the_crds() {
     for (version, expected) in
         [(None, "Unknown"), (Some("v1.6.3"), "True"), (Some("v1.7.0"), "True"), (Some("v1.60.0"), "False")]
     {
-        let metadata = version.map(|it| json!({ "annotations": { "gateway.networking.k8s.io/bundle-version": it } }));
+        let metadata =
+            version.map(|version| json!({ "annotations": { "gateway.networking.k8s.io/bundle-version": version } }));
         let mut world =
             json!({ "object customresourcedefinitions gateways.gateway.networking.k8s.io metadata": metadata });
         let class = run(&mut world, "class", &object("haptic", &json!({})));

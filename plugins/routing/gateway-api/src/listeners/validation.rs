@@ -113,7 +113,7 @@ impl Listeners<'_> {
             let message =
                 format!("another listener of Gateway {id} uses this port for another protocol; choose another port");
             report.conflict = Some(Problem(Reason::ProtocolConflict, message));
-        } else if let Some(verdict) = self.verdicts.iter().flatten().nth(index).filter(|it| !it.is_empty()) {
+        } else if let Some(verdict) = self.verdicts.iter().flatten().nth(index).filter(|verdict| !verdict.is_empty()) {
             report.conflict = Some(Problem::new(Reason::HostnameConflict, verdict));
         } else if self.owner_of(translation, listener, host)?.as_ref() != Some(&self.owner) {
             let message =
@@ -135,7 +135,7 @@ impl Listeners<'_> {
 
     /// Rejects a listener that cannot validate clients, if `perPort` can be meant for no other listener.
     fn check_unvalidated(&self, translation: &mut Translation, listener: &Listener, port: &Port) -> Option<Problem> {
-        let has_certificates = |it: &Listener| !it.tls.certificate_refs.is_empty();
+        let has_certificates = |listener: &Listener| !listener.tls.certificate_refs.is_empty();
         let is_for_others = port.family == Family::Tls
             && !has_certificates(listener)
             && self.all.iter().any(|other| other.port == listener.port && has_certificates(other));

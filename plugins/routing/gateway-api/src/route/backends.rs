@@ -58,8 +58,8 @@ impl Scope<'_> {
 
 /// Returns the problem of a port's BackendTLSPolicy, for which its backend has no servers.
 fn find_invalid_policy(translation: &mut Translation, namespace: &str, service: &str, port: &str) -> Option<Problem> {
-    let policies =
-        [port, ""].map(|it| translation.value(Query::first("gateway-policies", json!([namespace, service, it]))));
+    let policies = [port, ""]
+        .map(|section| translation.value(Query::first("gateway-policies", json!([namespace, service, section]))));
     let policy = policies.into_iter().find(|policy| !policy.is_null())?;
     let Problem(reason, message) = translation::parse(&policy["problem"]).ok()?;
     Some(Problem(reason, format!("BackendTLSPolicy {namespace}/{} is invalid: {message}", text_of(&policy["name"]))))

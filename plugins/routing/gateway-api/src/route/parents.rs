@@ -182,7 +182,9 @@ pub(super) fn find_unusable(translation: &mut Translation, parents: &mut [Parent
             let claim = |name: &str| Query::count("gateway-host-claims", json!([gateway, port, family, name]));
             let claimed: Vec<_> = closer.filter(|name| translation.value(claim(name)).as_u64() > Some(0)).collect();
             let has = |name: &String| {
-                attachments.iter().any(|it| (&it.gateway, &it.port, &it.listener_host) == (gateway, port, name))
+                attachments.iter().any(|attachment| {
+                    (&attachment.gateway, &attachment.port, &attachment.listener_host) == (gateway, port, name)
+                })
             };
             if let Some(name) = claimed.first().filter(|name| !has(name)) {
                 let next_step = "attach the route to that listener";

@@ -70,7 +70,10 @@ impl Scope<'_> {
 
     /// Returns the pairs of a listener and a host name.
     pub(super) fn places(&self) -> Vec<[String; 2]> {
-        self.group.iter().flat_map(|it| it.hosts.iter().map(|host| [it.listener.clone(), host.clone()])).collect()
+        self.group
+            .iter()
+            .flat_map(|attachment| attachment.hosts.iter().map(|host| [attachment.listener.clone(), host.clone()]))
+            .collect()
     }
 }
 
@@ -98,10 +101,12 @@ impl Pattern {
         let own = &self.protection;
         let text = &self.text;
         let path = path.trim_end_matches('/');
-        let winners =
-            own.restrictions.iter().flat_map(|own| other.restrictions.iter().map(|it| own.against_prefix(it)));
+        let winners = own
+            .restrictions
+            .iter()
+            .flat_map(|own| other.restrictions.iter().map(|restrictions| own.against_prefix(restrictions)));
         match if other.restrictions.is_empty() { Winner::Pattern } else { winners.max()? } {
-            Winner::Pattern if own.limits.iter().all(|own| other.limits.iter().all(|it| own.include(it))) => None,
+            Winner::Pattern if own.limits.iter().all(|own| other.limits.iter().all(|limit| own.include(limit))) => None,
             Winner::Pattern => Some(format!(
                 "the pattern {text} takes requests from the prefix {path} of {route}, whose limits do not apply to them"
             )),
@@ -121,7 +126,7 @@ impl Pattern {
 impl Protection {
     fn of(targets: &[Target]) -> Self {
         let mut restrictions: Vec<_> =
-            targets.iter().filter(|it| it.restricts_access()).map(Restrictions::of).collect();
+            targets.iter().filter(|target| target.restricts_access()).map(Restrictions::of).collect();
         restrictions.dedup();
         // A closed rule lets no request through, whatever its limits are.
         let served = targets.iter().filter(|target| target.backend != CLOSED_BACKEND);

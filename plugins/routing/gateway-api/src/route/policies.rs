@@ -23,7 +23,7 @@ pub(super) fn level_of_gateway(translation: &mut Translation, namespace: &str, n
     if policies.iter().any(|policy| !policy.section.is_empty()) {
         gateway = translation.get(Query::first("gateway-listeners", json!(["Gateway", namespace, name])))?;
     }
-    Ok(gateway.map_or_else(|| Level::new(namespace, &policies, ""), |it| it.level(namespace, &policies, "")))
+    Ok(gateway.map_or_else(|| Level::new(namespace, &policies, ""), |outer| outer.level(namespace, &policies, "")))
 }
 
 // === impl Parent ===
@@ -69,7 +69,7 @@ impl Scope<'_> {
         backend: Option<&Value>,
     ) -> Result<Effect> {
         let namespace = &self.route.metadata.namespace;
-        let outer = self.group.first().map(|it| it.context.policies.clone()).unwrap_or_default();
+        let outer = self.group.first().map(|attachment| attachment.context.policies.clone()).unwrap_or_default();
         let policies = &self.route.policies;
         let mut own = Level::new(namespace, policies, rule).with_misplaced(policies, &self.route.rule_names());
         own.scopes.extend(filtered.policies.iter().map(|name| vec![name.clone()]));
@@ -82,7 +82,8 @@ impl Scope<'_> {
         let has_defaults = self.access.has_default_checks || !self.access.defaults[0].is_empty();
         let has_policies = has_defaults || inheritance.defaults.is_some() || !outer.is_empty() || !own.is_empty();
         if has_policies || !filtered.options.is_empty() || !filtered.access_controls.is_empty() {
-            let backend = backend.map(|it| read::<Reference>("a reference to a backend", it)).transpose()?;
+            let backend =
+                backend.map(|reference| read::<Reference>("a reference to a backend", reference)).transpose()?;
             let request = PolicyRequest {
                 outer,
                 own,
@@ -96,10 +97,10 @@ impl Scope<'_> {
                 options: filtered.options.clone(),
                 filters: filtered.filters.clone(),
                 matches: matches.to_vec(),
-                service: backend.map(|it| Service {
-                    namespace: it.namespace_or(namespace).to_owned(),
-                    name: it.name,
-                    port: it.port,
+                service: backend.map(|reference| Service {
+                    namespace: reference.namespace_or(namespace).to_owned(),
+                    name: reference.name,
+                    port: reference.port,
                 }),
                 has_unsafe_hosts: self.route.has_unsafe_hosts(),
                 is_http: self.kind != RouteKind::Stream,
@@ -123,11 +124,15 @@ impl Scope<'_> {
     /// Reports the listeners on which no client can have the certificate that a policy requires.
     fn check_validation(&self, translation: &mut Translation, effect: &mut Effect) {
         let policies = effect.targets.iter().map(|target| &target.policy);
-        let mut wanted = policies.flat_map(|it| it.guards.iter().flat_map(|it| &it.certificate).chain(&it.certificate));
+        let mut wanted = policies
+            .flat_map(|policy| policy.guards.iter().flat_map(|guard| &guard.certificate).chain(&policy.certificate));
         if !wanted.any(|certificate| certificate.required) {
             return;
         }
-        let ports = self.group.iter().map(|it| Query::first("gateway-ports", json!([it.gateway, it.port])));
+        let ports = self
+            .group
+            .iter()
+            .map(|attachment| Query::first("gateway-ports", json!([attachment.gateway, attachment.port])));
         let modes: Vec<_> = ports.map(|port| translation.value(port.field(&["client_validation"]))).collect();
         if !modes.is_empty() && modes.iter().all(Value::is_null) {
             let listener = &self.group[0].listener;

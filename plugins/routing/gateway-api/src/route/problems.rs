@@ -31,8 +31,10 @@ impl Problems {
     }
 
     pub(super) fn report(self, translation: &mut Translation, parents: &[ParentStatus]) {
-        let joined = |parts: [&str; 2]| parts.into_iter().filter(|it| !it.is_empty()).collect::<Vec<_>>().join("; ");
-        let [dropped, blocked, limited] = [self.dropped, self.blocked, self.limited].map(|it| distinct(it).join("; "));
+        let joined =
+            |parts: [&str; 2]| parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ");
+        let [dropped, blocked, limited] =
+            [self.dropped, self.blocked, self.limited].map(|messages| distinct(messages).join("; "));
         let unserved = joined([&dropped, &blocked]);
         let invalid = (!self.is_served).then(|| Problem::new(Reason::UnsupportedValue, &unserved));
         // Gateway API prescribes the first words.

@@ -42,8 +42,9 @@ impl Route<'_> {
             let backends = items(&rule["backendRefs"]);
             let count = backends.len().max(1);
             all_backends += count;
-            let attached = self.policies.iter().filter(|it| it.section.is_empty() || rule["name"] == it.section);
-            let of_rule = attached.map(|it| it.name.as_str()).chain(referenced(rule)).map(|name| (name, count));
+            let attached =
+                self.policies.iter().filter(|policy| policy.section.is_empty() || rule["name"] == policy.section);
+            let of_rule = attached.map(|policy| policy.name.as_str()).chain(referenced(rule)).map(|name| (name, count));
             for (name, count) in of_rule.chain(backends.iter().flat_map(referenced).map(|name| (name, 1))) {
                 *uses.entry([self.metadata.namespace.as_str(), name]).or_default() += count * groups.len().max(1);
             }

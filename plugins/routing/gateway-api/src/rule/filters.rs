@@ -121,7 +121,7 @@ impl RuleFilter {
 impl HeaderEdits {
     /// Skips the edits that only describe the connection. Removing `Upgrade` may be meant as a restriction, so it stays an error.
     fn remove_hop_headers(&mut self) -> Vec<String> {
-        let is_hop = |it: &mut NamedValue| ["connection", "upgrade"].contains(&&*it.name.to_ascii_lowercase());
+        let is_hop = |header: &mut NamedValue| ["connection", "upgrade"].contains(&&*header.name.to_ascii_lowercase());
         let written = self.set.extract_if(.., is_hop).chain(self.add.extract_if(.., is_hop)).map(|header| header.name);
         written.chain(self.remove.extract_if(.., |name| name.eq_ignore_ascii_case("connection"))).collect()
     }
@@ -208,7 +208,8 @@ impl Rewrite {
 impl Mirror {
     pub(super) fn per_million(&self) -> u64 {
         let fraction = self.fraction.unwrap_or(Fraction { numerator: self.percent.unwrap_or(100), denominator: None });
-        u64::from(fraction.numerator) * 1_000_000 / u64::from(fraction.denominator.filter(|it| *it > 0).unwrap_or(100))
+        u64::from(fraction.numerator) * 1_000_000
+            / u64::from(fraction.denominator.filter(|denominator| *denominator > 0).unwrap_or(100))
     }
 }
 

@@ -67,7 +67,8 @@ impl RuleMatch {
         if !self.method.is_null() && !self.method.is_object() {
             return Err("a gRPC method must have the field service or method".to_owned());
         }
-        let [service, method] = ["service", "method"].map(|it| self.method.get(it).map(text_of).unwrap_or_default());
+        let [service, method] =
+            ["service", "method"].map(|field| self.method.get(field).map(text_of).unwrap_or_default());
         if self.method["type"] == REGEX {
             let segment = |pattern: &str| {
                 let inner = pattern.strip_prefix('^').unwrap_or(or_default(pattern, "[^/]+"));

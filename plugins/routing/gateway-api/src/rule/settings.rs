@@ -65,14 +65,15 @@ pub(super) fn read(timeouts: &Timeouts, retry: Option<&Retry>) -> Result<RuleSet
 impl RuleSettings {
     /// Leaves the retries to the backend where it can do them, because that is cheaper and avoids the failed endpoint.
     fn add_retries(&mut self, retry: &Retry) -> Result<(), String> {
-        let pause = milliseconds(&retry.backoff)?.filter(|it| *it > 0);
-        let backoff = pause.map(|it| it.min(MAX_BACKOFF_MILLISECONDS));
+        let pause = milliseconds(&retry.backoff)?.filter(|pause| *pause > 0);
+        let backoff = pause.map(|pause| pause.min(MAX_BACKOFF_MILLISECONDS));
         let Some(wanted) = (if retry.attempts.is_null() { Some(DEFAULT_RETRIES) } else { retry.attempts.as_u64() })
         else {
             self.limitation = Some("its retries, because retry.attempts is not a number from 0 to 10".to_owned());
             return Ok(());
         };
-        let status = |code: &Value| text_of(code).parse().ok().filter(|it| Filters::RETRY_STATUSES.contains(it));
+        let status =
+            |code: &Value| text_of(code).parse().ok().filter(|status| Filters::RETRY_STATUSES.contains(status));
         let codes: BTreeSet<u16> = retry.codes.iter().filter_map(status).collect();
         let retries = wanted.min(Filters::MAX_RETRIES);
         let invalid = retry.codes.iter().find(|code| status(code).is_none()).map(text_of);

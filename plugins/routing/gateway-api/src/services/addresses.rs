@@ -55,7 +55,7 @@ impl Addresses {
 
 fn of_settings(translation: &mut Translation, settings: &GatewaySettings) -> Result<Vec<String>> {
     let listed: Vec<String> = translation.get(Query::setting("gateway_addresses"))?;
-    let bound = settings.bind_address.iter().filter(|it| !["", "*", "::", "0.0.0.0"].contains(&it.as_str()));
+    let bound = settings.bind_address.iter().filter(|address| !["", "*", "::", "0.0.0.0"].contains(&address.as_str()));
     Ok(if listed.is_empty() { bound.cloned().collect() } else { listed })
 }
 
@@ -77,7 +77,9 @@ fn of_service(
         texts(items(&service["spec"]["clusterIPs"]))
     };
     let is_forwarded = |binding: &Binding| {
-        items(&service["spec"]["ports"]).iter().any(|it| it["targetPort"].as_u64() == binding.bind_port)
+        items(&service["spec"]["ports"])
+            .iter()
+            .any(|service_port| service_port["targetPort"].as_u64() == binding.bind_port)
     };
     let label = format!("Service {}/{name}", settings.namespace);
     let waiting = if let Some(address) = first_missing(requested, &assigned) {
@@ -137,5 +139,5 @@ fn first_missing<'a>(requested: &'a [String], assigned: &[String]) -> Option<&'a
 }
 
 fn texts<'a>(values: impl IntoIterator<Item = &'a Value>) -> Vec<String> {
-    values.into_iter().filter_map(Value::as_str).filter(|it| !it.is_empty()).map(str::to_owned).collect()
+    values.into_iter().filter_map(Value::as_str).filter(|address| !address.is_empty()).map(str::to_owned).collect()
 }

@@ -19,7 +19,7 @@ impl Services {
     ) {
         let mut families = self.ip_families.clone();
         if let Some(first) =
-            existing["ipFamilies"][0].as_str().filter(|it| families.first().is_some_and(|own| own != it))
+            existing["ipFamilies"][0].as_str().filter(|family| families.first().is_some_and(|own| own != family))
         {
             report_kept(translation, &format!("the first IP family {first}"), "ip_families");
             families.reverse();

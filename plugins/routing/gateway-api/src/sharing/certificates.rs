@@ -46,10 +46,10 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
     let mut names = vec![name];
     if name.starts_with('*') {
         // Hosts of Ingresses can be below a wildcard, so it gets only a certificate that is valid for them.
-        names = pairs.iter().flat_map(KeyPair::names).filter(|it| covers(name, it)).collect();
+        names = pairs.iter().flat_map(KeyPair::names).filter(|covered| covers(name, covered)).collect();
         names.sort_unstable();
         names.dedup();
-        names.retain(|it| !has_closer_claim(translation, name, it));
+        names.retain(|covered| !has_closer_claim(translation, name, covered));
     }
     translation.wait()?;
     for name in names {
@@ -72,12 +72,13 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
 /// Serves the listener's certificate for a name of the Ingresses, once none of them has a certificate for it.
 pub(super) fn replace_certificate(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
     let names: Vec<_> = [name.to_owned()].into_iter().chain(wildcard_of(name)).collect();
-    let has_own = names.iter().any(|it| translation.value(Query::first(INGRESS_CERTIFICATES, json!([it]))) == true);
+    let has_own =
+        names.iter().any(|covered| translation.value(Query::first(INGRESS_CERTIFICATES, json!([covered]))) == true);
     // A host with a client CA may borrow the default certificate.
     let with_ca: Vec<Value> = translation.get(Query::collected("ingress-ca-hosts", json!([names.last()])))?;
     let pairs = offered(translation, gateway, name)?;
-    let is_valid = pairs.iter().flat_map(KeyPair::names).any(|own| names.iter().any(|it| it == own));
-    if has_own || !is_valid || with_ca.iter().any(|it| it["host"] == name) {
+    let is_valid = pairs.iter().flat_map(KeyPair::names).any(|own| names.iter().any(|covered| covered == own));
+    if has_own || !is_valid || with_ca.iter().any(|tls| tls["host"] == name) {
         return Ok(());
     }
     serve_certificates(translation, gateway, name)
@@ -100,10 +101,11 @@ fn exclusions(translation: &mut Translation, wildcard: &str, pairs: &[KeyPair]) 
     let kept: Vec<String> = translation.get(Query::collected(KEPT, json!([wildcard])))?;
     let moved: Vec<(String, String)> = translation.get(Query::collected(MOVED, json!([wildcard])))?;
     let moved = moved.iter().filter(|(_, path)| pairs.iter().all(|pair| pair.path != *path)).map(|(host, _)| host);
-    let own = pairs.iter().flat_map(KeyPair::names).filter(|host| wildcard_of(host).is_some_and(|it| it == wildcard));
+    let own =
+        pairs.iter().flat_map(KeyPair::names).filter(|host| wildcard_of(host).is_some_and(|parent| parent == wildcard));
     let hosts = with_ca
         .iter()
-        .filter_map(|it| it["host"].as_str())
+        .filter_map(|tls| tls["host"].as_str())
         .chain(kept.iter().chain(moved).map(String::as_str))
         .chain(own);
     let hosts = distinct(hosts.map(str::to_owned).collect());
@@ -120,7 +122,7 @@ fn exclusions(translation: &mut Translation, wildcard: &str, pairs: &[KeyPair]) 
 
 /// Returns whether any object claims `name`, or a wildcard for it that is narrower than `wildcard`.
 fn has_closer_claim(translation: &mut Translation, wildcard: &str, name: &str) -> bool {
-    with_wildcards(name).take_while(|it| it != wildcard).any(|closer| {
+    with_wildcards(name).take_while(|closer| closer != wildcard).any(|closer| {
         [ROUTE_CLAIMS, INGRESS_CLAIMS]
             .iter()
             .any(|claims| !translation.value(Query::first(claims, json!([closer]))).is_null())

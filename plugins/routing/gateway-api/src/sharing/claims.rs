@@ -68,7 +68,11 @@ pub(crate) struct IngressInput {
 pub(crate) fn of_tenant(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let claim = json!({ "namespace": metadata.namespace, "age": metadata.age(), "has_default": false });
-    for name in parent_names(translation, &input)?.iter().flat_map(|it| &it.names).filter(|it| !it.is_empty()) {
+    for name in parent_names(translation, &input)?
+        .iter()
+        .flat_map(|parent_name| &parent_name.names)
+        .filter(|name| !name.is_empty())
+    {
         translation.emit("ingress-host-claims", json!([host_of(name)]), claim.clone());
         if name.starts_with('*') {
             translation.emit("_ingress-domain-claims", json!([name, metadata.namespace]), claim.clone());
@@ -160,7 +164,7 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
     let hostnames: Vec<String> = read("spec.hostnames", &spec["hostnames"]).unwrap_or_default();
     let challenges = challenge_paths(items(&spec["rules"]).iter().flat_map(|rule| match items(&rule["matches"]) {
         [] => vec![&Value::Null],
-        matches => matches.iter().map(|it| &it["path"]["value"]).collect(),
+        matches => matches.iter().map(|matching| &matching["path"]["value"]).collect(),
     }));
     let mut parents = Vec::new();
     for given in items(&spec["parentRefs"]) {
@@ -172,7 +176,9 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
         let mut names = BTreeSet::new();
         let mut protected = BTreeSet::new();
         let kind = input.kind.as_deref().unwrap_or_default();
-        for listener in parent.listeners.iter().filter(|it| it.shared && it.is_selected(&reference, kind)) {
+        for listener in
+            parent.listeners.iter().filter(|listener| listener.shared && listener.is_selected(&reference, kind))
+        {
             if !admits(translation, &listener.namespaces, reference.namespace_or(&own), &own) {
                 continue;
             }
@@ -206,13 +212,19 @@ fn has_access_control(
     let namespace = reference.namespace_or(own);
     let kind = reference.kind_or("Gateway");
     // A policy for a section that does not exist closes all listeners.
-    let applies = |section: &str| section == listener.name || parent.listeners.iter().all(|it| it.name != section);
+    let applies =
+        |section: &str| section == listener.name || parent.listeners.iter().all(|listener| listener.name != section);
     let policies = attached(translation, namespace, kind, &reference.name)?;
-    let mut keys: Vec<_> =
-        policies.iter().filter(|it| applies(&it.section)).map(|it| json!([namespace, it.name])).collect();
+    let mut keys: Vec<_> = policies
+        .iter()
+        .filter(|policy| applies(&policy.section))
+        .map(|policy| json!([namespace, policy.name]))
+        .collect();
     if let Some((namespace, name)) = parent.gateway.split_once('/').filter(|_| kind == "ListenerSet") {
         let policies = attached(translation, namespace, "Gateway", name)?;
-        keys.extend(policies.iter().filter(|it| it.section.is_empty()).map(|it| json!([namespace, it.name])));
+        keys.extend(
+            policies.iter().filter(|policy| policy.section.is_empty()).map(|policy| json!([namespace, policy.name])),
+        );
     }
     // A policy whose unit has failed emits nothing, and closes its routes.
     Ok(keys.into_iter().any(|key| translation.value(Query::first("_route-policy-restricts", key)) != false))
@@ -250,7 +262,9 @@ fn ingress_names(spec: &Value, options: &Value) -> BTreeSet<String> {
 fn certified_names<'a>(spec: &'a Value, served: &'a BTreeSet<String>) -> BTreeSet<&'a str> {
     let is_alias = |name: &str| items(&spec["rules"]).iter().all(|rule| rule["host"] != name);
     let mut names = BTreeSet::new();
-    for tls in items(&spec["tls"]).iter().filter(|tls| tls["secretName"].as_str().is_some_and(|it| !it.is_empty())) {
+    for tls in
+        items(&spec["tls"]).iter().filter(|tls| tls["secretName"].as_str().is_some_and(|secret| !secret.is_empty()))
+    {
         let hosts = items(&tls["hosts"]);
         names.extend(hosts.iter().filter_map(Value::as_str));
         names.extend(served.iter().map(String::as_str).filter(|name| hosts.is_empty() || is_alias(name)));

@@ -84,9 +84,12 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
     let claimed: Vec<String> =
         translation.get(Query::first("ingress-claimed-hosts", json!([metadata.namespace, metadata.name])))?;
     let mut exposed = Vec::new();
-    for name in claimed.iter().filter(|it| !it.is_empty() && !served.contains(it)).flat_map(|it| names_of(it, &[])) {
-        let is_foreign =
-            gateway_holders(translation, &name)?.first().is_some_and(|(_, it)| it.namespace != metadata.namespace);
+    for name in
+        claimed.iter().filter(|host| !host.is_empty() && !served.contains(host)).flat_map(|host| names_of(host, &[]))
+    {
+        let is_foreign = gateway_holders(translation, &name)?
+            .first()
+            .is_some_and(|(_, holder)| holder.namespace != metadata.namespace);
         if is_foreign && foreign_owner(translation, true, metadata, &name).is_none() {
             exposed.push(name);
         }
@@ -194,7 +197,7 @@ fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
 /// Returns who holds a name. A newer Ingress takes no host from the wildcard of a route under a Gateway's access control.
 fn holder(translation: &mut Translation, name: &str) -> Result<Option<Claim>> {
     let holder: Option<Claim> = translation.get(Query::first(HOLDERS, json!([name])))?;
-    if name.contains('/') || holder.as_ref().is_some_and(|it| it.gateway.is_some()) {
+    if name.contains('/') || holder.as_ref().is_some_and(|holder| holder.gateway.is_some()) {
         return Ok(holder);
     }
     let mut routes = Vec::new();
@@ -205,7 +208,7 @@ fn holder(translation: &mut Translation, name: &str) -> Result<Option<Claim>> {
         return Ok(holder);
     };
     let wider = wildcard_of(name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "any"))?;
-    let oldest = ingress(translation, name, "any")?.into_iter().chain(wider).map(|it| it.created).min();
+    let oldest = ingress(translation, name, "any")?.into_iter().chain(wider).map(|claim| claim.created).min();
     Ok(if oldest.is_some_and(|oldest| route.created < oldest) { Some(route) } else { holder })
 }
 
@@ -214,7 +217,7 @@ fn gateway_holders(translation: &mut Translation, name: &str) -> Result<Vec<(Str
     let mut holders = Vec::new();
     for name in with_wildcards(name) {
         let holder: Option<Claim> = translation.get(Query::first(HOLDERS, json!([name])))?;
-        holders.extend(holder.filter(|it| it.gateway.is_some()).map(|holder| (name, holder)));
+        holders.extend(holder.filter(|holder| holder.gateway.is_some()).map(|holder| (name, holder)));
     }
     Ok(holders)
 }
@@ -233,7 +236,7 @@ impl HolderEntry {
     fn new(name: &str, holder: &str) -> Self {
         // The wildcard of an Ingress stands for one label, and that of a route for any number.
         let domains = if holder == INGRESSES { "shared-parents.map" } else { "shared-domains.map" };
-        let (map, key) = name.strip_prefix("*.").map_or(("shared-hosts.map", name), |it| (domains, it));
+        let (map, key) = name.strip_prefix("*.").map_or(("shared-hosts.map", name), |domain| (domains, domain));
         Self(map, key.to_owned(), holder.to_owned())
     }
 }

@@ -28,7 +28,7 @@ pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Resul
     let metadata = input.metadata()?;
     let spec = input.spec::<GatewaySpec>().unwrap_or_default();
     let (gateway, owner) = if input.kind.as_deref() == Some("ListenerSet") {
-        let gateway = parent(translation, &metadata, &spec).filter(|it| !is_tenant(it, &metadata.namespace));
+        let gateway = parent(translation, &metadata, &spec).filter(|gateway| !is_tenant(gateway, &metadata.namespace));
         let Some(gateway) = gateway else { return Ok(()) };
         (gateway, Owner::of_set(&metadata))
     } else {
@@ -39,7 +39,7 @@ pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Resul
         translation.emit(GATEWAYS, json!([metadata.id()]), allowed);
         (metadata.id(), Owner::of_gateway(&metadata))
     };
-    let listeners: Vec<_> = spec.listeners.iter().filter(|it| has_hosts(it)).map(Section::of).collect();
+    let listeners: Vec<_> = spec.listeners.iter().filter(|listener| has_hosts(listener)).map(Section::of).collect();
     for listener in &listeners {
         Round::EARLY.of(&gateway).add_listener(translation, &metadata.namespace, listener);
         if let Some(wildcard) = wider(&listener.host).next().filter(|_| !listener.host.starts_with('*')) {
@@ -58,11 +58,13 @@ pub(crate) fn claim(translation: &mut Translation, input: GatewayInput) -> Resul
             .each_name(translation, &input, |translation, names, _, name| names.claim(translation, &metadata, name));
     }
     let spec = input.spec::<GatewaySpec>().unwrap_or_default();
-    let gateway = parent(translation, &metadata, &spec).filter(|it| is_tenant(it, &metadata.namespace));
+    let gateway = parent(translation, &metadata, &spec).filter(|gateway| is_tenant(gateway, &metadata.namespace));
     let Some(gateway) = gateway else { return Ok(()) };
     let names = Round::EARLY.of(&gateway);
-    for Listener { hostname, port, .. } in spec.listeners.iter().filter(|it| has_hosts(it) && !it.hostname.is_empty()) {
-        if names.listeners(translation, hostname)?.iter().any(|it| it.port == *port) {
+    for Listener { hostname, port, .. } in
+        spec.listeners.iter().filter(|listener| has_hosts(listener) && !listener.hostname.is_empty())
+    {
+        if names.listeners(translation, hostname)?.iter().any(|other| other.port == *port) {
             continue;
         }
         if hostname.starts_with('*') {
@@ -82,7 +84,8 @@ pub(crate) fn defend(translation: &mut Translation, input: GatewayInput) -> Resu
     let names = Round::EARLY.of(&gateway);
     let mut rivals = Vec::new();
     for wildcard in wider(&name) {
-        rivals.extend(wildcard_claims(translation, names, &wildcard)?.into_iter().map(|it| (wildcard.clone(), it)));
+        rivals
+            .extend(wildcard_claims(translation, names, &wildcard)?.into_iter().map(|claim| (wildcard.clone(), claim)));
     }
     if rivals.is_empty() {
         return Ok(());
@@ -92,9 +95,9 @@ pub(crate) fn defend(translation: &mut Translation, input: GatewayInput) -> Resu
         claims.extend(wildcard_claims(translation, names, &name)?);
     }
     let Some(holder) = names.best_of(translation, &name, claims)? else { return Ok(()) };
-    for (wildcard, Claim { namespace, .. }) in rivals.iter().filter(|(_, it)| it.namespace != holder.namespace) {
+    for (wildcard, Claim { namespace, .. }) in rivals.iter().filter(|(_, rival)| rival.namespace != holder.namespace) {
         // A listener for the name itself may prefer the holder. It also keeps the requests, so it does not count here.
-        let oldest = rivals.iter().map(|(_, it)| it).filter(|it| it.namespace == *namespace).min();
+        let oldest = rivals.iter().map(|(_, rival)| rival).filter(|rival| rival.namespace == *namespace).min();
         if oldest.is_some_and(|oldest| holder < *oldest) {
             translation.emit(TAKEN, json!([gateway, wildcard, namespace, name]), json!([name, holder.namespace]));
         }
@@ -113,8 +116,8 @@ pub(crate) fn verdicts(
         return Ok(None);
     }
     let names = Round::EARLY.of(gateway);
-    let verdict = |it: &Listener| {
-        if has_hosts(it) { verdict(translation, names, namespace, &it.hostname) } else { Ok(String::new()) }
+    let verdict = |listener: &Listener| {
+        if has_hosts(listener) { verdict(translation, names, namespace, &listener.hostname) } else { Ok(String::new()) }
     };
     listeners.iter().map(verdict).collect::<Result<_>>().map(Some)
 }
@@ -138,7 +141,7 @@ fn verdict(translation: &mut Translation, names: Names<'_>, namespace: &str, hos
         return Ok(format!("{host} covers {name} of the namespace {owner}; {NEXT_STEP}"));
     }
     let mut claims = Vec::from_iter(names.best(translation, host)?);
-    for wildcard in with_wildcards(host).filter(|it| it.starts_with('*')) {
+    for wildcard in with_wildcards(host).filter(|name| name.starts_with('*')) {
         for claim in wildcard_claims(translation, names, &wildcard)? {
             if taken(translation, names, &wildcard, &claim.namespace)?.is_none() {
                 claims.push(claim);

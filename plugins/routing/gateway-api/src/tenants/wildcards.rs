@@ -37,7 +37,9 @@ pub(crate) fn isolate(translation: &mut Translation, input: GatewayInput) -> Res
         if Round::FINAL.of(&gateway).first(translation, &wildcard)?.is_none() {
             continue;
         }
-        for is_shared in [false, true].into_iter().filter(|it| !it || input.settings.sharing.includes(&gateway)) {
+        for is_shared in
+            [false, true].into_iter().filter(|is_shared| !is_shared || input.settings.sharing.includes(&gateway))
+        {
             let own = owner(translation, &gateway, &name, is_shared)?;
             let Some((own, other)) = own.zip(owner(translation, &gateway, &wildcard, is_shared)?) else { continue };
             let routes: Vec<(String, String, String, String, Mode, u8)> =

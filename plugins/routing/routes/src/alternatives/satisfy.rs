@@ -65,10 +65,10 @@ pub(crate) fn report_ingress(translation: &mut Translation, own: &Options, merge
 
 /// Reports each source whose restriction becomes optional by the `satisfy: any` of another. Later sources win.
 pub(crate) fn report_merge(translation: &mut Translation, sources: &[Contribution]) {
-    let winner = sources.iter().rfind(|it| it.satisfy.is_some());
-    let Some(winner) = winner.filter(|it| it.satisfy == Some(Satisfy::Any)) else { return };
-    let ways = || sources.iter().flat_map(|it| &it.ways);
-    for Contribution { source, ways: own, .. } in sources.iter().filter(|it| it.satisfy != Some(Satisfy::Any)) {
+    let winner = sources.iter().rfind(|source| source.satisfy.is_some());
+    let Some(winner) = winner.filter(|source| source.satisfy == Some(Satisfy::Any)) else { return };
+    let ways = || sources.iter().flat_map(|source| &source.ways);
+    for Contribution { source, ways: own, .. } in sources.iter().filter(|source| source.satisfy != Some(Satisfy::Any)) {
         let Some(required) = own.last() else { continue };
         let Some(other) = ways().find(|way| *way != required) else { continue };
         let required = required.name();

@@ -45,7 +45,8 @@ pub(crate) fn report(translation: &mut Translation, options: &Options, notation:
     }
 
     let Some(tenants) = &options.oidc_tenants else { return };
-    let is_listed = |issuer: &str| issuer.split('/').any(|part| tenants.iter().any(|it| it.eq_ignore_ascii_case(part)));
+    let is_listed =
+        |issuer: &str| issuer.split('/').any(|part| tenants.iter().any(|tenant| tenant.eq_ignore_ascii_case(part)));
     // The administrator of another tenant can grant any role or scope.
     let has_tenants = |issuer: &str| [host_of(login_issuer), Some(ENTRA_V1_HOST)].contains(&host_of(issuer));
     let skips_tenants = |issuer: &&str| {
@@ -53,7 +54,8 @@ pub(crate) fn report(translation: &mut Translation, options: &Options, notation:
     };
     let unlisted = issuers(token_issuers).into_iter().find(skips_tenants);
     if let Some(issuer) = unlisted.filter(|_| !token.requires(ISSUER_CLAIM) && !token.requires(TENANT_CLAIM)) {
-        let [issuers, tenants, claims] = ["jwt-issuer", "oidc-tenants", token.option].map(|it| notation.label(it));
+        let [issuers, tenants, claims] =
+            ["jwt-issuer", "oidc-tenants", token.option].map(|option| notation.label(option));
         let message =
             format!("a bearer token of {issuer} is enough for access, but {tenants} does not list its tenant");
         let hint =
@@ -78,7 +80,8 @@ fn values_of((_, values): &RequiredClaim) -> Option<&[String]> {
 
 /// Returns whether every client that meets `given` also meets `wanted`.
 fn implies(given: &RequiredClaim, wanted: &RequiredClaim) -> bool {
-    let is_among = |allowed: &[String]| values_of(given).is_some_and(|all| all.iter().all(|it| allowed.contains(it)));
+    let is_among =
+        |allowed: &[String]| values_of(given).is_some_and(|all| all.iter().all(|value| allowed.contains(value)));
     given.0 == wanted.0 && values_of(wanted).is_none_or(is_among)
 }
 
@@ -119,7 +122,9 @@ impl<'a> Way<'a> {
                 && self.option == LOGIN_OPTION
                 && !self.required.iter().all(is_formal)
         };
-        let skipped = other.required.iter().filter(|it| !is_formal(it) && !is_replaced(it) && !self.guarantees(it));
+        let skipped = other.required.iter().filter(|requirement| {
+            !is_formal(requirement) && !is_replaced(requirement) && !self.guarantees(requirement)
+        });
         distinct(skipped.map(|(name, _)| name.clone()).collect())
     }
 

@@ -69,7 +69,7 @@ pub(crate) fn read(annotations: OptionMap) -> Basic {
 }
 
 pub(crate) fn of(annotations: &OptionMap) -> Basic {
-    let written = |name: &str| annotations.get(&[PREFIX, name].concat()).filter(|it| !it.is_null()).map(text_of);
+    let written = |name: &str| annotations.get(&[PREFIX, name].concat()).filter(|value| !value.is_null()).map(text_of);
     let given = |name: &str| written(name).map(|text| spellings::plain(name, &text));
     let mut basic = Basic { balance: DEFAULT_BALANCE.to_owned(), hint: FIX_ANNOTATION, ..Basic::default() };
     for (field, name, pattern) in POLICY {

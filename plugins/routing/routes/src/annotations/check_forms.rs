@@ -27,7 +27,7 @@ pub(super) fn ambiguous_item(text: &str) -> Option<&str> {
 }
 
 fn unquoted(item: &str) -> &str {
-    item.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|it| !it.is_empty()).unwrap_or(item)
+    item.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|inner| !inner.is_empty()).unwrap_or(item)
 }
 
 pub(super) fn scopes(text: &str) -> Option<Vec<String>> {
@@ -66,7 +66,8 @@ pub(super) fn plugin_document(text: &str) -> Option<Value> {
 
 pub(super) fn plugins(document: &Value) -> Option<Vec<PluginUse>> {
     let list = document.as_array().filter(|list| (1..=MAX_PLUGINS).contains(&list.len()))?;
-    let plugin = |item: &Value| parse::<PluginUse>(item).ok().filter(|it| item.is_object() && is_plugin(&it.name));
+    let plugin =
+        |item: &Value| parse::<PluginUse>(item).ok().filter(|plugin| item.is_object() && is_plugin(&plugin.name));
     list.iter().map(plugin).collect()
 }
 

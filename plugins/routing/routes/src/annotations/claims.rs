@@ -41,7 +41,7 @@ fn split(text: &str) -> Vec<String> {
 fn requirement(item: &str) -> Option<RequiredClaim> {
     let (name, values) = if let Some(found) = regex!(r"(?s)^([^\s=]+) +in *\((.*)\)$").captures(item) {
         let listed = regex!(r#""[^"]*"[^,]*|[^\s,][^,]*"#).find_iter(found.get(2)?.as_str());
-        let values = listed.map(|it| value(it.as_str())).collect::<Option<Vec<_>>>()?;
+        let values = listed.map(|item| value(item.as_str())).collect::<Option<Vec<_>>>()?;
         (found.get(1)?.as_str(), Some((1..=MAX_ITEMS).contains(&values.len()).then_some(ClaimValues::OneOf(values))?))
     } else if let Some((name, text)) = item.split_once('=') {
         (name.trim(), Some(ClaimValues::One(value(text)?)))

@@ -32,7 +32,8 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
     converted.tables.retain(Table::is_native);
     for ((field, value), name) in fields.iter().zip(names) {
         let path = format!("spec.{field}");
-        let Some(key) = converted.tables.iter().find_map(|it| it.keys.get(&name)).filter(|_| path_of(&name) == path)
+        let Some(key) =
+            converted.tables.iter().find_map(|table| table.keys.get(&name)).filter(|_| path_of(&name) == path)
         else {
             let known: Vec<String> =
                 translation.get(Query::setting_keys("annotation_vocabularies").field(&["haptic", "keys"]))?;
@@ -58,7 +59,8 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
 
 /// Returns the annotation's text, or the type that the field must have.
 fn text_of(key: &Key, value: &Value) -> std::result::Result<String, &'static str> {
-    let are_all = |test: fn(&str) -> bool| key.values.as_ref().is_some_and(|it| it.keys().all(|text| test(text)));
+    let are_all =
+        |test: fn(&str) -> bool| key.values.as_ref().is_some_and(|values| values.keys().all(|text| test(text)));
     let form = match key.form.native() {
         _ if are_all(|text| text == "true" || text == "false") => Form::Boolean,
         _ if are_all(|text| text.parse::<u64>().is_ok()) => Form::Integer,
@@ -69,7 +71,7 @@ fn text_of(key: &Key, value: &Value) -> std::result::Result<String, &'static str
         Form::Integer => value.as_i64().map(|number| number.to_string()).ok_or("an integer"),
         Form::Size if value.is_i64() => Ok(value.to_string()),
         Form::Statuses => {
-            joined(value, ",", |status| status.as_i64().map(|it| it.to_string())).ok_or("a list of integers")
+            joined(value, ",", |status| status.as_i64().map(|code| code.to_string())).ok_or("a list of integers")
         }
         Form::Names
         | Form::Networks
@@ -81,14 +83,14 @@ fn text_of(key: &Key, value: &Value) -> std::result::Result<String, &'static str
         | Form::Scopes
         | Form::Algorithms => {
             // An item of a list is one value, whatever spaces it has.
-            let quoted = |it: &str| {
-                if form == Form::Texts && it.trim().contains(' ') {
-                    format!("\"{}\"", it.trim())
+            let quoted = |text: &str| {
+                if form == Form::Texts && text.trim().contains(' ') {
+                    format!("\"{}\"", text.trim())
                 } else {
-                    it.to_owned()
+                    text.to_owned()
                 }
             };
-            let item = |item: &Value| item.as_str().filter(|it| !it.trim().is_empty()).map(quoted);
+            let item = |item: &Value| item.as_str().filter(|text| !text.trim().is_empty()).map(quoted);
             joined(value, ",", item).ok_or("a list of strings with one value each")
         }
         Form::Claims => parse::<Vec<String>>(value).map(|_| value.to_string()).map_err(|_| "a list of strings"),
@@ -97,7 +99,7 @@ fn text_of(key: &Key, value: &Value) -> std::result::Result<String, &'static str
         Form::ClaimHeaders => joined(value, "\n", |header| pair(header, ["name", "claim"], ":"))
             .ok_or("a list of objects with a name and a claim"),
         Form::Plugins => value.is_array().then(|| value.to_string()).ok_or("a list of objects with a name"),
-        Form::Replacements => joined(value, "\n", |it| pair(it, ["pattern", "replacement"], " "))
+        Form::Replacements => joined(value, "\n", |item| pair(item, ["pattern", "replacement"], " "))
             .ok_or("a list of objects with a pattern and a replacement, both without spaces"),
         Form::Size
         | Form::Duration
@@ -125,6 +127,7 @@ fn joined(list: &Value, separator: &str, text_of: impl Fn(&Value) -> Option<Stri
 /// Trims both texts, because a block scalar of YAML ends with a line break.
 fn pair(item: &Value, fields: [&str; 2], separator: &str) -> Option<String> {
     let [first, second] = fields.map(|field| parse::<String>(&item[field]).ok().map(|text| text.trim().to_owned()));
-    let first = first.filter(|text| !text.contains(separator) && item.as_object().is_some_and(|it| it.len() == 2))?;
+    let first =
+        first.filter(|text| !text.contains(separator) && item.as_object().is_some_and(|fields| fields.len() == 2))?;
     Some([first, second?].join(separator))
 }

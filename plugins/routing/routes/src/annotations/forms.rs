@@ -84,7 +84,9 @@ fn parse_foreign(form: &str, untrimmed: &str, input: &AnnotationInput) -> Result
         "haproxytech-boolean" => json!(values::switch(text)),
         "haproxytech-rewrite" => json!(haproxy::rewrites(text)),
         "haproxytech-origin" if text == "*" => json!({ "cors-origins": ["*"] }),
-        "haproxytech-origin" => json!(haproxy::alternatives(text).map(|it| json!({ "cors-origin-pattern": it }))),
+        "haproxytech-origin" => {
+            json!(haproxy::alternatives(text).map(|pattern| json!({ "cors-origin-pattern": pattern })))
+        }
         "haproxytech-check" => json!(haproxy::health_check_request(text)),
         "haproxy-ingress-headers" => json!(haproxy::headers(&haproxy::with_names(text, input))),
         "haproxy-ingress-allowlist" => json!(haproxy::allow_list(text)),
@@ -203,7 +205,7 @@ fn without_variables(text: &str, defined: &[String]) -> String {
 fn skip_variable(text: &str) -> Option<&str> {
     let name = word_prefix(text, "_");
     let has_family =
-        name.split_once('_').is_some_and(|(family, it)| is_in("http cookie arg", family) && !it.is_empty());
+        name.split_once('_').is_some_and(|(family, rest)| is_in("http cookie arg", family) && !rest.is_empty());
     let single = text.strip_prefix(|c: char| c == '$' || c.is_ascii_digit());
     single.or((has_family || is_in(VARIABLES, name)).then(|| &text[name.len()..]))
 }
@@ -236,8 +238,9 @@ fn hosts(text: &str) -> Option<Vec<String>> {
 }
 
 pub(super) fn origins(text: &str) -> Option<Vec<String>> {
-    let is_origin =
-        |it: &str| regex!(r"^(?:\*|null|[a-z][a-z0-9+.-]*://(?:\*\.)?[a-z0-9._-]+(?::[0-9]{1,5})?/?)$").is_match(it);
+    let is_origin = |origin: &str| {
+        regex!(r"^(?:\*|null|[a-z][a-z0-9+.-]*://(?:\*\.)?[a-z0-9._-]+(?::[0-9]{1,5})?/?)$").is_match(origin)
+    };
     let origins = checked(words(&text.to_ascii_lowercase()), usize::MAX, is_origin)?;
     // Browsers omit the default port.
     let plain = |origin: &str| {
@@ -254,7 +257,7 @@ fn rates(text: &str) -> Option<Vec<Rate>> {
     let mut rest = text;
     let mut rates = Vec::new();
     while !rest.is_empty() {
-        let found = pattern.captures(rest).filter(|found| found.get(0).is_some_and(|it| it.start() == 0))?;
+        let found = pattern.captures(rest).filter(|found| found.get(0).is_some_and(|whole| whole.start() == 0))?;
         let period = values::milliseconds(&found[2]).or(values::milliseconds(&format!("1{}", &found[2])));
         let period = period.filter(|period| (1000..=MAX_PERIOD_MS).contains(period) && period % 1000 == 0)?;
         let burst: u64 = found.get(3).or(found.get(1))?.as_str().parse().ok()?;

@@ -65,7 +65,8 @@ pub(super) fn headers(text: &str) -> Option<Vec<Header>> {
     let translate = |line: &str| {
         let (name, rest) = line.split_at(line.find(|c: char| c == ':' || c.is_whitespace())?);
         let value = rest.trim_start().strip_prefix(':').unwrap_or(rest).trim_start();
-        let unquoted = value.strip_prefix('"').and_then(|it| it.strip_suffix('"')).map(|it| it.replace("\\\"", "\""));
+        let unquoted =
+            value.strip_prefix('"').and_then(|inner| inner.strip_suffix('"')).map(|inner| inner.replace("\\\"", "\""));
         Some(format!("{name}: {}\n", log_format(unquoted.as_deref().unwrap_or(value))?))
     };
     forms::headers(&lines(text).map(translate).collect::<Option<String>>()?)
@@ -108,7 +109,8 @@ pub(super) fn allow_list(text: &str) -> Option<AllowList> {
 }
 
 pub(super) fn alternatives(text: &str) -> Option<String> {
-    Some(format!("(?:{})", text.split_whitespace().collect::<Vec<_>>().join(")|(?:"))).filter(|it| pattern::is_pcre(it))
+    Some(format!("(?:{})", text.split_whitespace().collect::<Vec<_>>().join(")|(?:")))
+        .filter(|regex| pattern::is_pcre(regex))
 }
 
 /// Returns options.
@@ -118,7 +120,7 @@ pub(super) fn auth_url(text: &str, namespace: &str) -> Option<Value> {
         return forms::is_url(text).then(|| json!({ "auth-url": text }));
     };
     let url = format!("http://$host{}", found.get(3).map_or("/", |path| path.as_str()).replace('$', "$$"));
-    let service = format!("{}/{}", found.get(1).map_or(namespace, |it| it.as_str()), &found[2]);
+    let service = format!("{}/{}", found.get(1).map_or(namespace, |given| given.as_str()), &found[2]);
     forms::is_url(&url).then(|| json!({ "auth-url": url, "auth-service": service }))
 }
 

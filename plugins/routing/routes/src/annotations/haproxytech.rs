@@ -45,7 +45,9 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         redirect: own.redirect.map(|target| [scheme_for(&target), &target, "${request_uri}"].concat()),
         remove_request_headers: (own.forwarded_for == Some(false)).then(|| vec!["X-Forwarded-For".to_owned()]),
         cors_preflight: given.cors.map(|_| is_on(given.cors_preflight)),
-        cors_methods: given.cors_methods.map(|methods| methods.iter().map(|it| it.to_ascii_uppercase()).collect()),
+        cors_methods: given
+            .cors_methods
+            .map(|methods| methods.iter().map(|method| method.to_ascii_uppercase()).collect()),
         rate_limit: positive(own.requests).map(|requests| vec![Rate(requests, period, requests - 1)]),
         backend_protocol: protocol,
         backend_ca_key: given.backend_ca_secret.map(|_| "tls.crt".to_owned()),
@@ -65,7 +67,7 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
 /// Adds the defaults that this table has read to the same options of an Ingress.
 pub(super) fn add_global_rules(defaults: &Options, own: &mut Options, findings: &mut Vec<Finding>) {
     let Some(names) = &defaults.global_rules else { return };
-    let defaults = defaults.only(|name| names.iter().any(|it| it == name));
+    let defaults = defaults.only(|name| names.iter().any(|known| known == name));
     extend_list(defaults.deny_list.as_ref(), &mut own.deny_list);
     if let Some((global, allowed)) = defaults.allow_list.as_ref().zip(own.allow_list.as_mut()) {
         if let Some(common) = non_empty(intersection(global, allowed)) {
@@ -98,8 +100,8 @@ fn intersection(one: &[String], other: &[String]) -> Vec<String> {
     let within = |inner: &[IpNet], outer: &[IpNet]| {
         // Aggregated networks are sorted and disjoint, so only one can contain another network.
         let is_covered = |network: &&IpNet| {
-            let before = &outer[..outer.partition_point(|it| it.network() <= network.network())];
-            before.last().is_some_and(|it| it.contains(*network))
+            let before = &outer[..outer.partition_point(|outer_network| outer_network.network() <= network.network())];
+            before.last().is_some_and(|outer_network| outer_network.contains(*network))
         };
         inner.iter().filter(is_covered).map(IpNet::to_string).collect::<Vec<_>>()
     };

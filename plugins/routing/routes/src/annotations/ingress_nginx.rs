@@ -85,7 +85,9 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     let temporal = nginx.temporal.zip(nginx.temporal_code.or(Some(302)));
     let (redirect, redirect_code) = temporal.or(nginx.permanent.zip(nginx.permanent_code.or(Some(301)))).unzip();
     let location = [nginx.redirect_from, nginx.redirect_to].into_iter().flatten().collect();
-    let rate = |count, period| positive(count).map(|it| Rate(it, period, it * positive(nginx.burst).unwrap_or(5)));
+    let rate = |count, period| {
+        positive(count).map(|requests| Rate(requests, period, requests * positive(nginx.burst).unwrap_or(5)))
+    };
     let rates = [rate(nginx.rps, 1000), rate(nginx.rpm, 60_000)].into_iter().flatten();
     let has_timeout = nginx.read_timeout.or(nginx.send_timeout).is_some();
     let timeout = timeout(reader, &effective).filter(|_| has_timeout);
@@ -168,7 +170,7 @@ fn skip_stray_auth_keys(reader: &mut TableReader<'_>) -> Result<(), String> {
     let copied = defaults.auth_response_headers.as_deref().unwrap_or_default();
     let mut removed = reader.options.auth_response_headers.clone().unwrap_or_default();
     let is_exempt = reader.options.default_auth == Some(false);
-    removed.retain(|name| is_exempt || !copied.iter().any(|it| it.eq_ignore_ascii_case(name)));
+    removed.retain(|name| is_exempt || !copied.iter().any(|header| header.eq_ignore_ascii_case(name)));
     if !removed.is_empty() {
         let of_defaults = defaults.remove_request_headers.clone().unwrap_or_default();
         reader.options.remove_request_headers = Some([of_defaults, removed].concat());

@@ -54,8 +54,8 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
         let problems = vec![Directive { line: 1, message, restricts: true, ..Directive::default() }];
         let untranslated = Snippet { problems, ..Snippet::default() };
         let translation = reader.input.resolved.snippets.get(context).unwrap_or(&untranslated);
-        let mut ignored = distinct(translation.ignored.iter().map(|it| it.directive.clone()).collect());
-        let mut applies = |name: &str| ignored.extract_if(.., |it| it == name).next().map(|_| true);
+        let mut ignored = distinct(translation.ignored.iter().map(|directive| directive.directive.clone()).collect());
+        let mut applies = |name: &str| ignored.extract_if(.., |ignored_name| ignored_name == name).next().map(|_| true);
         options.underscores_in_headers = applies("underscores_in_headers").or(options.underscores_in_headers);
         if regex!(r#"(?i)\bproxy_pass_header\s+["']?server\b"#).is_match(text) {
             options.backend_server_header = applies("proxy_pass_header");
@@ -66,7 +66,10 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
             (_, false) => format!("annotation {}{name}", reader.table.prefix()),
         };
         report(reader, &label, translation, &ignored);
-        if context == "server" && reader.closes_unenforced() && translation.problems.iter().any(|it| it.restricts) {
+        if context == "server"
+            && reader.closes_unenforced()
+            && translation.problems.iter().any(|problem| problem.restricts)
+        {
             options.server_block_closes = Some(true);
         }
         // The snippet expects the global authentication, so the route must not be open without it.
@@ -92,7 +95,10 @@ fn report(reader: &mut TableReader<'_>, label: &str, translation: &Snippet, igno
     for [variable, _] in &translation.block.auth_set {
         let texts = reader.options.to_map();
         let mentions = texts.values().filter_map(Value::as_str).flat_map(|text| text.split('$').skip(1));
-        if mentions.filter(|it| word_prefix(it.trim_start_matches('{'), "_").eq_ignore_ascii_case(variable)).count() < 2
+        if mentions
+            .filter(|mention| word_prefix(mention.trim_start_matches('{'), "_").eq_ignore_ascii_case(variable))
+            .count()
+            < 2
         {
             let message = format!("{label} sets ${variable}, which no snippet of the Ingress reads");
             let hint =

@@ -35,7 +35,7 @@ pub(crate) fn resolve(PrecedenceInput { annotations, tables }: PrecedenceInput) 
     let mut resolutions = shadowed.collect::<BTreeMap<_, _>>();
     let mut owners = BTreeMap::new();
     for table in &tables {
-        for annotation in annotations.iter().filter(|it| table.reads(it.prefix, fallback)) {
+        for annotation in annotations.iter().filter(|annotation| table.reads(annotation.prefix, fallback)) {
             let Some(row) = table.keys.get(annotation.name) else { continue };
             let option = row.option.as_deref().unwrap_or(annotation.name);
             let (rank, key) = *owners.entry(option).or_insert((table.rank(), annotation.key));

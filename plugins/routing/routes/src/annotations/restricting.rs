@@ -40,7 +40,8 @@ pub(crate) fn unenforced(
             return is_unknown && suggests_restriction(key, value);
         }
         rows.any(|row| {
-            let is_marked = row.access || row.option.as_deref().or(native).is_some_and(|it| restricts(it, value));
+            let is_marked =
+                row.access || row.option.as_deref().or(native).is_some_and(|option| restricts(option, value));
             row.class == Class::NoEffect && is_marked && !row.harmless.contains(&text_of(value).trim().to_lowercase())
         })
     };

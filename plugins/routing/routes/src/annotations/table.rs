@@ -56,7 +56,7 @@ pub(super) fn candidates<'a>(
         }
         let mut twins = tables.iter().flat_map(|table| &table.prefixes).map(|prefix| format!("{prefix}{name}"));
         if [LEGACY_PREFIX, NO_PREFIX].contains(&prefix)
-            && let Some(twin) = twins.find(|it| it != key && annotations.contains_key(it))
+            && let Some(twin) = twins.find(|twin| twin != key && annotations.contains_key(twin))
         {
             shadowed.insert(key.clone(), twin);
         } else {
@@ -70,7 +70,9 @@ pub(super) fn candidates<'a>(
 /// Returns the rank of the table that reads the shared prefix: the first of those that know most of its keys.
 pub(super) fn fallback_rank(annotations: &[Annotation<'_>], tables: &[Table]) -> Option<i64> {
     let known = |table: &&Table| {
-        let shared = annotations.iter().filter(|it| it.prefix != NO_PREFIX && table.falls_back_to(it.prefix));
+        let shared = annotations
+            .iter()
+            .filter(|annotation| annotation.prefix != NO_PREFIX && table.falls_back_to(annotation.prefix));
         shared.filter(|annotation| table.keys.contains_key(annotation.name)).count()
     };
     tables.iter().rev().max_by_key(known).filter(|table| known(table) > 0).map(|table| table.rank)

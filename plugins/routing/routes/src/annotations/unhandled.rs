@@ -156,7 +156,9 @@ impl Unhandled {
         let label = format!("{key} (did you mean haptic.rs/{name}?)");
         if !text.is_empty() && (name == POLICY_ANNOTATION || options::restricts(name, &json!(text))) {
             self.misplaced.push(label);
-        } else if basic::names().any(|it| it == name) || native_names(translation)?.iter().any(|it| it == name) {
+        } else if basic::names().any(|known| known == name)
+            || native_names(translation)?.iter().any(|known| known == name)
+        {
             self.unknown.push(label);
         }
         Ok(())

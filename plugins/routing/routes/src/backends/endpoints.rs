@@ -88,11 +88,15 @@ fn name_of(port: &Value) -> String {
 
 /// Returns each slice that has the port, with its number there.
 fn with_port<'a>(slices: &'a [Slice], name: &'a str) -> impl Iterator<Item = (&'a Slice, &'a Value)> {
-    let is_wanted = move |it: &&SlicePort| {
-        !it.port.is_null() && matches!(it.protocol.as_deref(), None | Some("" | "TCP")) && name_of(&it.name) == name
+    let is_wanted = move |slice_port: &&SlicePort| {
+        !slice_port.port.is_null()
+            && matches!(slice_port.protocol.as_deref(), None | Some("" | "TCP"))
+            && name_of(&slice_port.name) == name
     };
     let slices = slices.iter().filter(|slice| matches!(slice.address_type.as_deref(), Some("IPv4" | "IPv6")));
-    slices.flat_map(move |slice| slice.ports.iter().flatten().filter(is_wanted).map(move |it| (slice, &it.port)))
+    slices.flat_map(move |slice| {
+        slice.ports.iter().flatten().filter(is_wanted).map(move |slice_port| (slice, &slice_port.port))
+    })
 }
 
 fn servers(slices: &[Slice], port_name: &str) -> Vec<Server> {
@@ -149,7 +153,8 @@ impl BackendInput {
         let backend = &self.backend;
         let port_name = name_of(port_name);
         resolved.servers = servers(&self.slices, &port_name);
-        if let Some(Server(_, address, ..)) = resolved.servers.iter().find(|it| it.1.parse::<IpAddr>().is_err()) {
+        if let Some(Server(_, address, ..)) = resolved.servers.iter().find(|server| server.1.parse::<IpAddr>().is_err())
+        {
             let message =
                 format!("an endpoint of {} is skipped, because `{address}` is not an IP address", backend.label());
             let hint = "write its IP address, or use a Service of the type ExternalName";
@@ -174,8 +179,10 @@ impl BackendInput {
 
     fn report_missing_port(&self, translation: &mut Translation, wanted: &str) -> Result<()> {
         let ports = self.slices.iter().flat_map(|slice| &slice.ports).flatten();
-        let others: Vec<_> =
-            ports.map(|port| name_of(&port.name)).filter(|it| !it.is_empty() && it != wanted).collect();
+        let others: Vec<_> = ports
+            .map(|port| name_of(&port.name))
+            .filter(|port_name| !port_name.is_empty() && port_name != wanted)
+            .collect();
         let meant: Option<String> = translation.get(Query::filter("closest_name", json!([wanted, others])))?;
         let message = format!(
             "no IPv4 or IPv6 EndpointSlice of {} has a TCP port {}{}",
@@ -195,9 +202,9 @@ impl BackendInput {
         port_name: &str,
         obstacle: Option<&str>,
     ) -> Result<Vec<NearbyCopy>> {
-        let distribution = service.traffic_distribution.clone().filter(|it| !it.is_empty());
+        let distribution = service.traffic_distribution.clone().filter(|distribution| !distribution.is_empty());
         let has_mode =
-            self.topology_mode.as_str().is_some_and(|it| !it.is_empty() && !it.eq_ignore_ascii_case("disabled"));
+            self.topology_mode.as_str().is_some_and(|mode| !mode.is_empty() && !mode.eq_ignore_ascii_case("disabled"));
         let is_requested = distribution.is_some() || has_mode;
         let adds_backends = self.haproxy >= Version(3, 4);
         if let Some(obstacle) = obstacle.filter(|_| is_requested) {

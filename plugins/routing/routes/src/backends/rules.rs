@@ -70,7 +70,12 @@ impl Rules {
     pub(crate) fn of(backend: &Backend, haproxy: Version) -> Self {
         let mut rules = Self {
             is_misdirected: backend.kind == BackendKind::Misdirected,
-            route_retry: backend.gateway.iter().flat_map(|it| it.retry.split_whitespace()).map(str::to_owned).collect(),
+            route_retry: backend
+                .gateway
+                .iter()
+                .flat_map(|gateway| gateway.retry.split_whitespace())
+                .map(str::to_owned)
+                .collect(),
             has_route_timeouts: backend.kind == BackendKind::Timed,
             detects_outliers: backend.keywords.get("observe").is_some_and(Value::is_string),
             ..Self::default()
@@ -99,7 +104,7 @@ impl Rules {
             options.check_request.and_then(non_empty).or(by_path).filter(|_| options.check != Some(false));
         let of_outliers = self
             .detects_outliers
-            .then(|| options.check_timeout.filter(|it| *it > 0).unwrap_or(OUTLIER_HEALTH_CHECK_TIMEOUT));
+            .then(|| options.check_timeout.filter(|timeout| *timeout > 0).unwrap_or(OUTLIER_HEALTH_CHECK_TIMEOUT));
         // From 3.4 on, a rule sets the first two for each request.
         let fixed = |time: Option<u64>| time.filter(|_| haproxy < Version(3, 4));
         let timeouts = [

@@ -120,7 +120,7 @@ impl IngressChecks {
                 translation.warn(&finding);
             }
         }
-        for (login, path) in self.own.iter().filter_map(|it| Some((&it.check.id, it.callback.as_ref()?))) {
+        for (login, path) in self.own.iter().filter_map(|own| Some((&own.check.id, own.callback.as_ref()?))) {
             let mut lengths = BTreeMap::new();
             for (host, matching) in matches {
                 let longest = lengths.entry(*host).or_default();

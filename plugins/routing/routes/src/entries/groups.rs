@@ -40,7 +40,9 @@ pub(super) fn of(route: RouteEntries, yields: bool) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
     for MapEntry { map, key, value, join } in entries {
         let text = value.as_ref().unwrap_or(&common);
-        if let Some(Group(_, keys)) = groups.iter_mut().find(|Group(it, _)| it.join == join && it.value == *text) {
+        if let Some(Group(_, keys)) =
+            groups.iter_mut().find(|Group(group_key, _)| group_key.join == join && group_key.value == *text)
+        {
             keys.push((map, key));
         } else {
             let own =

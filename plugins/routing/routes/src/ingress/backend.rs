@@ -160,7 +160,8 @@ pub(crate) fn protocol(input: ProtocolInput) -> Protocol {
         return Protocol { problem: Some(Finding::invalid(message, hint)), ..Protocol::default() };
     }
     let file = |keyword, field: &str, key: &str| {
-        let (namespace, name) = given(field).map(|it| it.split_once('/').unwrap_or((&input.namespace, it)))?;
+        let (namespace, name) =
+            given(field).map(|reference| reference.split_once('/').unwrap_or((&input.namespace, reference)))?;
         let suffix = if field == "ca" && key != "ca.crt" { "_tls" } else { "" };
         let secret = translation::pair(namespace, name);
         Some(SecretFile {

@@ -124,7 +124,8 @@ fn main_paths(translation: &mut Translation, namespace: &str, canary: &Spec) -> 
     let mut paths = BTreeMap::<_, Vec<_>>::new();
     let wanted: BTreeSet<_> = canary.host_paths().map(|(host, path)| [host, &path.text()].concat()).collect();
     for (name, spec) in names.iter().zip(specs).filter_map(|(name, spec)| Some((name, Spec::of(&spec)?))) {
-        for path in spec.host_paths().map(|(host, path)| [host, &path.text()].concat()).filter(|it| wanted.contains(it))
+        for path in
+            spec.host_paths().map(|(host, path)| [host, &path.text()].concat()).filter(|key| wanted.contains(key))
         {
             let summary: Summary = translation.get(Query::first("ingress-options", json!([namespace, name])))?;
             if !summary.is_canary() {

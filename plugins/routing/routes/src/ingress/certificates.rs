@@ -49,8 +49,11 @@ pub(crate) fn entries(
     CertificateInput { metadata, mut names, subjects, spec, extra_hosts }: CertificateInput,
 ) -> Result<Vec<CrtListEntry>> {
     let hosts = Hosts::of_namespace(&metadata.namespace);
-    let covered: Vec<_> =
-        spec.iter().flat_map(Spec::hosts).filter(|it| !it.is_empty() && names.contains(&wildcard_of(it))).collect();
+    let covered: Vec<_> = spec
+        .iter()
+        .flat_map(Spec::hosts)
+        .filter(|host| !host.is_empty() && names.contains(&wildcard_of(host)))
+        .collect();
     for host in covered {
         if hosts.facts(translation, host)?.client_ca().is_some() {
             names.push(host.to_owned());
@@ -104,7 +107,9 @@ fn leave_to_default(
         return Ok(());
     }
     let setting = translation.value(Query::setting("default_certificate"));
-    let Some((namespace, name)) = default_secret(&setting).filter(|it| exists(translation, *it)) else { return Ok(()) };
+    let Some((namespace, name)) = default_secret(&setting).filter(|secret| exists(translation, *secret)) else {
+        return Ok(());
+    };
     translation.wait()?;
     let default: Option<Certificate> =
         translation.get(Query::certificate("the default certificate", namespace, name))?;
@@ -149,7 +154,7 @@ pub(super) fn borrow(
     let default = default_secret(&default);
     for host in lacking {
         let source = others.iter().find_map(|other| secret_for(other, host)).map(|name| (namespace, name)).or(default);
-        if let Some((namespace, name)) = source.filter(|it| exists(translation, *it)) {
+        if let Some((namespace, name)) = source.filter(|secret| exists(translation, *secret)) {
             borrowed.push(Borrowed(host.clone(), pair(namespace, name)));
         } else {
             let message =

@@ -85,7 +85,8 @@ pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) 
     }
     let certificates = tls::certificates(&closer, &admitted, plan.annotated.as_ref());
     let outline = own.map(|own| outline::of(translation, &plan, &admitted, &own, &certificates)).transpose()?;
-    let extra_hosts = plan.annotated.as_mut().map(|it| std::mem::take(&mut it.extra_hosts)).unwrap_or_default();
+    let extra_hosts =
+        plan.annotated.as_mut().map(|annotated| std::mem::take(&mut annotated.extra_hosts)).unwrap_or_default();
     let is_compared = !untrusted_tenants && !admitted.is_canary;
     let host_keys = if is_compared { sharing::host_keys(spec, extra_hosts.keys()) } else { Vec::new() };
     for host in extra_hosts.keys().filter(|_| is_compared) {

@@ -137,7 +137,9 @@ impl<'a> Hosts<'a> {
         translation: &mut Translation,
         names: impl Iterator<Item = String>,
     ) -> Result<Vec<String>> {
-        names.filter_map(|name| self.is_free(translation, &name).map(|it| it.then_some(name)).transpose()).collect()
+        names
+            .filter_map(|name| self.is_free(translation, &name).map(|is_free| is_free.then_some(name)).transpose())
+            .collect()
     }
 
     fn is_named(&self, translation: &mut Translation, host: &str, kind: &str) -> Result<bool> {

@@ -112,7 +112,7 @@ pub(crate) fn restrict(
         owner != metadata.namespace
     });
     let is_own =
-        |host: &Value| foreign.binary_search_by(|it| it.as_str().cmp(host.as_str().unwrap_or_default())).is_err();
+        |host: &Value| foreign.binary_search_by(|other| other.as_str().cmp(host.as_str().unwrap_or_default())).is_err();
     let list = |field: Option<&Value>| field.and_then(Value::as_array).cloned().unwrap_or_default();
     let rules: Vec<_> = list(spec.get("rules")).into_iter().filter(|rule| is_own(&rule["host"])).collect();
     let mut certificates = Vec::new();

@@ -43,7 +43,7 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &Marks)
             continue;
         }
         for (index, path) in rule.paths().enumerate() {
-            let is_spread = options.is_some_and(|it| !is_on(it.use_regex)) && marks.is_regex(host);
+            let is_spread = options.is_some_and(|options| !is_on(options.use_regex)) && marks.is_regex(host);
             for (matching, yields) in if is_spread { in_regex_mode(path) } else { vec![(None, false)] } {
                 let mut read = IngressPath::new(format!("{field}.http.paths[{index}]"), Some(host), &path.backend);
                 read.read(path, matching, options);
@@ -68,7 +68,8 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &Marks)
 
 /// Returns whether the default backend also gets the hosts that no rule has. A client could choose any `$host` there.
 fn serves_unknown_hosts(options: &Options) -> bool {
-    let has_variable_host = [&options.auth_url, &options.mirror_url].into_iter().flatten().any(|it| it.contains("//$"));
+    let has_variable_host =
+        [&options.auth_url, &options.mirror_url].into_iter().flatten().any(|url| url.contains("//$"));
     is_on(options.default_backend_for_all) && options.client_ca().is_none() && !has_variable_host
 }
 
@@ -127,8 +128,11 @@ impl<'a> IngressPath<'a> {
         });
         let encoded = text::encode_path(&self.matching.path);
         if self.matching.kind == PathType::Regex {
-            self.problem =
-                self.matching.validate().err().map(|it| Finding::invalid(it, "fix spec.rules[].http.paths[].path"));
+            self.problem = self
+                .matching
+                .validate()
+                .err()
+                .map(|error| Finding::invalid(error, "fix spec.rules[].http.paths[].path"));
         } else if !text::is_path(&encoded, r"^|[]\") {
             let other_way = if options.is_some() { ", or set haptic.rs/use-regex" } else { "" };
             let hint = format!("fix spec.rules[].http.paths[].path{other_way}; write other characters as %XX");
@@ -159,14 +163,17 @@ fn matching(text: &str, path_type: Option<&str>, options: &Options) -> Match {
         Some("ImplementationSpecific") => options.path_type.unwrap_or(PathType::Prefix),
         _ => PathType::Prefix,
     };
-    let trimmed =
-        text.strip_suffix('/').filter(|it| !it.is_empty() && kind == PathType::Begin && is_on(options.trim_path_slash));
+    let trimmed = text
+        .strip_suffix('/')
+        .filter(|stem| !stem.is_empty() && kind == PathType::Begin && is_on(options.trim_path_slash));
     let has_case = text.is_ascii() && !text.contains('%') && text.contains(|c: char| c.is_ascii_alphabetic());
     let ignore_case = match kind {
         PathType::Regex => is_on(options.use_regex) || !is_on(options.regex_case),
         PathType::Begin | PathType::Exact => {
             has_case
-                && options.ignore_case.is_some_and(|it| [IgnoreCase::All(true), IgnoreCase::Only(kind)].contains(&it))
+                && options
+                    .ignore_case
+                    .is_some_and(|ignore_case| [IgnoreCase::All(true), IgnoreCase::Only(kind)].contains(&ignore_case))
         }
         _ => false,
     };

@@ -126,7 +126,12 @@ pub(crate) fn translate(translation: &mut Translation, input: PlanInput) -> Resu
     let is_canary = context.as_ref().is_some_and(|context| context.is_canary(&hosts));
     let plan = of(translation, &metadata, &spec, &hosts, context, shares_hosts)?;
     if shares_hosts && !is_canary {
-        sharing::publish(translation, &metadata, &spec, plan.annotated.iter().flat_map(|it| it.extra_hosts.keys()));
+        sharing::publish(
+            translation,
+            &metadata,
+            &spec,
+            plan.annotated.iter().flat_map(|annotated| annotated.extra_hosts.keys()),
+        );
     }
     Ok(plan)
 }
@@ -157,7 +162,10 @@ impl Context {
     /// Makes the plan keep the options of each path, and returns those of the Ingress.
     pub(super) fn keep_options(&mut self) -> Options {
         self.keeps_options = true;
-        self.summary.as_ref().map(|it| it.options.as_ref().unwrap_or(&it.own).clone()).unwrap_or_default()
+        self.summary
+            .as_ref()
+            .map(|summary| summary.options.as_ref().unwrap_or(&summary.own).clone())
+            .unwrap_or_default()
     }
 
     fn is_canary(&self, hosts: &Hosts<'_>) -> bool {

@@ -19,7 +19,8 @@ pub(super) fn list(hosts: &[String], options: &Options) -> Redirects {
     let listed = options.redirect_from.iter().flatten().filter_map(|source| Some((source.clone(), first?)));
     let mut redirects = Redirects { hosts: Vec::new(), root: options.app_root.as_deref().map(from_root).map(target) };
     // ingress-nginx has one setting for this redirect and that to HTTPS.
-    let of_nginx = options.https_redirect_code.filter(|_| is_on(options.like_nginx)).and_then(|it| it.try_into().ok());
+    let of_nginx =
+        options.https_redirect_code.filter(|_| is_on(options.like_nginx)).and_then(|code| code.try_into().ok());
     let status = options.redirect_from_code.or(of_nginx).unwrap_or(308);
     for (source, host) in www.chain(listed) {
         if text::is_host(&source) && text::is_host(host) && !host.starts_with('*') && !hosts.contains(&source) {

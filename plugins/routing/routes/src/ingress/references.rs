@@ -306,7 +306,9 @@ impl References<'_> {
         }
         let setting = format!("shared_{}s", kind.to_ascii_lowercase());
         let shared: Vec<String> = translation.get(Query::setting(&setting))?;
-        let is_shared = shared.iter().any(|it| it == "*" || it == reference || it.strip_suffix("/*") == Some(owner));
+        let is_shared = shared
+            .iter()
+            .any(|pattern| pattern == "*" || pattern == reference || pattern.strip_suffix("/*") == Some(owner));
         let is_open = kind == "Service"
             && translation.value(Query::setting("external_names").field(&["cross_namespace"])) == true;
         if is_shared

@@ -13,7 +13,8 @@ impl TargetInput<'_> {
         let text = self.path.text;
         let regex = lookup.pattern.as_ref().map(|pattern| pattern.regex.as_str());
         let rule = |regex, replacement| Rule::Rewrite { regex, replacement, flag: "break".to_owned() };
-        let may_match_root = text.strip_prefix('/').is_some_and(|it| it.is_empty() || it.starts_with(['(', '.', '?']));
+        let may_match_root =
+            text.strip_prefix('/').is_some_and(|rest| rest.is_empty() || rest.starts_with(['(', '.', '?']));
         policy.rules.extend(options.app_root.as_deref().filter(|_| may_match_root).map(redirects::from_root));
         let is_own = is_on(options.rewrite_other_paths_only) && options.rewrite_target.as_deref() == Some(text);
         let is_split = is_on(options.rewrite_below_prefix) && self.path.is_prefix && !text.ends_with('/');

@@ -31,7 +31,8 @@ struct SharedPath<'a> {
 
 /// Returns a key for each host. That of a wildcard is the start of the keys of the hosts that it covers.
 pub(super) fn host_keys<'a>(spec: &'a Spec, extra_hosts: impl Iterator<Item = &'a String>) -> Vec<Vec<String>> {
-    let hosts: BTreeSet<_> = spec.hosts().chain(extra_hosts.map(String::as_str)).filter(|it| !it.is_empty()).collect();
+    let hosts: BTreeSet<_> =
+        spec.hosts().chain(extra_hosts.map(String::as_str)).filter(|host| !host.is_empty()).collect();
     let key = |host: &str| match host.split_once('.').unwrap_or((host, "")) {
         ("*", domain) => vec![domain.to_owned()],
         (label, domain) => vec![domain.to_owned(), label.to_owned()],

@@ -147,7 +147,7 @@ fn service_annotations(
 
 impl Summary {
     pub(super) fn is_canary(&self) -> bool {
-        self.has(|it| it.canary)
+        self.has(|options| options.canary)
     }
 
     pub(super) fn has(&self, flag: fn(&Options) -> Option<bool>) -> bool {
@@ -190,7 +190,7 @@ impl Summary {
             let restricts = own.keys().any(|key| rows(key) == Some(true));
             let mut service = ServiceSummary { restricts, ..ServiceSummary::default() };
             self.protected |= restricts;
-            if !self.is_canary() && !self.has(|it| it.tls_passthrough) {
+            if !self.is_canary() && !self.has(|options| options.tls_passthrough) {
                 reader.origin = Origin::Service { name: name.clone(), keys: own.keys().cloned().collect() };
                 reader.annotations = of_ingress.clone().into_iter().chain(own).collect();
                 let summary = annotations::read(translation, reader)?.summary;
@@ -203,12 +203,12 @@ impl Summary {
     }
 
     fn read_passthrough(&mut self, translation: &mut Translation, settings: &AnnotationSettings) {
-        if self.closed || !self.has(|it| it.tls_passthrough) {
+        if self.closed || !self.has(|options| options.tls_passthrough) {
             return;
         }
         let mut restrictions = self.options.clone().unwrap_or_default();
         restrictions.retain(|name| restricts_access(name) || HTTP_CONTROLS.contains(&name));
-        let has_only_lists = self.has(|it| it.passthrough_address_lists)
+        let has_only_lists = self.has(|options| options.passthrough_address_lists)
             && settings.passthrough_lists
             && self.services.values().all(|service| !service.restricts)
             && restrictions.names().iter().all(|name| name.ends_with("-list"));

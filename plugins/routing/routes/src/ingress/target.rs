@@ -79,7 +79,8 @@ pub(crate) fn of_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Finding>),
         policy.satisfy_any = false;
         policy.replace_path = Vec::new();
         policy.fixed_response = None;
-        let logins = own_checks.extract_if(.., |check| check.stage == Stage::Login).flat_map(|it| it.check.headers);
+        let logins =
+            own_checks.extract_if(.., |check| check.stage == Stage::Login).flat_map(|login| login.check.headers);
         let identity = logins.chain(policy.api_key.take().and_then(|key| key.consumer)).map(|name| pair(&name, ""));
         request.extend(copied.clone().chain(identity));
     } else {
@@ -99,7 +100,8 @@ pub(crate) fn of_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Finding>),
     if !policy.is_empty() {
         policy.pattern = lookup.pattern.as_ref().map(|pattern| pattern.regex.clone());
         let has_blocks = [&policy.server, &policy.location] != [&Block::default(); 2];
-        policy.path = has_blocks.then(|| lookup.pattern.as_ref().map_or(input.path.text, |it| &it.prefix).to_owned());
+        policy.path =
+            has_blocks.then(|| lookup.pattern.as_ref().map_or(input.path.text, |pattern| &pattern.prefix).to_owned());
         let texts = PolicyTexts::of(&*policy);
         policy.variables = input.service_variables();
         policy.variables.retain(|[name, _]| texts.may_use_variable(name));
@@ -158,7 +160,8 @@ impl TargetInput<'_> {
     }
 
     fn service_variables(&self) -> Vec<[String; 2]> {
-        let of_service = |it: &ServiceRef| [pair("service_name", &it.name), pair("service_port", &it.port())];
+        let of_service =
+            |service: &ServiceRef| [pair("service_name", &service.name), pair("service_port", &service.port())];
         self.service.into_iter().flat_map(of_service).collect()
     }
 

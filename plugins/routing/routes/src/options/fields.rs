@@ -64,7 +64,7 @@ pub(crate) trait Field {
 }
 
 fn is_named(field: &str, option: &str) -> bool {
-    field.len() == option.len() && field.bytes().map(|it| if it == b'_' { b'-' } else { it }).eq(option.bytes())
+    field.len() == option.len() && field.bytes().map(|byte| if byte == b'_' { b'-' } else { byte }).eq(option.bytes())
 }
 
 impl<T: Serialize + DeserializeOwned> Field for Option<T> {

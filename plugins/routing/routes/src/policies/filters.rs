@@ -30,10 +30,11 @@ pub(super) fn combine(rule: &Filters, policies: &Filters) -> Result<Filters, Str
     let fields = [policies, rule].map(|filters| json!(filters).as_object().cloned().unwrap_or_default());
     let mut all: Filters = parse(&Value::Object(fields.into_iter().flatten().collect()))?;
     let names = |lists: [&Option<HeaderNames>; 2]| {
-        non_empty(distinct(lists.into_iter().flatten().flat_map(|it| it.0.clone()).collect())).map(HeaderNames)
+        non_empty(distinct(lists.into_iter().flatten().flat_map(|headers| headers.0.clone()).collect()))
+            .map(HeaderNames)
     };
     let headers = |lists: [&Option<Headers>; 2]| {
-        non_empty(lists.into_iter().flatten().flat_map(|it| it.0.clone()).collect()).map(Headers)
+        non_empty(lists.into_iter().flatten().flat_map(|names| names.0.clone()).collect()).map(Headers)
     };
     all.request_remove = names([&rule.request_remove, &policies.request_remove]);
     all.request_add = headers([&rule.request_add, &policies.request_add]);
@@ -84,12 +85,12 @@ impl ReservedHeaders {
 
     /// Adds the headers that carry the identity which the checks verify.
     pub(crate) fn add_checks(&mut self, checks: &[Declared]) {
-        self.0[0].extend(checks.iter().flat_map(|it| &it.check.headers).map(|name| normalized(name)));
+        self.0[0].extend(checks.iter().flat_map(|resolved| &resolved.check.headers).map(|name| normalized(name)));
     }
 
     /// Returns the problem if an inner object's checks or API keys would replace one of these headers.
     pub(crate) fn find_overwritten(&self, checks: &[Declared], options: &Options) -> Option<String> {
-        let names = checks.iter().flat_map(|it| &it.check.headers).map(String::as_str);
+        let names = checks.iter().flat_map(|resolved| &resolved.check.headers).map(String::as_str);
         let name = names.chain(options.api_key_consumer_header.as_deref()).find(|name| self.has(0, name))?;
         Some(format!("a login would replace the header {name}, which an outer policy decides on; use another header"))
     }
@@ -116,7 +117,11 @@ impl ReservedHeaders {
         let Filters { request_add, request_remove, response_add, response_remove, .. } = filters;
         let sides = [(0, request_add, request_remove), (1, response_add, response_remove)];
         let removed = sides.map(|(side, added, deleted)| {
-            self.remove_edits(side, added.as_mut().map(|it| &mut it.0), deleted.as_mut().map(|it| &mut it.0))
+            self.remove_edits(
+                side,
+                added.as_mut().map(|headers| &mut headers.0),
+                deleted.as_mut().map(|removed| &mut removed.0),
+            )
         });
         removed.concat()
     }
@@ -127,13 +132,15 @@ impl ReservedHeaders {
         headers: Option<&mut Vec<Header>>,
         names: Option<&mut Vec<String>>,
     ) -> Vec<String> {
-        let headers = headers.into_iter().flat_map(|it| it.extract_if(.., |[name, _]| self.has(side, name)));
-        let names = names.into_iter().flat_map(|it| it.extract_if(.., |name| self.has(side, name)));
+        let headers = headers.into_iter().flat_map(|headers| headers.extract_if(.., |[name, _]| self.has(side, name)));
+        let names = names.into_iter().flat_map(|names| names.extract_if(.., |name| self.has(side, name)));
         headers.map(|[name, _]| name).chain(names).collect()
     }
 
     fn has(&self, side: usize, name: &str) -> bool {
         let name = normalized(name);
-        self.0[side].iter().any(|it| it.strip_suffix('*').map_or(*it == name, |start| name.starts_with(start)))
+        self.0[side]
+            .iter()
+            .any(|pattern| pattern.strip_suffix('*').map_or(*pattern == name, |start| name.starts_with(start)))
     }
 }

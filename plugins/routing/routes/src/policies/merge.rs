@@ -121,7 +121,7 @@ pub(super) fn inherit(inner: &mut Reading, outer: &Reading) -> Vec<String> {
         }
         _ => false,
     });
-    own.retain(|name| !lost.iter().any(|it| it == name));
+    own.retain(|name| !lost.iter().any(|lost_name| lost_name == name));
     add_edits(own.request_headers.as_mut(), parent.request_headers.as_ref());
     add_edits(own.response_headers.as_mut(), parent.response_headers.as_ref());
     add_edits(own.remove_request_headers.as_mut(), parent.remove_request_headers.as_ref());

@@ -103,6 +103,6 @@ pub(super) fn response_edits(options: &Options) -> Vec<Header> {
 fn edits(removed: Option<&[String]>, set: Option<&[Header]>) -> Vec<Header> {
     let all = removed.unwrap_or_default().iter().map(|name| pair(name, "")).chain(set.unwrap_or_default().to_vec());
     let is_framing =
-        |name: &str| ["content-length", "transfer-encoding"].iter().any(|it| name.eq_ignore_ascii_case(it));
+        |name: &str| ["content-length", "transfer-encoding"].iter().any(|header| name.eq_ignore_ascii_case(header));
     all.filter(|[name, _]| !is_framing(name)).collect()
 }

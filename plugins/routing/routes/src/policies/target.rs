@@ -90,9 +90,14 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
         layers.effect.limited.push(format!("the defaults of {table}, {cause}"));
     }
     let logins = layers.outer_checks.iter().chain(&layers.own.resolved.checks);
-    layers.effect.callbacks = logins.filter_map(|it| Some([it.check.id.clone(), it.callback.clone()?])).collect();
-    layers.effect.own_login =
-        layers.own.resolved.checks.iter().find_map(|it| it.callback.as_ref().map(|_| it.check.id.clone()));
+    layers.effect.callbacks =
+        logins.filter_map(|login| Some([login.check.id.clone(), login.callback.clone()?])).collect();
+    layers.effect.own_login = layers
+        .own
+        .resolved
+        .checks
+        .iter()
+        .find_map(|resolved_check| resolved_check.callback.as_ref().map(|_| resolved_check.check.id.clone()));
     layers.effect.cookie_domain = layers.own.resolved.checks.iter().find_map(|check| check.cookie_domain.clone());
     layers.mark_auth_endpoints(translation, &request);
     layers.add_backend(translation, &request)?;
@@ -104,7 +109,8 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
 fn problem_of(Merged { reading, invalid, unresolved, .. }: &Merged, request: &PolicyRequest) -> Option<String> {
     let options = &reading.options;
     let resolved = &reading.resolved;
-    let has_variable_host = resolved.auth.iter().chain(&resolved.mirror).any(|it| it.name.as_deref() == Some("$host"));
+    let has_variable_host =
+        resolved.auth.iter().chain(&resolved.mirror).any(|destination| destination.name.as_deref() == Some("$host"));
     let problem = if !request.is_http && reading.restricts() {
         "a RoutePolicy restricts access, which needs HTTP; attach it only to HTTP listeners and routes"
     } else if !request.is_http {
@@ -197,11 +203,15 @@ fn remove_conflicts(
             has_outer_auth = true;
         } else {
             let unused = take_unused_auth(options, default).into_iter().filter(|_| has_outer_auth);
-            effect.limited.extend(unused.map(|it| format!("{} of a RoutePolicy, which has no authUrl", path_of(&it))));
+            effect
+                .limited
+                .extend(unused.map(|option| format!("{} of a RoutePolicy, which has no authUrl", path_of(&option))));
         }
         copies.push(copied_by(default));
         edits.extend(of_default.remove_from_options(options));
-        let overwritten = [&of_default, &reserved].into_iter().find_map(|it| it.find_overwritten(own_checks, options));
+        let overwritten = [&of_default, &reserved]
+            .into_iter()
+            .find_map(|reservation| reservation.find_overwritten(own_checks, options));
         effect.closed = effect.closed.or(overwritten);
         let own_proxies = options.trusted_proxies.as_ref().map(|networks| networks.join(","));
         if address_header.is_some() || proxies.is_some() {
@@ -212,7 +222,7 @@ fn remove_conflicts(
             let cause = "because an outer policy has determined the client's address";
             effect
                 .limited
-                .extend(header.into_iter().chain(trust).map(|it| format!("spec.{it} of a RoutePolicy, {cause}")));
+                .extend(header.into_iter().chain(trust).map(|field| format!("spec.{field} of a RoutePolicy, {cause}")));
         } else {
             address_header = options.client_address_header.clone();
             proxies = own_proxies;
@@ -334,7 +344,7 @@ impl Layers {
         };
         if first.has_access_control() {
             let gateway = readings.first().filter(|_| defaults.options.cors.is_none());
-            let options = gateway.map_or(defaults.options, |it| &it.options);
+            let options = gateway.map_or(defaults.options, |gateway| &gateway.options);
             outer::set_cors(&mut first, &outer::filters(options, |name| name.starts_with("cors"), settings)?);
             if let Some(parent) = levels.first() {
                 outer::share_transport(&mut first.filters, &parent.filters);
@@ -403,7 +413,8 @@ impl Layers {
         let references = &self.own.resolved;
         let default = &self.default;
         let service = request.service.as_ref();
-        let service = service.map(|it| ServiceRef { name: it.name.clone(), port: json!({ "number": it.port }) });
+        let service =
+            service.map(|service| ServiceRef { name: service.name.clone(), port: json!({ "number": service.port }) });
         let denies = |text: &String| regex!(r"\b(?:deny|reject|tarpit|silent-drop|auth)\b").is_match(text);
         let has_tls = request.ingress_defaults.as_ref().is_none_or(|defaults| defaults.has_certificate);
         for matching in request.matches.iter().map(as_path) {
@@ -432,7 +443,8 @@ impl Layers {
             }
             self.effect.limited.extend(outer::late_filters(&self.outer, &target.filters));
             let mut outer = self.outer.clone();
-            for level in outer.iter_mut().filter(|it| it.filters.hsts.is_none() && target.filters.hsts.is_some()) {
+            for level in outer.iter_mut().filter(|level| level.filters.hsts.is_none() && target.filters.hsts.is_some())
+            {
                 // The route's own header must not replace the setting's in the responses of this level.
                 level.filters.hsts = Some(if settings.hsts.is_empty() { "false" } else { &settings.hsts }.to_owned());
             }

@@ -39,7 +39,8 @@ impl RequestHandler for Handler {
 
     fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
         let Self { header, min_version } = self;
-        let Some(version) = request.header(header).and_then(parse_version).filter(|it| it >= min_version) else {
+        let Some(version) = request.header(header).and_then(parse_version).filter(|version| version >= min_version)
+        else {
             let response = Response::new(400).with_header("content-type", "text/plain");
             return Ok(response.with_body(format!("{header} must be at least {min_version}\n")).into());
         };

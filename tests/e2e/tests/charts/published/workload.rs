@@ -42,7 +42,8 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
     let https = env.tunnel(&pod, HTTPS).await?;
     let authorization = format!("Authorization: Bearer {}", outage::token(env));
     let request = Curl::new(https.address(), "https://secure.example/");
-    let is_served = async || request.clone().header(&authorization).send().await.ok().filter(|it| it.status == 200);
+    let is_served =
+        async || request.clone().header(&authorization).send().await.ok().filter(|response| response.status == 200);
     let (response, _) = within(TIMEOUT, "the token to be accepted", is_served).await;
     assert!(response.header("x-calls").is_some(), "{response:?}");
     assert_eq!(request.send().await?.status, 401);

@@ -61,7 +61,8 @@ pub(crate) async fn protect_route(env: &TestEnv) -> Result<()> {
 /// Stops the provider, and then replaces the only HAProxy pod together with the controller.
 pub(super) async fn replace_pods_without_the_provider(env: &TestEnv) -> Result<()> {
     let old = env.ready_pods(HAPROXIES, 1).await?.remove(0);
-    within(TIMEOUT, "the token to be accepted", async || status(env, &old).await.ok().filter(|it| *it == 200)).await;
+    within(TIMEOUT, "the token to be accepted", async || status(env, &old).await.ok().filter(|status| *status == 200))
+        .await;
     env.objects.delete(DEPLOYMENT, env.shop(), "provider").await?;
     env.scale("haptic-controller", 0).await?;
     for pods in [(POD, env.shop(), "app=provider"), (POD, env.system(), CONTROLLERS)] {
@@ -76,8 +77,9 @@ pub(super) async fn replace_pods_without_the_provider(env: &TestEnv) -> Result<(
     env.ready_pods(CONTROLLERS, 1).await?;
     let realm = format!("{}/unknown", issuer(env));
     within(TIMEOUT, "the webhook to admit a route", async || add_route(env, "keyless", &realm).await.ok()).await;
-    let is_reported =
-        async || env.events("Ingress", "keyless").await.ok()?.into_iter().find(|it| it.starts_with("FetchFailed"));
+    let is_reported = async || {
+        env.events("Ingress", "keyless").await.ok()?.into_iter().find(|event| event.starts_with("FetchFailed"))
+    };
     within(TIMEOUT, "an Event about the check without keys", is_reported).await;
     Ok(())
 }

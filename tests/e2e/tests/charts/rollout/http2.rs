@@ -144,7 +144,9 @@ impl Http2Connection {
     async fn update_state(&mut self, frame: &Frame) -> Result<()> {
         match frame.kind {
             SETTINGS if frame.flags & ACK == 0 => {
-                if let Some(setting) = frame.payload.chunks(6).find(|it| it.starts_with(&INITIAL_WINDOW_SETTING)) {
+                if let Some(setting) =
+                    frame.payload.chunks(6).find(|setting| setting.starts_with(&INITIAL_WINDOW_SETTING))
+                {
                     self.initial_window = usize::try_from(number_at(setting, 2)?)?;
                 }
                 self.write_frame(SETTINGS, ACK, 0, &[]).await?;

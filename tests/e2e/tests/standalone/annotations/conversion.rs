@@ -22,7 +22,9 @@ const GATEWAY: &str = "shop/edge";
 /// Returns the selected cases that have only Ingresses.
 pub(super) fn load(selection: &str) -> Result<Vec<Source>> {
     let mut sources = case::load(case::ANNOTATION_CASES, selection)?;
-    sources.retain(|it| it.case.routes.is_empty() && !it.case.requests.is_empty() && !it.case.oauth2_proxy);
+    sources.retain(|source| {
+        source.case.routes.is_empty() && !source.case.requests.is_empty() && !source.case.oauth2_proxy
+    });
     let mark = |source: &Source| {
         let mut document = source.document.clone();
         document["converted"] = json!(true);
@@ -51,11 +53,12 @@ impl Conversion {
 
     /// Returns whether the output says that the Ingresses of a case are not converted exactly.
     pub(super) fn reports(&self, source: &Source) -> bool {
-        let has_remark = |it: &Value| ["unconverted", "differences"].iter().any(|list| it[list] != json!([]));
-        let has_note = |it: &Value| {
-            source.case.conversion_note.as_ref().is_some_and(|note| it["notes"].to_string().contains(note))
+        let has_remark =
+            |converted: &Value| ["unconverted", "differences"].iter().any(|list| converted[list] != json!([]));
+        let has_note = |converted: &Value| {
+            source.case.conversion_note.as_ref().is_some_and(|note| converted["notes"].to_string().contains(note))
         };
-        self.of_case(source).any(|it| has_remark(it) || has_note(it))
+        self.of_case(source).any(|converted| has_remark(converted) || has_note(converted))
     }
 
     /// Replaces the Ingresses among the objects of a case. Returns the hosts that have left the shared Gateway for one
@@ -68,14 +71,16 @@ impl Conversion {
     ) -> Result<BTreeMap<String, Proxy>> {
         objects.retain(|object| object["kind"] != "Ingress" || !self.replaces(object));
         let first = objects.len();
-        objects.extend(self.of_case(source).flat_map(|it| self.objects(it["source"].as_str().unwrap_or_default())));
+        objects.extend(
+            self.of_case(source).flat_map(|converted| self.objects(converted["source"].as_str().unwrap_or_default())),
+        );
         let parent = |object: &Value| {
             object["spec"].get("parentRef").unwrap_or(&object["spec"]["parentRefs"][0])["name"].clone()
         };
         let mut moved = BTreeMap::new();
-        for mut gateway in self.objects("").filter(|it| !it["spec"]["tls"].is_null()) {
+        for mut gateway in self.objects("").filter(|object| !object["spec"]["tls"].is_null()) {
             let children: Vec<_> =
-                objects[first..].iter_mut().filter(|it| parent(it) == gateway["metadata"]["name"]).collect();
+                objects[first..].iter_mut().filter(|object| parent(object) == gateway["metadata"]["name"]).collect();
             if children.is_empty() {
                 continue;
             }
@@ -94,19 +99,19 @@ impl Conversion {
     fn replaces(&self, ingress: &Value) -> bool {
         let source =
             format!("Ingress {}/{}", text(&ingress["metadata"]["namespace"]), text(&ingress["metadata"]["name"]));
-        self.0.iter().any(|it| it["source"] == source && it["kept"] == false)
+        self.0.iter().any(|converted| converted["source"] == source && converted["kept"] == false)
     }
 
     fn objects<'a>(&'a self, source: &'a str) -> impl Iterator<Item = Value> {
-        let converted = self.0.iter().filter(move |it| it["source"] == source);
-        converted.flat_map(|it| it["objects"].as_array().cloned().unwrap_or_default())
+        let converted = self.0.iter().filter(move |converted| converted["source"] == source);
+        converted.flat_map(|converted| converted["objects"].as_array().cloned().unwrap_or_default())
     }
 
     fn of_case(&self, source: &Source) -> impl Iterator<Item = &Value> {
         let mut namespaces = vec![source.namespace.clone(), source.other_namespace()];
         namespaces.extend(source.case.ingresses.iter().filter_map(|ingress| ingress.namespace.clone()));
-        self.0.iter().filter(move |it| {
-            namespaces.iter().any(|namespace| text(&it["source"]).starts_with(&format!("Ingress {namespace}/")))
+        self.0.iter().filter(move |converted| {
+            namespaces.iter().any(|namespace| text(&converted["source"]).starts_with(&format!("Ingress {namespace}/")))
         })
     }
 }

@@ -79,10 +79,11 @@ const MAX_SHOWN_CHARACTERS: usize = 400;
 
 /// Returns whether haptic itself must respond to a request with 401 or 403.
 pub(super) fn is_denial(request: &Request) -> bool {
-    let denies =
-        |it: &Expectation| matches!(it.checks.status, Some(Statuses::All(401 | 403))) && it.checks.backend.is_none();
+    let denies = |expectation: &Expectation| {
+        matches!(expectation.checks.status, Some(Statuses::All(401 | 403))) && expectation.checks.backend.is_none()
+    };
     request.expect.as_ref().is_some_and(denies)
-        && !request.headers.keys().any(|it| it.eq_ignore_ascii_case("mock-status"))
+        && !request.headers.keys().any(|header| header.eq_ignore_ascii_case("mock-status"))
 }
 
 fn mismatch(subject: &str, matcher: &Value, found: Option<&str>) -> Option<String> {

@@ -75,7 +75,7 @@ pub(super) fn gateway(
         json!({ "name": "https", "protocol": "HTTPS", "port": stage.shop.https().port(), "tls": tls }),
     ];
     listeners.extend(written.get("listeners").and_then(Value::as_array).into_iter().flatten().cloned());
-    for listener in listeners.iter_mut().filter(|it| it["allowedRoutes"].is_null()) {
+    for listener in listeners.iter_mut().filter(|listener| listener["allowedRoutes"].is_null()) {
         listener["allowedRoutes"] = json!({ "namespaces": { "from": "All" } });
     }
     let mut spec = json!({ "gatewayClassName": "haptic", "addresses": [{ "value": address.ip() }] });
@@ -122,7 +122,8 @@ impl Route {
 impl Rule {
     fn manifest(&self, stage: &Stage) -> Value {
         let service = self.service.as_deref().unwrap_or("app");
-        let port = stage.fixtures.services.get(service).map_or(DEFAULT_PORT, |it| it.service_port.unwrap_or(it.port));
+        let port =
+            stage.fixtures.services.get(service).map_or(DEFAULT_PORT, |mock| mock.service_port.unwrap_or(mock.port));
         let mut rule = json!({ "backendRefs": [{ "name": service, "port": port }] });
         if let Some(path) = &self.path {
             rule["matches"] = json!([{ "path": { "type": "PathPrefix", "value": path } }]);

@@ -14,7 +14,8 @@ use super::{
 
 /// Returns the objects of a case, with their annotations and policies.
 pub(super) fn objects(stage: &Stage, source: &Source, case: &Case) -> Result<Vec<Value>> {
-    let mut objects: Vec<_> = case.ingresses.iter().enumerate().map(|(index, it)| ingress(source, index, it)).collect();
+    let mut objects: Vec<_> =
+        case.ingresses.iter().enumerate().map(|(index, spec)| ingress(source, index, spec)).collect();
     objects.extend(case.routes.iter().enumerate().map(|(index, route)| route.manifest(stage, source, index)));
     objects.extend(case.policies.iter().enumerate().map(|(index, policy)| policy.manifest(source, index)));
     let mut namespaces = BTreeSet::from([source.namespace.clone()]);

@@ -101,7 +101,8 @@ impl Variant {
             None if request.depends_on_scheme() => vec!["http"],
             None => vec![self.scheme],
         };
-        let has_header = |names: &[&str]| request.headers.keys().any(|it| names.contains(&&*it.to_ascii_lowercase()));
+        let has_header =
+            |names: &[&str]| request.headers.keys().any(|header| names.contains(&&*header.to_ascii_lowercase()));
         let version = |scheme| match request.http2 {
             Some(true) => Version::Http2,
             Some(false) => Version::Http1,

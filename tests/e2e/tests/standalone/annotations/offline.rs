@@ -82,7 +82,8 @@ async fn check_group(sources: &[Source]) -> Result<Report> {
 fn findings_of(source: &Source, findings: &[haptic_model::Finding]) -> Vec<Finding> {
     let namespaces = [source.namespace.clone(), source.other_namespace()];
     let convert = |finding: &haptic_model::Finding| {
-        let object = finding.object.as_ref().filter(|it| namespaces.iter().any(|own| **own == *it.namespace))?;
+        let object =
+            finding.object.as_ref().filter(|object| namespaces.iter().any(|own| **own == *object.namespace))?;
         let mut fields = json!(finding);
         fields["nextStep"] = json!(finding.hint);
         Some(Finding::new(&object.to_string(), &fields))

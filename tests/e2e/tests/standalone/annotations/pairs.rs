@@ -58,7 +58,7 @@ fn no_script_for_responses_shares_a_context_with_one_that_responds() -> Result<(
             let loader = format!("lua-load general/{name}");
             let is_shared = entries("templateSnippets").any(|(_, snippet)| snippet.contains(&loader));
             let starts = ["\"http-after-res\"", "register_fetches", "register_converters"];
-            assert!(!is_shared || starts.iter().all(|it| !script.contains(it)), "load {name} per thread");
+            assert!(!is_shared || starts.iter().all(|start| !script.contains(start)), "load {name} per thread");
             // A filter has a context of its own.
             let actions = script.split_once("filter.FLT_CFG_FL_HTX").map_or(script, |(before, _)| before);
             let code = actions.lines().filter(|line| !line.trim_start().starts_with("--"));

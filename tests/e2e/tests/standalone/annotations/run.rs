@@ -243,7 +243,8 @@ impl Run<'_> {
         if self.haptic.processes()?.reloads == reloads {
             return Ok(None);
         }
-        let labels: Vec<_> = self.cases.iter().filter(|case| case.step == step).map(|it| &it.source.label).collect();
+        let labels: Vec<_> =
+            self.cases.iter().filter(|case| case.step == step).map(|prepared| &prepared.source.label).collect();
         let lines = shown(self.haptic.lines_with(lines, &["reload", "because"]));
         Ok(Some(format!("one of {labels:?} caused a reload:\n{lines}")))
     }
@@ -288,12 +289,16 @@ impl Run<'_> {
         let mut findings: BTreeMap<&str, Vec<Finding>> = BTreeMap::new();
         for (object, found) in objects {
             let namespace = object.split([' ', '/']).nth(1).unwrap_or_default();
-            let owns = |it: &&Prepared| it.source.namespace == namespace || it.source.other_namespace() == namespace;
+            let owns = |prepared: &&Prepared| {
+                prepared.source.namespace == namespace || prepared.source.other_namespace() == namespace
+            };
             let found = found.as_array().into_iter().flatten().map(|finding| Finding::new(object, finding));
             match self.cases.iter().find(owns) {
                 Some(case) => findings.entry(&case.source.label).or_default().extend(found),
                 None if namespace == "marker" => {}
-                None => failures.extend(found.filter(|it| it.is_error).map(|it| format!("unexpected {}", it.line))),
+                None => failures.extend(
+                    found.filter(|finding| finding.is_error).map(|finding| format!("unexpected {}", finding.line)),
+                ),
             }
         }
         let cases = self.cases.iter().filter(|case| steps.contains(&case.step));
@@ -414,7 +419,10 @@ impl Run<'_> {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut exchanges = self.send(call, proxy, &mut session.client).await;
         if case.only_denials {
-            let served = exchanges.iter().flat_map(|it| it.seen(stage, Role::Backend)).filter(|_| is_denial(request));
+            let served = exchanges
+                .iter()
+                .flat_map(|exchange| exchange.seen(stage, Role::Backend))
+                .filter(|_| is_denial(request));
             return Ok(served.map(|seen| format!("{} got the request", seen.server)).collect());
         }
         let mut problems = loop {

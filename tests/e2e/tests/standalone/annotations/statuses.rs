@@ -16,7 +16,7 @@ pub(super) fn problems(haptic: &Haptic, namespace: &str, case: &Case) -> Vec<Str
         let file = if is_qualified { object.clone() } else { object.replace('/', &format!("/{namespace}/")) };
         let actual = entries(&haptic.status(&format!("statuses/{file}")).unwrap_or_default());
         let holds = |((wanted, conditions), (found, summary)): ((&String, &String), &(String, String))| {
-            wanted == found && conditions.split(' ').all(|start| summary.split(' ').any(|it| it.starts_with(start)))
+            wanted == found && conditions.split(' ').all(|start| summary.split(' ').any(|part| part.starts_with(start)))
         };
         let is_met = expected.len() == actual.len() && expected.iter().zip(&actual).all(holds);
         (!is_met).then(|| format!("status of {object}: expected {expected:?}, got {actual:?}"))
@@ -26,7 +26,9 @@ pub(super) fn problems(haptic: &Haptic, namespace: &str, case: &Case) -> Vec<Str
 
 /// Returns the sorted entries of haptic, each as `KIND/NAME[/SECTION]` and its conditions as `Type=Status/Reason`.
 fn entries(status: &Value) -> Vec<(String, String)> {
-    let summary = |it: &Value| format!("{}={}/{}", text(&it["type"]), text(&it["status"]), text(&it["reason"]));
+    let summary = |condition: &Value| {
+        format!("{}={}/{}", text(&condition["type"]), text(&condition["status"]), text(&condition["reason"]))
+    };
     let mut entries = Vec::new();
     for (list, reference, controller) in LISTS {
         for entry in items(&status[list]).filter(|entry| entry["controllerName"] == controller) {

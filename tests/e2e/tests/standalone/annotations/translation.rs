@@ -27,7 +27,9 @@ const FOREIGN: [&str; 4] = ["ingress-nginx", "haproxytech", "haproxy-ingress", "
 /// Returns the translations of the selected cases.
 pub(super) fn load(selection: &str, keys: &[Key]) -> Result<Vec<Source>> {
     let mut sources = case::load(case::ANNOTATION_CASES, selection)?;
-    sources.retain(|it| FILES.iter().any(|file| it.label.starts_with(file)) && it.case.annotations_only.is_none());
+    sources.retain(|source| {
+        FILES.iter().any(|file| source.label.starts_with(file)) && source.case.annotations_only.is_none()
+    });
     let translate = |source: &Source| translate(source, keys).with_context(|| format!("translate {}", source.label));
     sources.iter().map(translate).collect()
 }
@@ -39,7 +41,8 @@ pub(super) fn is_ingress_only(key: &str) -> bool {
 fn translate(source: &Source, keys: &[Key]) -> Result<Source> {
     let case = &source.case;
     let mut document = source.document.clone();
-    let keeps_ingresses = case.keys().any(is_ingress_only) || case.ingresses.iter().any(|it| !it.spec.is_empty());
+    let keeps_ingresses =
+        case.keys().any(is_ingress_only) || case.ingresses.iter().any(|ingress| !ingress.spec.is_empty());
     let kind = if keeps_ingresses { "Ingress" } else { "HTTPRoute" };
     let mut routes = Vec::new();
     let mut policies = Vec::new();
@@ -50,7 +53,8 @@ fn translate(source: &Source, keys: &[Key]) -> Result<Source> {
         policy["targets"] = json!([format!("{kind}/{name}")]);
         for (key, text) in &ingress.annotations {
             let field = field_name(key).with_context(|| format!("{key} is not native; set `annotations_only`"))?;
-            policy[field] = keys.iter().find(|it| it.names[0] == *key).map_or(json!(text), |it| typed(&it.row, text));
+            policy[field] =
+                keys.iter().find(|entry| entry.names[0] == *key).map_or(json!(text), |entry| typed(&entry.row, text));
         }
         policies.extend((!ingress.annotations.is_empty()).then_some(policy));
         routes.push(route(ingress, metadata));
@@ -72,7 +76,7 @@ fn translate(source: &Source, keys: &[Key]) -> Result<Source> {
 
 fn route(ingress: &Ingress, mut route: Value) -> Value {
     let rule = |path: &str, path_type: Option<&String>, service: Option<&String>| {
-        let is_exact = path_type.or(ingress.path_type.as_ref()).is_some_and(|it| it == "Exact");
+        let is_exact = path_type.or(ingress.path_type.as_ref()).is_some_and(|path_type| path_type == "Exact");
         let path = json!({ "type": if is_exact { "Exact" } else { "PathPrefix" }, "value": path });
         json!({ "matches": [{ "path": path }], "service": service.or(ingress.service.as_ref()) })
     };

@@ -16,7 +16,7 @@ fn write(directory: &Directory, file: &str, ingresses: &[(&str, &str)]) -> Resul
         let spec = json!({ "ingressClassName": class, "rules": [{ "host": name, "http": { "paths": paths } }] });
         json!({ "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": { "name": name }, "spec": spec })
     };
-    let lines: Vec<_> = ingresses.iter().map(|it| ingress(it).to_string()).collect();
+    let lines: Vec<_> = ingresses.iter().map(|spec| ingress(spec).to_string()).collect();
     Ok(fs::write(directory.0.path().join(format!("m/{file}.json")), lines.join("\n"))?)
 }
 
@@ -31,7 +31,7 @@ fn offline_commands_warn() -> Result<()> {
         assert_eq!(outcome.code, 0, "{command}: {outcome:?}");
         let findings = serde_json::from_str::<Value>(&outcome.out)?["findings"].take();
         let findings = findings.as_array().cloned().unwrap_or_default();
-        assert!(findings.iter().all(|it| it["reason"] == "IgnoredClass"), "{command}: {}", outcome.out);
+        assert!(findings.iter().all(|finding| finding["reason"] == "IgnoredClass"), "{command}: {}", outcome.out);
         assert_eq!(outcome.err.matches("ingressClassName: haptic").count(), findings.len(), "{}", outcome.err);
         anyhow::Ok(findings)
     };
@@ -39,7 +39,7 @@ fn offline_commands_warn() -> Result<()> {
     {
         let findings = findings(command)?;
         let mut places: Vec<_> =
-            findings.iter().map(|it| json!([it["object"]["name"], it["location"]["file"]])).collect();
+            findings.iter().map(|finding| json!([finding["object"]["name"], finding["location"]["file"]])).collect();
         places.sort_by_key(Value::to_string);
         assert_eq!(places, [json!(["app", "m/example.yaml"]), json!(["typo", "m/more.json"])], "{command}");
     }

@@ -73,7 +73,7 @@ fn failures_are_one_json_object_and_one_message() -> Result<()> {
     ] {
         let outcome = directory.run(&format!("haptic {command} -o json"))?;
         let result: Value = serde_json::from_str(&outcome.out).with_context(|| format!("{command}: {outcome:?}"))?;
-        assert!(result["error"].as_str().is_some_and(|it| it.contains(message)), "{command}: {outcome:?}");
+        assert!(result["error"].as_str().is_some_and(|error| error.contains(message)), "{command}: {outcome:?}");
         assert!(result["findings"].is_array(), "{command}: {outcome:?}");
         let errors = outcome.err.lines().filter(|line| line.starts_with("error") || line.contains("ERROR")).count();
         assert_eq!(

@@ -9,14 +9,15 @@ use super::{Running, line_with, with_own_address};
 
 #[track_caller]
 fn assert_error(outcome: &CommandOutput, code: i32, parts: &[&str]) {
-    let errors: Vec<_> = outcome.err.lines().filter(|it| it.starts_with("error") || it.contains("ERROR")).collect();
+    let errors: Vec<_> =
+        outcome.err.lines().filter(|line| line.starts_with("error") || line.contains("ERROR")).collect();
     let is_complete = matches!(errors[..], [error] if parts.iter().all(|part| error.contains(part)));
     let is_once = outcome.err.lines().filter(|line| line.contains("is in use")).count() == 1;
     assert!(outcome.code == code && is_complete && is_once, "{parts:?}: {outcome:#?}");
 }
 
 async fn wait_for_body(address: SocketAddr, body: &str) {
-    let is_served = async || get(address, "localhost", "/").await.ok().filter(|it| it.body.contains(body));
+    let is_served = async || get(address, "localhost", "/").await.ok().filter(|response| response.body.contains(body));
     eventually(body, is_served).await;
 }
 

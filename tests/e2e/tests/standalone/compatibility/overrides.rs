@@ -117,7 +117,7 @@ async fn fifth_release_works_with_all_libraries() -> Result<()> {
 
 async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
     let is_loaded =
-        |library: &Value| set == LibrarySet::Full || !OPTIONAL.iter().any(|it| name(library).starts_with(it));
+        |library: &Value| set == LibrarySet::Full || !OPTIONAL.iter().any(|prefix| name(library).starts_with(prefix));
     let load =
         |directory: PathBuf| anyhow::Ok(libraries_in(&directory)?.into_iter().filter(is_loaded).collect::<Vec<_>>());
     let released = load(fixture(release, "libraries"))?;
@@ -151,7 +151,7 @@ async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
 
 /// Groups what has changed since the release. A batch has one library, or one template from each of several libraries.
 fn batches(released: &[Value], second: &[Value], first: &[Value]) -> Vec<Vec<Released>> {
-    let [second, first] = [second, first].map(|it| it.iter().flat_map(templates).collect::<BTreeMap<_, _>>());
+    let [second, first] = [second, first].map(|all| all.iter().flat_map(templates).collect::<BTreeMap<_, _>>());
     let retired: Vec<_> =
         first.keys().filter(|path| !second.contains_key(*path)).map(|path| format!("\"{}\"", path[1])).collect();
     // A template that selects an older edition would hide how the others work with a newer one.
@@ -160,8 +160,9 @@ fn batches(released: &[Value], second: &[Value], first: &[Value]) -> Vec<Vec<Rel
     for library in released {
         let mut counts = [0; 3];
         for (path, value) in templates(library) {
-            let lacks_interface =
-                |newer: &&Value| INTERFACES.iter().any(|it| code(newer).contains(it) && !code(value).contains(it));
+            let lacks_interface = |newer: &&Value| {
+                INTERFACES.iter().any(|interface| code(newer).contains(interface) && !code(value).contains(interface))
+            };
             let needs_first =
                 second.get(&path).is_none_or(lacks_interface) || retired.iter().any(|name| code(value).contains(name));
             let is_public = path.last().is_some_and(|name| REPLACEABLE_SNIPPETS.contains(&name.as_str()));
@@ -357,7 +358,8 @@ fn write_config(shop: &Shop, libraries: &[Value], parts: &[Released], case: usiz
         }
     }
     let is_copied = |library: &Value| copies.iter().any(|copy| name(copy) == name(library));
-    spec["libraryRefs"] = libraries.iter().map(|it| json!({ "name": name(it), "bundled": !is_copied(it) })).collect();
+    spec["libraryRefs"] =
+        libraries.iter().map(|library| json!({ "name": name(library), "bundled": !is_copied(library) })).collect();
     let mut documents: Vec<_> = copies.iter().map(ToString::to_string).collect();
     documents.push(manifest("HAProxyTemplateConfig", "shop", spec));
     shop.write(CONFIG, &documents.join("\n---\n"))

@@ -173,7 +173,7 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
     assert_eq!(get(address(1, 8080), "other.localhost", "/").await?.status, 404);
     check_protection(release).await?;
     let resumed =
-        eventually("the running plan", async || agent_state().filter(|it| it["running_plan"].is_string())).await;
+        eventually("the running plan", async || agent_state().filter(|state| state["running_plan"].is_string())).await;
     assert_eq!(resumed["running_plan"], record["applied"]["plan"]);
     assert_eq!(resumed["token"], record["token"]);
     for file in files(&stored.join("haproxy"))? {

@@ -206,7 +206,7 @@ async fn explain_lists_the_candidates_in_order() -> Result<()> {
     let result: Value = serde_json::from_slice(&explain("patterns.test")?.stdout)?;
     let candidates = result["listeners"][0]["candidates"].as_array().into_iter().flatten();
     assert_eq!(
-        candidates.map(|it| it["conditions"].clone()).collect::<Value>(),
+        candidates.map(|candidate| candidate["conditions"].clone()).collect::<Value>(),
         json!([["path matches /.*/1", "a pattern that names the prefix matches too"], ["path matches /cart/.*"], []])
     );
     assert_eq!(explain("other.example")?.status.code(), Some(1));

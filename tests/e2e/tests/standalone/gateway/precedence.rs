@@ -103,7 +103,8 @@ fn expected_rule(routes: &[Route], host: &str, request: &Match) -> Option<String
     candidates.sort_unstable();
     let best @ ((Reverse((host_rank, (exact, stem, _), _)), ..), guarded, _) = candidates.first()?;
     let mut patterns = candidates.iter().filter(|(rank, _, pattern)| pattern.is_some() && rank.0.0.0 == *host_rank);
-    let is_named = !exact && patterns.clone().filter_map(|it| it.2).any(|index| PATTERNS[index].1.contains(stem));
+    let is_named =
+        !exact && patterns.clone().filter_map(|pattern| pattern.2).any(|index| PATTERNS[index].1.contains(stem));
     let ((_, _, name, index), ..) = patterns.next().filter(|first| is_named && (first.1 || !guarded)).unwrap_or(best);
     Some(format!("{name}/{index}"))
 }

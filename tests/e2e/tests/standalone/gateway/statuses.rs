@@ -114,8 +114,8 @@ fn a_route_is_reported_unless_a_route_with_its_login_takes_the_callback() -> Res
             workspace.write_manifest(&format!("{name}.json"), &route.to_string())?;
         }
         let (code, findings) = findings(&workspace)?;
-        let warned = findings.iter().filter(|it| it.contains("redirect path /oauth2/callback"));
-        let routes: Vec<_> = warned.filter_map(|it| it.strip_prefix("warning ")?.split('.').next()).collect();
+        let warned = findings.iter().filter(|finding| finding.contains("redirect path /oauth2/callback"));
+        let routes: Vec<_> = warned.filter_map(|finding| finding.strip_prefix("warning ")?.split('.').next()).collect();
         assert_eq!((code, routes), (Some(0), expected), "{findings:#?}");
     }
     Ok(())

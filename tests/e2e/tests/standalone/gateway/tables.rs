@@ -91,7 +91,10 @@ async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> 
     let oversized = [with_headers(rule("", json!([prefix("/admin")])), 16, "o"), rule("rest", json!([]))];
     objects.extend([
         largest_route(),
-        route("long", (0..4).map(|it| rule(&it.to_string(), json!([header(&format!("X-{it}"), &long)]))).collect()),
+        route(
+            "long",
+            (0..4).map(|index| rule(&index.to_string(), json!([header(&format!("X-{index}"), &long)]))).collect(),
+        ),
         route("oversized", json!(oversized)),
         route_on("many", "early", 1, json!([rule("early", json!([header("X-Early", "1")]))])),
         route_on("many", "deep", 1, json!([rule("deep", json!([{ "path": { "value": "/a" }, "method": "PUT" }]))])),

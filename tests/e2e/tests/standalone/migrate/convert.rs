@@ -30,7 +30,9 @@ fn result_for(name: &str, objects: &[Value], code: i32) -> Result<Value> {
     assert_eq!(output.code, code, "{}{}", output.out, output.err);
     let document: Value = serde_json::from_str(&output.out)?;
     let mut all = document["converted"].as_array().context("nothing is converted")?.iter();
-    all.find(|it| it["source"] == format!("Ingress shop/{name}")).cloned().context("the Ingress is missing")
+    all.find(|converted| converted["source"] == format!("Ingress shop/{name}"))
+        .cloned()
+        .context("the Ingress is missing")
 }
 
 /// Returns an object of haptic's configuration.
@@ -88,7 +90,8 @@ fn the_older_of_two_ingresses_keeps_a_path_whatever_their_names() -> Result<()> 
     objects[1]["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
     assert!(is_kept(&result_for("z-protected", &objects, 1)?));
     let ordered: Value = serde_json::from_str(&convert(&objects, &["--ordered", "--output", "json"])?.out)?;
-    let counts: Vec<_> = items(&ordered["converted"]).skip(1).map(|it| items(&it["objects"]).count()).collect();
+    let counts: Vec<_> =
+        items(&ordered["converted"]).skip(1).map(|converted| items(&converted["objects"]).count()).collect();
     assert_eq!(counts, [0, 2], "{ordered:#}");
     Ok(())
 }

@@ -144,7 +144,7 @@ fn differences_of_the_controller_are_listed_once() -> Result<()> {
         "connect-error-status",
         "https-redirect-slash",
     ] {
-        assert_eq!(items(&report["differences"]).filter(|it| it["id"] == id).count(), 1, "{id}");
+        assert_eq!(items(&report["differences"]).filter(|difference| difference["id"] == id).count(), 1, "{id}");
     }
     assert!(!column(&report["differences"], "request").contains('<'), "{report:#}");
     Ok(())

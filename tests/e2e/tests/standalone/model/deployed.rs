@@ -77,7 +77,10 @@ pub(crate) async fn is_deployed(run: &Run) -> bool {
 /// Reads the files and the worker of one deployment. An error explains why there is none to compare right now.
 async fn snapshot(run: &Run, probes: &Probes, compared: Option<&Deployment>) -> Result<(Deployment, Files, View)> {
     let before = deployment(run).await?;
-    ensure!(compared.is_none_or(|it| (&it.plan, it.worker) != (&before.plan, before.worker)), "no newer deployment");
+    ensure!(
+        compared.is_none_or(|compared| (&compared.plan, compared.worker) != (&before.plan, before.worker)),
+        "no newer deployment"
+    );
     let processes = send(&run.shop.state().join("run/master.sock"), "show proc").await?;
     let workers = processes.lines().filter(|line| line.split_whitespace().nth(1) == Some("worker")).count();
     ensure!(workers == 1, "an old worker can still take requests:\n{processes}");

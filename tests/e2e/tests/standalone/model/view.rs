@@ -113,7 +113,8 @@ impl View {
         let text = instance.command("show stat -1 6 -1").await?;
         let mut rows = text.lines().filter(|line| !line.is_empty()).map(|line| line.split(',').collect::<Vec<_>>());
         let header = rows.next().context("`show stat` has no header")?;
-        let column = |name: &str| header.iter().position(|it| *it == name).with_context(|| format!("no column {name}"));
+        let column =
+            |name: &str| header.iter().position(|column| *column == name).with_context(|| format!("no column {name}"));
         let status = column("status")?;
         let address = column("addr")?;
         let weight = column("uweight")?;
@@ -152,7 +153,7 @@ pub(crate) async fn send(socket: &std::path::Path, command: &str) -> Result<Stri
         stream.read_to_string(&mut response).await.map(|_| response)
     };
     let response = tokio::time::timeout(SOCKET_TIMEOUT, exchange).await;
-    response.map_err(std::io::Error::from).and_then(|it| it).with_context(|| format!("run `{command}`"))
+    response.map_err(std::io::Error::from).and_then(|result| result).with_context(|| format!("run `{command}`"))
 }
 
 /// Lists the files in the output of `show map` or `show acl`.

@@ -195,8 +195,9 @@ impl World {
         let open = ratchet::hosts(self.round + 1).map(|host| (host, "/".to_owned()));
         let requests = routed.chain(open).chain(shop_paths.map(|path| (SHOP.to_owned(), path))).collect();
         let with_routes = self.tenants.iter().filter(|tenant| tenant.http_route.is_some());
-        let gateway_requests =
-            with_routes.flat_map(|it| GATEWAY_PATHS.map(|path| (it.host("g"), path.to_owned()))).collect();
+        let gateway_requests = with_routes
+            .flat_map(|namespace| GATEWAY_PATHS.map(|path| (namespace.host("g"), path.to_owned())))
+            .collect();
         Probes {
             requests,
             gateway_requests,

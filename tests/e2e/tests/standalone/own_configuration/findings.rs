@@ -49,7 +49,7 @@ fn one_run_reports_every_line_that_fails_in_a_pod() -> Result<()> {
         let (code, findings) = run(format!("{global}{DEFAULTS}listen web\nbind :80\n"))?;
         assert_eq!((code, findings.len()), (0, 3), "{findings:#?}");
         let (code, findings) = run("global\nzero-warning\nlisten web\nbind :80\n".to_owned())?;
-        assert!(code == 1 && findings.iter().any(|it| it.contains("missing timeouts")), "{findings:#?}");
+        assert!(code == 1 && findings.iter().any(|finding| finding.contains("missing timeouts")), "{findings:#?}");
     }
     Ok(())
 }

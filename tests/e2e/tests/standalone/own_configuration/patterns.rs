@@ -34,7 +34,7 @@ async fn serve_with(shop: &Shop, haproxy: &HaproxyBuild, parts: &[&str]) -> Resu
 }
 
 async fn wait_for_body(address: SocketAddr, body: &str) {
-    eventually(body, async || get(address, HOST, "/").await.ok().filter(|it| it.body.trim() == body)).await;
+    eventually(body, async || get(address, HOST, "/").await.ok().filter(|response| response.body.trim() == body)).await;
 }
 
 async fn http_patterns(haproxy: HaproxyBuild) -> Result<()> {
@@ -101,7 +101,8 @@ async fn peers(haproxy: HaproxyBuild) -> Result<()> {
         fleet.push(serve_with(shop, &haproxy, &[example(PATTERNS, "Peers")?]).await?);
     }
     assert_eq!(get(shops[0].http(), HOST, "/").await?.status, 200);
-    let entry = async || fleet[1].worker("show table fleet/clients").ok().filter(|it| it.contains("http_req_cnt=1"));
+    let entry =
+        async || fleet[1].worker("show table fleet/clients").ok().filter(|table| table.contains("http_req_cnt=1"));
     eventually("the entry of the other pod", entry).await;
     Ok(())
 }
@@ -129,8 +130,9 @@ async fn syslog(haproxy: HaproxyBuild) -> Result<()> {
         }
         assert!(line.contains(&format!("]: {start}")), "{line}");
         let counts = |line: &str| line.contains("_total{") && line.contains("service=\"web\"") && line.ends_with(" 1");
-        let metrics =
-            async || get(shop.debug(), "localhost", "/metrics").await.ok().filter(|it| it.body.lines().any(counts));
+        let metrics = async || {
+            get(shop.debug(), "localhost", "/metrics").await.ok().filter(|response| response.body.lines().any(counts))
+        };
         eventually("the request in the metrics", metrics).await;
         if printed {
             assert!(haptic.wait_for_message(0, &["/logged"]).await.starts_with(start));
@@ -188,7 +190,7 @@ async fn failover(haproxy: HaproxyBuild) -> Result<()> {
     let haptic = serve_with(&shop, &haproxy, &[example(PATTERNS, "A database's primary")?]).await?;
     let worker = haptic.processes()?.worker;
     let wait_for = async |address, command, expected: &str| {
-        eventually(command, async || send(address, command).await.ok().filter(|it| it == expected)).await
+        eventually(command, async || send(address, command).await.ok().filter(|reply| reply == expected)).await
     };
     wait_for(proxy, "INCR count", ":1").await;
     wait_for(replica, "EXISTS count", ":1").await;
@@ -201,8 +203,10 @@ async fn failover(haproxy: HaproxyBuild) -> Result<()> {
     haptic.wait_until_deployed(previous.as_deref()).await;
     let is_down = |line: &str| line.starts_with("valkey,valkey-0,") && line.contains(",DOWN");
     if haproxy.version == "3.0" {
-        eventually("the first check", async || haptic.worker("show stat").ok().filter(|it| it.lines().any(is_down)))
-            .await;
+        eventually("the first check", async || {
+            haptic.worker("show stat").ok().filter(|statistics| statistics.lines().any(is_down))
+        })
+        .await;
     }
     assert!(haptic.worker("show stat")?.lines().any(is_down));
     wait_for(proxy, "INCR count", ":2").await;

@@ -65,7 +65,10 @@ async fn health_is_reset(haproxy: HaproxyBuild) -> Result<()> {
     let spec = spec(&format!("{DEFAULTS}listen app\nbind :8080\ndefault-server check inter 1s rise 100\n{PODS}"));
     write_service(&shop, "app", [80, 9002], &[("a", 99)])?;
     let haptic = serve(&shop, &haproxy, &spec).await?;
-    eventually("a failed check", async || haptic.worker("show stat").ok().filter(|it| it.contains(",DOWN,"))).await;
+    eventually("a failed check", async || {
+        haptic.worker("show stat").ok().filter(|statistics| statistics.contains(",DOWN,"))
+    })
+    .await;
     let worker = haptic.processes()?.worker;
     let previous = haptic.deployed_plan();
     write_service(&shop, "app", [80, 9002], &[("a", 21)])?;
@@ -95,7 +98,7 @@ async fn backends_inherit(haproxy: HaproxyBuild) -> Result<()> {
     let worker = haptic.processes()?.worker;
     write_service(&shop, "late", [80, 9002], &[("a", 21), ("b", 22)])?;
     let stat = eventually("the inherited check", async || {
-        haptic.worker("show stat late 6 -1").ok().filter(|it| it.contains(",DOWN,"))
+        haptic.worker("show stat late 6 -1").ok().filter(|statistics| statistics.contains(",DOWN,"))
     })
     .await;
     assert!(stat.contains(",tcp,") && !stat.contains(",http,"), "{stat}");

@@ -23,7 +23,8 @@ pub(crate) fn shipped_sources() -> Result<Vec<(PathBuf, String)>> {
 /// Returns whether a file is a Rust source of the binary's commands.
 pub(crate) fn is_command_source(file: &Path) -> bool {
     let crates = ["host/haptic/src", "host/cli/command/src", "host/cli/migrate/src", "host/cli/plugin-tools/src"];
-    crates.iter().any(|directory| file.starts_with(directory)) && file.extension().is_some_and(|it| it == "rs")
+    crates.iter().any(|directory| file.starts_with(directory))
+        && file.extension().is_some_and(|extension| extension == "rs")
 }
 
 fn collect(directory: &Path, found: &mut Vec<(PathBuf, String)>) -> Result<()> {

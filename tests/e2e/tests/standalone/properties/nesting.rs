@@ -82,7 +82,8 @@ async fn play(haproxy: &HaproxyBuild, libraries: Libraries, rounds: usize) -> Re
     let settings = json!({ "untrusted_tenants": true });
     let mut stage = Stage::open_with(haproxy, &NAMESPACES.map(String::from), libraries, &settings).await?;
     for round in 0..rounds {
-        let edges: Vec<_> = (0..).zip(LOGINS).map(|(number, it)| Edge::generate(number, it, &mut random)).collect();
+        let edges: Vec<_> =
+            (0..).zip(LOGINS).map(|(number, login)| Edge::generate(number, login, &mut random)).collect();
         let insider = stage.shop.address(INSIDER);
         let objects = edges.iter().flat_map(|edge| edge.objects(&insider)).chain(secrets()).collect();
         stage.deploy(objects, Apply::AtRuntimeIfPossible).await?;
@@ -108,8 +109,11 @@ impl Tally {
             let denied = exchange(stage, edge, host, PATH, Client::Anonymous).await?;
             let admitted = exchange(stage, edge, host, PATH, Client::Authorized).await?;
             // Options that contradict each other or the Gateway's close the route for every client.
-            let has_status =
-                |code| [&denied, &admitted].iter().all(|it| status(&it.response) == code && it.outer.is_none());
+            let has_status = |code| {
+                [&denied, &admitted]
+                    .iter()
+                    .all(|exchange| status(&exchange.response) == code && exchange.outer.is_none())
+            };
             // With the libraries of edition v1, the rival's ListenerSet takes a host, although its routes are closed too.
             let is_closed = has_status(403) || (libraries == Libraries::FirstEdition && has_status(404));
             let mut faults = Vec::new();
@@ -163,9 +167,9 @@ async fn exchange(stage: &Stage, edge: &Edge, host: &str, path: &str, client: Cl
     let address = SocketAddr::new(stage.shop.http().ip(), edge.port());
     let response = Connection::open_from(source.parse()?, address).await?.send(&request).await?;
     let (mut outer, mut inner): (Vec<_>, Vec<_>) =
-        stage.mocks.requests_since(position).into_iter().partition(|it| it.word(1).starts_with(AUTH_PATH));
+        stage.mocks.requests_since(position).into_iter().partition(|request| request.word(1).starts_with(AUTH_PATH));
     // The mirror of an earlier request, which had credentials, can arrive late.
-    inner.retain(|it| client == Client::Authorized || it.header("x-anonymous").is_some());
+    inner.retain(|request| client == Client::Authorized || request.header("x-anonymous").is_some());
     Ok(Exchange { response, outer: outer.pop(), inner })
 }
 
@@ -183,8 +187,8 @@ fn difference(
         let body = String::from_utf8_lossy(&message.body);
         format!("{} {headers:?} {body}", message.start_line).replace(host, "HOST")
     };
-    let expected = expected.map(|it| outline(it, expected_host));
-    let found = found.map(|it| outline(it, host));
+    let expected = expected.map(|request| outline(request, expected_host));
+    let found = found.map(|request| outline(request, host));
     (expected != found).then(|| format!("{subject} is\n  {found:?} instead of\n  {expected:?}"))
 }
 

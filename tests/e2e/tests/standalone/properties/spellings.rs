@@ -58,7 +58,8 @@ pub(super) fn request(random: &mut Rng, host: &str, path: &str) -> Request {
 
 /// Returns whether the target is `path` or below it: as it is, normalised, or decoded and then normalised.
 pub(super) fn is_under(target: &str, path: &str) -> bool {
-    let origin_form = target.strip_prefix("http://").map_or(target, |rest| rest.trim_start_matches(|it| it != '/'));
+    let origin_form =
+        target.strip_prefix("http://").map_or(target, |rest| rest.trim_start_matches(|character| character != '/'));
     let raw = origin_form.split('?').next().unwrap_or_default();
     let readings = [raw.to_owned(), normalize(raw), normalize(&decode(raw))];
     readings

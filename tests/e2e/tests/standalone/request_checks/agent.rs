@@ -162,7 +162,7 @@ async fn status_shows_the_decisions_of_checks_and_those_that_are_not_deployed() 
     let module = shop.state().join("agent/modules").join(plugin.spec["sha256"].as_str().context("no digest")?);
     fs::write(&module, "damaged")?;
     signal(host_of(haptic.pid()).context("no host runs")?, Signal::KILL)?;
-    eventually("the module to be replaced", async || fs::read(&module).ok().filter(|it| it != b"damaged")).await;
+    eventually("the module to be replaced", async || fs::read(&module).ok().filter(|bytes| bytes != b"damaged")).await;
     shop.curl("checked.localhost", "/").until(418).await;
 
     // Both hosts have loaded the controller's machine code. A host compiles only if that is damaged.

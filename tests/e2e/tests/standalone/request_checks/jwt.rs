@@ -77,7 +77,7 @@ async fn only_valid_tokens_pass(haproxy: HaproxyBuild) -> Result<()> {
     let forged = ["X-User: root", "X_User: root", "X-Plan: gold", "Connection: x-user"];
     let received = forged.into_iter().fold(curl("secret", &valid), Curl::header).reflect().await?;
     assert_eq!(received.header("x-user"), Some("ada"));
-    assert!(["root", "gold", ": x-user"].iter().all(|it| !received.body.contains(it)), "{}", received.body);
+    assert!(["root", "gold", ": x-user"].iter().all(|secret| !received.body.contains(secret)), "{}", received.body);
 
     let served = shop.served();
     let payload = valid.split('.').nth(1).context("the token has no payload")?;
@@ -94,7 +94,10 @@ async fn only_valid_tokens_pass(haproxy: HaproxyBuild) -> Result<()> {
     ] {
         let response = curl("secret", &token).send().await?;
         assert_eq!(response.status, status, "{case}");
-        assert!(response.header("www-authenticate").is_some_and(|it| it.contains("error=")), "{response:?}");
+        assert!(
+            response.header("www-authenticate").is_some_and(|challenge| challenge.contains("error=")),
+            "{response:?}"
+        );
     }
     // A browser sends no token with a preflight request, and must be able to read the 401.
     let from_page = shop.curl("secret.localhost", "/").header("Origin: https://app.example");

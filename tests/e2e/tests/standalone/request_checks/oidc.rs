@@ -74,7 +74,7 @@ async fn a_session_survives_other_pods_restarts_and_refreshes_until_its_logout()
     browser.open(&format!("{origin}/oauth2/logout")).await?;
     eventually("the revocation", async || (provider.count("grant.revoked") > 0).then_some(())).await;
     click(&browser, "[name=logout]").await;
-    eventually("the provider's logout", async || browser.url().await.ok().filter(|it| it.contains("/success"))).await;
+    eventually("the provider's logout", async || browser.url().await.ok().filter(|url| url.contains("/success"))).await;
 
     // This user's ID token needs three cookies, even when it is compressed.
     let mut rng = fastrand::Rng::with_seed(1);
@@ -154,7 +154,7 @@ async fn refresh_with_an_error_page(browser: &Browser, provider: &Provider) -> R
     let before = provider.count("refresh_token");
     eventually("a refresh", async || {
         let page = browser.execute("return fetch('/missing', {cache: 'no-store'}).then(it => it.text())").await;
-        let is_page = page.as_ref().is_ok_and(|it| it.as_str().is_some_and(|text| text.starts_with("web-")));
+        let is_page = page.as_ref().is_ok_and(|page| page.as_str().is_some_and(|text| text.starts_with("web-")));
         assert!(is_page, "{page:?}");
         (provider.count("refresh_token") > before).then_some(())
     })
@@ -216,6 +216,6 @@ impl Provider {
     }
 
     fn count(&self, event: &str) -> usize {
-        self.events.lock().iter().filter(|it| *it == event).count()
+        self.events.lock().iter().filter(|recorded| *recorded == event).count()
     }
 }

@@ -103,7 +103,7 @@ async fn wait_for_store(pods: &[Pod], is_up: bool) {
     for pod in pods {
         eventually(&format!("the metric to report is_up={is_up}"), async || {
             let metrics = pod.metrics().await.ok()?;
-            metrics.samples("haptic_rate_limit_store_up").any(|it| (it.value > 0.0) == is_up).then_some(())
+            metrics.samples("haptic_rate_limit_store_up").any(|sample| (sample.value > 0.0) == is_up).then_some(())
         })
         .await;
     }

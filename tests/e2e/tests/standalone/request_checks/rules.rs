@@ -31,7 +31,9 @@ async fn applies_decisions(haproxy: HaproxyBuild) -> Result<()> {
     let served = shop.served();
     let response = shop.curl("respond.test", "/").header("Origin: https://app.test").send().await?;
     assert_eq!((response.status, response.body.as_str()), (418, "one\n\0two %[src]"));
-    let values = |name: &str| response.headers.iter().filter(|(it, _)| it == name).map(|(_, it)| it.as_str()).collect();
+    let values = |name: &str| {
+        response.headers.iter().filter(|(header, _)| header == name).map(|(_, value)| value.as_str()).collect()
+    };
     let values: [Vec<_>; 4] =
         ["content-type", "set-cookie", "access-control-allow-origin", "x-frame-options"].map(values);
     assert_eq!(values, [&["text/x-tea"][..], &["a=1", "b=2"], &["https://app.test"], &["DENY"]]);

@@ -79,7 +79,9 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
         assert!(count <= MAX_FRONTEND_LINES, "{frontend} has {count} rules and ACLs");
     }
     let mut scripts = haptic.file_set()?;
-    scripts.retain(|path, _| path.extension().is_some_and(|it| it == "lua") && !path.ends_with("marker.lua"));
+    scripts.retain(|path, _| {
+        path.extension().is_some_and(|extension| extension == "lua") && !path.ends_with("marker.lua")
+    });
     let lua_lines: usize = scripts.values().map(|text| text.split(|byte| *byte == b'\n').count()).sum();
     assert!((1..=MAX_LUA_LINES).contains(&lua_lines), "the scripts have {lua_lines} lines");
 

@@ -161,7 +161,9 @@ mod tests {
             ),
         ];
         let created = missing(&objects.iter().filter_map(added_object).collect::<Vec<_>>());
-        let summary = |it: &Value| json!([it["metadata"]["namespace"], it["metadata"]["name"], it["spec"]["ports"]]);
+        let summary = |service: &Value| {
+            json!([service["metadata"]["namespace"], service["metadata"]["name"], service["spec"]["ports"]])
+        };
         let expected = json!([
             ["auth", "login", [{ "port": 443 }]],
             ["other", "api", [{ "port": 8080 }]],

@@ -25,23 +25,24 @@ struct Variants<'a, T> {
 pub(super) fn targets(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
     let mut variants = Variants::of(request);
     for method in ["HEAD", "OPTIONS", "PROPFIND"] {
-        variants.add(format!("with the method {method}"), |it| method.clone_into(&mut it.method));
+        variants.add(format!("with the method {method}"), |variant| method.clone_into(&mut variant.method));
     }
     for target in ["/", "*", "//", "/?", "/a/../..", "/ü"] {
-        variants.add(format!("with the target {target}"), |it| target.clone_into(&mut it.target));
+        variants.add(format!("with the target {target}"), |variant| target.clone_into(&mut variant.target));
     }
     for suffix in ["%", "%zz", "%00", "%ff%fe", "%0d%0a", "?&=&&a", "?a=1&a=2", ";a"] {
-        variants.add(format!("with {suffix} after its target"), |it| it.target.push_str(suffix));
+        variants.add(format!("with {suffix} after its target"), |variant| variant.target.push_str(suffix));
     }
-    variants.add("with a long target", |it| it.target.push_str(&"/a".repeat(LONG_BYTES / 2)));
+    variants.add("with a long target", |variant| variant.target.push_str(&"/a".repeat(LONG_BYTES / 2)));
     for authority in ["", "[::1]:8080", "SHOP.EXAMPLE."] {
-        variants.add(format!("with the host {authority:?}"), |it| {
-            authority.clone_into(&mut it.authority);
-            it.headers[0].1 = authority.into();
+        variants.add(format!("with the host {authority:?}"), |variant| {
+            authority.clone_into(&mut variant.authority);
+            variant.headers[0].1 = authority.into();
         });
     }
-    variants.add("from an IPv6 client", |it| it.client = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into());
-    variants.add("on a route without a name", |it| it.route.clear());
+    variants
+        .add("from an IPv6 client", |variant| variant.client = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into());
+    variants.add("on a route without a name", |variant| variant.route.clear());
     variants.list
 }
 
@@ -58,20 +59,23 @@ pub(super) fn headers(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
     let mut variants = Variants::of(request);
     // The first header is `host`.
     for (index, (name, value)) in request.headers.iter().enumerate().skip(1) {
-        variants.add(format!("without `{name}`"), |it| drop(it.headers.remove(index)));
-        variants.add(format!("with `{name}` twice"), |it| it.headers.push((name.clone(), value.clone())));
-        variants.add(format!("with `{name}` cut in half"), |it| it.headers[index].1.truncate(value.len() / 2));
+        variants.add(format!("without `{name}`"), |variant| drop(variant.headers.remove(index)));
+        variants.add(format!("with `{name}` twice"), |variant| variant.headers.push((name.clone(), value.clone())));
+        variants
+            .add(format!("with `{name}` cut in half"), |variant| variant.headers[index].1.truncate(value.len() / 2));
         for (description, value) in values {
-            variants.add(format!("with `{name}` {description}"), |it| it.headers[index].1 = value.to_vec());
+            variants.add(format!("with `{name}` {description}"), |variant| variant.headers[index].1 = value.to_vec());
         }
     }
     for (description, value) in values {
-        variants.add(format!("with another header {description}"), |it| {
-            it.headers.push(("x-other".to_owned(), value.to_vec()));
+        variants.add(format!("with another header {description}"), |variant| {
+            variant.headers.push(("x-other".to_owned(), value.to_vec()));
         });
     }
-    variants.add("with many headers", |it| {
-        it.headers.extend((it.headers.len()..MAX_HEADERS).map(|number| (format!("x-{number}"), b"a".to_vec())));
+    variants.add("with many headers", |variant| {
+        variant
+            .headers
+            .extend((variant.headers.len()..MAX_HEADERS).map(|number| (format!("x-{number}"), b"a".to_vec())));
     });
     variants.list
 }
@@ -87,9 +91,9 @@ pub(super) fn bodies(request: &CheckRequest, limit: usize) -> Vec<(String, Check
     ];
     for (description, body) in bodies {
         for (is_complete, suffix) in [(true, ""), (false, " that is incomplete")] {
-            variants.add(format!("with {description}{suffix}"), |it| {
-                it.body = body.clone();
-                it.is_body_complete = is_complete;
+            variants.add(format!("with {description}{suffix}"), |variant| {
+                variant.body = body.clone();
+                variant.is_body_complete = is_complete;
             });
         }
     }
@@ -98,15 +102,15 @@ pub(super) fn bodies(request: &CheckRequest, limit: usize) -> Vec<(String, Check
 
 pub(super) fn claims(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
     let mut variants = Variants::of(request);
-    variants.add("without claims", |it| it.claims = None);
-    variants.add("with empty claims", |it| it.claims = Some(Arc::default()));
+    variants.add("without claims", |variant| variant.claims = None);
+    variants.add("with empty claims", |variant| variant.claims = Some(Arc::default()));
     let claims = request.claims.as_deref().cloned().unwrap_or_else(|| Map::from_iter([("sub".to_owned(), json!("a"))]));
     for name in claims.keys() {
         for value in [json!(null), json!(-1), json!(""), json!("a\r\nü"), json!([1]), json!({})] {
-            variants.add(format!("with the claim `{name}` set to {value}"), |it| {
+            variants.add(format!("with the claim `{name}` set to {value}"), |variant| {
                 let mut claims = claims.clone();
                 claims.insert(name.clone(), value.clone());
-                it.claims = Some(Arc::new(claims));
+                variant.claims = Some(Arc::new(claims));
             });
         }
     }
@@ -117,7 +121,8 @@ pub(super) fn responses(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
     let mut variants = Variants::of(request);
     let usual =
         request.response.clone().unwrap_or(ResponseHead { status: 200, headers: Vec::new(), context: Vec::new() });
-    let mut add = |description: String, response| variants.add(description, |it| it.response = Some(response));
+    let mut add =
+        |description: String, response| variants.add(description, |variant| variant.response = Some(response));
     // haptic responds with some of these before the request phase, so the context is empty.
     for status in [101, 200, 204, 304, 401, 403, 429, 503, 999] {
         add(
@@ -139,32 +144,34 @@ pub(super) fn responses(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
 pub(super) fn environments(environment: &Environment) -> Vec<(String, Environment)> {
     let mut variants = Variants::of(environment);
     for name in environment.secrets.keys() {
-        variants.add(format!("without the Secret `{name}`"), |it| drop(it.secrets.remove(name)));
-        variants.add(format!("with the Secret `{name}` empty"), |it| {
-            it.secrets.insert(name.clone(), String::new());
+        variants.add(format!("without the Secret `{name}`"), |variant| drop(variant.secrets.remove(name)));
+        variants.add(format!("with the Secret `{name}` empty"), |variant| {
+            variant.secrets.insert(name.clone(), String::new());
         });
     }
     if environment.grants.state {
-        variants.add("with a full state", |it| it.is_state_full = true);
+        variants.add("with a full state", |variant| variant.is_state_full = true);
     }
     for (name, content) in environment.data.iter() {
-        variants.add(format!("without the data file `{name}`"), |it| drop(Arc::make_mut(&mut it.data).remove(name)));
-        variants.add(format!("with the data file `{name}` cut in half"), |it| {
-            Arc::make_mut(&mut it.data).insert(name.clone(), content.slice(..content.len() / 2));
+        variants.add(format!("without the data file `{name}`"), |variant| {
+            drop(Arc::make_mut(&mut variant.data).remove(name))
+        });
+        variants.add(format!("with the data file `{name}` cut in half"), |variant| {
+            Arc::make_mut(&mut variant.data).insert(name.clone(), content.slice(..content.len() / 2));
         });
     }
     for (index, call) in environment.http.iter().enumerate() {
-        variants.add(format!("with {} unreachable", call.url), |it| {
-            it.http[index].response = None;
-            it.http[index].error = Some("connection refused".to_owned());
+        variants.add(format!("with {} unreachable", call.url), |variant| {
+            variant.http[index].response = None;
+            variant.http[index].error = Some("connection refused".to_owned());
         });
-        variants.add(format!("with an error page from {}", call.url), |it| {
+        variants.add(format!("with an error page from {}", call.url), |variant| {
             let page = ResponseText { status: 502, headers: Vec::new(), body: "<h1>Bad Gateway</h1>".to_owned() };
-            it.http[index].response = Some(page);
+            variant.http[index].response = Some(page);
         });
         if let Some(response) = call.response.as_ref().filter(|response| !response.body.is_empty()) {
-            variants.add(format!("with an empty body from {}", call.url), |it| {
-                it.http[index].response = Some(ResponseText { body: String::new(), ..response.clone() });
+            variants.add(format!("with an empty body from {}", call.url), |variant| {
+                variant.http[index].response = Some(ResponseText { body: String::new(), ..response.clone() });
             });
         }
     }

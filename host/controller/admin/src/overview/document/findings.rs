@@ -73,7 +73,10 @@ impl Objects {
         let is_error = |findings: &[&Finding]| findings.iter().any(|finding| finding.severity == Severity::Error);
         let errors = grouped.values().filter(|findings| is_error(findings)).count();
         let warnings = grouped.len() - errors;
-        let closed = grouped.values().filter(|findings| findings.iter().any(|it| it.reason() == "RouteClosed")).count();
+        let closed = grouped
+            .values()
+            .filter(|findings| findings.iter().any(|finding| finding.reason() == "RouteClosed"))
+            .count();
         let mut shown: Vec<_> = grouped.into_iter().collect();
         shown.sort_by_key(|(_, findings)| !is_error(findings));
         let shown = shown.into_iter().take(MAX_OBJECTS).map(|(name, mut findings)| {

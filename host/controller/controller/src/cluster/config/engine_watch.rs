@@ -67,7 +67,7 @@ impl EngineWatch {
         let previous = std::mem::replace(&mut self.warnings, warnings.clone());
         self.config_state.send_if_modified(|state| {
             // A successor may have taken over already.
-            let active = Arc::make_mut(state).active.as_mut().filter(|it| Arc::ptr_eq(&it.warnings, &previous));
+            let active = Arc::make_mut(state).active.as_mut().filter(|active| Arc::ptr_eq(&active.warnings, &previous));
             active.map(|active| active.warnings = warnings).is_some()
         });
     }

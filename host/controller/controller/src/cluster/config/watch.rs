@@ -233,11 +233,12 @@ impl ConfigWatch {
     }
 
     fn config_references(&self) -> References {
-        let config = self.objects.values().flat_map(BTreeMap::values).find(|it| *it.kind == *"HAProxyTemplateConfig");
+        let config =
+            self.objects.values().flat_map(BTreeMap::values).find(|object| *object.kind == *"HAProxyTemplateConfig");
         let spec = config.map(|config| config.value()).unwrap_or_default();
         let names = |list: &str| {
             let referenced = spec.pointer(list).and_then(Value::as_array).into_iter().flatten();
-            referenced.filter_map(|it| it.get("name")?.as_str().map(str::to_owned)).collect()
+            referenced.filter_map(|library| library.get("name")?.as_str().map(str::to_owned)).collect()
         };
         References { libraries: names("/spec/libraryRefs"), plugins: names("/spec/plugins") }
     }

@@ -243,7 +243,7 @@ impl PodRegistry {
         }
         let count = |is: fn(&PodState) -> bool| self.pods.values().filter(|entry| is(&entry.state)).count();
         self.metrics.admitted.set(count(|state| matches!(state, PodState::Admitted { .. })) as u64);
-        self.metrics.silent.set(count(|it| matches!(it, PodState::Pending { .. } | PodState::TimedOut)) as u64);
+        self.metrics.silent.set(count(|state| matches!(state, PodState::Pending { .. } | PodState::TimedOut)) as u64);
         self.metrics.rejected_pods.set(count(|state| matches!(state, PodState::Rejected(_))) as u64);
         Ok(())
     }

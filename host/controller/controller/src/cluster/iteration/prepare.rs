@@ -305,7 +305,7 @@ impl Iteration {
         // A condition names only the first warnings.
         if let Some(warning) = candidate.engine.as_ref().and_then(EngineUse::initial_warning) {
             tracing::warn!(target: "haptic::config", "{warning}");
-            accepted.warnings.sort_by_key(|it| *it != warning);
+            accepted.warnings.sort_by_key(|other| *other != warning);
         }
         let source = ConfigSource {
             objects: observed.objects.clone(),

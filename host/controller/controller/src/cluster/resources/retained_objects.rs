@@ -164,8 +164,9 @@ impl RetainedObjects {
         let secret = self.secret.clone();
         let replaced = self.replaced.clone();
         let tracked = || self.resources.values();
-        let undecided: Vec<_> = tracked().map(|it| (it.definition(), it.objects(Retention::Undecided))).collect();
-        let mut retained: Vec<_> = tracked().flat_map(|it| it.objects(Retention::Unrecorded)).collect();
+        let undecided: Vec<_> =
+            tracked().map(|resource| (resource.definition(), resource.objects(Retention::Undecided))).collect();
+        let mut retained: Vec<_> = tracked().flat_map(|resource| resource.objects(Retention::Unrecorded)).collect();
         Box::pin(async move {
             let mut verdicts = BTreeMap::new();
             for (name, objects) in undecided {
@@ -253,7 +254,9 @@ impl Tracked {
             if let Some(live) = self.live.get(key) {
                 // With an equal UID, the watch is about to deliver the deletion.
                 replaced.extend((live.uid() != uid).then_some(uid));
-            } else if let Some(deleted) = self.deleted.get_mut(key).filter(|it| it.state != Retention::Recorded) {
+            } else if let Some(deleted) =
+                self.deleted.get_mut(key).filter(|deleted| deleted.state != Retention::Recorded)
+            {
                 if deleted.object.uid() == uid {
                     deleted.state = Retention::Recorded;
                 }
@@ -277,7 +280,9 @@ impl Tracked {
 async fn read_definition(api: &Api, name: &str) -> Result<Option<Value>, ApiError> {
     let mut found = None;
     let definitions = Objects::in_cluster(api, "apiextensions.k8s.io/v1", "customresourcedefinitions");
-    definitions.for_each("", &format!("metadata.name={name}"), |mut it| found = Some(it["metadata"].take())).await?;
+    definitions
+        .for_each("", &format!("metadata.name={name}"), |mut metadata| found = Some(metadata["metadata"].take()))
+        .await?;
     Ok(found)
 }
 

@@ -249,7 +249,8 @@ pub(super) async fn read_modules(
     }
     match read_archive(secrets, owner, checkpoint.parts.len(), &checkpoint.module_parts).await {
         Ok(files) => {
-            let modules = files.values().map(|it| (it.sha256(), ModuleCode::uncompiled(it.content.bytes().clone())));
+            let modules =
+                files.values().map(|module| (module.sha256(), ModuleCode::uncompiled(module.content.bytes().clone())));
             Ok(Arc::new(modules.collect()))
         }
         Err(Unavailable::Damaged(_)) => Ok(RequestModules::default()),

@@ -30,9 +30,11 @@ pub(crate) async fn last_accepted(shared: &ProcessContext) -> (Option<Arc<Observ
     let Some(key) = credentials_of(&config) else { return (None, inheritance) };
     // The live configuration may name another Secret.
     shared.credentials_in_use.send_replace(Some(key.clone()));
-    let secret = |observed: &Option<Arc<ObservedConfig>>| observed.as_ref()?.secret(|it| *it == key).cloned();
+    let secret =
+        |observed: &Option<Arc<ObservedConfig>>| observed.as_ref()?.secret(|candidate| *candidate == key).cloned();
     let mut updates = shared.config_updates.clone();
-    let credentials = updates.wait_for(|observed| secret(observed).is_some()).await.ok().and_then(|it| secret(&it));
+    let credentials =
+        updates.wait_for(|observed| secret(observed).is_some()).await.ok().and_then(|observed| secret(&observed));
     let observed = ObservedConfig {
         objects,
         credentials_in_use: credentials.clone(),

@@ -163,7 +163,7 @@ mod tests {
         // One section spans several chunks.
         let section = |number: usize| {
             let servers =
-                (0..if number == 700 { 3_000 } else { 3 }).map(|it| format!("  server s{number}-{it} ::1:80\n"));
+                (0..if number == 700 { 3_000 } else { 3 }).map(|index| format!("  server s{number}-{index} ::1:80\n"));
             format!("backend b{number:05} from p\n{}  use file{}\n\n", servers.collect::<String>(), number % 700)
         };
         let core = "global\nbackend z from p\n\n";

@@ -54,7 +54,7 @@ fn select<T: Clone + PartialEq>(
         Some(old) => {
             let (prefix, suffix) = old.common_ends(entries);
             let known: HashSet<_> =
-                unshared(old, entries, prefix..old.len() - suffix).map(|(_, it)| line(it)).collect();
+                unshared(old, entries, prefix..old.len() - suffix).map(|(_, entry)| line(entry)).collect();
             let candidates = unshared(entries, old, prefix..entries.len() - suffix);
             candidates.filter(|(_, entry)| !known.contains(&line(entry))).map(|(index, _)| index).collect()
         }

@@ -74,7 +74,8 @@ fn review_reuses_the_units_that_reconciliations_rendered() {
     };
     let reviewed = compiled.pipeline.renderer.render(&inputs, admission.memo.lock().as_mut().unwrap()).unwrap();
     let is_shared = |rendered: &haptic_model::Rendered| {
-        let [ours, theirs] = [rendered, &reconciled.rendered].map(|it| &it.sources.files["haproxy.cfg"].origins);
+        let [ours, theirs] =
+            [rendered, &reconciled.rendered].map(|render| &render.sources.files["haproxy.cfg"].origins);
         let pairs = ours.iter().zip(theirs);
         pairs.filter(|(ours, theirs)| ours.unit.is_some() && Arc::ptr_eq(ours, theirs)).count()
     };

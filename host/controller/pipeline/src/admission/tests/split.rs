@@ -31,7 +31,7 @@ fn reviews_named_proposals_alone_and_others_as_batch() {
     let attempts = RefCell::new(0);
     let decisions = decide(&proposals(40), |batch| {
         *attempts.borrow_mut() += 1;
-        let caused: Vec<_> = batch.iter().filter(|it| bad.contains(*it)).map(|it| error(Some(*it))).collect();
+        let caused: Vec<_> = batch.iter().filter(|name| bad.contains(*name)).map(|name| error(Some(*name))).collect();
         if caused.is_empty() {
             ReviewOutcome::Accepted { warnings: Vec::new() }
         } else {

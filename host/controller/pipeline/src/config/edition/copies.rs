@@ -49,7 +49,9 @@ const POLICIES: &str = "haptic_routepolicies";
 /// Puts the parts that the copies lack before `libraries`.
 pub(super) fn completed(libraries: Vec<Library>, edition: LibraryEdition) -> Vec<Library> {
     let specs: Vec<_> = libraries.iter().map(|(_, library)| &library.spec).collect();
-    let missing = |edition| FOUNDATIONS.iter().filter_map(|it| it.missing_from(&specs, edition)).collect::<Vec<_>>();
+    let missing = |edition| {
+        FOUNDATIONS.iter().filter_map(|foundation| foundation.missing_from(&specs, edition)).collect::<Vec<_>>()
+    };
     let mut all = missing(edition);
     let builds_on_others = |library| {
         unchanged(edition, library).is_some_and(|bundled| bundled.name != "metrics" && bundled.has_editions())

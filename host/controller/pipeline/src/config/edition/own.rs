@@ -28,7 +28,7 @@ pub(super) fn loaded(libraries: &[Library], edition: LibraryEdition) -> Vec<&'st
     let originals: Vec<_> = libraries.iter().map(|library| (library, super::original_of(library))).collect();
     let is_loaded = |bundled: &&BundledLibrary| {
         originals.iter().any(|(library, original)| {
-            original.map_or_else(|| bundled.is_original_of(library), |it| it.name == bundled.name)
+            original.map_or_else(|| bundled.is_original_of(library), |original| original.name == bundled.name)
         })
     };
     BUNDLED_LIBRARIES
@@ -67,14 +67,15 @@ impl<'a> OwnLayer<'a> {
 
     /// Returns the name and the text of each snippet.
     pub(super) fn snippets(&self) -> impl Iterator<Item = (&str, &str)> {
-        entries(&self.spec["templateSnippets"]).filter_map(|(name, it)| Some((name.as_str(), it["template"].as_str()?)))
+        entries(&self.spec["templateSnippets"])
+            .filter_map(|(name, snippet)| Some((name.as_str(), snippet["template"].as_str()?)))
     }
 
     /// Returns the place and the text of each template.
     pub(super) fn templates(&self) -> impl Iterator<Item = (Vec<Step>, &str)> {
         let fields = ["templateSnippets", "maps", "files", "sslCertificates", "crtLists"].into_iter();
         let named =
-            fields.flat_map(|field| entries(&self.spec[field]).map(move |(name, it)| (path(&[field, name]), it)));
+            fields.flat_map(|field| entries(&self.spec[field]).map(move |(name, entry)| (path(&[field, name]), entry)));
         let all = named.chain([(path(&["haproxyConfig"]), &self.spec["haproxyConfig"])]);
         all.filter_map(|(path, entry)| Some((path, entry["template"].as_str()?)))
     }

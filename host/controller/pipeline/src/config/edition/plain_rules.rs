@@ -31,8 +31,8 @@ pub(in crate::config) fn remove_plain_rules(
     };
     let has_own_script = |library: &BundledLibrary| {
         let spec = library.spec();
-        let mut loaders = spec.template_snippets.iter().filter(|(_, it)| it.template.contains("lua-load"));
-        loaders.any(|(name, original)| snippets.get(name).is_some_and(|it| original.template != *it.source))
+        let mut loaders = spec.template_snippets.iter().filter(|(_, snippet)| snippet.template.contains("lua-load"));
+        loaders.any(|(name, original)| snippets.get(name).is_some_and(|snippet| original.template != *snippet.source))
             || spec
                 .files
                 .iter()
@@ -41,7 +41,7 @@ pub(in crate::config) fn remove_plain_rules(
     let is_skipped = |name: &str| name != guard::FILTER && SKIPPED_SNIPPETS.iter().any(|start| name.starts_with(start));
     if PLAIN_SNIPPETS.iter().any(|name| snippets.contains_key(*name))
         && (snippets.iter().any(|(name, template)| is_skipped(name) && !is_bundled(name, template))
-            || bundled.iter().filter(|it| LIBRARIES_WITH_SCRIPTS.contains(&it.name)).any(has_own_script))
+            || bundled.iter().filter(|library| LIBRARIES_WITH_SCRIPTS.contains(&library.name)).any(has_own_script))
     {
         snippets.retain(|name, template| !(PLAIN_SNIPPETS.contains(&name.as_str()) && is_bundled(name, template)));
     }

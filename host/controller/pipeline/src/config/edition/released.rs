@@ -126,7 +126,10 @@ pub(super) fn original_of((raw, library): &Library) -> Option<&'static BundledLi
 }
 
 fn joined_snippets(spec: &HAProxyTemplateLibrarySpec) -> String {
-    spec.template_snippets.iter().flat_map(|(name, it)| [name.as_str(), "\0", it.template.as_str(), "\0"]).collect()
+    spec.template_snippets
+        .iter()
+        .flat_map(|(name, snippet)| [name.as_str(), "\0", snippet.template.as_str(), "\0"])
+        .collect()
 }
 
 /// Returns whether a file or a main template has its released text.

@@ -42,7 +42,7 @@ pub(super) fn needs<'a>(
     layers: &[OwnLayer<'a>],
     named: Option<LibraryEdition>,
 ) -> Vec<Need<'a>> {
-    let declares_routes = |it: &BundledLibrary| !WITHOUT_ROUTES.contains(&it.name);
+    let declares_routes = |library: &BundledLibrary| !WITHOUT_ROUTES.contains(&library.name);
     let is_replaceable = |library: &Library| {
         original_of(library).is_some_and(declares_routes) || super::is_current(library) && super::is_edited(library)
     };
@@ -75,7 +75,8 @@ pub(super) fn needs<'a>(
 
 fn remedy_for(place: &[Step], name: &str) -> String {
     let listed = REPLACEMENTS.iter().find(|(starts, _)| starts.iter().any(|start| name.starts_with(start)));
-    let replacement = if place.starts_with(&path(&["extraContext"])) { Some(TABLES) } else { listed.map(|it| it.1) };
+    let replacement =
+        if place.starts_with(&path(&["extraContext"])) { Some(TABLES) } else { listed.map(|pair| pair.1) };
     replacement.map_or_else(|| v2::remedy_for(name), |replacement| format!("use {replacement}"))
 }
 
@@ -93,8 +94,8 @@ impl Libraries {
     fn retired_uses(&self, layer: &OwnLayer<'_>) -> Vec<(Vec<Step>, String)> {
         let reads_annotations = self.0.iter().any(|library| library.name == "annotations");
         let is_retired = |name: &str| {
-            let is_lost = |it: &&BundledLibrary| {
-                it.snippet(name).is_some() && it.in_edition(LibraryEdition::V2).snippet(name).is_none()
+            let is_lost = |library: &&BundledLibrary| {
+                library.snippet(name).is_some() && library.in_edition(LibraryEdition::V2).snippet(name).is_none()
             };
             (reads_annotations && name.starts_with(FORMS)) || self.0.iter().any(is_lost)
         };
@@ -103,8 +104,9 @@ impl Libraries {
         // A table can name a snippet of its own that combines its keys.
         let tables = entries(&layer.spec["extraContext"]["annotation_vocabularies"]).filter(|_| reads_annotations);
         let finishing = tables.filter_map(|(name, table)| {
-            let is_own =
-                |it: &&str| !BUNDLED_LIBRARIES.iter().any(|known| known.text().contains(&format!("finish: {it}\n")));
+            let is_own = |snippet: &&str| {
+                !BUNDLED_LIBRARIES.iter().any(|known| known.text().contains(&format!("finish: {snippet}\n")))
+            };
             let snippet = table["finish"].as_str().filter(is_own)?;
             Some((path(&["extraContext", "annotation_vocabularies", name, "finish"]), snippet.to_owned()))
         });
@@ -119,7 +121,7 @@ impl Libraries {
                 let Some(later) = later(used).filter(|_| !used.starts_with('_')) else { return false };
                 let mut older = macros(self.snippet(LibraryEdition::V1, used).unwrap_or_default());
                 PATH_SNIPPETS.contains(used)
-                    || older.any(|it| text.contains(it) && !macros(later).any(|kept| kept == it))
+                    || older.any(|signature| text.contains(signature) && !macros(later).any(|kept| kept == signature))
             };
             let changed = match later(name) {
                 Some(later) => {

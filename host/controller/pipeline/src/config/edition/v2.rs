@@ -67,12 +67,13 @@ pub(super) fn needs<'a>(
 ) -> Vec<Need<'a>> {
     let loaded = loaded(libraries, LibraryEdition::V2);
     let mut needs = Vec::new();
-    let is_private =
-        |name: &str| !REPLACEABLE_SNIPPETS.contains(&name) && loaded.iter().any(|it| it.snippet(name).is_some());
+    let is_private = |name: &str| {
+        !REPLACEABLE_SNIPPETS.contains(&name) && loaded.iter().any(|library| library.snippet(name).is_some())
+    };
     // A snippet that the user both defines and uses is the user's own, even if a later edition has taken its name.
     let is_taken = |name: &str| {
         layers.iter().flat_map(OwnLayer::snippets).any(|(own, _)| own == name)
-            && loaded.iter().all(|it| it.snippet(name).is_none())
+            && loaded.iter().all(|library| library.snippet(name).is_none())
             && loaded.iter().flat_map(|library| library.interfaces()).any(|later| later.snippet(name).is_some())
     };
     for layer in layers.iter().filter(|_| !loaded.is_empty()) {
@@ -86,7 +87,8 @@ pub(super) fn needs<'a>(
         }
         let snippets =
             layer.snippets().filter(|(name, _)| is_private(name)).map(|(name, _)| ["templateSnippets", name]);
-        let files = entries(&layer.spec["files"]).filter(|(name, _)| loaded.iter().any(|it| it.has_file(name)));
+        let files =
+            entries(&layer.spec["files"]).filter(|(name, _)| loaded.iter().any(|library| library.has_file(name)));
         let mut replaced = Vec::new();
         for place @ [_, name] in snippets.chain(files.map(|(name, _)| ["files", name.as_str()])) {
             replaced.push(path(&place));
@@ -123,7 +125,7 @@ pub(super) fn newer_override<'a>(layers: &'a [OwnLayer<'_>], current: &[&Library
     let is_newer = |name: &&str| {
         REPLACEABLE_SNIPPETS.contains(name)
             && current.iter().any(|(_, library)| library.spec.template_snippets.contains_key(*name))
-            && BUNDLED_LIBRARIES.iter().all(|it| it.in_edition(LibraryEdition::V2).snippet(name).is_none())
+            && BUNDLED_LIBRARIES.iter().all(|library| library.in_edition(LibraryEdition::V2).snippet(name).is_none())
             && layers.iter().flat_map(OwnLayer::references).all(|(_, used)| used != *name)
     };
     let calls_hook =
@@ -147,9 +149,9 @@ pub(super) fn missing_template(
         let has = |spec: &HAProxyTemplateLibrarySpec| {
             spec.template_snippets.contains_key(name) || spec.files.contains_key(name)
         };
-        let older = || BUNDLED_LIBRARIES.iter().map(|it| it.in_edition(LibraryEdition::V2));
+        let older = || BUNDLED_LIBRARIES.iter().map(|library| library.in_edition(LibraryEdition::V2));
         (current.iter().any(|(_, library)| has(&library.spec)) || interfaces.has_older(name))
-            && older().all(|it| it.snippet(name).is_none() && !it.has_file(name))
+            && older().all(|library| library.snippet(name).is_none() && !library.has_file(name))
     };
     let replaced = layers.iter().flat_map(|layer| ["templateSnippets", "files"].map(|field| &layer.spec[field]));
     let used = layers.iter().flat_map(OwnLayer::references).map(|(_, name)| name);

@@ -28,10 +28,10 @@ fn second(name: &str) -> &'static BundledLibrary {
 fn has_templates(candidate: &Candidate, library: &BundledLibrary) -> bool {
     let found = &candidate.templates;
     let wanted = library.spec();
-    let has_snippet = |name: &str, text: &str| found.snippets.get(name).is_some_and(|it| *it.source == *text);
-    let has_file = |name: &str, text: &str| found.files.get(name).is_some_and(|it| *it.template.source == *text);
-    wanted.template_snippets.iter().all(|(name, it)| has_snippet(name, &it.template))
-        && wanted.files.iter().all(|(name, it)| has_file(name, &it.template))
+    let has_snippet = |name: &str, text: &str| found.snippets.get(name).is_some_and(|snippet| *snippet.source == *text);
+    let has_file = |name: &str, text: &str| found.files.get(name).is_some_and(|file| *file.template.source == *text);
+    wanted.template_snippets.iter().all(|(name, snippet)| has_snippet(name, &snippet.template))
+        && wanted.files.iter().all(|(name, file)| has_file(name, &file.template))
 }
 
 fn has_rules(candidate: &Candidate, version: fn(&str) -> &'static BundledLibrary) -> bool {
@@ -112,12 +112,12 @@ fn other_copies_of_the_last_release_select_the_first_interface() {
 #[test]
 fn private_snippet_that_has_changed_selects_the_first_interface() {
     let older: Vec<_> =
-        BUNDLED_LIBRARIES.iter().flat_map(|it| [V1, V2].map(|edition| it.in_edition(edition))).collect();
-    let in_older_edition = |name: &str| older.iter().any(|it| it.snippet(name).is_some());
+        BUNDLED_LIBRARIES.iter().flat_map(|library| [V1, V2].map(|edition| library.in_edition(edition))).collect();
+    let in_older_edition = |name: &str| older.iter().any(|library| library.snippet(name).is_some());
     for library in REWRITTEN {
         for (name, text) in first(library).spec().template_snippets.iter().filter(|(name, _)| !in_older_edition(name)) {
             assert_eq!(snippet_to_override(current(library), name), Some(text.template.as_str()));
-            if REWRITTEN.into_iter().any(|it| second(it).snippet(name) == Some(text.template.as_str())) {
+            if REWRITTEN.into_iter().any(|library| second(library).snippet(name) == Some(text.template.as_str())) {
                 continue;
             }
             let including = snippet("units/70-mine", &format!("{{% include '{name}' %}}"));
@@ -143,7 +143,7 @@ fn templates_for_the_second_interface_are_never_mixed_with_the_first() {
 
         copies.push(exported(RELEASE, "base"));
         let findings = load(LOADED, &copies, spec).unwrap_err();
-        assert!([cause, "0.3.0"].iter().all(|it| findings[0].message.contains(it)), "{findings:?}");
+        assert!([cause, "0.3.0"].iter().all(|part| findings[0].message.contains(part)), "{findings:?}");
     }
 }
 

@@ -219,7 +219,8 @@ impl<'a> Resolution<'a> {
                 group.names.push(Arc::clone(name));
                 continue;
             }
-            let owner = holder.claimant.object().map_or_else(|| crate::assemble::describe(None), |it| it.to_string());
+            let owner =
+                holder.claimant.object().map_or_else(|| crate::assemble::describe(None), |object| object.to_string());
             let message = format!(
                 "the certificate for host `{name}` is already set by {owner} ({}), so {} is not used for it",
                 holder.settings.certificate, claim.certificate

@@ -36,7 +36,8 @@ pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, m
                 if !newcomer_wins {
                     continue;
                 }
-            } else if merged.files.contains_key(&file.path) && holder.is_none_or(|it| Rank::of(Some(it)) < rank) {
+            } else if merged.files.contains_key(&file.path) && holder.is_none_or(|holder| Rank::of(Some(holder)) < rank)
+            {
                 // An equal declaration does not take the file from an older unit or from the configuration itself.
                 continue;
             }
@@ -64,7 +65,8 @@ impl SharedFiles {
     /// Updates the file at `path` after its declarations changed. Returns `None` if a full merge is needed.
     pub(super) fn patch_file(&mut self, path: &FilePath, earlier: &Self) -> Option<()> {
         let top_level = &self.top_level;
-        let mut outside = top_level.texts.iter().map(|(path, _)| path).chain(top_level.files.iter().map(|it| &it.path));
+        let mut outside =
+            top_level.texts.iter().map(|(path, _)| path).chain(top_level.files.iter().map(|file| &file.path));
         let is_generated = self.records.get(path).is_some_and(|record| !record.entries.is_opaque());
         if is_generated
             || outside.any(|other| other == path)

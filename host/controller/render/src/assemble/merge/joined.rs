@@ -33,8 +33,9 @@ impl JoinedLine {
     pub(super) fn new(claims: &[Arc<KeyClaim>], separator: char, overflow: Option<&Overflow>, limit: usize) -> Self {
         let key = claims.first().map_or("", |first| &first.claim.key);
         let separator = separator.to_string();
-        let join =
-            |claims: &[Arc<KeyClaim>]| claims.iter().map(|it| &*it.claim.value).collect::<Vec<_>>().join(&separator);
+        let join = |claims: &[Arc<KeyClaim>]| {
+            claims.iter().map(|accepted| &*accepted.claim.value).collect::<Vec<_>>().join(&separator)
+        };
         let fitting = |claims: &[Arc<KeyClaim>], key_bytes: usize| {
             let mut length = key_bytes + 1;
             let fits = |next: &&Arc<KeyClaim>| {

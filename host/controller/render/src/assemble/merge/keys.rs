@@ -78,8 +78,8 @@ impl ResolvedKey {
     pub(super) fn new(claims: Vec<Arc<KeyClaim>>, top_level: &TopLevel) -> Self {
         let mut key = Self::default();
         let mut length = claims.first().map_or(0, |first| first.claim.key.len());
-        let overflow = claims.iter().find_map(|it| it.claim.overflow.clone());
-        let having = |yields: bool| claims.iter().filter(move |it| it.claim.yields == yields);
+        let overflow = claims.iter().find_map(|accepted| accepted.claim.overflow.clone());
+        let having = |yields: bool| claims.iter().filter(move |accepted| accepted.claim.yields == yields);
         for next in having(false).chain(having(true)) {
             let MapClaim { value, join, yields, .. } = &next.claim;
             if *yields && !key.accepted.is_empty() {
@@ -120,9 +120,10 @@ impl ResolvedKey {
                     .find_map(|(key, value)| top_level.quarantined.entry(map, key, value))
             });
         }
-        let backends = self.accepted.iter().flat_map(|it| it.claim.backends.iter().flat_map(|names| names.iter()));
+        let backends =
+            self.accepted.iter().flat_map(|accepted| accepted.claim.backends.iter().flat_map(|names| names.iter()));
         self.backends = backend_names(backends.cloned());
-        self.guard = self.accepted.iter().any(|it| it.claim.guard);
+        self.guard = self.accepted.iter().any(|accepted| accepted.claim.guard);
         if join.is_none() {
             self.line.value = Arc::clone(value);
             return self.accepted.truncate(1);
@@ -160,8 +161,11 @@ impl ResolvedKey {
 
     /// Warns about each claim with `shadowed_by_guards` whose order is lower than that of a guard.
     fn report_shadowed(&mut self) {
-        let Some(guard) = self.accepted.iter().rfind(|it| it.claim.guard) else { return };
-        for next in self.accepted.iter().filter(|it| it.claim.shadowed_by_guards && it.claim.order < guard.claim.order)
+        let Some(guard) = self.accepted.iter().rfind(|accepted| accepted.claim.guard) else { return };
+        for next in self
+            .accepted
+            .iter()
+            .filter(|accepted| accepted.claim.shadowed_by_guards && accepted.claim.order < guard.claim.order)
         {
             let message = format!(
                 "its part of {} gets no requests that {} takes there with access control",
@@ -201,7 +205,7 @@ impl ResolvedKey {
     pub(super) fn line(&self) -> Option<Line<'_>> {
         // A line in which no claim fits still has the part that replaces them.
         let first = self.accepted.first().or(self.claims.first().filter(|_| !self.line.value.is_empty()))?;
-        let owner = self.accepted.iter().find(|it| first.claim.join.is_some() && it.origin.unit.is_some());
+        let owner = self.accepted.iter().find(|accepted| first.claim.join.is_some() && accepted.origin.unit.is_some());
         let origin = &owner.unwrap_or(first).origin;
         Some(Line {
             key: &first.claim.key,
@@ -215,7 +219,13 @@ impl ResolvedKey {
     /// Returns the entries in which the line continues.
     pub(super) fn fragments(&self) -> impl Iterator<Item = Line<'_>> {
         let fragments = self.line.fragments.iter();
-        fragments.map(|it| Line { key: &it.key, value: &it.value, backends: None, guard: false, origin: &it.origin })
+        fragments.map(|fragment| Line {
+            key: &fragment.key,
+            value: &fragment.value,
+            backends: None,
+            guard: false,
+            origin: &fragment.origin,
+        })
     }
 
     pub(super) fn has_findings(&self) -> bool {

@@ -115,11 +115,12 @@ impl SharedFiles {
         let mut resolved = Vec::new();
         for (key, added) in changes.keys {
             let position = if ordered { Err(0) } else { entries.binary_search_by(|entry| entry.key.cmp(key)) };
-            let remains = |unit: &Option<Arc<str>>| unit.as_deref().is_none_or(|it| !changes.withdrawn.contains(it));
+            let remains =
+                |unit: &Option<Arc<str>>| unit.as_deref().is_none_or(|unit| !changes.withdrawn.contains(unit));
             let mut claims = Vec::new();
             let known = self.resolved_keys.get(path).and_then(|keys| keys.get(key)).cloned();
             if let Some(known) = &known {
-                claims.extend(known.claims.iter().filter(|it| remains(&it.origin.unit)).cloned());
+                claims.extend(known.claims.iter().filter(|claim| remains(&claim.origin.unit)).cloned());
             } else if let Ok(position) = position {
                 // The only claim of a simple key is not stored, because its line has all of it.
                 let origin = self.sources.get(path)?.origins.get(position)?;
@@ -168,7 +169,8 @@ impl SharedFiles {
     /// Applies edits, which are in map order, to an unordered map.
     fn apply(&mut self, path: &FilePath, entries: &mut SharedList<MapEntry>, edits: &[Edit<'_>]) -> Option<()> {
         let file = self.files.get(path);
-        let is_unchanged = |edit: &Edit<'_>| edit.existed && edit.now.is_some_and(|it| it.is(&entries[edit.position]));
+        let is_unchanged =
+            |edit: &Edit<'_>| edit.existed && edit.now.is_some_and(|line| line.is(&entries[edit.position]));
         let text = if file.is_some() && edits.iter().all(is_unchanged) {
             None
         } else {

@@ -13,7 +13,8 @@ impl<'a> SortedLines<'a> {
 
     /// Returns the offset of the first line whose first word does not satisfy `is_before`, or the length of the text.
     pub(super) fn offset(&self, is_before: impl Fn(&[u8]) -> bool) -> usize {
-        let is_before = |line: &[u8]| is_before(line.split(|it| matches!(it, b' ' | b'\n')).next().unwrap_or_default());
+        let is_before =
+            |line: &[u8]| is_before(line.split(|byte| matches!(byte, b' ' | b'\n')).next().unwrap_or_default());
         let following = self.0.partition_point(|(_, chunk)| is_before(chunk));
         let Some(&(offset, text)) = self.0[..following].last() else { return 0 };
         let mut low = 0;

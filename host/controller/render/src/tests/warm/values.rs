@@ -137,10 +137,13 @@ fn both(renderer: &Renderer, inputs: &Inputs, memo: &mut Memo) -> Option<Rendere
             Some(warm)
         }
         (warm, cold) => {
-            let warm = warm.err().map(|it| it.to_string());
-            let cold = cold.err().map(|it| it.to_string());
+            let warm = warm.err().map(|error| error.to_string());
+            let cold = cold.err().map(|error| error.to_string());
             assert_eq!(warm, cold);
-            assert!(warm.as_ref().is_some_and(|it| it.contains("collection `") || it.contains("broken")), "{warm:?}");
+            assert!(
+                warm.as_ref().is_some_and(|message| message.contains("collection `") || message.contains("broken")),
+                "{warm:?}"
+            );
             None
         }
     }
@@ -218,8 +221,9 @@ fn rendered_units(layout: usize, routes: usize) -> Vec<(&'static str, u64)> {
     let route = |name: usize, target: usize, mode: usize| thing("route", &format!("r{name}"), (0, target), mode, 1);
     let service = |name: usize, mode: usize| thing("service", &format!("x{name}"), (0, 0), mode, 1);
     let gateway = |mode: usize| thing("gateway", "x0", (0, 0), mode, 1);
-    let mut things: BTreeMap<String, Value> = (0..routes).map(|it| (format!("r{it}"), route(it, it, 6))).collect();
-    things.extend((0..=routes).map(|it| (format!("s{it}"), service(it, 1))));
+    let mut things: BTreeMap<String, Value> =
+        (0..routes).map(|index| (format!("r{index}"), route(index, index, 6))).collect();
+    things.extend((0..=routes).map(|index| (format!("s{index}"), service(index, 1))));
     things.insert("g".to_owned(), gateway(8));
     let mut memo = Memo::default();
     let mut untouched = None;
@@ -240,7 +244,7 @@ fn rendered_units(layout: usize, routes: usize) -> Vec<(&'static str, u64)> {
         };
         put(&mut store, "things", &things.values().cloned().collect::<Vec<_>>());
         let rendered = both(&renderer, &inputs(&store, &Quarantined::default()), &mut memo).unwrap();
-        let attached = things.values().filter(|it| it["metadata"]["namespace"] == "route").count();
+        let attached = things.values().filter(|thing| thing["metadata"]["namespace"] == "route").count();
         assert!(text(&rendered, "maps/status.map").starts_with(&format!("x0 {attached}:")));
         let spans = &rendered.sources.files["maps/hosts.map"];
         assert!(Arc::ptr_eq(untouched.get_or_insert(Arc::clone(spans)), spans), "{description}: all maps were merged");

@@ -150,7 +150,9 @@ impl PodState {
 
     fn assign(&mut self, mut assignment: Assignment) -> PodAction {
         // The Deployer may choose a fallback before it has received the report on a newer render.
-        if let Some(newer) = self.acknowledged.as_ref().filter(|it| it.render.seq > assignment.render.seq) {
+        if let Some(newer) =
+            self.acknowledged.as_ref().filter(|acknowledged| acknowledged.render.seq > assignment.render.seq)
+        {
             assignment.render = newer.render.clone();
         }
         self.retry = None;

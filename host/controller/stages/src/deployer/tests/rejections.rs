@@ -128,7 +128,8 @@ async fn leader_without_a_render_repairs_drift_from_the_stored_plan() {
 async fn pod_waiting_for_permit_skips_render_rejected_meanwhile() {
     let mut fixture = Fixture::new();
     let pacing = Pacing { max_parallel: 1, ..Pacing::default() };
-    let [first, second] = [render(1, "a"), render(2, "b")].map(|it| Arc::new(Render { pacing, ..Render::clone(&it) }));
+    let [first, second] =
+        [render(1, "a"), render(2, "b")].map(|original| Arc::new(Render { pacing, ..Render::clone(&original) }));
     let busy = fixture.agent.gate.clone().acquire_owned().await.unwrap();
     fixture.publish_verdict(&first, GateVerdict::Passed, VERSION);
     for render in [&first, &second] {

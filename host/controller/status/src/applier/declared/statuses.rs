@@ -146,7 +146,9 @@ impl StatusWriter {
         for ((_, list), max) in self.max_entries.lock().iter().filter(|((resource, _), _)| *resource == key.resource) {
             // New entries are at the end, so no live one is lost.
             let max = live.status.get(list).and_then(Value::as_array).map_or(0, Vec::len).max(*max);
-            if let Some(entries) = status.get_mut(list).and_then(Value::as_array_mut).filter(|it| it.len() > max) {
+            if let Some(entries) =
+                status.get_mut(list).and_then(Value::as_array_mut).filter(|entries| entries.len() > max)
+            {
                 entries.truncate(max);
                 full_list = Some(format!("status.{list} is limited to {max} entries, so an entry is missing"));
             }

@@ -48,7 +48,7 @@ pub(super) async fn update(relay: &Relay, wanted: &BackendServers) -> Result<(),
     let queried = wanted.iter().filter(|(name, _)| check_token(name).is_ok()).zip(&responses);
     let known = queried.filter_map(|(backend, response)| Some((backend, parse_state(&response.text)?)));
     let changes: Vec<_> = known.map(|((backend, servers), held)| Changes::between(backend, &held, servers)).collect();
-    let additions: Vec<_> = changes.iter().flat_map(|it| it.additions.clone()).collect();
+    let additions: Vec<_> = changes.iter().flat_map(|change| change.additions.clone()).collect();
     let mut responses = relay.attempt(&additions).await?;
     let mut rest = responses.as_slice();
     let mut removals = Vec::new();
@@ -61,7 +61,9 @@ pub(super) async fn update(relay: &Relay, wanted: &BackendServers) -> Result<(),
         }
     }
     responses.extend(relay.attempt(&removals).await?);
-    if let Some(response) = responses.iter().find(|it| !it.is_empty() && !it.text.ends_with("New server registered.")) {
+    if let Some(response) =
+        responses.iter().find(|response| !response.is_empty() && !response.text.ends_with("New server registered."))
+    {
         warn!(worker = relay.pid, response = response.text, "an old worker rejected a change of its servers");
     }
     Ok(())
@@ -78,7 +80,7 @@ impl Changes {
         let set = |name: &str, weight, state: ServerState| format!("{SET_SERVER} {backend} {name} {weight} {state}");
         let mut unused = HashMap::<_, Vec<_>>::new();
         for (_, server) in held {
-            unused.entry((server.address.map(|it| it.to_canonical()), server.port)).or_default().push(server);
+            unused.entry((server.address.map(|address| address.to_canonical()), server.port)).or_default().push(server);
         }
         // The worker deletes no servers, so their number makes a name unique.
         let mut changes = Self::default();

@@ -73,7 +73,9 @@ impl Scope {
         let mut places = BTreeMap::<&str, BTreeMap<usize, Vec<&Value>>>::new();
         let mut ready = 0;
         for (index, slice) in input.slices.iter().enumerate() {
-            for endpoint in items(&slice["endpoints"]).iter().filter(|it| it["conditions"]["ready"] != false) {
+            for endpoint in
+                items(&slice["endpoints"]).iter().filter(|endpoint| endpoint["conditions"]["ready"] != false)
+            {
                 let names = self.places(endpoint, input.distribution.as_deref());
                 // Such an endpoint would get no requests. kube-proxy also ignores all hints then.
                 if names.is_empty() {
@@ -100,11 +102,12 @@ impl Scope {
     /// Returns the places that prefer an endpoint.
     fn places<'a>(&self, endpoint: &'a Value, distribution: Option<&str>) -> Vec<&'a str> {
         let mut names: Vec<_> = items(&endpoint["hints"][self.hint]).iter().map(|hint| &hint["name"]).collect();
-        if names.is_empty() && distribution.is_some_and(|it| self.distributions.contains(&it)) {
+        if names.is_empty() && distribution.is_some_and(|distribution| self.distributions.contains(&distribution)) {
             names.push(&endpoint[self.location]);
         }
         let is_name = |name: &&str| {
-            (1..=253).contains(&name.len()) && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it))
+            (1..=253).contains(&name.len())
+                && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
         };
         let mut names: Vec<_> = names.into_iter().filter_map(Value::as_str).filter(is_name).collect();
         names.sort_unstable();

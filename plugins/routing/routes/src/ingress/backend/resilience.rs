@@ -40,7 +40,7 @@ pub(crate) fn check(given: Resilience) -> ResilienceOutcome {
         ("outlier-ejection-time", given.outlier_ejection_time, 1000..=HOUR, "from 1s to 1h"),
     ];
     if let Some((name, .., expected)) =
-        limits.iter().find(|(_, it, range, _)| it.is_some_and(|it| !range.contains(&it)))
+        limits.iter().find(|(_, limit, range, _)| limit.is_some_and(|limit| !range.contains(&limit)))
     {
         return ResilienceOutcome::Error(format!("the option {name} must be {expected}"));
     }

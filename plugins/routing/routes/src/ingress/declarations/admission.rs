@@ -97,8 +97,9 @@ impl Annotations {
         translation.revoke_failure_snippet();
 
         let mut is_closed = summary.closed || policies.closed;
-        let is_handled =
-            |key: &String| summary.handled.contains(key) || self.claimed.split_whitespace().any(|it| it == key);
+        let is_handled = |key: &String| {
+            summary.handled.contains(key) || self.claimed.split_whitespace().any(|claimed| claimed == key)
+        };
         let keys: Vec<_> = annotations.keys().filter(|key| !is_handled(key)).cloned().collect();
         if !keys.is_empty() {
             let input = unhandled::UnhandledInput { annotations: annotations.clone(), keys, unenforced_access_control };
@@ -107,7 +108,7 @@ impl Annotations {
         let basic = if is_closed { None } else { read_or_close(translation, annotations, &summary, allowed)? };
         let is_closed = basic.is_none();
         let mut backend = basic.unwrap_or_default();
-        backend.by_target_port = summary.has(|it| it.like_nginx);
+        backend.by_target_port = summary.has(|options| options.like_nginx);
         if summary.passthrough.is_some() && !is_closed {
             backend.policy.insert("passthrough".to_owned(), "true".into());
         }
@@ -165,7 +166,8 @@ fn read_basic(
     }
     let read = basic::of(annotations);
     read.warnings.iter().for_each(|finding| translation.warn(finding));
-    let given = |name: &str| annotations.get(&format!("haptic.rs/{name}")).filter(|it| !it.is_null() && *it != "");
+    let given =
+        |name: &str| annotations.get(&format!("haptic.rs/{name}")).filter(|value| !value.is_null() && *value != "");
     if let Some(error) = read.policy_error {
         return Err(Finding::invalid(error, FIX_ANNOTATION));
     } else if read.policy.contains_key("passthrough") && !allowed.passthrough {

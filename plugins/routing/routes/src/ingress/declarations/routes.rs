@@ -84,8 +84,12 @@ impl<'a> Router<'a> {
                 return Err(Stop::invalid(message, "split the Ingress, or shorten its lists"));
             }
             let PlannedPath { field, route, path, target, .. } = path;
-            let closing =
-                target.map(|it| Closing { route, path, has_target: it.index.is_some(), is_guarded: it.is_guarded });
+            let closing = target.map(|target| Closing {
+                route,
+                path,
+                has_target: target.index.is_some(),
+                is_guarded: target.is_guarded,
+            });
             self.add_part(field, routed, closing);
         }
         let Some(annotated) = annotated else {
@@ -188,8 +192,9 @@ impl<'a> Router<'a> {
             let backend = self.backend(&service, misdirected.unwrap_or_else(|| self.admitted.backend.clone()));
             return Ok((Target::new(&backend.name), vec![backend]));
         };
-        let with_variant =
-            |service, variant: Option<usize>| self.with_variant(service, variant.map(|it| &annotated.variants[it]));
+        let with_variant = |service, variant: Option<usize>| {
+            self.with_variant(service, variant.map(|index| &annotated.variants[index]))
+        };
         let mut target = annotated.targets[index].clone();
         let mut backends = vec![with_variant(&service, own.variant)];
         target.backend.clone_from(own.fallback.as_ref().unwrap_or(&backends[0].name));
@@ -222,7 +227,8 @@ impl<'a> Router<'a> {
 
     fn backend(&self, service: &ServiceRef, settings: Backend) -> Backend {
         let Metadata { namespace, name: ingress, .. } = self.metadata;
-        let port = service.port.get("name").filter(|it| !it.is_null() && *it != "").unwrap_or(&service.port["number"]);
+        let port =
+            service.port.get("name").filter(|name| !name.is_null() && *name != "").unwrap_or(&service.port["number"]);
         let name_with = |ingress: &str| [namespace, ingress, &service.name, &text_of(port)].join("_");
         let mut name = name_with(ingress);
         if name.len() > MAX_NAME {

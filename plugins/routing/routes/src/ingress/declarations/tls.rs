@@ -42,12 +42,14 @@ pub(super) fn certificates(
     annotated: Option<&Annotated>,
 ) -> Vec<Certificate> {
     let borrowed =
-        annotated.iter().flat_map(|it| &it.borrowed_certificates).map(|Borrowed(host, secret)| Certificate {
-            field: format!("the certificate for host {host}"),
-            secret: secret.clone(),
-            hosts: vec![host.clone()],
-            invalid_hosts: Vec::new(),
-            entries: Entries::Borrowed,
+        annotated.iter().flat_map(|annotated| &annotated.borrowed_certificates).map(|Borrowed(host, secret)| {
+            Certificate {
+                field: format!("the certificate for host {host}"),
+                secret: secret.clone(),
+                hosts: vec![host.clone()],
+                invalid_hosts: Vec::new(),
+                entries: Entries::Borrowed,
+            }
         });
     let listed = ingress.spec.tls.iter().flatten().filter(|_| admitted.passthrough.is_none() && !admitted.is_canary);
     let own = listed.enumerate().filter(|(_, tls)| has_secret(tls)).map(|(index, tls)| {
@@ -58,7 +60,7 @@ pub(super) fn certificates(
         };
         let of_rules = || ingress.spec.hosts().filter(|host| !host.is_empty()).map(str::to_owned).collect();
         let (hosts, invalid_hosts): (Vec<_>, _) =
-            named.unwrap_or_else(of_rules).into_iter().partition(|it| text::is_host(it));
+            named.unwrap_or_else(of_rules).into_iter().partition(|host| text::is_host(host));
         let has_wildcard = ingress.has_facts && hosts.iter().any(|host| host.starts_with("*."));
         let entries = if annotated.is_some() || has_wildcard { Entries::Annotated } else { Entries::Plain };
         let secret = pair(ingress.hosts.namespace, &text_of(&tls.secret_name));

@@ -121,8 +121,9 @@ pub(super) fn translate(
         planner.plan(translation, path, scope.unwrap_or(&main))
     };
     let paths: Vec<_> = listed.into_iter().map(plan_path).collect::<Result<_>>()?;
-    let is_closed =
-        |path: &PlannedPath| path.problem.is_none() && path.target.as_ref().is_some_and(|it| it.index.is_none());
+    let is_closed = |path: &PlannedPath| {
+        path.problem.is_none() && path.target.as_ref().is_some_and(|target| target.index.is_none())
+    };
     if main.resolved.is_none() || paths.iter().any(is_closed) {
         translation.warn(&guards::closed_routes());
     }
@@ -132,8 +133,9 @@ pub(super) fn translate(
 
 /// Returns the options for what an override of `ingress-policy` has set differently from the annotations.
 fn overridden_options(policy: &OptionMap, summary: &Summary) -> OptionMap {
-    let is_changed =
-        |(field, value): &(&String, &Value)| summary.basic.as_ref().and_then(|it| it.policy.get(*field)) != Some(value);
+    let is_changed = |(field, value): &(&String, &Value)| {
+        summary.basic.as_ref().and_then(|basic| basic.policy.get(*field)) != Some(value)
+    };
     let option = |(field, value): (&String, &Value)| {
         let value = if field == "redirect" { json!(value == "true" || value == true) } else { value.clone() };
         Some((basic::option_of(field)?.to_owned(), value))

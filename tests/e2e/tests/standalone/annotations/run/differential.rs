@@ -163,7 +163,9 @@ fn differences(current: &Observations, released: &Observations) -> Vec<String> {
     let mut differences = Vec::new();
     for subject in current.keys().chain(released.keys()).collect::<BTreeSet<_>>() {
         let Subject { case, request, aspect } = subject;
-        let is_corrected = CORRECTIONS.iter().any(|it| case.starts_with(it.case) && aspect.starts_with(it.aspect));
+        let is_corrected = CORRECTIONS
+            .iter()
+            .any(|correction| case.starts_with(correction.case) && aspect.starts_with(correction.aspect));
         let [now, before] = [current, released].map(|all| all.get(subject).map_or("absent", String::as_str));
         let mut races = RACES.iter().filter(|race| case.starts_with(race.case) && aspect == race.aspect);
         let is_race = races.any(|race| race.values.contains(&now) && race.values.contains(&before));

@@ -144,8 +144,11 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
     // A configuration that needs a retired snippet or script gets older templates, which `overrides` tests.
     let editions = ["v1", "v2", "interface-1", "interface-2"]
         .map(|edition| checkout().join("host/controller/pipeline/editions").join(edition));
-    let older: Result<Vec<_>> =
-        editions.iter().filter(|it| it.exists()).map(|it| libraries::libraries_in(it)).collect();
+    let older: Result<Vec<_>> = editions
+        .iter()
+        .filter(|directory| directory.exists())
+        .map(|directory| libraries::libraries_in(directory))
+        .collect();
     for library in older?.concat() {
         for (kind, field) in [("snippet", "templateSnippets"), ("file", "files")] {
             let keys = library["spec"][field].as_object().into_iter().flat_map(Map::keys);

@@ -21,7 +21,10 @@ fn objects_of(document: &Value) -> Vec<Value> {
 }
 
 fn sources(document: &Value) -> Vec<&str> {
-    items(&document["converted"]).filter_map(|it| it["source"].as_str()).filter(|source| !source.is_empty()).collect()
+    items(&document["converted"])
+        .filter_map(|converted| converted["source"].as_str())
+        .filter(|source| !source.is_empty())
+        .collect()
 }
 
 fn of_class(name: &str, class: &str) -> Value {

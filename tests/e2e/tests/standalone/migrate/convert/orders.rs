@@ -76,11 +76,12 @@ fn no_order_of_applying_and_deleting_admits_a_denied_request() -> Result<()> {
 
     let output = convert(&[&installation.objects[..], &ingresses].concat(), &["--output", "json"])?;
     let document: Value = serde_json::from_str(&output.out).context(output.err)?;
-    let mut routes: Vec<_> = items(&document["converted"]).flat_map(|it| items(&it["objects"])).cloned().collect();
+    let mut routes: Vec<_> =
+        items(&document["converted"]).flat_map(|converted| items(&converted["objects"])).cloned().collect();
     let is_converted = |ingress: &Value| {
         let name = |field: &str| ingress["metadata"][field].as_str().unwrap_or_default();
         let source = format!("Ingress {}/{}", name("namespace"), name("name"));
-        items(&document["converted"]).any(|it| it["source"] == source && it["kept"] == false)
+        items(&document["converted"]).any(|converted| converted["source"] == source && converted["kept"] == false)
     };
     let count = ingresses.iter().filter(|ingress| is_converted(ingress)).count();
     assert!(count * 3 > ingresses.len() && denied.len() > host_count, "{count} converted, {} denied", denied.len());
@@ -91,7 +92,7 @@ fn no_order_of_applying_and_deleting_admits_a_denied_request() -> Result<()> {
             let names = [host.to_owned(), host.replace(".example", "-")];
             objects
                 .iter()
-                .filter(|it| names.iter().any(|name| it.to_string().contains(name)))
+                .filter(|object| names.iter().any(|name| object.to_string().contains(name)))
                 .cloned()
                 .collect::<Value>()
         };

@@ -70,7 +70,8 @@ async fn keys_outlast_restarts_during_an_outage_and_a_check_without_keys_is_repo
     assert_eq!((curl("renamed").send().await?.status, curl("keyless").send().await?.status), (200, 503));
     let reported = || {
         let objects = haptic.status("objects").unwrap_or_default();
-        let failed = objects.as_object().into_iter().flatten().filter(|(_, it)| it.to_string().contains("FetchFailed"));
+        let failed =
+            objects.as_object().into_iter().flatten().filter(|(_, object)| object.to_string().contains("FetchFailed"));
         failed.map(|(object, _)| object.clone()).collect::<Vec<_>>()
     };
     eventually("the finding", async || (reported() == ["Ingress shop/keyless"]).then_some(())).await;
@@ -116,12 +117,14 @@ async fn only_the_first_readiness_waits_for_keys_and_not_for_long() -> Result<()
     checked.pod.kill_agent().await?;
     checked.pod.restart(&[]).await?;
     wait_until_ready(&checked).await;
-    eventually("the stored keys to work", async || request.send().await.ok().filter(|it| it.body == "403")).await;
+    eventually("the stored keys to work", async || request.send().await.ok().filter(|response| response.body == "403"))
+        .await;
     Ok(())
 }
 
 async fn wait_until_ready(checked: &CheckedPod) {
-    eventually("readiness", async || checked.pod.probe("/readyz").await.ok().filter(|it| it.status == 200)).await;
+    eventually("readiness", async || checked.pod.probe("/readyz").await.ok().filter(|response| response.status == 200))
+        .await;
 }
 
 fn authorization() -> String {

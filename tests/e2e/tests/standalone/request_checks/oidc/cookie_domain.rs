@@ -122,7 +122,7 @@ impl Jar {
         let request = shop.curl(&format!("{name}.shop.test"), target).header("Accept: text/html");
         let response = request.header(&self.header()).send().await?;
         for (_, line) in response.headers.iter().filter(|(name, _)| name == "set-cookie") {
-            let (name, value) = line.split(';').next().and_then(|it| it.split_once('=')).context("no cookie")?;
+            let (name, value) = line.split(';').next().and_then(|pair| pair.split_once('=')).context("no cookie")?;
             self.0.insert(name.to_owned(), value.to_owned());
         }
         self.0.retain(|_, value| !value.is_empty());

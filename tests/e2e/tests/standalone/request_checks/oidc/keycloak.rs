@@ -213,8 +213,10 @@ impl Keycloak {
             .spawn()?;
         let keycloak = Self { issuer: format!("http://{address}:8080/realms/shop"), process, _directory: directory };
         let request = Curl::new(format!("{address}:8080").parse()?, &keycloak.issuer);
-        within(Duration::from_mins(4), "Keycloak", async || request.send().await.ok().filter(|it| it.status == 200))
-            .await;
+        within(Duration::from_mins(4), "Keycloak", async || {
+            request.send().await.ok().filter(|response| response.status == 200)
+        })
+        .await;
         Ok(keycloak)
     }
 }

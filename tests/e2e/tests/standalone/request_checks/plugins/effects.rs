@@ -22,7 +22,7 @@ async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
     let site = Site::open().await?;
     let install = |content: &[u8], text: &str| {
         let path = site.shop.manifests().with_file_name("large");
-        let digest = |it: &[u8]| hex::encode(Sha256::digest(it));
+        let digest = |bytes: &[u8]| hex::encode(Sha256::digest(bytes));
         fs::write(&path, content)?;
         let metadata = json!({ "name": "texts", "namespace": "haptic" });
         site.shop.apply(
@@ -91,7 +91,7 @@ async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
     }
     let denied = result("bare", "/").await.unwrap_or_default();
     assert!(
-        denied.split('|').filter(|it| it.starts_with("error: ") && it.contains("spec.request")).count() == 6,
+        denied.split('|').filter(|line| line.starts_with("error: ") && line.contains("spec.request")).count() == 6,
         "{denied}"
     );
 
@@ -99,7 +99,7 @@ async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
         assert_eq!(result("reports", &format!("/?{label}")).await.as_deref(), Some("ok|ok"));
     }
     haptic.wait_for_message(0, &["reports.test", r#""plugin_note":"a \"b\"&d""#]).await;
-    let counted = async || Scrape::of(site.metrics()).await.ok().filter(|it| it.sum(EVENTS, &[]) >= 5.0);
+    let counted = async || Scrape::of(site.metrics()).await.ok().filter(|scrape| scrape.sum(EVENTS, &[]) >= 5.0);
     let metrics = eventually("the counters", counted).await;
     let sums =
         [("label", "a"), ("label", "b"), ("event", "(other)")].map(|label| metrics.sum(EVENTS, &[label]).to_string());

@@ -60,7 +60,9 @@ async fn a_namespace_exhausts_only_its_own_budgets() -> Result<()> {
     let uploads = try_join_all((0..UPLOADS).map(upload)).await?;
     assert!(uploads.iter().any(Option::is_some) && site.backend.requests() == 2);
 
-    let looping = join_all((0..30).map(|_| async { site.ingress("loops", "/").send().await.map(|it| it.status).ok() }));
+    let looping = join_all(
+        (0..30).map(|_| async { site.ingress("loops", "/").send().await.map(|response| response.status).ok() }),
+    );
     let request = with_body(&site, site.ingress("quiet", "/").header("Expect:"), &body)?;
     let (looping, quiet) = tokio::join!(looping, request.send());
     assert_eq!(looping, [Some(503); 30]);

@@ -108,7 +108,8 @@ async fn plugins_see_responses(haproxy: HaproxyBuild) -> Result<()> {
     // The outer plugin comes last, and the inner one does not see what the outer one has denied.
     for (path, expected) in [("/nested", &["route", "gateway"][..]), ("/nested/denied", &["gateway"])] {
         let response = site.gateway("nested", path).send().await?;
-        let order: Vec<_> = response.headers.iter().filter(|(name, _)| name == "x-order").map(|it| &*it.1).collect();
+        let order: Vec<_> =
+            response.headers.iter().filter(|(name, _)| name == "x-order").map(|header| &*header.1).collect();
         assert_eq!((&order[..], response.header("x-last")), (expected, Some("gateway")), "{response:?}");
     }
     Ok(())

@@ -133,7 +133,14 @@ impl Servers {
     }
 
     async fn kill(&mut self, port: u16) -> Result<()> {
-        Ok(self.processes.iter_mut().find(|(it, _)| *it == port).context("no such server")?.1.kill().await?)
+        Ok(self
+            .processes
+            .iter_mut()
+            .find(|(own_port, _)| *own_port == port)
+            .context("no such server")?
+            .1
+            .kill()
+            .await?)
     }
 
     async fn run(&self, port: u16, words: &str) -> Result<String> {

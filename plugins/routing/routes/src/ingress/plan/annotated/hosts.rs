@@ -19,7 +19,8 @@ impl Planner<'_> {
         }
         // Another Ingress's alias for this host would otherwise serve the protected paths by its own routes.
         if self.is_protected || is_on(scope.options.like_nginx) {
-            let others = self.hosts.facts(translation, host)?.aliases().into_iter().filter(|it| !names.contains(it));
+            let others =
+                self.hosts.facts(translation, host)?.aliases().into_iter().filter(|alias| !names.contains(alias));
             let others = self.hosts.free(translation, others)?;
             names.extend(others);
         }
