@@ -29,7 +29,7 @@ impl CrdsOptions {
             let text: String = manifests.flat_map(|(_, text)| ["---\n".to_owned(), text]).collect();
             let items: Vec<_> =
                 haptic_api::yaml::read(&text)?.iter().map(haptic_api::yaml::Document::to_value).collect();
-            self.output.print(&output::list_of(&items), || text)?;
+            self.output.print(&output::to_json_list(&items), || text)?;
             return Ok(ExitCode::SUCCESS);
         };
         fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;

@@ -107,19 +107,19 @@ impl DiffOptions {
 
 /// Returns the state of a worker that has loaded this render.
 fn loaded(rendered: &Rendered) -> Running {
-    let of = |kind: FileKind| {
+    let files_with_kind = |kind: FileKind| {
         rendered.files.values().filter(move |file| file.kind == kind).map(|file| file.path.clone()).collect()
     };
     Running {
         plan: Some(Plan::clone(&rendered.plan)),
         engine_failure: None,
         inventory: Inventory {
-            maps: of(FileKind::Map),
-            patterns: of(FileKind::General),
-            certificates: of(FileKind::Cert),
-            ca_files: of(FileKind::Ca),
-            crl_files: of(FileKind::Crl),
-            crt_lists: of(FileKind::CrtList),
+            maps: files_with_kind(FileKind::Map),
+            patterns: files_with_kind(FileKind::General),
+            certificates: files_with_kind(FileKind::Cert),
+            ca_files: files_with_kind(FileKind::Ca),
+            crl_files: files_with_kind(FileKind::Crl),
+            crt_lists: files_with_kind(FileKind::CrtList),
         },
         haproxy: None,
         pending_deletes: BTreeSet::new(),

@@ -33,7 +33,7 @@ impl DocsOptions {
         };
         if let Some(Target { page, anchor }) = topics::resolve(topic) {
             let Some(section) = page.section(anchor) else {
-                let sections = suggestions::sections_of(page, anchor);
+                let sections = suggestions::similar_sections(page, anchor);
                 bail!("the page `{}` has no section `{}`{}", page.topic(), anchor.escape_debug(), listed(&sections));
             };
             self.print_section(&section)?;

@@ -101,7 +101,7 @@ impl Listeners {
         let mut holders: BTreeMap<u64, Option<Holder>> = sockets.iter().map(|socket| (socket.inode, None)).collect();
         let mut masters = BTreeMap::<PathBuf, Holder>::new();
         for process in all_processes().into_iter().flatten().flatten() {
-            let Some(holder) = Holder::of(&process) else { continue };
+            let Some(holder) = Holder::from_process(&process) else { continue };
             if let Some(run_dir) = &holder.run_dir
                 && masters.get(run_dir).is_none_or(|known| holder.started < known.started)
             {
@@ -160,7 +160,7 @@ impl Listeners {
 // === impl Holder ===
 
 impl Holder {
-    fn of(process: &Process) -> Option<Self> {
+    fn from_process(process: &Process) -> Option<Self> {
         let stat = process.stat().ok()?;
         let arguments = std::fs::read(format!("/proc/{}/cmdline", process.pid)).unwrap_or_default();
         // The agent passes `-S RUN_DIR/master.sock,OPTIONS`.

@@ -98,7 +98,7 @@ impl PreflightOptions {
                 missing = findings;
                 lines
             }
-            None => prepared.resources.iter().map(|spec| ResourceLine::of_dump(spec, &prepared.store)).collect(),
+            None => prepared.resources.iter().map(|spec| ResourceLine::from_dump(spec, &prepared.store)).collect(),
         };
         let (size, findings) = if missing.is_empty() {
             let _progress = output::progress("rendering and checking the configuration");
@@ -116,7 +116,7 @@ impl PreflightOptions {
             let (size, findings) = match strict {
                 Err(error) => (None, error.findings),
                 Ok(output) => {
-                    let size = OutputSize::of(&output);
+                    let size = OutputSize::measure(&output);
                     let mut findings = output.findings_with_rejections();
                     findings.extend(ignored_class::summaries(&prepared.renderer, &snapshot, &output.rendered));
                     (Some(size), findings)
@@ -151,7 +151,7 @@ impl fmt::Display for Report<'_> {
 // === impl OutputSize ===
 
 impl OutputSize {
-    fn of(output: &Output) -> Self {
+    fn measure(output: &Output) -> Self {
         let rendered = &output.rendered;
         Self {
             backends: rendered.plan.backends.len(),

@@ -44,8 +44,8 @@ impl RbacOptions {
             name: self.name,
             certificates: self.certificates.names()?,
         };
-        let access = Access::of(&objects, names).map_err(NegativeResult::from)?;
-        self.output.print(&output::list_of(&access.manifests()), || access.yaml())?;
+        let access = Access::from_objects(&objects, names).map_err(NegativeResult::from)?;
+        self.output.print(&output::to_json_list(&access.manifests()), || access.yaml())?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -58,7 +58,7 @@ impl WebhookConfigurationOptions {
             },
             ca_bundle,
         };
-        let configuration = WebhookConfiguration::of(&objects, names).map_err(NegativeResult::from)?;
+        let configuration = WebhookConfiguration::from_objects(&objects, names).map_err(NegativeResult::from)?;
         self.output.print(&configuration.manifest(), || configuration.yaml())?;
         Ok(ExitCode::SUCCESS)
     }

@@ -37,17 +37,17 @@ fn ids_in(directory: &str) -> impl Iterator<Item = i32> + use<> {
 
 impl ThreadTimes {
     pub(crate) fn read(root: i32) -> Self {
-        Self::of_processes(tree(root))
+        Self::for_processes(tree(root))
     }
 
     /// Reads only the HAProxy processes among the process and its descendants.
     pub(crate) fn read_haproxy(root: i32) -> Self {
         let is_haproxy =
             |pid: &i32| fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name.starts_with("haproxy"));
-        Self::of_processes(tree(root).into_iter().filter(is_haproxy))
+        Self::for_processes(tree(root).into_iter().filter(is_haproxy))
     }
 
-    fn of_processes(pids: impl IntoIterator<Item = i32>) -> Self {
+    fn for_processes(pids: impl IntoIterator<Item = i32>) -> Self {
         let time = |thread: i32| {
             let text = fs::read_to_string(format!("/proc/{thread}/schedstat")).ok()?;
             Some((thread, Duration::from_nanos(text.split(' ').next()?.parse().ok()?)))

@@ -253,7 +253,7 @@ impl Drop for Browser {
             let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
         }
         let _ = self.driver.wait();
-        crate::stop_processes_of(self.profile.path());
+        crate::stop_directory_processes(self.profile.path());
     }
 }
 

@@ -56,7 +56,7 @@ use tokio::{
 pub use audit::{AuditedRequest, Permission};
 pub use credentials::Credentials;
 pub use forward::PortForward;
-pub use images::{images_of, previous_release};
+pub use images::{previous_release, test_images};
 pub use kinds::{
     CLUSTER_ROLE, CLUSTER_ROLE_BINDING, CONFIG_MAP, CUSTOM_RESOURCE_DEFINITION, DEPLOYMENT, ENDPOINT_SLICE, EVENT,
     HAPROXY_PLUGIN, HTTP_ROUTE, INGRESS, Kind, LEASE, NAMESPACE, NODE, POD, ROLE, ROLE_BINDING, ROUTE_POLICY, SECRET,

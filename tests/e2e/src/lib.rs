@@ -57,7 +57,7 @@ pub use length::{is_long_run, seed};
 pub use library_guide::LibraryGuide;
 pub use load::{Load, LoadReport, Target};
 pub use network::Network;
-pub use process::{Haptic, RunOptions, is_alive, stop_processes_of};
+pub use process::{Haptic, RunOptions, is_alive, stop_directory_processes};
 pub use registry::{Cosign, PASSWORD, Registry, RegistryAccess, RegistryStorage, SignatureFormat, USER, docker_config};
 pub use scrape::{Metric, Sample, Scrape};
 pub use secret::Certificate;

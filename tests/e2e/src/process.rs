@@ -226,7 +226,7 @@ impl Drop for Haptic {
             let _ = self.child.wait();
         }
         // HAProxy survives a killed haptic by design, so stop it when the test is over.
-        let haproxy = if self.leave_haproxy && !thread::panicking() { Vec::new() } else { processes_of(&self.state) };
+        let haproxy = if self.leave_haproxy && !thread::panicking() { Vec::new() } else { find_processes(&self.state) };
         for pid in haproxy {
             signal(pid, Signal::KILL);
         }
@@ -240,8 +240,8 @@ pub fn is_alive(pid: i32) -> bool {
 }
 
 /// Kills the processes, such as a leftover HAProxy, whose command line contains a directory that only one test uses.
-pub fn stop_processes_of(directory: &Path) {
-    for pid in processes_of(directory) {
+pub fn stop_directory_processes(directory: &Path) {
+    for pid in find_processes(directory) {
         signal(pid, Signal::KILL);
     }
 }
@@ -254,7 +254,7 @@ fn signal(pid: i32, signal: Signal) {
 }
 
 /// Finds the processes whose command line contains the state directory, which is unique to the test.
-fn processes_of(state: &Path) -> Vec<i32> {
+fn find_processes(state: &Path) -> Vec<i32> {
     let needle = state.to_string_lossy().into_owned();
     let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
     entries

@@ -45,7 +45,7 @@ const HISTOGRAM_SUFFIXES: [&str; 3] = ["_bucket", "_sum", "_count"];
 
 impl Scrape {
     /// Fetches and parses `/metrics`.
-    pub async fn of(address: SocketAddr) -> Result<Self> {
+    pub async fn fetch(address: SocketAddr) -> Result<Self> {
         Self::parse(&Self::text(address).await?)
     }
 

@@ -32,7 +32,7 @@ impl Certificate {
 
     /// Replaces the key with that of `other`, so that it no longer matches the certificate.
     #[must_use]
-    pub fn with_key_of(self, other: &Self) -> Self {
+    pub fn with_key_from(self, other: &Self) -> Self {
         Self { key: other.key.clone(), ..self }
     }
 

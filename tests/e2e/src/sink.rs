@@ -88,7 +88,7 @@ impl Drop for OtlpSink {
 
 impl Received {
     fn record(&mut self, head: &str, body: &[u8]) {
-        match spans_of(head, body) {
+        match decode_spans(head, body) {
             Ok(spans) => self.spans.extend(spans),
             Err(error) => self.errors.push(format!("{error:#}")),
         }
@@ -114,7 +114,11 @@ impl ReceivedSpan {
             server: span.kind() == SpanKind::Server,
             start: span.start_time_unix_nano,
             end: span.end_time_unix_nano,
-            attributes: span.attributes.iter().map(|attribute| (attribute.key.clone(), text_of(attribute))).collect(),
+            attributes: span
+                .attributes
+                .iter()
+                .map(|attribute| (attribute.key.clone(), attribute_text(attribute)))
+                .collect(),
             failed: span.status.as_ref().is_some_and(|status| status.code() == StatusCode::Error),
         }
     }
@@ -177,7 +181,7 @@ fn first_request(bytes: &[u8]) -> Option<(&str, &[u8])> {
     Some((head, rest.get(..length)?))
 }
 
-fn spans_of(head: &str, body: &[u8]) -> Result<Vec<ReceivedSpan>> {
+fn decode_spans(head: &str, body: &[u8]) -> Result<Vec<ReceivedSpan>> {
     anyhow::ensure!(head.starts_with("POST /v1/traces "), "{head}");
     if head.contains("content-type: application/x-protobuf") {
         return protobuf_spans(body);
@@ -204,12 +208,12 @@ fn protobuf_spans(body: &[u8]) -> Result<Vec<ReceivedSpan>> {
         let attributes = resource.resource.context("resource")?.attributes;
         let service = attributes.iter().find(|attribute| attribute.key == "service.name").context("service.name")?;
         let own = resource.scope_spans.iter().flat_map(|scope| &scope.spans);
-        spans.extend(own.map(|span| ReceivedSpan::from_protobuf(&text_of(service), span)));
+        spans.extend(own.map(|span| ReceivedSpan::from_protobuf(&attribute_text(service), span)));
     }
     Ok(spans)
 }
 
-fn text_of(attribute: &KeyValue) -> String {
+fn attribute_text(attribute: &KeyValue) -> String {
     match attribute.value.as_ref().and_then(|value| value.value.as_ref()) {
         Some(any_value::Value::StringValue(text)) => text.clone(),
         Some(any_value::Value::IntValue(number)) => number.to_string(),

@@ -52,7 +52,9 @@ fn group<'a>(finding: &'a Finding, line: Option<&'a str>) -> Group<'a> {
         };
     }
     let hint = finding.hint.as_deref().map(|hint| Level::HELP.with_name("next step").message(printable(hint)));
-    group.elements(hint).element(Level::NOTE.with_name("more").message(format!("haptic docs {}", code_of(finding))))
+    group
+        .elements(hint)
+        .element(Level::NOTE.with_name("more").message(format!("haptic docs {}", finding_code(finding))))
 }
 
 /// Returns the bytes from the 1-based column to the end of the line. Column 0 means the line without its indentation.
@@ -107,10 +109,10 @@ impl Manifests {
 }
 
 /// Returns the most specific code of a finding that `haptic docs` explains. A user's template can give any reason.
-fn code_of(finding: &Finding) -> &str {
+fn finding_code(finding: &Finding) -> &str {
     const PAGE: &str = include_str!("../../../../docs/reference/findings.md");
     static CODES: LazyLock<BTreeSet<&str>> =
-        LazyLock::new(|| markdown::rows(PAGE).iter().flat_map(markdown::codes_of).collect());
+        LazyLock::new(|| markdown::rows(PAGE).iter().flat_map(markdown::row_codes).collect());
     if CODES.contains(finding.reason()) { finding.reason() } else { finding.code.label() }
 }
 

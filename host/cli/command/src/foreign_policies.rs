@@ -37,7 +37,7 @@ impl<'a> ForeignPolicy<'a> {
         let read = |object: &'a RawObject| {
             let spec = &object.value()["spec"];
             let targets = served.selected_by(&object.namespace, spec);
-            (!targets.is_empty()).then(|| Self { object, targets, purpose: Purpose::of(&object.kind, spec) })
+            (!targets.is_empty()).then(|| Self { object, targets, purpose: Purpose::from_spec(&object.kind, spec) })
         };
         unwatched.into_iter().filter(|object| is_foreign_group(object.group())).filter_map(read).collect()
     }

@@ -18,13 +18,13 @@ pub fn parents(object: &RawObject, spec: &Value) -> Vec<Option<ObjectRef>> {
         let kind = reference["kind"].as_str().unwrap_or("Gateway");
         let name = text(&reference["name"]);
         let is_own = reference["group"].as_str().unwrap_or(GROUP) == GROUP;
-        is_own.then(|| ObjectRef::new(kind, namespace_of(reference, &object.namespace), name))
+        is_own.then(|| ObjectRef::new(kind, referenced_namespace(reference, &object.namespace), name))
     };
     items(&spec["parentRefs"]).iter().chain(spec.get("parentRef")).map(parent).collect()
 }
 
 /// Returns the namespace of a reference in an object of the namespace `own`.
-pub(crate) fn namespace_of<'a>(reference: &'a Value, own: &'a str) -> &'a str {
+pub(crate) fn referenced_namespace<'a>(reference: &'a Value, own: &'a str) -> &'a str {
     reference["namespace"].as_str().filter(|namespace| !namespace.is_empty()).unwrap_or(own)
 }
 

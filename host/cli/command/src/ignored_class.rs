@@ -101,7 +101,7 @@ pub async fn log(overview: Overview, stop: CancellationToken) {
     }
 }
 
-fn class_of(ingress: &Object) -> Class {
+fn ingress_class(ingress: &Object) -> Class {
     let annotation = || text(ingress, &["metadata", "annotations", "kubernetes.io/ingress.class"]);
     text(ingress, &["spec", "ingressClassName"]).or_else(annotation)
 }
@@ -137,10 +137,10 @@ impl Tracker {
             let objects: Vec<Arc<Object>> = if is_same {
                 ours.changed_objects(theirs, INGRESSES)
             } else {
-                ours.of_resource(INGRESSES).cloned().collect()
+                ours.objects_by_resource(INGRESSES).cloned().collect()
             };
             let complete = objects.iter().filter(|object| !object.is_partial());
-            let classified = complete.map(|object| (class_of(object), object.reference().clone()));
+            let classified = complete.map(|object| (ingress_class(object), object.reference().clone()));
             classified.filter(|(class, _)| !classes.serves(class.as_deref())).collect()
         };
         let known = before.map(|before| unserved(&before, &earlier, snapshot)).unwrap_or_default();
@@ -165,7 +165,7 @@ impl Classes {
     /// Returns `None` if the configuration does not use the library.
     fn read(renderer: &Renderer, snapshot: &Snapshot) -> Option<Self> {
         let mut classes = Self { own: renderer.text_setting("ingress_controller")?, ..Self::default() };
-        for class in snapshot.of_resource(CLASSES) {
+        for class in snapshot.objects_by_resource(CLASSES) {
             if class.is_partial() {
                 return None;
             }

@@ -51,7 +51,7 @@ pub fn rows(text: &str) -> Vec<Row<'_>> {
 }
 
 /// Returns the CamelCase words in backticks in the first cell of a row.
-pub fn codes_of<'a>(row: &Row<'a>) -> Vec<&'a str> {
+pub fn row_codes<'a>(row: &Row<'a>) -> Vec<&'a str> {
     let cell: &'a str = row.first().map_or("", |(_, cell)| *cell);
     let is_code = |word: &&str| word.starts_with(char::is_uppercase) && word.chars().all(char::is_alphanumeric);
     cell.split('`').skip(1).step_by(2).filter(is_code).collect()

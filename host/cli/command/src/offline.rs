@@ -223,9 +223,9 @@ impl<'a> Objects<'a> {
 
     /// Returns whether the object's kind is watched in any version. The store reports a wrong version.
     pub fn is_watched(&self, object: &RawObject) -> bool {
-        self.resources
-            .iter()
-            .any(|resource| resource.is_of(object.group(), &resource.resources) && resource.is_kind(&object.kind))
+        self.resources.iter().any(|resource| {
+            resource.matches_resource(object.group(), &resource.resources) && resource.is_kind(&object.kind)
+        })
     }
 }
 
@@ -254,7 +254,7 @@ impl HaproxyChoice {
         Self { haproxy: None }
     }
 
-    pub fn of(haproxy: PathBuf) -> Self {
+    pub fn from_path(haproxy: PathBuf) -> Self {
         Self { haproxy: Some(haproxy) }
     }
 

@@ -59,7 +59,7 @@ pub fn print_json(result: &impl Serialize) -> anyhow::Result<()> {
 }
 
 /// Returns Kubernetes objects as one JSON object that `kubectl apply` accepts.
-pub fn list_of(items: &[impl Serialize]) -> Value {
+pub fn to_json_list(items: &[impl Serialize]) -> Value {
     json!({ "apiVersion": "v1", "kind": "List", "items": items })
 }
 

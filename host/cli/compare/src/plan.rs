@@ -114,7 +114,7 @@ impl Plan {
 
     fn add_path(&mut self, ingress: &Ingress<'_>, declared_host: &str, path: &Value) {
         let Some(host) = sample_host(declared_host) else { return };
-        let samples = Samples::of(text(&path["path"]), ingress.reading(path));
+        let samples = Samples::for_path(text(&path["path"]), ingress.reading(path));
         if samples.matching.is_empty() {
             self.skip(ingress, declared_host, text(&path["path"]), "found no request path that matches it");
         }

@@ -198,7 +198,7 @@ impl<'a> Check<'a> {
         let mut openings: BTreeMap<usize, Vec<Opening<'_>>> = BTreeMap::new();
         for stage in 0..groups.stage_count() {
             let deleted = groups.deleted(stage);
-            let group_of = |request: &Request| groups.of(self.hosts.converted(sources, &request.probe.host)[0]);
+            let group_of = |request: &Request| groups.find_root(self.hosts.converted(sources, &request.probe.host)[0]);
             let sent: Vec<_> = requests.iter().filter(|request| groups.has_stage(group_of(request), stage)).collect();
             let inputs = sent.iter().map(|request| (&request.probe, request.probe.input(Draws::AsIs, None)));
             let names = deleted.iter().map(|index| &sources[*index].ingress.name).collect();
@@ -207,7 +207,7 @@ impl<'a> Check<'a> {
             for (request, after) in sent.into_iter().zip(effects) {
                 if request.is_opened(&after, sources, output) {
                     let group = group_of(request);
-                    let own = deleted.iter().copied().filter(|index| groups.of(*index) == group).collect();
+                    let own = deleted.iter().copied().filter(|index| groups.find_root(*index) == group).collect();
                     openings.entry(group).or_default().push(Opening { request, after, deleted: own });
                 }
             }
@@ -244,7 +244,7 @@ impl<'a> Check<'a> {
     fn record_findings(&self, sources: &mut [Source], output: &Output, findings: Vec<ObjectFinding>) {
         let first = sources.iter().position(|source| source.is_converted);
         for ObjectFinding { kind, name, message } in findings {
-            let is_object = |object: &Value| text(&object["kind"]) == kind && ObjectName::of(object) == name;
+            let is_object = |object: &Value| text(&object["kind"]) == kind && ObjectName::from_object(object) == name;
             let is_shared =
                 output.shared.iter().any(is_object) || (kind == "Gateway" && name == self.installation.gateway);
             let owner = output.by_source.iter().position(|objects| objects.iter().any(is_object));

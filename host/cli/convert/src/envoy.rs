@@ -54,7 +54,7 @@ pub fn convert(
         let kind = text(&policy["kind"]);
         let is_known =
             text(&policy["apiVersion"]).starts_with(API_GROUP) && [SECURITY_KIND, TRAFFIC_KIND].contains(&kind);
-        let source = format!("{kind} {}", ObjectName::of(policy));
+        let source = format!("{kind} {}", ObjectName::from_object(policy));
         if !is_known {
             let unconverted = [format!("the whole policy; {}", advise(kind, &policy["spec"]))].into();
             let remarks = Remarks { unconverted, ..Remarks::default() };
@@ -73,7 +73,7 @@ fn read_policy(
     objects: &[Value],
     advise: impl Fn(&str, &Value) -> String,
 ) -> Reading {
-    let name = ObjectName::of(policy);
+    let name = ObjectName::from_object(policy);
     let kind = text(&policy["kind"]);
     let mut reader = Reader {
         namespace: &name.namespace,
@@ -112,7 +112,7 @@ fn route_policies(policy: &Value, targets: &[Value], fields: &PolicyFields, inst
     if fields.is_empty() {
         return Vec::new();
     }
-    let name = ObjectName::of(policy);
+    let name = ObjectName::from_object(policy);
     let kind = text(&policy["kind"]);
     let suffix = if kind == SECURITY_KIND { "-security" } else { "-traffic" };
     let mut names = Names::new(installation, kind, BTreeSet::from([name.clone()]));

@@ -18,7 +18,8 @@ pub struct Existing {
 
 /// Reports the objects that an earlier run has written for an Ingress, and that the output does not update.
 pub(crate) fn report_leftovers(sources: &mut [Source], installation: &Installation, output: &Output) {
-    let written: BTreeSet<_> = output.objects().map(|object| (text(&object["kind"]), ObjectName::of(object))).collect();
+    let written: BTreeSet<_> =
+        output.objects().map(|object| (text(&object["kind"]), ObjectName::from_object(object))).collect();
     let selected = sources.iter().filter(|source| source.ingress.is_selected);
     let selected = selected.map(|source| source.ingress.name.clone()).collect();
     for object in &installation.existing {
@@ -62,13 +63,13 @@ impl Existing {
 // === impl Installation ===
 
 impl Installation {
-    pub(crate) fn of_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Existing> {
+    pub(crate) fn objects_by_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Existing> {
         self.existing.iter().filter(move |object| object.kind == kind)
     }
 
     /// Returns the RoutePolicies of an Ingress. Of two that set a field, the later one wins.
-    pub(crate) fn policies_of(&self, ingress: &ObjectName, named: &str) -> Vec<&Existing> {
-        let own = || self.of_kind(POLICY_KIND).filter(|policy| policy.name.namespace == ingress.namespace);
+    pub(crate) fn attached_policies(&self, ingress: &ObjectName, named: &str) -> Vec<&Existing> {
+        let own = || self.objects_by_kind(POLICY_KIND).filter(|policy| policy.name.namespace == ingress.namespace);
         let is_target = |target: &Value| target["kind"] == "Ingress" && target["name"] == ingress.name;
         let targeting = own().filter(|policy| items(&policy.spec()["targetRefs"]).iter().any(is_target));
         let named = named.rsplit(',').filter_map(|name| own().find(|policy| policy.name.name == name.trim()));

@@ -29,7 +29,7 @@ impl FieldTable {
     }
 
     /// Returns the option that a field sets.
-    pub(crate) fn option_of(&self, field: &str) -> Option<&str> {
+    pub(crate) fn option_for_field(&self, field: &str) -> Option<&str> {
         self.0.iter().find(|(_, (key, _))| field_name(key) == field).map(|(option, _)| option.as_str())
     }
 

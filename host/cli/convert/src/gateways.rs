@@ -87,7 +87,7 @@ impl<'a> Gateways<'a> {
         gateways
     }
 
-    pub(crate) fn gateway_of(&self, host: &str) -> &ObjectName {
+    pub(crate) fn gateway_for_host(&self, host: &str) -> &ObjectName {
         self.by_host.get(host).unwrap_or(&self.installation.gateway)
     }
 
@@ -101,7 +101,7 @@ impl<'a> Gateways<'a> {
         let set_of =
             |key: ListenerKey| self.listeners.get(&key).map(|listener| &listener.set).or(self.existing.get(&key));
         let sets: BTreeSet<_> = hosts.iter().filter_map(|host| set_of(self.listener_key(host)?)).collect();
-        let mut gateway = Reference::new("Gateway", self.gateway_of(&hosts[0]), namespace);
+        let mut gateway = Reference::new("Gateway", self.gateway_for_host(&hosts[0]), namespace);
         if sets.is_empty() {
             return vec![gateway];
         }
@@ -117,7 +117,7 @@ impl<'a> Gateways<'a> {
         let mut by_source = vec![Vec::new(); sources.len()];
         let mut grants = BTreeSet::new();
         let gateway = &self.installation.gateway;
-        let exists = self.installation.of_kind("Gateway").any(|existing| existing.name == *gateway);
+        let exists = self.installation.objects_by_kind("Gateway").any(|existing| existing.name == *gateway);
         if !exists && sources.iter().any(|source| !source.rules.is_empty()) {
             shared.push(self.gateway(gateway, None));
         }
@@ -193,7 +193,7 @@ impl<'a> Gateways<'a> {
         let gateway = self.validating.entry(ca.clone()).or_insert_with(|| {
             // The Gateway of an earlier run has the address that DNS records name.
             let cas = BTreeSet::from([ca.clone()]);
-            let earlier = installation.of_kind("Gateway").find(|gateway| gateway.comes_from("Secret", &cas));
+            let earlier = installation.objects_by_kind("Gateway").find(|gateway| gateway.comes_from("Secret", &cas));
             let suffix = format!("-{}-{}", ca.namespace, ca.name);
             earlier.map_or_else(
                 || names.allocate("Gateway", &installation.gateway, &suffix),
@@ -209,7 +209,7 @@ impl<'a> Gateways<'a> {
         let mut sets: BTreeMap<_, (ObjectName, usize)> = BTreeMap::new();
         for (host, user) in users {
             let Some(found) = certificates.find(host, *user) else { continue };
-            let gateway = self.gateway_of(host).clone();
+            let gateway = self.gateway_for_host(host).clone();
             let is_own_certificate = sources[found.source].is_converted;
             // A wildcard listener admits only the namespaces that are known now, and so would block a later run. An
             // issuer needs it, and rejects a certificate for both a wildcard and a host below it.
@@ -232,7 +232,7 @@ impl<'a> Gateways<'a> {
     }
 
     fn listener_key(&self, host: &str) -> Option<ListenerKey> {
-        let mut keys = with_wildcards(host).map(|name| (self.gateway_of(host).clone(), name));
+        let mut keys = with_wildcards(host).map(|name| (self.gateway_for_host(host).clone(), name));
         keys.find(|key| self.listeners.contains_key(key) || self.existing.contains_key(key))
     }
 
@@ -300,7 +300,7 @@ fn existing_listeners(sources: &[Source], installation: &Installation) -> BTreeM
     let converted =
         sources.iter().filter(|source| source.is_converted).map(|source| source.ingress.name.clone()).collect();
     let mut listeners = BTreeMap::new();
-    for set in installation.of_kind("ListenerSet").filter(|set| !set.comes_from("Ingress", &converted)) {
+    for set in installation.objects_by_kind("ListenerSet").filter(|set| !set.comes_from("Ingress", &converted)) {
         let parent = &set.spec()["parentRef"];
         let gateway =
             ObjectName::new(parent["namespace"].as_str().unwrap_or(&set.name.namespace), text(&parent["name"]));

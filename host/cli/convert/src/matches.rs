@@ -7,7 +7,7 @@ use crate::api::{MethodMatch, PathMatch, RouteMatch};
 /// Returns the matches that together take the same paths, or `None` for a pattern that needs PCRE.
 ///
 /// `needs_groups` keeps a pattern even if a prefix takes the same paths.
-pub(crate) fn of(matching: &Match, needs_groups: bool) -> Option<Vec<PathMatch>> {
+pub(crate) fn convert(matching: &Match, needs_groups: bool) -> Option<Vec<PathMatch>> {
     let path = &text::encode_path(&matching.path);
     let flags = if matching.ignore_case { "(?i)" } else { "" };
     let literal =
@@ -105,7 +105,7 @@ mod tests {
                 kinds.into_iter().flat_map(|kind| [(kind, false), (kind, kind != PathType::Prefix)])
             {
                 let matching = Match { kind, path: path.to_owned(), ignore_case, tests: Vec::new() };
-                let converted = of(&matching, false).unwrap();
+                let converted = convert(&matching, false).unwrap();
                 for path in paths {
                     let is_taken = converted.iter().any(|candidate| takes(candidate, path));
                     assert_eq!(is_taken, matching.may_take(path), "{path}: {matching:?} as {converted:?}");
@@ -116,6 +116,9 @@ mod tests {
 
     #[test]
     fn a_pattern_that_needs_pcre_has_no_match() {
-        assert_eq!(of(&Match { kind: PathType::Regex, path: "/(?!a).*".to_owned(), ..Match::default() }, false), None);
+        assert_eq!(
+            convert(&Match { kind: PathType::Regex, path: "/(?!a).*".to_owned(), ..Match::default() }, false),
+            None
+        );
     }
 }

@@ -59,7 +59,7 @@ impl ObjectName {
         Self { namespace: namespace.to_owned(), name: name.to_owned() }
     }
 
-    pub fn of(object: &Value) -> Self {
+    pub fn from_object(object: &Value) -> Self {
         Self::new(text(&object["metadata"]["namespace"]), text(&object["metadata"]["name"]))
     }
 }

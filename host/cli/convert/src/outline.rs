@@ -153,11 +153,11 @@ impl Outline {
         self.plan.annotated.as_ref().map_or(&[], |annotated| &annotated.routes)
     }
 
-    pub(crate) fn target_of(&self, path: &Path) -> Option<&Target> {
+    pub(crate) fn path_target(&self, path: &Path) -> Option<&Target> {
         self.plan.annotated.as_ref()?.targets.get(path.target.as_ref()?.index?)
     }
 
-    pub(crate) fn options_of<'a>(&'a self, path: &'a Path) -> &'a Options {
+    pub(crate) fn path_options<'a>(&'a self, path: &'a Path) -> &'a Options {
         path.target.as_ref().and_then(|target| target.options.as_ref()).unwrap_or(&self.plain)
     }
 }

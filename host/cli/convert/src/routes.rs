@@ -78,7 +78,7 @@ pub(crate) fn add(
     for ((owner, kind, host), rules) in by_host {
         let rules = merged(rules);
         let https_redirect = redirects.get(&host).copied();
-        let place = (gateways.gateway_of(&host), gateways.has_listener(&host), https_redirect);
+        let place = (gateways.gateway_for_host(&host), gateways.has_listener(&host), https_redirect);
         let known = groups.entry((owner, kind, place)).or_default();
         match known.iter_mut().find(|group| group.rules == rules && group.hosts.len() < MAX_HOSTS) {
             Some(group) => group.hosts.push(host),

@@ -91,7 +91,7 @@ pub(crate) fn read_all(sources: &mut [Source], installation: &Installation, tabl
             installation,
             table,
             snippets: Snippets::new(sources, index),
-            policies: installation.policies_of(&ingress.name, named),
+            policies: installation.attached_policies(&ingress.name, named),
             remarks: Remarks::default(),
             is_convertible: true,
         };
@@ -130,8 +130,8 @@ impl<'a> Reader<'a> {
         } else if outline.is_canary {
             self.remarks.notes.insert("the route of its main Ingress has this canary".to_owned());
         }
-        let mut rules: Vec<_> = outline.plan.paths.iter().flat_map(|path| self.of_path(path)).collect();
-        rules.extend(outline.implicit_routes().iter().flat_map(|route| self.of_implicit(route)));
+        let mut rules: Vec<_> = outline.plan.paths.iter().flat_map(|path| self.read_path(path)).collect();
+        rules.extend(outline.implicit_routes().iter().flat_map(|route| self.read_implicit_route(route)));
         if rules.iter().any(|rule| rule.host.is_empty()) {
             self.give_up(
                 "the rules without a host, which a route serves only for the hosts of other routes".to_owned(),
@@ -153,9 +153,9 @@ impl<'a> Reader<'a> {
         rules
     }
 
-    fn of_path(&mut self, path: &Path) -> Vec<Rule> {
+    fn read_path(&mut self, path: &Path) -> Vec<Rule> {
         let matching = &path.route.matching;
-        let target = self.outline.target_of(path);
+        let target = self.outline.path_target(path);
         if self.outline.is_closed || (path.target.is_some() && target.is_none()) {
             self.give_up("its options, because haptic closes the Ingress".to_owned());
             return Vec::new();
@@ -168,14 +168,14 @@ impl<'a> Reader<'a> {
             self.lose(part);
             return Vec::new();
         }
-        let options = self.outline.options_of(path);
+        let options = self.outline.path_options(path);
         let mut settled = Settled::new(options, target);
         // A narrower match would leave the requests of a protected path to another rule.
         let may_narrow = self.installation.fidelity == Fidelity::PreferStandard && !restricts_access;
         let matching = &may_narrow.then(|| settled.narrow_to_prefix(matching)).flatten().unwrap_or(matching.clone());
         // Only the field `appProtocol` would make a backend use another protocol.
         if options.get(OptionName::BackendProtocol).is_some_and(|protocol| protocol == "http")
-            && self.ports_of(&path.backend["service"]).iter().all(|port| port["appProtocol"].is_null())
+            && self.service_ports(&path.backend["service"]).iter().all(|port| port["appProtocol"].is_null())
         {
             settled.take(OptionName::BackendProtocol);
         }
@@ -184,7 +184,7 @@ impl<'a> Reader<'a> {
         if !action.filters.iter().any(|filter| matches!(filter, Filter::RequestRedirect { .. })) {
             action.backends.extend(self.backend(&path.backend["service"], &path.field, options));
         }
-        let Some(mut matches) = matches::of(matching, needs_groups) else {
+        let Some(mut matches) = matches::convert(matching, needs_groups) else {
             self.give_up(format!("the pattern {}, whose syntax Gateway API lacks", matching.path));
             return Vec::new();
         };
@@ -199,7 +199,7 @@ impl<'a> Reader<'a> {
             stem.filter(|stem| self.outline.implicit_routes().iter().any(|route| route.selector.matching.path == *stem))
         {
             // An exact match redirects the only other path that the prefix takes.
-            matches = matches::of(&Match { path: stem.to_owned(), ..Match::default() }, false).unwrap_or(matches);
+            matches = matches::convert(&Match { path: stem.to_owned(), ..Match::default() }, false).unwrap_or(matches);
         }
         let origin = match matching.kind {
             _ if path.route.yields => Origin::Implicit,
@@ -226,7 +226,7 @@ impl<'a> Reader<'a> {
         for_hosts(&canary::split(rule, canary, backend), &path.route.hosts)
     }
 
-    fn of_implicit(&mut self, ImplicitRoute { selector, targets: [target] }: &ImplicitRoute) -> Vec<Rule> {
+    fn read_implicit_route(&mut self, ImplicitRoute { selector, targets: [target] }: &ImplicitRoute) -> Vec<Rule> {
         let mut matching = selector.matching.clone();
         let action = match &target.policy.rules[..] {
             _ if matching.kind == PathType::Root => {
@@ -251,7 +251,7 @@ impl<'a> Reader<'a> {
             _ => self.action(Settled::new(&self.outline.plain, Some(target)), &matching),
         };
         let mut rule = Rule {
-            matches: matches::of(&matching, false).unwrap_or_default(),
+            matches: matches::convert(&matching, false).unwrap_or_default(),
             origin: Origin::Implicit,
             action,
             ..Rule::default()
@@ -291,7 +291,7 @@ impl<'a> Reader<'a> {
             self.give_up(format!("the backend of {field}, which is not a Service"));
             return None;
         }
-        let ports = self.ports_of(service);
+        let ports = self.service_ports(service);
         let find =
             |own: &str, given: &str| ports.iter().find(|port| !wanted[given].is_null() && port[own] == wanted[given]);
         let by_target = || {
@@ -315,7 +315,7 @@ impl<'a> Reader<'a> {
         Some(BackendRef::new(name, port))
     }
 
-    fn ports_of(&self, service: &Value) -> &'a [Value] {
+    fn service_ports(&self, service: &Value) -> &'a [Value] {
         let name = ObjectName::new(self.namespace, text(&service["name"]));
         self.installation.service_ports.get(&name).map_or(&[], items)
     }

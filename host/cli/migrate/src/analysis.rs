@@ -42,13 +42,13 @@ impl Analysis {
         let mut by_ingress: BTreeMap<_, Vec<Difference>> = BTreeMap::new();
         for finding in findings.iter() {
             if let Some(served) = by_object.get(&finding.object).filter(|served| changes_a_response(finding, served)) {
-                let difference = of_finding(finding, served, &catalog);
+                let difference = to_difference(finding, served, &catalog);
                 by_ingress.entry(served.ingress.object.reference()).or_default().push(difference);
             }
         }
-        let own = all
-            .iter()
-            .flat_map(|served| catalog.of_ingress(served).into_iter().map(move |difference| (served, difference)));
+        let own = all.iter().flat_map(|served| {
+            catalog.ingress_differences(served).into_iter().map(move |difference| (served, difference))
+        });
         for (served, difference) in
             own.chain(hosts::differences(all, &catalog)).chain(backends::differences(all, &catalog))
         {
@@ -72,7 +72,7 @@ fn general(all: &[Served<'_>], settings: &[KeyReport], catalog: &Catalog) -> Vec
     let mut general: Vec<Difference> = Vec::new();
     let examples: BTreeMap<_, _> =
         all.iter().rev().map(|difference| ((difference.library, &difference.ingress.class), difference)).collect();
-    for difference in examples.values().flat_map(|example| catalog.of_controller(example)) {
+    for difference in examples.values().flat_map(|example| catalog.controller_differences(example)) {
         if !general.iter().any(|other| other.id == difference.id) {
             general.push(Difference { reason: None, ..difference });
         }
@@ -105,7 +105,7 @@ fn changes_a_response(finding: &Finding, served: &Served<'_>) -> bool {
     !is_same
 }
 
-fn of_finding(finding: &Finding, served: &Served<'_>, catalog: &Catalog) -> Difference {
+fn to_difference(finding: &Finding, served: &Served<'_>, catalog: &Catalog) -> Difference {
     let id = match finding.reason() {
         CLOSED => "closed",
         LESS_PROTECTED => "global-protection",

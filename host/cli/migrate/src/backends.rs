@@ -30,7 +30,7 @@ pub(crate) fn differences<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<F
     let mut by_port: BTreeMap<_, Vec<&Served<'_>>> = BTreeMap::new();
     for served in all.iter().filter(|served| !served.is_on("standalone-backend") && !served.is_canary()) {
         for (_, path) in served.ingress.routes() {
-            let port = (&served.ingress.object.namespace, service_of(path));
+            let port = (&served.ingress.object.namespace, service_name(path));
             by_port.entry(port).or_default().push(served);
         }
     }
@@ -57,8 +57,8 @@ pub(crate) fn differences<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<F
                 };
                 for other in group.iter().filter(|other| other.get(key) != owner.get(key)) {
                     let mut routes = other.ingress.routes();
-                    let route = routes.find(|(_, path)| service_of(path) == *service);
-                    let target = route.map_or_else(|| other.target(), |(host, path)| other.target_of(host, path));
+                    let route = routes.find(|(_, path)| service_name(path) == *service);
+                    let target = route.map_or_else(|| other.target(), |(host, path)| other.path_target(host, path));
                     found.push((*other, catalog.named(id, &target, &[("other", &owner.name()), ("key", key)])));
                 }
             }
@@ -80,12 +80,12 @@ fn paths_without_canary<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<Fou
     let mut uncovered = Vec::new();
     for served in all.iter().filter(|served| served.library == NGINX && !served.is_canary()) {
         for (host, path) in served.ingress.routes() {
-            let port = (&served.ingress.object.namespace, service_of(path));
+            let port = (&served.ingress.object.namespace, service_name(path));
             match canaries.get(&place(served, host, path)) {
                 Some(canary) if canary.has_controller_of(served) => {
                     canary_by_port.insert(port, *canary);
                 }
-                _ => uncovered.push((port, served, served.target_of(host, path))),
+                _ => uncovered.push((port, served, served.path_target(host, path))),
             }
         }
     }
@@ -99,6 +99,6 @@ fn paths_without_canary<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<Fou
 }
 
 /// Returns the name and the port of a path's Service, as one text.
-fn service_of(path: &Value) -> String {
+fn service_name(path: &Value) -> String {
     path["backend"]["service"].to_string()
 }

@@ -100,9 +100,9 @@ impl CompareOptions {
 
     /// Derives the requests for the selected Ingresses, and a note if that excludes some without a class.
     fn plan(&self, input: &MigrationInput) -> anyhow::Result<(Plan, Option<String>)> {
-        ensure!(input.of_kind("Ingress").next().is_some(), "found no Ingress; check the path or --context");
+        ensure!(input.objects_by_kind("Ingress").next().is_some(), "found no Ingress; check the path or --context");
         let is_wanted = |class: &str| self.classes.iter().any(|wanted| wanted == class);
-        let classes = || input.of_kind("IngressClass").filter(|class| is_wanted(&class.name));
+        let classes = || input.objects_by_kind("IngressClass").filter(|class| is_wanted(&class.name));
         let takes_classless = classes().any(|class| {
             class.value()["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true"
         });
@@ -110,9 +110,9 @@ impl CompareOptions {
             self.classes.iter().filter(|name| classes().all(|class| *class.name != ***name)).collect();
         let mut plan = Plan::default();
         let mut classless = 0;
-        for object in input.of_kind("Ingress") {
+        for object in input.objects_by_kind("Ingress") {
             let ingress = object.value();
-            let class = class_of(&ingress);
+            let class = ingress_class(&ingress);
             unknown.retain(|name| Some(name.as_str()) != class);
             if self.classes.is_empty() || class.map_or(takes_classless, is_wanted) {
                 plan.add(&object.namespace, &ingress);
@@ -127,7 +127,7 @@ impl CompareOptions {
     }
 }
 
-fn class_of(ingress: &Value) -> Option<&str> {
+fn ingress_class(ingress: &Value) -> Option<&str> {
     let names =
         [&ingress["spec"]["ingressClassName"], &ingress["metadata"]["annotations"]["kubernetes.io/ingress.class"]];
     names.into_iter().filter_map(Value::as_str).find(|name| !name.is_empty())

@@ -39,8 +39,8 @@ pub(crate) struct Controller {
 impl Controller {
     /// Finds the installation that uses `config_map`, or else the one that serves `classes`.
     pub(crate) fn find(input: &MigrationInput, classes: &[String], config_map: Option<&str>) -> anyhow::Result<Self> {
-        let workloads = input.of_kind("Deployment").chain(input.of_kind("DaemonSet"));
-        let mut found: Vec<Self> = workloads.filter_map(|workload| Self::of_workload(workload)).collect();
+        let workloads = input.objects_by_kind("Deployment").chain(input.objects_by_kind("DaemonSet"));
+        let mut found: Vec<Self> = workloads.filter_map(|workload| Self::from_workload(workload)).collect();
         let has_workloads = !found.is_empty();
         found.retain(|controller| match config_map {
             Some(wanted) => controller.get("--configmap") == Some(wanted),
@@ -52,7 +52,7 @@ impl Controller {
                 found.iter().filter_map(|flags| flags.get("--configmap").map(str::to_owned)).collect()
             }
             None => input
-                .of_kind("ConfigMap")
+                .objects_by_kind("ConfigMap")
                 .filter(|object| is_config_map(object))
                 .map(|object| qualified_name(object))
                 .collect(),
@@ -116,13 +116,13 @@ impl Controller {
     }
 
     fn serves(&self, input: &MigrationInput, class: &str) -> bool {
-        match input.of_kind("IngressClass").find(|object| *object.name == *class) {
+        match input.objects_by_kind("IngressClass").find(|object| *object.name == *class) {
             Some(object) => object.value()["spec"]["controller"] == self.controller_class(),
             None => self.class_name() == class,
         }
     }
 
-    fn of_workload(workload: &RawObject) -> Option<Self> {
+    fn from_workload(workload: &RawObject) -> Option<Self> {
         let value = workload.value();
         let container = items(&value["spec"]["template"]["spec"]["containers"])
             .iter()

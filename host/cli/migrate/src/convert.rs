@@ -92,17 +92,17 @@ impl ConvertOptions {
             gateway_class: self.gateway_class.clone(),
             settings: Value::Null,
             service_ports: input
-                .of_kind("Service")
-                .map(|service| (name_of(service), service.value()["spec"]["ports"].take()))
+                .objects_by_kind("Service")
+                .map(|service| (object_name(service), service.value()["spec"]["ports"].take()))
                 .collect(),
             existing: input.custom().map(existing).collect(),
             fidelity: if self.prefer_standard { Fidelity::PreferStandard } else { Fidelity::Exact },
             deletion: if self.ordered { Deletion::AsNoted } else { Deletion::AnyOrder },
         };
-        let advise = |kind: &str, spec: &Value| Purpose::of(kind, spec).advice();
+        let advise = |kind: &str, spec: &Value| Purpose::from_spec(kind, spec).advice();
         let mut document =
             Document { converted: envoy::convert(&custom, &installation, advise), ..Document::default() };
-        if input.of_kind("Ingress").next().is_some() {
+        if input.objects_by_kind("Ingress").next().is_some() {
             let mut current = self.source.select(&input)?;
             if !current.selection.ingresses.is_empty() {
                 self.convert(&mut current, &mut installation, &mut document)?;
@@ -193,7 +193,7 @@ fn configuration(current: &mut Current<'_>, document: &mut Document) -> anyhow::
 }
 
 fn existing(object: &RawObject) -> Existing {
-    Existing { kind: object.kind.to_string(), name: name_of(object), manifest: object.value() }
+    Existing { kind: object.kind.to_string(), name: object_name(object), manifest: object.value() }
 }
 
 fn read_ingress(
@@ -202,7 +202,7 @@ fn read_ingress(
     before: &Rendering,
     findings: &[&Finding],
 ) -> anyhow::Result<Ingress> {
-    let name = name_of(&ingress.object);
+    let name = object_name(&ingress.object);
     let file = before.rendered.files.get(format!("general/outline_{}_{}", name.namespace, name.name).as_str());
     let outline = file.map(|file| serde_json::from_slice(&file.content)).transpose()?;
     let mut remarks = Remarks::default();
@@ -233,6 +233,6 @@ fn read_ingress(
     })
 }
 
-fn name_of(object: &RawObject) -> ObjectName {
+fn object_name(object: &RawObject) -> ObjectName {
     ObjectName::new(&object.namespace, &object.name)
 }

@@ -78,14 +78,14 @@ impl Catalog {
     }
 
     /// Returns the differences that the Ingress's own annotations cause.
-    pub(crate) fn of_ingress(&self, served: &Served<'_>) -> Vec<Difference> {
+    pub(crate) fn ingress_differences(&self, served: &Served<'_>) -> Vec<Difference> {
         self.matching(served, |name| served.get(name), |name| served.own(name).is_some())
             .filter(|difference| !difference.keys.is_empty())
             .collect()
     }
 
     /// Returns the differences that the controller's settings and defaults cause, with `example` for the URLs.
-    pub(crate) fn of_controller(&self, example: &Served<'_>) -> Vec<Difference> {
+    pub(crate) fn controller_differences(&self, example: &Served<'_>) -> Vec<Difference> {
         let global = |name: &str| example.global(name.trim_start_matches("global:"));
         self.matching(example, global, |name| global(name).is_some()).collect()
     }

@@ -94,7 +94,7 @@ impl<'a> Gateways<'a> {
         let ingresses: BTreeMap<_, _> =
             selection.ingresses.iter().map(|ingress| (ingress.object.reference(), ingress)).collect();
         let served = self.objects.iter().copied().chain(ingresses.values().map(|ingress| &*ingress.object));
-        let targets = Targets::new(served, self.input.of_kind("Service").map(Arc::as_ref));
+        let targets = Targets::new(served, self.input.objects_by_kind("Service").map(Arc::as_ref));
         let mut findings = self.extension_findings();
         for policy in ForeignPolicy::find(self.input.custom().filter(|object| object.group() != GROUP), &targets) {
             findings.push(policy.finding());
@@ -118,7 +118,7 @@ impl<'a> Gateways<'a> {
             let names = ingress.annotations.get(MIDDLEWARES_ANNOTATION).into_iter().flat_map(|names| names.split(','));
             for name in names.map(str::trim).filter(|name| !name.is_empty()) {
                 let purpose = known.get(name).map_or_else(Purpose::unknown, |middleware| {
-                    Purpose::of(&middleware.kind, &middleware.value()["spec"])
+                    Purpose::from_spec(&middleware.kind, &middleware.value()["spec"])
                 });
                 findings.push(ignored(ingress, &format!("Traefik's Middleware {name}"), &purpose));
             }
@@ -137,7 +137,9 @@ impl<'a> Gateways<'a> {
                 );
                 let extension = known.get(&(group.as_str(), object));
                 let hint = extension
-                    .map_or_else(Purpose::unknown, |extension| Purpose::of(&extension.kind, &extension.value()["spec"]))
+                    .map_or_else(Purpose::unknown, |extension| {
+                        Purpose::from_spec(&extension.kind, &extension.value()["spec"])
+                    })
                     .advice();
                 let finding = Finding::error(FindingCode::InvalidValue, message).hint(hint);
                 findings.push(finding_about(route, "UnsupportedFilter", finding));

@@ -71,7 +71,7 @@ impl Product {
     }
 
     /// Recognises the name of an image or a ConfigMap, which the official charts end with the product's name.
-    fn of_name(name: &str) -> Option<Self> {
+    fn from_name(name: &str) -> Option<Self> {
         if name.ends_with("kubernetes-ingress") || name.ends_with("hapee-ingress") {
             Some(Self::Haproxytech)
         } else {
@@ -79,7 +79,7 @@ impl Product {
         }
     }
 
-    fn of_class(class: &Value) -> Option<Self> {
+    fn from_class(class: &Value) -> Option<Self> {
         let controller = class["spec"]["controller"].as_str()?;
         Self::ALL.into_iter().find(|product| controller.starts_with(product.controller()))
     }
@@ -91,26 +91,27 @@ impl Installations {
     /// Finds the installations by their images, or else by the names of their ConfigMaps. If `config_map` belongs to
     /// one of the products, it replaces that product's other installations.
     pub(crate) fn find(input: &MigrationInput, classes: &[String], config_map: Option<&str>) -> Self {
-        let workloads = input.of_kind("Deployment").chain(input.of_kind("DaemonSet"));
-        let mut found: Vec<_> = workloads.filter_map(|workload| Installation::of_workload(workload)).collect();
+        let workloads = input.objects_by_kind("Deployment").chain(input.objects_by_kind("DaemonSet"));
+        let mut found: Vec<_> = workloads.filter_map(|workload| Installation::from_workload(workload)).collect();
         let with_workload: Vec<_> = found.iter().map(|installation| installation.product).collect();
-        for object in input.of_kind("ConfigMap") {
-            let product = Product::of_name(&object.name).filter(|product| !with_workload.contains(product));
-            found.extend(product.map(|product| Installation::of_config_map(product, object)));
+        for object in input.objects_by_kind("ConfigMap") {
+            let product = Product::from_name(&object.name).filter(|product| !with_workload.contains(product));
+            found.extend(product.map(|product| Installation::from_config_map(product, object)));
         }
-        let Some(object) = input.of_kind("ConfigMap").find(|object| Some(&*qualified_name(object)) == config_map)
+        let Some(object) =
+            input.objects_by_kind("ConfigMap").find(|object| Some(&*qualified_name(object)) == config_map)
         else {
             return Self(found);
         };
         let selected = input
-            .of_kind("IngressClass")
+            .objects_by_kind("IngressClass")
             .filter(|class| classes.is_empty() || classes.contains(&class.name.to_string()));
-        let mut products: Vec<_> = selected.map(|class| Product::of_class(&class.value())).collect();
+        let mut products: Vec<_> = selected.map(|class| Product::from_class(&class.value())).collect();
         products.dedup();
         let known = found.iter().position(|installation| installation.config_map.as_deref() == config_map);
         let chosen = match (known, products.as_slice()) {
             (Some(index), _) => found.swap_remove(index),
-            (None, [Some(product)]) => Installation::of_config_map(*product, object),
+            (None, [Some(product)]) => Installation::from_config_map(*product, object),
             (None, _) => return Self(found),
         };
         found.retain(|other| other.product != chosen.product);
@@ -128,12 +129,12 @@ impl Installations {
 
     /// Returns the global keys for the Ingresses of a class, or `None` if neither controller serves them.
     pub(crate) fn globals(&self, input: &MigrationInput, name: Option<&str>) -> anyhow::Result<Option<Globals>> {
-        let mut classes = input.of_kind("IngressClass").map(|class| class.value());
+        let mut classes = input.objects_by_kind("IngressClass").map(|class| class.value());
         let class = classes.find(|class| match name {
             Some(name) => class["metadata"]["name"] == name,
             None => class["metadata"]["annotations"][DEFAULT_CLASS_ANNOTATION] == "true",
         });
-        let product = class.as_ref().and_then(Product::of_class);
+        let product = class.as_ref().and_then(Product::from_class);
         let mut serving: Vec<_> = self.0.iter().filter(|candidate| candidate.serves(name, class.as_ref())).collect();
         // A flag can also be set through the environment, so any installation of the product may serve the class.
         if serving.is_empty() {
@@ -184,7 +185,7 @@ impl Globals {
     fn add_parameters(&mut self, input: &MigrationInput, parameters: &Value, namespace: Option<&str>) {
         let is_config_map = parameters["kind"].as_str().is_some_and(|kind| kind.eq_ignore_ascii_case("ConfigMap"));
         let Some(name) = parameters["name"].as_str().filter(|_| is_config_map) else { return };
-        let named = input.of_kind("ConfigMap").filter(|object| *object.name == *name);
+        let named = input.objects_by_kind("ConfigMap").filter(|object| *object.name == *name);
         let found: Vec<_> = named.filter(|object| namespace.is_none_or(|own| *object.namespace == *own)).collect();
         if !matches!(found.as_slice(), [object] if self.add(input, &qualified_name(object))) {
             self.unread_parameters = Some(name.to_owned());
@@ -195,12 +196,12 @@ impl Globals {
 // === impl Installation ===
 
 impl Installation {
-    fn of_workload(workload: &RawObject) -> Option<Self> {
+    fn from_workload(workload: &RawObject) -> Option<Self> {
         let value = workload.value();
         let (product, container) =
             items(&value["spec"]["template"]["spec"]["containers"]).iter().find_map(|container| {
                 let name = container["image"].as_str()?.split('@').next()?.rsplit('/').next()?.split(':').next()?;
-                Some((Product::of_name(name)?, container))
+                Some((Product::from_name(name)?, container))
             })?;
         let flags = flags(container, &workload.namespace);
         Some(Self {
@@ -212,7 +213,7 @@ impl Installation {
         })
     }
 
-    fn of_config_map(product: Product, object: &RawObject) -> Self {
+    fn from_config_map(product: Product, object: &RawObject) -> Self {
         let namespace = object.namespace.to_string();
         let config_map = Some(qualified_name(object));
         Self { product, namespace, workload: None, config_map, flags: BTreeMap::new() }

@@ -128,7 +128,7 @@ impl<'a> Host<'a> {
         let root = self.members.iter().find(has_root).or(self.members.first());
         let losing =
             self.losing(owner, "app-root").filter(|loser| root.is_some_and(|root| std::ptr::eq(*root, *loser)));
-        let target = owner.target_of(self.name, &Value::Null);
+        let target = owner.path_target(self.name, &Value::Null);
         let concerned = losing.flat_map(|root| [root, owner]);
         concerned.map(|member| self.report("app-root-of-host", member, &target, owner, "app-root")).collect()
     }
@@ -139,7 +139,7 @@ impl<'a> Host<'a> {
         let newer = self.members.iter().find(|member| member.ingress.has_default_backend())?;
         let mut paths = self.members.iter().flat_map(|member| self.paths(member));
         let is_reached = !paths.any(|path| path_text(path) == "/" && path["pathType"] != "Exact");
-        let target = newer.target_of(self.name, &Value::Null);
+        let target = newer.path_target(self.name, &Value::Null);
         is_reached.then(|| self.report("default-backend-of-host", newer, &target, oldest, ""))
     }
 
@@ -197,7 +197,7 @@ impl<'a> Host<'a> {
         let lost = |other: &&'a Served<'a>| {
             // As a regular expression, the prefix `/` matches the same requests.
             let path = self.paths(other).find(|path| path_text(path) != "/" || path["pathType"] == "Exact")?;
-            let mut target = other.target_of(self.name, path);
+            let mut target = other.path_target(self.name, path);
             let upper = pattern::example(&target.path).to_uppercase();
             target.path = if upper == target.path { upper + "x" } else { upper };
             let id = if other.is_protected() { "regex-mode-of-guard" } else { "regex-mode-of-host" };
@@ -236,7 +236,8 @@ impl<'a> Host<'a> {
                     continue;
                 }
                 let is_deeper = other_start.len() > start.len();
-                let target = if is_deeper { other.target_of(self.name, path) } else { owner.target_of(self.name, own) };
+                let target =
+                    if is_deeper { other.path_target(self.name, path) } else { owner.path_target(self.name, own) };
                 if !(is_deeper && pattern::excludes(text, &target.path)) {
                     let (old, new) = if owner.library == NGINX { (owner, other) } else { (other, owner) };
                     let old = old.name();
@@ -258,7 +259,7 @@ impl<'a> Host<'a> {
                 let has_path = |member: &&&Served<'_>| self.paths(member).any(|own| path_text(own) == path_text(path));
                 let main = self.members.iter().find(has_path).filter(|main| !main.has_namespace_of(canary));
                 let concerned = main.into_iter().flat_map(|main| [main, canary]);
-                let target = canary.target_of(self.name, path);
+                let target = canary.path_target(self.name, path);
                 found.extend(
                     concerned.map(|member| self.report("canary-of-other-namespace", member, &target, canary, "canary")),
                 );
@@ -277,7 +278,7 @@ impl<'a> Host<'a> {
                 if holder.ingress.created == served.ingress.created && !std::ptr::eq(holder, *served) {
                     let old = served.name();
                     let new = holder.name();
-                    let target = served.target_of(self.name, path);
+                    let target = served.path_target(self.name, path);
                     let difference = self.catalog.named("same-age", &target, &[("old", &old), ("new", &new)]);
                     found.extend([(holder, difference.clone()), (*served, difference)]);
                 }
@@ -308,7 +309,7 @@ impl<'a> Host<'a> {
     }
 
     fn target(&self, served: &Served<'a>) -> Target {
-        served.target_of(self.name, self.paths(served).next().unwrap_or(&Value::Null))
+        served.path_target(self.name, self.paths(served).next().unwrap_or(&Value::Null))
     }
 
     fn report(&self, id: &str, served: &'a Served<'a>, target: &Target, owner: &Served<'_>, key: &str) -> Found<'a> {

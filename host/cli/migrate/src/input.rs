@@ -134,7 +134,7 @@ impl MigrationInput {
         self.custom.objects.iter().map(Arc::as_ref)
     }
 
-    pub(crate) fn of_kind(&self, kind: &'static str) -> impl Iterator<Item = &Arc<RawObject>> {
+    pub(crate) fn objects_by_kind(&self, kind: &'static str) -> impl Iterator<Item = &Arc<RawObject>> {
         self.objects.iter().filter(move |object| *object.kind == *kind)
     }
 
@@ -144,7 +144,7 @@ impl MigrationInput {
 
     /// Returns the data of the ConfigMap `NAMESPACE/NAME`.
     pub(crate) fn config_map(&self, reference: &str) -> Option<BTreeMap<String, String>> {
-        let found = self.of_kind("ConfigMap").find(|object| qualified_name(object) == reference)?;
+        let found = self.objects_by_kind("ConfigMap").find(|object| qualified_name(object) == reference)?;
         Some(texts(&found.value()["data"]))
     }
 }

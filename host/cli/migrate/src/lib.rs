@@ -229,7 +229,7 @@ impl Current<'_> {
         let controller = &mut self.controller;
         let protection = Protection::new(input, &self.installations, selection)?;
         let loader = haptic_command::offline::plugin_loader()?;
-        let library_of = |ingress| protection.library_of(ingress, selection, controller);
+        let library_of = |ingress| protection.find_library(ingress, selection, controller);
         let known: Vec<_> = selection.ingresses.iter().map(library_of).collect();
         let vocabularies = Vocabularies::used_by(input, selection, controller, &known, &loader);
         if vocabularies.nginx_prefix().is_none() {

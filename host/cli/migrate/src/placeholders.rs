@@ -50,7 +50,7 @@ impl Placeholders {
             kinds: KINDS.into_iter().filter(|kind| input.is_unread(kind)).collect(),
             known: KINDS
                 .into_iter()
-                .flat_map(|kind| input.of_kind(kind).map(move |object| (kind, qualified_name(object))))
+                .flat_map(|kind| input.objects_by_kind(kind).map(move |object| (kind, qualified_name(object))))
                 .collect(),
             secret_data: entries.into_iter().map(|(name, text)| (name, BASE64_STANDARD.encode(text))).collect(),
             secrets: BTreeSet::new(),

@@ -64,22 +64,22 @@ impl Protection {
     }
 
     /// Returns the library for the controller of an Ingress, if an IngressClass or a workload shows which it is.
-    pub(crate) fn library_of(
+    pub(crate) fn find_library(
         &self,
         ingress: &Ingress,
         selection: &Selection,
         nginx: &Controller,
     ) -> Option<&'static str> {
-        let is_nginx = match selection.controller_of(ingress.class.as_deref()) {
+        let is_nginx = match selection.class_controller(ingress.class.as_deref()) {
             Some(name) => name == nginx.controller_class() || name == DEFAULT_CONTROLLER_CLASS,
             None => nginx.workload.is_some() && ingress.class.as_deref() == Some(nginx.class_name()),
         };
-        is_nginx.then_some(NGINX).or_else(|| Some(self.of(ingress.class.as_ref())?.product.library()))
+        is_nginx.then_some(NGINX).or_else(|| Some(self.class_globals(ingress.class.as_ref())?.product.library()))
     }
 
     /// Returns the global keys and the flags that apply to an Ingress.
-    pub(crate) fn texts_of(&self, ingress: &Ingress) -> BTreeMap<String, String> {
-        let Some(globals) = self.of(ingress.class.as_ref()) else { return BTreeMap::new() };
+    pub(crate) fn ingress_texts(&self, ingress: &Ingress) -> BTreeMap<String, String> {
+        let Some(globals) = self.class_globals(ingress.class.as_ref()) else { return BTreeMap::new() };
         globals.keys.iter().map(|(name, key)| (name.clone(), key.text.clone())).chain(globals.flags.clone()).collect()
     }
 
@@ -91,7 +91,7 @@ impl Protection {
         vocabularies: &Vocabularies,
         notes: &mut Vec<String>,
     ) {
-        let Some(globals) = self.of(self.main.as_ref()) else {
+        let Some(globals) = self.class_globals(self.main.as_ref()) else {
             if vocabularies.libraries().iter().any(|library| library.starts_with("haproxy")) {
                 notes.push(format!("No HAProxy ingress controller was found for these classes. {NOT_READ}"));
             }
@@ -102,7 +102,7 @@ impl Protection {
         }
         let table = Table::haproxy();
         for (name, key) in &globals.keys {
-            let target = vocabularies.key_of(globals.product.library(), name);
+            let target = vocabularies.annotation_key(globals.product.library(), name);
             let is_protecting = protects(name, key, &target, vocabularies);
             // For the other controller, this key concerns the connections to backends.
             let is_listener = name == "proxy-protocol" && globals.product == Product::Haproxytech;
@@ -137,11 +137,11 @@ impl Protection {
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
         for ingress in selection.ingresses.iter().chain(&selection.also_served) {
-            let own = self.of(ingress.class.as_ref());
+            let own = self.class_globals(ingress.class.as_ref());
             findings.extend(own.into_iter().flat_map(|globals| lost_by(ingress, globals, settings, vocabularies)));
-            let Some(main) = self.of(self.main.as_ref()) else { continue };
+            let Some(main) = self.class_globals(self.main.as_ref()) else { continue };
             let is_added = |name: &&String| {
-                settings.default_text(&vocabularies.key_of(main.product.library(), name)).is_some()
+                settings.default_text(&vocabularies.annotation_key(main.product.library(), name)).is_some()
                     && own.is_none_or(|globals| !globals.keys.contains_key(*name))
             };
             for name in main.keys.keys().filter(is_added) {
@@ -149,7 +149,7 @@ impl Protection {
                 findings.push(finding(ingress, Severity::Warning, "GlobalSettingAdded", message).hint(SEPARATE));
             }
             for (name, key) in own.iter().flat_map(|globals| &globals.keys) {
-                let target = vocabularies.key_of(main.product.library(), name);
+                let target = vocabularies.annotation_key(main.product.library(), name);
                 if main.keys.get(name).is_none_or(|own| own.text != key.text)
                     && !protects(name, key, &target, vocabularies)
                 {
@@ -164,14 +164,14 @@ impl Protection {
 
     /// Names the main class's installation in the report, unless ingress-nginx was found.
     pub(crate) fn describe(&self, controller: &mut Controller) {
-        if let Some(globals) = self.of(self.main.as_ref()).filter(|_| !controller.is_found()) {
+        if let Some(globals) = self.class_globals(self.main.as_ref()).filter(|_| !controller.is_found()) {
             controller.workload.clone_from(&globals.workload);
             controller.config_map =
                 globals.config_map.clone().or_else(|| Some(globals.keys.values().next()?.config_map.clone()));
         }
     }
 
-    fn of(&self, class: Option<&String>) -> Option<&Globals> {
+    fn class_globals(&self, class: Option<&String>) -> Option<&Globals> {
         self.by_class.get(&class.cloned())?.as_ref()
     }
 }
@@ -191,12 +191,12 @@ fn lost_by(
         findings.push(lost(message, "dump it too, with the controller's Deployment or DaemonSet"));
     }
     for (name, key) in &globals.keys {
-        let target = vocabularies.key_of(library, name);
+        let target = vocabularies.annotation_key(library, name);
         if !protects(name, key, &target, vocabularies) {
             continue;
         }
         let applies = format!("{library} applies {name} of ConfigMap {} to this Ingress", key.config_map);
-        let own = |name: &str| vocabularies.text_of(library, name, &ingress.annotations);
+        let own = |name: &str| vocabularies.annotation_text(library, name, &ingress.annotations);
         let synonyms = SYNONYMS.into_iter().find(|names| names.contains(&name.as_str())).unwrap_or_default();
         // HAProxy Ingress lets an Ingress replace a global key, and the other controller applies both.
         let is_replaceable = globals.product == Product::HaproxyIngress;
@@ -223,7 +223,7 @@ fn protects(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabulari
     }
     let is_idle = UNRELATED.contains(&name)
         || (name == "ssl-headers-prefix" && key.text == "X-SSL")
-        || class_of(key, target, vocabularies) == Some(Class::NoEffect);
+        || classify_key(key, target, vocabularies) == Some(Class::NoEffect);
     let is_listed = RELATED.iter().chain(&NOT_CARRIED).any(|start| name.starts_with(start));
     !is_idle && (is_listed || vocabularies.restricts_access(target))
 }
@@ -233,7 +233,7 @@ fn obstacle(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabulari
     if is_snippet(name) {
         Some("Its directives may restrict access. Rewrite them as annotations or as a snippet of the hook `frontend`.")
     } else if NOT_CARRIED.iter().any(|start| name.starts_with(start))
-        || !matches!(class_of(key, target, vocabularies), Some(Class::Supported | Class::Approximated))
+        || !matches!(classify_key(key, target, vocabularies), Some(Class::Supported | Class::Approximated))
     {
         Some("haptic has no default for it. `haptic docs reference/annotations` lists the keys for each Ingress.")
     } else if key.text.contains(|character| is_control(character) && character != '\n') {
@@ -245,7 +245,7 @@ fn obstacle(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabulari
     }
 }
 
-fn class_of(key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<Class> {
+fn classify_key(key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<Class> {
     classify(key, target, vocabularies).map(|report| report.class)
 }
 

@@ -105,7 +105,8 @@ impl Preview {
                 "spec": { "controller": INGRESS_CONTROLLER },
             }))
         });
-        let referenced = ["Service", "Secret", "ConfigMap"].into_iter().flat_map(|kind| input.of_kind(kind)).cloned();
+        let referenced =
+            ["Service", "Secret", "ConfigMap"].into_iter().flat_map(|kind| input.objects_by_kind(kind)).cloned();
         Ok(Self {
             configuration,
             objects: classes.chain(referenced).collect(),

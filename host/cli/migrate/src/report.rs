@@ -11,7 +11,7 @@ use super::{
     difference::{Difference, Harm},
     input::{MigrationInput, is_name_character, split_name},
     selection::{Ingress, Selection},
-    vocabulary::{Class, KeyReport, Vocabularies, name_of},
+    vocabulary::{Class, KeyReport, Vocabularies, strip_key_prefix},
 };
 
 /// The result of the command, and the layout of its JSON output.
@@ -176,12 +176,14 @@ impl IngressReport {
         let annotations = &ingress.annotations;
         let mut keys: Vec<_> = annotations.keys().filter_map(|key| vocabularies.classify(key, annotations)).collect();
         for key in keys.iter_mut().filter(|key| key.class != Class::Unsupported) {
-            if findings.iter().any(|finding| key_of(finding) == Some(&*key.key) && is_rejection(finding)) {
+            if findings.iter().any(|finding| finding_key(finding) == Some(&*key.key) && is_rejection(finding)) {
                 key.class = Class::Unsupported;
                 key.detail = None;
             }
-            let is_cause =
-                differences.iter().flat_map(|difference| &difference.keys).any(|name| name == name_of(&key.key));
+            let is_cause = differences
+                .iter()
+                .flat_map(|difference| &difference.keys)
+                .any(|name| name == strip_key_prefix(&key.key));
             if key.class == Class::Approximated && !is_cause {
                 key.class = Class::Supported;
                 key.detail = None;
@@ -240,7 +242,7 @@ pub(crate) fn missing_input(
 }
 
 /// Returns the annotation that a finding names as its cause.
-pub(crate) fn key_of(finding: &Finding) -> Option<&str> {
+pub(crate) fn finding_key(finding: &Finding) -> Option<&str> {
     let (_, rest) = finding.message.split_once("annotation ")?;
     let key = rest.split(|character: char| !character.is_ascii_alphanumeric() && !"-_./".contains(character)).next()?;
     // A key may have no prefix, so the caller compares the result with its own keys.

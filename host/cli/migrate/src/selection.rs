@@ -51,8 +51,9 @@ impl Selection {
         controller: &Controller,
         gateways: &Gateways<'_>,
     ) -> anyhow::Result<Self> {
-        let classes = input.of_kind("IngressClass").map(|object| (object.name.to_string(), IngressClass::read(object)));
-        let ingresses = input.of_kind("Ingress").map(Ingress::read).collect();
+        let classes =
+            input.objects_by_kind("IngressClass").map(|object| (object.name.to_string(), IngressClass::read(object)));
+        let ingresses = input.objects_by_kind("Ingress").map(Ingress::read).collect();
         let mut selection = Self { ingresses, also_served: Vec::new(), classes: classes.collect() };
         ensure!(
             !selection.ingresses.is_empty() || gateways.exist(),
@@ -73,10 +74,10 @@ impl Selection {
             let is_wanted =
                 |ingress: &Ingress| ingress.class.as_ref().map_or(takes_classless, |name| wanted.contains(name));
             let (selected, mut others): (Vec<_>, Vec<_>) = selection.ingresses.drain(..).partition(is_wanted);
-            let controllers: Vec<_> = wanted.iter().filter_map(|name| selection.controller_of(Some(name))).collect();
+            let controllers: Vec<_> = wanted.iter().filter_map(|name| selection.class_controller(Some(name))).collect();
             others.retain(|other| {
                 selection
-                    .controller_of(other.class.as_deref())
+                    .class_controller(other.class.as_deref())
                     .is_some_and(|controller| controllers.contains(&controller))
             });
             selection.ingresses = selected;
@@ -173,15 +174,18 @@ impl Selection {
         let is_newly_served = |ingress: &&Ingress| match annotated_class(&ingress.object) {
             Some(class) => {
                 class != controller.class_name()
-                    && self.controller_of(Some(&class)) == Some(controller.controller_class())
+                    && self.class_controller(Some(&class)) == Some(controller.controller_class())
             }
             None => ingress.class.is_none() && serves_default && !takes_classless,
         };
         let added = self.ingresses.iter().filter(is_newly_served).count();
         let is_selected = self.class_names().contains(controller.class_name());
         let has_own_class = |object: &RawObject| annotated_class(object).as_deref() == Some(controller.class_name());
-        let lost =
-            if is_selected { 0 } else { input.of_kind("Ingress").filter(|object| has_own_class(object)).count() };
+        let lost = if is_selected {
+            0
+        } else {
+            input.objects_by_kind("Ingress").filter(|object| has_own_class(object)).count()
+        };
 
         let mut notes = Vec::new();
         if added > 0 {
@@ -201,7 +205,7 @@ impl Selection {
     }
 
     /// Returns the controller of the IngressClass with this name, or of the default one.
-    pub(crate) fn controller_of(&self, name: Option<&str>) -> Option<&str> {
+    pub(crate) fn class_controller(&self, name: Option<&str>) -> Option<&str> {
         let class =
             name.map_or_else(|| self.classes.values().find(|class| class.is_default), |name| self.classes.get(name));
         class.map(|class| class.controller.as_str())

@@ -44,19 +44,19 @@ impl<'a> Served<'a> {
         vocabularies: &'a Vocabularies,
     ) -> Vec<Self> {
         let services: BTreeMap<_, _> =
-            input.of_kind("Service").map(|service| ((&*service.namespace, &*service.name), service)).collect();
+            input.objects_by_kind("Service").map(|service| ((&*service.namespace, &*service.name), service)).collect();
         let mut all = Vec::new();
         for ingress in &selection.ingresses {
             let class = ingress.class.as_deref();
-            let known = protection.library_of(ingress, selection, controller);
-            for library in known.map_or_else(|| vocabularies.libraries_of(ingress), |library| vec![library]) {
+            let known = protection.find_library(ingress, selection, controller);
+            for library in known.map_or_else(|| vocabularies.used_libraries(ingress), |library| vec![library]) {
                 let (globals, backends) = match library {
                     NGINX => (controller.effective_settings(), BTreeSet::new()),
-                    _ => (protection.texts_of(ingress), ingress.services().collect()),
+                    _ => (protection.ingress_texts(ingress), ingress.services().collect()),
                 };
                 let found = backends.iter().filter_map(|name| services.get(name));
                 let services = found.map(|service| texts(&service.value()["metadata"]["annotations"])).collect();
-                let controller = selection.controller_of(class).or(class);
+                let controller = selection.class_controller(class).or(class);
                 all.push(Self { ingress, library, controller, vocabularies, services, globals });
             }
         }
@@ -75,12 +75,12 @@ impl<'a> Served<'a> {
     pub(crate) fn own(&self, name: &str) -> Option<&str> {
         let name = name.trim_start_matches("own:");
         let mut sources = self.services.iter().chain([&self.ingress.annotations]);
-        sources.find_map(|annotations| self.vocabularies.text_of(self.library, name, annotations))
+        sources.find_map(|annotations| self.vocabularies.annotation_text(self.library, name, annotations))
     }
 
     /// Returns an annotation of the Ingress itself, which a Service does not override.
     pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
-        self.vocabularies.text_of(self.library, name, &self.ingress.annotations)
+        self.vocabularies.annotation_text(self.library, name, &self.ingress.annotations)
     }
 
     pub(crate) fn global(&self, name: &str) -> Option<&str> {
@@ -136,11 +136,11 @@ impl<'a> Served<'a> {
     pub(crate) fn target(&self) -> Target {
         let first_host = self.ingress.spec["rules"][0]["host"].as_str().unwrap_or_default();
         let (host, path) = self.ingress.routes().next().unwrap_or((first_host, &Value::Null));
-        self.target_of(host, path)
+        self.path_target(host, path)
     }
 
     /// Returns a URL that a route takes.
-    pub(crate) fn target_of(&self, host: &str, path: &Value) -> Target {
+    pub(crate) fn path_target(&self, host: &str, path: &Value) -> Target {
         let text = path_text(path);
         let path = if self.regex_key().is_some() { pattern::example(text) } else { text.to_owned() };
         let host = if host.is_empty() { "any.example".to_owned() } else { host.replace('*', "any") };

@@ -19,7 +19,7 @@ use self::{form::Form, shutdown::ShutdownValue};
 use super::{
     controller::Controller,
     input::{MigrationInput, boolean, object, table},
-    report::{NOT_PERMITTED, is_rejection, key_of, referenced},
+    report::{NOT_PERMITTED, finding_key, is_rejection, referenced},
     selection::Selection,
     vocabulary::{Class, KeyReport, Vocabularies},
 };
@@ -171,7 +171,7 @@ impl GlobalSettings {
     pub(crate) fn apply_probe(&mut self, findings: &[Finding], vocabularies: &Vocabularies) {
         let rejections = || findings.iter().filter(|finding| is_rejection(finding));
         for (key, annotation) in std::mem::take(&mut self.annotations) {
-            let found: Vec<_> = rejections().filter(|finding| key_of(finding) == Some(&*key)).collect();
+            let found: Vec<_> = rejections().filter(|finding| finding_key(finding) == Some(&*key)).collect();
             let is_invalid = found.iter().any(|finding| finding.severity == Severity::Error);
             let is_blocking = is_invalid && vocabularies.restricts_access(&key);
             let mut reasons: Vec<_> = found.iter().map(|finding| finding.message.as_str()).collect();

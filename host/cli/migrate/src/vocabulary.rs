@@ -111,7 +111,7 @@ impl Vocabularies {
         let backends: BTreeSet<_> = unknown().flat_map(Ingress::services).collect();
         let may_be_nginx = unknown().next().is_some() && (controller.is_found() || selection.has_nginx_class());
         for service in
-            input.of_kind("Service").filter(|service| backends.contains(&(&*service.namespace, &*service.name)))
+            input.objects_by_kind("Service").filter(|service| backends.contains(&(&*service.namespace, &*service.name)))
         {
             keys.extend(texts(&service.value()["metadata"]["annotations"]).into_keys());
         }
@@ -151,7 +151,7 @@ impl Vocabularies {
     }
 
     /// Returns the libraries whose keys an Ingress has, or else the one whose defaults it gets.
-    pub(crate) fn libraries_of(&self, ingress: &Ingress) -> Vec<&'static str> {
+    pub(crate) fn used_libraries(&self, ingress: &Ingress) -> Vec<&'static str> {
         let foreign = || self.used.iter().filter(|vocabulary| vocabulary.library != NATIVE);
         let is_used =
             |vocabulary: &&Vocabulary| ingress.annotations.keys().any(|key| strip(&vocabulary.prefixes, key).is_some());
@@ -165,7 +165,7 @@ impl Vocabularies {
     }
 
     /// Returns a name under the main prefix of a library.
-    pub(crate) fn key_of(&self, library: &str, name: &str) -> String {
+    pub(crate) fn annotation_key(&self, library: &str, name: &str) -> String {
         let prefix = self
             .used
             .iter()
@@ -175,7 +175,7 @@ impl Vocabularies {
     }
 
     /// Returns the text of a name under any prefix of a library, unless it is empty.
-    pub(crate) fn text_of<'a>(
+    pub(crate) fn annotation_text<'a>(
         &self,
         library: &str,
         name: &str,
@@ -227,12 +227,13 @@ impl Vocabularies {
     }
 
     fn row(&self, key: &str, resolution: &Resolution) -> Option<&Key> {
-        self.used.iter().find(|vocabulary| Some(vocabulary.rank) == resolution.rank)?.keys.get(name_of(key))
+        self.used.iter().find(|vocabulary| Some(vocabulary.rank) == resolution.rank)?.keys.get(strip_key_prefix(key))
     }
 
     fn resolve(&self, tables: &[Vocabulary], annotations: &BTreeMap<String, String>) -> BTreeMap<String, Resolution> {
         let reduced = |Vocabulary { rank, prefixes, fallback_prefixes, keys, .. }: &Vocabulary| {
-            let rows: BTreeMap<_, _> = annotations.keys().filter_map(|key| keys.get_key_value(name_of(key))).collect();
+            let rows: BTreeMap<_, _> =
+                annotations.keys().filter_map(|key| keys.get_key_value(strip_key_prefix(key))).collect();
             json!({ "rank": rank, "prefixes": prefixes, "fallback_prefixes": fallback_prefixes, "keys": rows })
         };
         // Without the values, Ingresses with the same keys share a cached result.
@@ -254,7 +255,7 @@ impl Vocabulary {
     }
 }
 
-pub(crate) fn name_of(key: &str) -> &str {
+pub(crate) fn strip_key_prefix(key: &str) -> &str {
     key.rsplit('/').next().unwrap_or(key)
 }
 

@@ -174,7 +174,7 @@ impl Costs {
 // === impl Cost ===
 
 impl Cost {
-    fn of(description: impl Into<String>, mut times: Vec<Duration>) -> Self {
+    fn from_times(description: impl Into<String>, mut times: Vec<Duration>) -> Self {
         times.sort_unstable();
         let at = |percent: usize| {
             times.get((times.len().saturating_sub(1) * percent).div_ceil(100)).copied().unwrap_or_default()
@@ -198,7 +198,7 @@ fn compile(probe: &Probe<'_>, base: &Base<'_>, options: &BenchOptions, runs: usi
         let time = probe.load_in(&host, base.config).map_err(|error| BenchError::Load(Arc::new(error)))?.compile_time();
         times.push(time);
     }
-    Ok(Cost::of("compile", times))
+    Ok(Cost::from_times("compile", times))
 }
 
 /// Measures a complete load from the compilation cache, with a new host for each run.
@@ -212,7 +212,7 @@ fn load(probe: &Probe<'_>, base: &Base<'_>, options: &BenchOptions) -> Result<Co
         }
         times.push(plugin.load_time());
     }
-    Ok(Cost::of("load from the cache", times))
+    Ok(Cost::from_times("load from the cache", times))
 }
 
 /// Repeats the varied file to `length` bytes. A route list is rounded up to whole copies, because a cut one is invalid.
@@ -303,5 +303,5 @@ fn repeated(description: &str, mut once: impl FnMut() -> Duration) -> Cost {
     while times.len() < MIN_RUNS || (times.len() < MAX_RUNS && started.elapsed() < TIME_PER_ROW) {
         times.push(once());
     }
-    Cost::of(description, times)
+    Cost::from_times(description, times)
 }

@@ -134,7 +134,7 @@ fn read(name: &str, path: PathBuf) -> Result<Vec<Case>, CaseError> {
     let document = path.join("case.json");
     if document.is_file() {
         let text = read_text(&document)?;
-        let kind = if RequestDocument::is_format_of(&text) {
+        let kind = if RequestDocument::accepts_format(&text) {
             CaseKind::Requests(Box::new(parse_requests(&document, &text)?))
         } else {
             CaseKind::Document { document: Box::new(parse_document(&document, &text)?), files: CaseFiles::read(&path)? }

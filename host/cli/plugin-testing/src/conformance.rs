@@ -394,7 +394,7 @@ fn fingerprint(result: &ProbeResult) -> String {
 }
 
 /// Formats the first problem and the number of remaining ones.
-fn first_of(problems: &[String]) -> String {
+fn summarize_problems(problems: &[String]) -> String {
     match problems {
         [] => String::new(),
         [only] => only.clone(),

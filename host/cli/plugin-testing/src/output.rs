@@ -149,7 +149,7 @@ mod tests {
             plugin: "maps".to_owned(),
             haptic: "0.1.0",
             module: Some(module),
-            summary: Summary::of(&results),
+            summary: Summary::from_results(&results),
             results,
             costs: vec![cost],
         }

@@ -64,9 +64,9 @@ impl Project {
     }
 
     /// Creates a project for a bare component, with no cases, no config and the default limits.
-    pub fn of_module(module: &Path) -> Self {
+    pub fn from_module(module: &Path) -> Self {
         Self {
-            name: name_of(module.file_stem()),
+            name: file_label(module.file_stem()),
             language: None,
             module: module.to_owned(),
             config: Value::Null,
@@ -109,7 +109,7 @@ impl Project {
             },
             (None, Some(module)) => {
                 let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
-                Self { name: name_of(dir.file_name()), ..Self::of_module(module) }
+                Self { name: file_label(dir.file_name()), ..Self::from_module(module) }
             }
             (None, None) => return Err(ProjectError::NoManifest(dir.to_owned())),
         };
@@ -118,6 +118,6 @@ impl Project {
     }
 }
 
-fn name_of(file: Option<&std::ffi::OsStr>) -> String {
+fn file_label(file: Option<&std::ffi::OsStr>) -> String {
     file.map_or_else(|| "plugin".to_owned(), |name| name.to_string_lossy().into_owned())
 }

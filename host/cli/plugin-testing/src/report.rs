@@ -124,7 +124,7 @@ impl From<&Inspection> for ModuleFacts {
 // === impl Summary ===
 
 impl Summary {
-    pub(crate) fn of(results: &[PluginTestResult]) -> Self {
+    pub(crate) fn from_results(results: &[PluginTestResult]) -> Self {
         let count = |status| results.iter().filter(|result| result.status == status).count();
         Self {
             passed: count(Status::Passed),

@@ -102,7 +102,7 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
         plugin: project.name.clone(),
         haptic: env!("CARGO_PKG_VERSION"),
         module: probe.inspection.as_ref().ok().map(ModuleFacts::from),
-        summary: Summary::of(&results),
+        summary: Summary::from_results(&results),
         results,
         costs,
         has_file_errors,

@@ -106,7 +106,7 @@ pub(crate) fn samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<Sample> {
         return samples;
     }
     // The lists come first, because some checks take only the first samples.
-    let mut lists: Vec<Sample> = samples.iter().filter_map(Sample::of_route_list).collect();
+    let mut lists: Vec<Sample> = samples.iter().filter_map(Sample::with_route_list).collect();
     lists.extend(samples);
     lists
 }
@@ -233,7 +233,7 @@ impl Sample {
     }
 
     /// Returns the same request as a sample of its route list, if it has one.
-    fn of_route_list(&self) -> Option<Self> {
+    fn with_route_list(&self) -> Option<Self> {
         let name = format!("{} (route list)", self.name);
         self.subject.file(ROUTES_PATH).map(|_| Self { name, varied: VariedFile::RouteList, ..self.clone() })
     }

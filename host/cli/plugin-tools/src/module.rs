@@ -18,7 +18,7 @@ pub(crate) fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
 }
 
 pub(crate) fn read_without_warning(path: &Path) -> anyhow::Result<Vec<u8>> {
-    match (fs::read(path), Project::of_module(path)) {
+    match (fs::read(path), Project::from_module(path)) {
         (Err(error), Some(project)) if error.kind() == io::ErrorKind::NotFound => {
             bail!("{} does not exist; run `{}` first", path.display(), project.build_command())
         }
@@ -28,7 +28,7 @@ pub(crate) fn read_without_warning(path: &Path) -> anyhow::Result<Vec<u8>> {
 
 /// Warns if the component belongs to a project whose source changed after the build.
 pub(crate) fn warn_if_stale(path: &Path) {
-    let Some(project) = Project::of_module(path) else { return };
+    let Some(project) = Project::from_module(path) else { return };
     let Some(source) = staleness::newer_source(&project) else { return };
     let warning = format!("{} is older than {}; run `{}`", path.display(), source.display(), project.build_command());
     if logging::logs_errors_as_json() {

@@ -24,7 +24,7 @@ impl Project {
     }
 
     /// Finds the project that builds `module`, among the directories in that path.
-    pub(crate) fn of_module(module: &Path) -> Option<Self> {
+    pub(crate) fn from_module(module: &Path) -> Option<Self> {
         module.ancestors().skip(1).find_map(|dir| {
             let manifest = Manifest::read(dir).ok()??;
             (module.strip_prefix(dir).ok()? == manifest.module()).then(|| Self { dir: dir.to_owned(), manifest })

@@ -15,7 +15,7 @@ use serde_json::json;
 
 use crate::{
     login, module,
-    snippet::{Snippet, builtin_manifest, manifest_of},
+    snippet::{Snippet, builtin_manifest, manifest_from_annotations},
     source::{Module, Origin, Verification},
 };
 
@@ -66,7 +66,7 @@ impl PullOptions {
         let name = Some(name.replace(['.', '_'], "-")).filter(|name| check_name(name).is_ok());
         let name = name.unwrap_or_else(|| "plugin".to_owned());
         let manifest = match annotations {
-            Some(annotations) => manifest_of(name, &annotations)?,
+            Some(annotations) => manifest_from_annotations(name, &annotations)?,
             None => builtin_manifest(name)?,
         };
         let heading = manifest

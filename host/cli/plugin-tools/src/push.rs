@@ -23,7 +23,7 @@ use serde_json::json;
 use crate::{
     login, module,
     project::Project,
-    snippet::{Snippet, annotations_of, default_manifest},
+    snippet::{Snippet, default_manifest, manifest_annotations},
 };
 
 /// The environment variable with the password for `--username`.
@@ -72,7 +72,7 @@ impl PushOptions {
         let credentials = self.credentials().await?;
         let exports = inspection.exports.clone();
         let imports = inspection.imports.clone();
-        let names = ComponentNames { exports, imports, annotations: annotations_of(&manifest) };
+        let names = ComponentNames { exports, imports, annotations: manifest_annotations(&manifest) };
         let transport = Transport::new(Limits::default())?;
         output::print_error(&format!("pushing {path} ({} bytes) to {}", bytes.len(), self.image));
         let image = match push(&transport, &self.image, bytes.into(), &names, credentials.as_ref()).await {

@@ -22,7 +22,7 @@ pub(crate) struct Snippet<'a> {
 const NEEDS: &str = "rs.haptic.plugin.needs";
 
 /// Returns the annotations for the image of a project.
-pub(crate) fn annotations_of(manifest: &Manifest) -> BTreeMap<String, String> {
+pub(crate) fn manifest_annotations(manifest: &Manifest) -> BTreeMap<String, String> {
     let Manifest { request, limits, routes, .. } = manifest;
     if request.is_none() && routes.is_none() {
         return BTreeMap::new();
@@ -35,7 +35,10 @@ pub(crate) fn annotations_of(manifest: &Manifest) -> BTreeMap<String, String> {
 }
 
 /// Returns the manifest for a pulled image.
-pub(crate) fn manifest_of(name: String, annotations: &BTreeMap<String, String>) -> anyhow::Result<Manifest> {
+pub(crate) fn manifest_from_annotations(
+    name: String,
+    annotations: &BTreeMap<String, String>,
+) -> anyhow::Result<Manifest> {
     let Some(text) = annotations.get(NEEDS) else { return Ok(default_manifest(name)) };
     let read = || {
         let mut needs: serde_json::Map<String, Value> = serde_json::from_str(text)?;
@@ -164,7 +167,7 @@ mod tests {
     #[test]
     fn an_image_keeps_the_route_list_of_its_project() -> anyhow::Result<()> {
         let project: Manifest = serde_json::from_value(json!({ "name": "p", "language": "rust", "routes": "v1" }))?;
-        assert_eq!(manifest_of("p".to_owned(), &annotations_of(&project))?, project);
+        assert_eq!(manifest_from_annotations("p".to_owned(), &manifest_annotations(&project))?, project);
         Ok(())
     }
 
@@ -173,8 +176,8 @@ mod tests {
         let request = json!({ "bodyBytes": 9, "grants": { "clock": true, "secrets": ["a"] } });
         let project = json!({ "name": "p", "language": "rust", "limits": { "memory": "8Mi" }, "request": request });
         let project: Manifest = serde_json::from_value(project)?;
-        assert_eq!(manifest_of("p".to_owned(), &annotations_of(&project))?, project);
-        assert!(annotations_of(&default_manifest("p".to_owned())).is_empty());
+        assert_eq!(manifest_from_annotations("p".to_owned(), &manifest_annotations(&project))?, project);
+        assert!(manifest_annotations(&default_manifest("p".to_owned())).is_empty());
         Ok(())
     }
 }

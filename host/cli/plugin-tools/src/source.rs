@@ -58,7 +58,7 @@ impl Module {
             verification.cosign_key.is_none(),
             "{plugin} is not an OCI image, so it has no signature; remove --cosign-key"
         );
-        let actual = Digest::of(&module.bytes);
+        let actual = Digest::compute(&module.bytes);
         match verification.sha256 {
             Some(pin) if pin != actual => {
                 bail!(NegativeResult::new(format!(

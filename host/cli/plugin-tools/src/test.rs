@@ -107,7 +107,7 @@ impl Target {
                 if module.is_some() {
                     output::print_error("warning: --module is ignored, because it applies only to a directory");
                 }
-                Project::of_module(&self.plugin)
+                Project::from_module(&self.plugin)
             }
             Some(module) => Project::open_with_module(&self.plugin, module)?,
             None => Project::open(&self.plugin)?,

@@ -127,7 +127,7 @@ impl Response {
 
     /// Converts a plugin report. A plugin failure always becomes an error, because applying a failure policy is up to
     /// the client.
-    pub fn of_report(report: &PluginReport) -> Self {
+    pub fn from_report(report: &PluginReport) -> Self {
         let Some(failure) = &report.failure else {
             return Self::new(report.warnings.clone(), report.errors.clone());
         };

@@ -36,7 +36,7 @@ async fn get(address: SocketAddr, path: &str) -> (u16, String) {
     (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
 }
 
-fn json_of((status, body): (u16, String)) -> (u16, Value) {
+fn parse_json((status, body): (u16, String)) -> (u16, Value) {
     (status, serde_json::from_str(&body).unwrap())
 }
 
@@ -177,11 +177,11 @@ async fn probes_report_the_stage_and_reasons() {
     let shutdown = CancellationToken::new();
     let serving = tokio::spawn(server.run(shutdown.clone()));
 
-    assert_eq!(json_of(get(address, "/healthz").await).0, 200);
+    assert_eq!(parse_json(get(address, "/healthz").await).0, 200);
     let iteration = health.iteration(3);
     iteration.stage(Stage::ResourceWatchers);
     iteration.component("ResourceWatcher", Some("waiting for ingresses".to_owned()));
-    let (status, body) = json_of(get(address, "/readyz").await);
+    let (status, body) = parse_json(get(address, "/readyz").await);
     assert_eq!(status, 503);
     let expected = json!({
         "status": "unavailable",
@@ -194,10 +194,10 @@ async fn probes_report_the_stage_and_reasons() {
     assert_eq!(body, expected);
     iteration.component("ResourceWatcher", None);
     iteration.serving();
-    let (status, body) = json_of(get(address, "/readyz").await);
+    let (status, body) = parse_json(get(address, "/readyz").await);
     assert_eq!((status, &body["status"]), (200, &json!("ok")));
     assert_eq!(body.get("components"), None);
-    assert_eq!(json_of(get(address, "/livez").await).0, 200);
+    assert_eq!(parse_json(get(address, "/livez").await).0, 200);
     assert_eq!(get(address, "/debug/vars").await.0, 404);
 
     shutdown.cancel();
@@ -295,7 +295,7 @@ async fn debug_variables_come_from_the_last_registered_iteration() {
     let health = Health::default();
     let debug_state = DebugState::default();
     let bus = EventBus::new();
-    let history = history_of(3).await;
+    let history = history_with(3).await;
     let mut registry = Registry::default();
     let counter = Counter::<u64>::default();
     registry.register("haptic_test", "A test", counter.clone());
@@ -312,7 +312,7 @@ async fn debug_variables_come_from_the_last_registered_iteration() {
     health.iteration(1).stage(Stage::ConfigWatchers);
     let stage = "Stage 4: Waiting for config and credentials watchers";
     let before = json!({ "stage": stage, "iterations": { "1": format!("starting, {stage}") } });
-    assert_eq!(json_of(get(address, "/debug/vars").await), (200, before));
+    assert_eq!(parse_json(get(address, "/debug/vars").await), (200, before));
 
     let _waiting = bus.subscribe("Deployer", &[EventKind::DriftPreventionTriggered]);
     bus.publish(Event::DriftPreventionTriggered { correlation: bus.correlate() });
@@ -326,7 +326,7 @@ async fn debug_variables_come_from_the_last_registered_iteration() {
         .with("epoch", || json!(7));
     debug_state.register(1, variables);
     leadership.send_replace(haptic_kubernetes::Leadership::Leader { epoch: 7 });
-    let (_, vars) = json_of(get(address, "/debug/vars").await);
+    let (_, vars) = parse_json(get(address, "/debug/vars").await);
     assert_eq!(vars["iteration"], 1);
     assert_eq!(vars["epoch"], 7);
     assert_eq!(vars["leadership"], json!({ "leads": true, "epoch": 7 }));
@@ -335,14 +335,14 @@ async fn debug_variables_come_from_the_last_registered_iteration() {
 
     debug_state.register(2, Variables::default());
     debug_state.withdraw(1);
-    assert_eq!(json_of(get(address, "/debug/vars").await).1["iteration"], 2);
+    assert_eq!(parse_json(get(address, "/debug/vars").await).1["iteration"], 2);
     debug_state.withdraw(2);
-    assert_eq!(json_of(get(address, "/debug/vars").await).1.get("iteration"), None);
+    assert_eq!(parse_json(get(address, "/debug/vars").await).1.get("iteration"), None);
 
-    let (status, events) = json_of(get(address, "/debug/events").await);
+    let (status, events) = parse_json(get(address, "/debug/events").await);
     assert_eq!((status, events["events"].as_array().unwrap().len()), (200, 3));
     assert_eq!(events["events"][0]["event"], "BecameLeaderEvent");
-    let one = json_of(get(address, "/debug/events?correlation=r2").await).1;
+    let one = parse_json(get(address, "/debug/events?correlation=r2").await).1;
     assert_eq!(one["events"].as_array().unwrap().len(), 1);
     assert_eq!(get(address, "/debug/events?correlation=x").await.0, 400);
 
@@ -359,7 +359,7 @@ async fn debug_variables_come_from_the_last_registered_iteration() {
 }
 
 /// Returns the history of a bus on which `events` events were published.
-async fn history_of(events: u64) -> History {
+async fn history_with(events: u64) -> History {
     let bus = EventBus::new();
     let history = History::default();
     let commentator = Commentator::new(&bus, WallClock::fixed(0), history.clone());

@@ -103,7 +103,10 @@ pub(crate) fn parts(files: &[&File]) -> Vec<Part> {
 
 pub(crate) fn split(archive: Vec<u8>) -> Vec<Part> {
     let frame = Bytes::from(archive);
-    frame.chunks(PART_BYTES).map(|chunk| Part { digest: Digest::of(chunk), content: frame.slice_ref(chunk) }).collect()
+    frame
+        .chunks(PART_BYTES)
+        .map(|chunk| Part { digest: Digest::compute(chunk), content: frame.slice_ref(chunk) })
+        .collect()
 }
 
 /// Returns the files as one frame. Concatenated frames are an archive too.

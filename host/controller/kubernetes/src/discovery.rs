@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use haptic_store::group_of;
+use haptic_store::api_group;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIResource, APIResourceList};
 
 use crate::{Api, ApiError, MalformedResponse, WatchRequest, request::escaped, transport::JSON};
@@ -29,7 +29,7 @@ pub struct Discovery {
 impl ServedResource {
     /// Returns the API group, which is empty for the core group.
     pub fn group(&self) -> &str {
-        group_of(&self.api_version)
+        api_group(&self.api_version)
     }
 
     /// Returns the collection path for one namespace, or for all namespaces.

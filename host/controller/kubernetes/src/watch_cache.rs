@@ -4,7 +4,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use haptic_model::Digest;
-use haptic_store::{RawChange, RawKey, RawObject, group_of};
+use haptic_store::{RawChange, RawKey, RawObject, api_group};
 
 use crate::{
     ApiError, Effect, ResourceVersion,
@@ -165,7 +165,7 @@ impl Delivered {
     }
 
     fn group(&self) -> &str {
-        group_of(&self.api_version)
+        api_group(&self.api_version)
     }
 
     fn has_same_group_kind(&self, other: &Self) -> bool {

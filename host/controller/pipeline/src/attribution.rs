@@ -113,7 +113,7 @@ fn message_finding<'a>(
     rendered: &'a Rendered,
     renderer: &Renderer,
 ) -> (Finding, Option<&'a Arc<Origin>>) {
-    let source = LineSource::of(&message.file, message.line, rendered, renderer);
+    let source = LineSource::locate(&message.file, message.line, rendered, renderer);
     let code = match severity {
         Severity::Error => FindingCode::RefusedByHAProxy,
         Severity::Warning => FindingCode::TemplateWarning,
@@ -149,10 +149,10 @@ struct LineSource<'a> {
 // === impl LineSource ===
 
 impl<'a> LineSource<'a> {
-    fn of(file: &'a str, line: u32, rendered: &'a Rendered, renderer: &Renderer) -> Self {
+    fn locate(file: &'a str, line: u32, rendered: &'a Rendered, renderer: &Renderer) -> Self {
         let text = (line > 0).then(|| redacted_line(file, line, rendered)).flatten();
         let origin = (line > 0).then(|| rendered.sources.origin(file, line)).flatten();
-        let template = line_of(file, line, rendered).and_then(|_| renderer.locate_line(rendered, file, line));
+        let template = read_line(file, line, rendered).and_then(|_| renderer.locate_line(rendered, file, line));
         // A template function generated the whole line, so only the unit's snippet is known.
         let unit = origin.filter(|origin| origin.unit.is_some());
         let template = template.or_else(|| unit.map(|origin| (renderer.display(&origin.template), 0)));
@@ -196,7 +196,7 @@ impl<'a> LineSource<'a> {
 }
 
 /// Returns the unredacted line, for matching only. Never display it.
-pub(crate) fn line_of(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
+pub(crate) fn read_line(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
     use haptic_model::FileKind::{Ca, Cert, Crl};
     let file = rendered.files.get(file).filter(|file| !matches!(file.kind, Cert | Ca | Crl))?;
     Some(text_at(file, line)?.chars().take(MAX_MATCHED_CHARS).collect())

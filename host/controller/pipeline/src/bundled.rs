@@ -115,7 +115,7 @@ pub(crate) fn is_guard(raw: &RawObject) -> bool {
     [&SCRIPTS_GUARD, &ENGINE_GUARD, &SHORT_BODIES_GUARD].iter().any(|guard| *raw.source.file == *guard.file)
 }
 
-pub(crate) fn libraries_of(edition: LibraryEdition) -> &'static [BundledLibrary] {
+pub(crate) fn edition_libraries(edition: LibraryEdition) -> &'static [BundledLibrary] {
     match edition {
         LibraryEdition::V1 => &V1,
         LibraryEdition::V2 => &V2,
@@ -125,7 +125,7 @@ pub(crate) fn libraries_of(edition: LibraryEdition) -> &'static [BundledLibrary]
 
 /// Returns the library of an edition that has exactly these snippets. The object's name may have a prefix.
 pub(crate) fn unchanged(edition: LibraryEdition, (raw, library): &Library) -> Option<&'static BundledLibrary> {
-    let mut named = libraries_of(edition).iter().filter(|bundled| raw.name.ends_with(bundled.name));
+    let mut named = edition_libraries(edition).iter().filter(|bundled| raw.name.ends_with(bundled.name));
     named.find(|bundled| {
         let known = bundled.spec();
         let spec = &library.spec;
@@ -185,7 +185,7 @@ impl BundledLibrary {
     }
 
     pub fn in_edition(&self, edition: LibraryEdition) -> &'static Self {
-        libraries_of(edition)
+        edition_libraries(edition)
             .iter()
             .find(|library| library.name == self.name)
             .expect("all editions have the same libraries")

@@ -143,7 +143,7 @@ impl Default for ConfigCheckBudget {
 impl ConfigCheckResult {
     /// Converts the output with which a pod's HAProxy `build` failed to load `files`. Returns `None` unless that is a
     /// verdict on the files, rather than on the pod's ports, resolver or memory.
-    pub fn of_failed_load(build: &str, output: &str, files: &FileSet) -> Option<Self> {
+    pub fn from_failed_load(build: &str, output: &str, files: &FileSet) -> Option<Self> {
         let messages = load_messages(output, files);
         let errors = messages.iter().filter(|message| message.severity == ConfigCheckSeverity::Error);
         let messages: Vec<_> = errors.map(ConfigCheckMessage::from).collect();

@@ -141,7 +141,7 @@ impl Deferrals {
         loop {
             let mut snapshot = compiled.store.lock().snapshot();
             if !self.queue.is_empty() {
-                snapshot = Arc::new(snapshot.with_namespaces_of(&base, |namespace| self.contains(namespace)));
+                snapshot = Arc::new(snapshot.with_namespaces_from(&base, |namespace| self.contains(namespace)));
             }
             let budgets = Arc::new(Budgets {
                 budget: self.budget,
@@ -179,7 +179,7 @@ impl Deferrals {
             Some(outdated) => (outdated.snapshot, outdated.memo, outdated.completed_runs),
             None => (compiled.store.lock().snapshot(), Memo::default(), 0),
         };
-        let snapshot = Arc::new(base.with_namespaces_of(&changes, |other| *other == *namespace));
+        let snapshot = Arc::new(base.with_namespaces_from(&changes, |other| *other == *namespace));
         self.work_since_preparation = Duration::ZERO;
         Some(Preparation { namespace, compiled, snapshot, memo, completed_runs })
     }
@@ -200,7 +200,7 @@ impl Deferrals {
     fn adopt_prepared(&mut self, memo: &mut Memo) {
         let (Some(prepared), Some(base)) = (self.prepared.take(), &self.base) else { return };
         // If the namespace is deferred again for later changes, the prepared ones are deployed all the same.
-        let base = base.with_namespaces_of(&prepared.snapshot, |other| *other == *prepared.namespace);
+        let base = base.with_namespaces_from(&prepared.snapshot, |other| *other == *prepared.namespace);
         self.base = Some(Arc::new(base));
         self.checkpoint = None;
         self.queue.retain(|deferred| *deferred != prepared.namespace);

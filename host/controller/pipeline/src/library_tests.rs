@@ -38,10 +38,10 @@ struct Fixture(Value);
 
 impl Fixture {
     fn libraries() -> Self {
-        Self::of("ingress")
+        Self::with_library("ingress")
     }
 
-    fn of(library: &str) -> Self {
+    fn with_library(library: &str) -> Self {
         Self(json!({ "libraryRefs": [{ "name": library, "bundled": true }] }))
     }
 

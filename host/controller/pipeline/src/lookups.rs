@@ -101,7 +101,7 @@ impl<'a> Lookups<'a> {
 
     fn find(&mut self, (kind, name, key, _): &Query) -> Value {
         let plan = &self.rendered.plan;
-        let map = Map::of(self.rendered, name);
+        let map = Map::find(self.rendered, name);
         let text = key.first().map_or("", String::as_str);
         match kind.as_str() {
             "setting" => self.renderer.map(|renderer| renderer.setting(name)).into(),
@@ -156,7 +156,7 @@ impl<'a> Lookups<'a> {
 
 impl<'a> Map<'a> {
     /// Returns `None` if the map does not exist or is sensitive.
-    pub(crate) fn of(rendered: &'a Rendered, path: &str) -> Option<Self> {
+    pub(crate) fn find(rendered: &'a Rendered, path: &str) -> Option<Self> {
         match &rendered.plan.files.get(path).filter(|file| !file.sensitive)?.entries {
             Entries::Map { entries, ordered } => Some(Self { entries, is_sorted: !ordered }),
             _ => None,
@@ -199,7 +199,7 @@ fn field_of_all(snapshot: &Snapshot, kind: &str, path: &[String]) -> Vec<Value> 
         let name = if namespace.is_empty() { name.to_string() } else { format!("{namespace}/{name}") };
         Some(json!([name, field(object, &path).as_str()?]))
     };
-    snapshot.of_kind(kind).filter_map(entry).collect()
+    snapshot.objects_by_kind(kind).filter_map(entry).collect()
 }
 
 /// Returns the ranges of a match and of its groups, null, `invalid` or `limit`. Each character of `subject` is one byte.

@@ -100,7 +100,7 @@ impl PluginLoader {
                 self.modules.cache().is_some_and(|cache| cache.has_last_good(&data::slot(named, file)))
             };
             let can_start = data::files(named).filter(|file| file.refresh.is_some()).all(is_stored);
-            let requests = requests_of(named, &candidate.attached).into_iter();
+            let requests = module_requests(named, &candidate.attached).into_iter();
             awaited.extend(requests.filter(|request| request.refresh().is_none() || !can_start));
         }
         self.modules.settled(&awaited, deadline).await;
@@ -123,7 +123,7 @@ impl PluginLoader {
             let (mut state, module) = self.load_one(named, &candidate.attached, candidate.pure_plugins);
             match (&state.progress, spec.failure_policy) {
                 (Ok(()), _) => {
-                    let requests = requests_of(named, &candidate.attached);
+                    let requests = module_requests(named, &candidate.attached);
                     let faults = requests.iter().filter_map(|request| self.modules.local_file_error(request));
                     result.warnings.extend(faults.map(|fault| stored_copy_warning(named, &fault.into())));
                     let rejections = state.data.iter().filter_map(|file| file.rejection.as_ref());
@@ -199,7 +199,7 @@ impl PluginLoader {
 
     /// Returns the modules and data files of a candidate that have to be fetched.
     pub fn wanted(candidate: &Candidate) -> Vec<ModuleRequest> {
-        candidate.plugins.iter().flat_map(|named| requests_of(named, &candidate.attached)).collect()
+        candidate.plugins.iter().flat_map(|named| module_requests(named, &candidate.attached)).collect()
     }
 
     /// Returns where the last good version of each data file of a candidate is stored.
@@ -213,7 +213,7 @@ impl PluginLoader {
         attached: &[Arc<RawObject>],
         pure: bool,
     ) -> (PluginState, Option<LoadedModule>) {
-        let mut state = PluginState::of(named);
+        let mut state = PluginState::from_resource(named);
         let mut load = || {
             let bytes = self.open(Module::resolve(named, attached, &self.builtin)?, &mut state)?;
             let plugin = self.load_module(named, &bytes, pure)?;
@@ -270,7 +270,7 @@ impl PluginLoader {
             purity: if pure || spec.pure { Purity::Pure } else { Purity::Wasi },
         };
         let plugin = self.host.load(&named.raw.name, module, pinned, &settings);
-        let plugin = plugin.map_err(|error| PluginError::of(&error.reason))?;
+        let plugin = plugin.map_err(|error| PluginError::from_error(&error.reason))?;
         let Some(request) = &spec.request else { return Ok(plugin) };
         if !handles_requests(&plugin) {
             let message = "spec.request is set, but the module exports no request handler".to_owned();
@@ -310,11 +310,11 @@ impl LoadedPlugins {
 }
 
 /// Returns the module and data files of a plugin that have to be fetched. The load reports invalid sources.
-fn requests_of(named: &NamedPlugin, attached: &[Arc<RawObject>]) -> Vec<ModuleRequest> {
+fn module_requests(named: &NamedPlugin, attached: &[Arc<RawObject>]) -> Vec<ModuleRequest> {
     let mut requests = Vec::new();
     requests.extend(Module::remote(named, attached).ok().flatten());
     for file in data::files(named) {
-        if let Ok(Module::Remote(request)) = Module::of_data(named, file, attached) {
+        if let Ok(Module::Remote(request)) = Module::from_data_file(named, file, attached) {
             requests.push(request);
         }
     }

@@ -147,7 +147,7 @@ impl Entries {
         let mut missing: BTreeSet<_> = self.units.values().filter_map(|entry| entry.object.as_ref()).collect();
         let kinds: BTreeSet<_> = missing.iter().map(|object| Arc::clone(&object.kind)).collect();
         let mut fingerprints = BTreeMap::new();
-        for object in kinds.iter().flat_map(|kind| snapshot.of_kind(kind)) {
+        for object in kinds.iter().flat_map(|kind| snapshot.objects_by_kind(kind)) {
             if missing.remove(object.reference()) {
                 fingerprints.insert(object.reference().clone(), object.serial());
             }

@@ -173,7 +173,7 @@ impl RequestChecks for CheckCatalog {
         let sees_responses = self.validate(&spec)?;
         let content = serde_json::to_vec(&spec).expect("a check is valid JSON");
         // The file of an ID never changes, so one map entry switches a route and its checks together.
-        let id = Digest::of(&content).to_string()[..ID_DIGITS].to_owned();
+        let id = Digest::compute(&content).to_string()[..ID_DIGITS].to_owned();
         let path = FilePath::new(&format!("{CHECKS_DIRECTORY}{id}.json")).expect("the ID is hexadecimal");
         let file = File { sensitive: true, ..File::new(path, FileKind::General, content) };
         let (body_bytes, accepts_partial_body) = match &spec.kind {

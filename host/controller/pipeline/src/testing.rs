@@ -110,7 +110,7 @@ pub fn rendered(text: &str) -> Rendered {
         entries: haptic_model::Entries::Opaque,
     };
     let sections =
-        [SectionRecord { kind: SectionKind::Core, name: "global".into(), text: Digest::of(text.as_bytes()) }]
+        [SectionRecord { kind: SectionKind::Core, name: "global".into(), text: Digest::compute(text.as_bytes()) }]
             .into_iter()
             .collect();
     let records = imbl::OrdMap::unit(path.clone(), Arc::new(record));

@@ -229,7 +229,7 @@ impl TestSelection {
 
 impl AssertionResult {
     /// Creates the result of an assertion that has no target.
-    fn of(assertion: &Assertion, outcome: Result<(), String>) -> Self {
+    fn from_outcome(assertion: &Assertion, outcome: Result<(), String>) -> Self {
         Self {
             kind: assertion.kind,
             description: assertion.description.clone(),

@@ -91,7 +91,7 @@ pub(crate) fn assemble(
         (Some(earlier), Some(steps)) => {
             std::mem::take(&mut earlier.conditional).update(earlier.layout.units(), &outcome.units, steps)
         }
-        _ => ConditionalIndex::of(&outcome.units),
+        _ => ConditionalIndex::from_units(&outcome.units),
     };
     let active = conditional.findings(shared);
     let has_quarantine = !shared.top_level.quarantined.is_empty();

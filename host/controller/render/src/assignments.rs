@@ -145,7 +145,7 @@ impl Traversal<'_> {
             return Err(rejected(format!("an attribute of a namespace is limited to {limits}")));
         }
         let Some(object) = value.as_object() else { return Ok(None) };
-        let container = Container::of(value, object.type_name());
+        let container = Container::from_value(value, object.type_name());
         if container == Container::Host {
             return Ok(None);
         }
@@ -179,7 +179,7 @@ fn collect_like(original: &Value, pairs: Vec<(Value, Value)>) -> Value {
 // === impl Container ===
 
 impl Container {
-    fn of(value: &Value, type_name: &str) -> Self {
+    fn from_value(value: &Value, type_name: &str) -> Self {
         if type_name.starts_with("haptic_") {
             Self::Host
         } else if type_name.starts_with("alloc::") || value.is_tuple() {

@@ -74,7 +74,7 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
     let text: Arc<str> = backend_text(&record)?.into();
     sink::config_lines(&text).map_err(Cause::unsafe_value)?;
     sink::config_lines(&profile.text).map_err(Cause::unsafe_value)?;
-    let digest = Digest::of(text.as_bytes());
+    let digest = Digest::compute(text.as_bytes());
     try_with(|session| {
         let writer = session.names.current(state);
         let server_writer = open.server_writer;
@@ -208,10 +208,10 @@ fn profile_section(options: &ProfileOptions, lines: &[&str]) -> Result<Arc<Profi
         None => String::new(),
     };
     let section = |key: &str| {
-        let name: Arc<str> = format!("profile-{}", &Digest::of(key.as_bytes()).short()[..10]).into();
+        let name: Arc<str> = format!("profile-{}", &Digest::compute(key.as_bytes()).short()[..10]).into();
         let text: Arc<str> = format!("defaults {name}{key}").into();
         let server_lines = content.lines().filter_map(server_line).collect();
-        let record = ProfileRecord { name, text: Digest::of(text.as_bytes()), mode: options.mode, server_lines };
+        let record = ProfileRecord { name, text: Digest::compute(text.as_bytes()), mode: options.mode, server_lines };
         ProfileSection { record, from: options.from.as_deref().map(Arc::from), text, purpose: None }
     };
     with(|session| session.memo.profiles.intern(format!("{from}\n{content}"), section))

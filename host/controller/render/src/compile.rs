@@ -134,7 +134,7 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
         env,
         sensitive,
         main: CONFIG_PATH.to_owned(),
-        constant_binds: ConstantBinds::of(&names),
+        constant_binds: ConstantBinds::from_names(&names),
         files,
         names,
         filters,

@@ -98,7 +98,7 @@ impl Declared {
 
     /// Returns what remains of a unit's declarations when it is skipped: the statuses for the phase `failed`, and the
     /// calls of `keep_resources`.
-    pub(crate) fn of_skipped(declared: Option<&Self>, finding: &Finding) -> Arc<Self> {
+    pub(crate) fn for_skipped_unit(declared: Option<&Self>, finding: &Finding) -> Arc<Self> {
         let statuses = declared.iter().flat_map(|declared| &declared.statuses);
         Arc::new(Self {
             statuses: statuses.filter(|claim| claim.layer.phase == StatusPhase::Failed).cloned().collect(),
@@ -109,7 +109,7 @@ impl Declared {
     }
 
     /// Returns the declarations of a skipped unit, with the objects of the earlier version that stays active.
-    pub(crate) fn with_objects_of(&self, kept: Option<&Self>) -> Arc<Self> {
+    pub(crate) fn with_objects_from(&self, kept: Option<&Self>) -> Arc<Self> {
         Arc::new(Self { objects: kept.map(|kept| kept.objects.clone()).unwrap_or_default(), ..self.clone() })
     }
 }

@@ -124,7 +124,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_filter("b64decode", b64decode_or);
     env.add_filter("b64encode", |text: &str| BASE64_STANDARD.encode(text));
     env.add_filter("basename", |text: &str| text.rsplit('/').next().unwrap_or_default().to_owned());
-    env.add_filter("sha256", |text: &str| Digest::of(text.as_bytes()).to_string());
+    env.add_filter("sha256", |text: &str| Digest::compute(text.as_bytes()).to_string());
     env.add_filter("hmac_sha256", hmac_sha256);
     env.add_filter("dig", |value: &Value, path: &[Value]| dig(value, path));
     env.add_filter("fromjson", fromjson);

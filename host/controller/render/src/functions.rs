@@ -170,8 +170,8 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("certificate_fingerprint", tls::certificate_fingerprint);
     env.add_function("crl_file", tls::crl_file);
     env.add_function("file", file);
-    env.add_function("result_of", macro_result::result_of);
-    env.add_function("results_of", macro_result::results_of);
+    env.add_function("result_of", macro_result::call_for_result);
+    env.add_function("results_of", macro_result::map_to_results);
     env.add_function("select_keys", lists::select_keys);
     env.add_function("returns", macro_result::returns);
     env.add_function("fail", fail);
@@ -294,7 +294,7 @@ pub(crate) fn path(directory: &str, name: &str) -> Result<FilePath, Cause> {
     let mut clean: String =
         name.chars().map(|c| if c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-') { c } else { '_' }).collect();
     if directory.len() + 1 + clean.len() > FilePath::MAX_BYTES {
-        clean.replace_range(100..clean.len() - 20, &format!("_{}_", Digest::of(name.as_bytes())));
+        clean.replace_range(100..clean.len() - 20, &format!("_{}_", Digest::compute(name.as_bytes())));
     }
     FilePath::new(&format!("{directory}/{clean}")).map_err(|error| Cause::unsafe_value(error.to_string()))
 }

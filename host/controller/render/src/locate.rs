@@ -141,7 +141,7 @@ pub(crate) fn locate(compiled: &Compiled, text: &str) -> Option<(Arc<str>, u32)>
 pub(crate) fn lines_like(compiled: &Compiled, name: &str, text: &str) -> Vec<u32> {
     let text = &host_names::as_written(text.trim());
     let mut best = (0, Vec::new());
-    for (line, source) in lines_of(compiled, name) {
+    for (line, source) in template_lines(compiled, name) {
         let covered = coverage(source.trim(), text);
         if covered == 0 || !is_enough(covered, text) || covered < best.0 {
             continue;
@@ -156,10 +156,10 @@ pub(crate) fn lines_like(compiled: &Compiled, name: &str, text: &str) -> Vec<u32
 
 /// Returns the lines of template `name` that contain `needle`.
 pub(crate) fn lines_with(compiled: &Compiled, name: &str, needle: &str) -> Vec<u32> {
-    lines_of(compiled, name).filter(|(_, source)| source.contains(needle)).map(|(line, _)| line).collect()
+    template_lines(compiled, name).filter(|(_, source)| source.contains(needle)).map(|(line, _)| line).collect()
 }
 
-fn lines_of<'a>(compiled: &'a Compiled, name: &str) -> impl Iterator<Item = (u32, &'a str)> {
+fn template_lines<'a>(compiled: &'a Compiled, name: &str) -> impl Iterator<Item = (u32, &'a str)> {
     (1..).zip(compiled.names.template(name).into_iter().flat_map(|template| template.source.lines()))
 }
 

@@ -15,12 +15,16 @@ thread_local! {
 }
 
 /// `result_of(macro, arguments…)`: calls the macro, and returns the last value that it passed to `returns`, or none.
-pub(crate) fn result_of(state: &mut State, callee: Value, arguments: Rest<ValueOrKwargs>) -> Result<Value, Error> {
+pub(crate) fn call_for_result(
+    state: &mut State,
+    callee: Value,
+    arguments: Rest<ValueOrKwargs>,
+) -> Result<Value, Error> {
     call(state, &callee, &arguments.into_values())
 }
 
 /// `results_of(macro, items)`: returns the result of the macro for each item.
-pub(crate) fn results_of(state: &mut State, callee: Value, list: &Value) -> Result<Value, Error> {
+pub(crate) fn map_to_results(state: &mut State, callee: Value, list: &Value) -> Result<Value, Error> {
     items(state, list, "results_of")?.into_iter().map(|item| call(state, &callee, &[item])).collect()
 }
 

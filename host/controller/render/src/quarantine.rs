@@ -43,7 +43,7 @@ pub fn entry_content(map: &FilePath, key: &str, value: &str) -> (FilePath, Diges
 }
 
 fn entry_digest(key: &str, value: &str) -> Digest {
-    Digest::of(format!("{key} {value}").as_bytes())
+    Digest::compute(format!("{key} {value}").as_bytes())
 }
 
 impl Quarantined {
@@ -71,7 +71,7 @@ impl Quarantined {
     }
 
     fn concerns(&self, path: &FilePath) -> bool {
-        static ANY: LazyLock<Digest> = LazyLock::new(|| Digest::of(b""));
+        static ANY: LazyLock<Digest> = LazyLock::new(|| Digest::compute(b""));
         let pivot = (path.clone(), *ANY);
         let neighbours = [self.files.range(..&pivot).next_back(), self.files.range(&pivot..).next()];
         neighbours.into_iter().flatten().any(|((other, _), _)| other == path)

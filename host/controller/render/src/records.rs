@@ -240,7 +240,7 @@ fn declared_twice(description: &str, name: &str) -> Cause {
 
 impl Precedence {
     /// Returns the precedence of a unit's item.
-    pub(crate) fn of(item: &Value, object: Option<&ObjectRef>) -> Self {
+    pub(crate) fn from_item(item: &Value, object: Option<&ObjectRef>) -> Self {
         let created = item
             .get_attr("metadata")
             .and_then(|metadata| metadata.get_attr("creationTimestamp"))
@@ -315,7 +315,7 @@ impl UnitOutput {
             let origin = Arc::new(Origin { template: "".into(), unit: None, object: None });
             UnitOutput::finish(String::new(), origin, Precedence::default(), Records::default())
         });
-        let declared = Some(Declared::of_skipped(declared, &finding));
+        let declared = Some(Declared::for_skipped_unit(declared, &finding));
         Self { origin, precedence, declared, findings: Arc::new(vec![finding]), ..EMPTY.clone() }
     }
 

@@ -275,11 +275,11 @@ impl Session {
 // === impl Frame ===
 
 impl Frame {
-    pub(crate) fn of_unit(object: Option<ObjectRef>) -> Self {
+    pub(crate) fn for_unit(object: Option<ObjectRef>) -> Self {
         Self { object, is_unit: true, max_reads: usize::MAX, ..Self::default() }
     }
 
-    pub(crate) fn of_snippet(earlier: Vec<UnitList>) -> Self {
+    pub(crate) fn for_snippet(earlier: Vec<UnitList>) -> Self {
         Self { max_reads: MAX_SNIPPET_READS, earlier: earlier.into(), ..Self::default() }
     }
 }

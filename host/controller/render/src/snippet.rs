@@ -110,7 +110,7 @@ fn render_cached(state: &mut State, snippet: &Arc<str>) -> Result<String, Error>
         lists = cached.lists;
     }
     let first = with(|session| {
-        session.push(Frame::of_snippet(lists));
+        session.push(Frame::for_snippet(lists));
         session.units.len()
     })?;
     let rendered = render(state, snippet);

@@ -109,7 +109,8 @@ pub(crate) fn certificate(name: &str, certificate: &str, key: &str, kwargs: Kwar
     kwargs.assert_all_used()?;
     let path = path("ssl", name)?;
     // The line is part of the file, so that it is also stored for a restart.
-    let origin = uid.map(|uid| format!("{ORIGIN_PREFIX}{}\n", Digest::of(uid.as_bytes()).short())).unwrap_or_default();
+    let origin =
+        uid.map(|uid| format!("{ORIGIN_PREFIX}{}\n", Digest::compute(uid.as_bytes()).short())).unwrap_or_default();
     let checked =
         check_pair(&path, certificate, key).map(|pem| File::new(path.clone(), FileKind::Cert, origin.clone() + &pem));
     let file = try_with(|session| {
@@ -143,7 +144,7 @@ pub(crate) fn or_previous(source: &FileSource, rendered: Result<String, Error>) 
         return rendered;
     }
     with(|session| {
-        let digest = rendered.as_ref().ok().map(|text| Digest::of(text.as_bytes()));
+        let digest = rendered.as_ref().ok().map(|text| Digest::compute(text.as_bytes()));
         let quarantined = &session.inputs.quarantined;
         let Some(previous) = session.memo.history.certificate(path, quarantined) else { return rendered };
         if Some(previous.digest) == digest {

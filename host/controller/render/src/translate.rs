@@ -87,7 +87,7 @@ fn make_calls(state: &mut State, calls: Vec<Call>) -> Result<(), Error> {
         let mut arguments = match name.as_str() {
             "on_failure" if first.is_none() => Vec::new(),
             "on_failure" => {
-                let body = first.try_iter()?.map(|call| Call::of(&call)).collect::<Result<_, _>>()?;
+                let body = first.try_iter()?.map(|call| Call::from_call(&call)).collect::<Result<_, _>>()?;
                 fallback::set_aside(|| make_calls(state, body))?;
                 continue;
             }
@@ -138,7 +138,7 @@ fn write_json(value: &Value, text: &mut Vec<u8>, depth: usize) -> Result<(), Err
 }
 
 impl Call {
-    fn of(call: &Value) -> Result<Self, Error> {
+    fn from_call(call: &Value) -> Result<Self, Error> {
         let keywords = call.get_item_by_index(2)?;
         let pairs = keywords.try_iter()?.map(|name| Ok((name.to_string(), keywords.get_item(&name)?)));
         Ok(Self(

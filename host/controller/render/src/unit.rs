@@ -151,7 +151,7 @@ impl Attempts<'_> {
                 return Ok(Err(Box::new(self.exclude(state, item, exclusion)?)));
             }
         };
-        let precedence = Precedence::of(item, input.object.as_ref());
+        let precedence = Precedence::from_item(item, input.object.as_ref());
         let output = UnitOutput { failed, ..UnitOutput::finish(text, input.origin(), precedence, records) };
         let rejection = with(|session| {
             let rejection = self.rejection(&session.inputs.quarantined, &output);
@@ -171,7 +171,7 @@ impl Attempts<'_> {
 
     /// Renders a snippet with its own fuel, and records its dependencies. The inner error affects only the unit.
     fn run(&mut self, state: &State, snippet: &str, item: &Value) -> Result<(Result<String, Error>, Frame), Error> {
-        with(|session| session.push(Frame::of_unit(self.input.object.clone())))?;
+        with(|session| session.push(Frame::for_unit(self.input.object.clone())))?;
         let root = Value::from_object(UnitRoot { item: item.clone() });
         let rendered = state.env().get_template(snippet).and_then(|template| template.render(root));
         let rendered = rendered.and_then(|text| match sink::config_lines(&text) {
@@ -211,7 +211,7 @@ impl Attempts<'_> {
             findings.extend(records.findings);
             declared = declared.or(records.declared.shared());
         }
-        let precedence = Precedence::of(item, self.input.object.as_ref());
+        let precedence = Precedence::from_item(item, self.input.object.as_ref());
         let excluded = UnitOutput::excluded(self.input.origin(), precedence, declared.as_deref(), finding);
         let emissions = if emissions.is_empty() { Arc::default() } else { emissions.into() };
         Ok(UnitOutput { failed, findings: Arc::new(findings), emissions, ..excluded.falling_back_to(&entries) })
@@ -224,7 +224,7 @@ impl Attempts<'_> {
         self.depends_on_quarantine = true;
         let mut versions = with(|session| session.memo.history.unit(&input.key))?;
         // An object that was deleted and recreated is a different object.
-        versions.retain(|good| Precedence::of(&good.item.value, input.object.as_ref()) == excluded.precedence);
+        versions.retain(|good| Precedence::from_item(&good.item.value, input.object.as_ref()) == excluded.precedence);
         for GoodUnit { item, output } in versions {
             let reuse = if item.fingerprint == input.fingerprint {
                 None
@@ -247,7 +247,7 @@ impl Attempts<'_> {
             let notice =
                 Finding::warning(FindingCode::TemplateWarning, "the last valid version of this object stays active");
             findings.push(notice.about(input.object.clone()).hint(hint));
-            let declared = excluded.declared.as_ref().map(|failed| failed.with_objects_of(kept.declared.as_deref()));
+            let declared = excluded.declared.as_ref().map(|failed| failed.with_objects_from(kept.declared.as_deref()));
             return Ok(UnitOutput { findings: Arc::new(findings), declared, failed: excluded.failed, ..kept });
         }
         Ok(excluded)
@@ -283,7 +283,7 @@ impl UnitInput {
         }
         let json = serde_json::to_string(&item)
             .map_err(|error| Cause::usage(format!("an item of `render_each` cannot be converted to JSON: {error}")))?;
-        let digest = Digest::of(json.as_bytes());
+        let digest = Digest::compute(json.as_bytes());
         let mut first = [0; 8];
         first.copy_from_slice(&digest.as_bytes()[..8]);
         let name = if item.downcast_object_ref::<Key>().is_some() { json } else { digest.short() };

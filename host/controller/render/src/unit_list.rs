@@ -53,7 +53,7 @@ pub(crate) fn render_each(state: &mut State, snippet: &str, items: &Value) -> Re
     if with(|session| session.in_unit() || session.frame().open_parts > 0)? {
         return Err(Cause::usage("`render_each` may not be used inside a unit or a `try_part`").into());
     }
-    let (kind, items) = Items::of(items)?;
+    let (kind, items) = Items::from_value(items)?;
     let earlier = with(|session| {
         let earlier = &mut session.frame().earlier;
         earlier.remove(earlier.iter().position(|list| *list.snippet == *snippet)?)

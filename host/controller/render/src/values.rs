@@ -80,7 +80,7 @@ fn read(name: &Arc<str>, view: View, prefix: &[Value]) -> Result<Value, Error> {
         }
         session.open_for_reading(id)?;
         let collection = session.memo.values.get_mut(id);
-        let read = ValueRead { collection: id, view, prefix: Prefix::of(&prefix.0) };
+        let read = ValueRead { collection: id, view, prefix: Prefix::from_parts(&prefix.0) };
         let value = match view {
             View::Values => {
                 Value::from_object(Collected::new(collection.values.clone(), prefix, collection.length(&read)))

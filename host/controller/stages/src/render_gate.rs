@@ -159,7 +159,7 @@ impl RenderGate {
         }
         let build = report.haproxy.as_deref().unwrap_or_default();
         let output = report.load_error().unwrap_or_default();
-        let Some(result) = ConfigCheckResult::of_failed_load(build, output, &render.output.rendered.files) else {
+        let Some(result) = ConfigCheckResult::from_failed_load(build, output, &render.output.rendered.files) else {
             return;
         };
         self.last_check = None;

@@ -23,10 +23,10 @@ use crate::{
 
 /// Builds a render whose configuration is `text`. Equal texts yield equal plans.
 pub fn render(seq: u64, text: &str) -> Arc<Render> {
-    Arc::new(render_of(seq, text, trigger()))
+    Arc::new(test_render(seq, text, trigger()))
 }
 
-pub fn render_of(seq: u64, text: &str, trigger: Trigger) -> Render {
+pub fn test_render(seq: u64, text: &str, trigger: Trigger) -> Render {
     Render {
         seq,
         correlation: Correlation(seq),
@@ -47,7 +47,7 @@ pub fn render_of(seq: u64, text: &str, trigger: Trigger) -> Render {
 
 /// Like [`render`], but adds a file that HAProxy does not read, so changing it needs no reload.
 pub fn with_note(seq: u64, text: &str, note: &str) -> Arc<Render> {
-    let mut render = render_of(seq, text, trigger());
+    let mut render = test_render(seq, text, trigger());
     render.output.rendered = rendered_with_note(text, note);
     Arc::new(render)
 }

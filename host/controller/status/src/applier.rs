@@ -157,7 +157,7 @@ impl ClusterStatusApplier {
         let grace = settings.grace;
         let installation = Installation::new(reporter.instance.clone(), lease);
         let access = compiled.get().pipeline.renderer.write_access().clone();
-        let watches = Watches::of(&compiled.get());
+        let watches = Watches::from_compiled(&compiled.get());
         Self {
             events: bus.subscribe("StatusApplier", &kinds),
             config_state,

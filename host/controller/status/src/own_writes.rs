@@ -7,7 +7,7 @@ use std::{
 };
 
 use haptic_kubernetes::kinds::StatusObject;
-use haptic_store::{RawKey, RawObject, group_of};
+use haptic_store::{RawKey, RawObject, api_group};
 use parking_lot::Mutex;
 use serde::de::IgnoredAny;
 
@@ -54,7 +54,7 @@ pub(crate) fn record(own_writes: &OwnWrites, object: &StatusObject<IgnoredAny>) 
     let StatusObject { api_version, kind, metadata, .. } = object;
     let Some(version) = &metadata.resource_version else { return };
     let key = RawKey {
-        group: group_of(api_version).into(),
+        group: api_group(api_version).into(),
         kind: kind.as_str().into(),
         namespace: metadata.namespace.as_deref().unwrap_or_default().into(),
         name: metadata.name.as_deref().unwrap_or_default().into(),

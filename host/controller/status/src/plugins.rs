@@ -105,7 +105,7 @@ impl PluginStatus {
             status.sha256 = Some(plugin.digest().to_string());
             status.mean_call_nanos = counter.nanos.checked_div(counter.calls).and_then(|mean| i64::try_from(mean).ok());
         }
-        let cost = active.map(|plugin| PluginCost::of(plugin));
+        let cost = active.map(|plugin| PluginCost::from_plugin(plugin));
         Self { name: name.clone(), namespace: namespace.cloned(), status, cost }
     }
 }
@@ -113,7 +113,7 @@ impl PluginStatus {
 // === impl PluginCost ===
 
 impl PluginCost {
-    fn of(plugin: &LoadedPlugin) -> Self {
+    fn from_plugin(plugin: &LoadedPlugin) -> Self {
         let counter = plugin.counter();
         Self {
             filters: plugin.filters().iter().map(|filter| filter.name.clone()).collect(),

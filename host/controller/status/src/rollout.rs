@@ -141,7 +141,7 @@ impl Rollout {
         }
     }
 
-    pub(crate) fn state_of(&self, plan: PlanId) -> RolloutState {
+    pub(crate) fn plan_state(&self, plan: PlanId) -> RolloutState {
         let rejected = self
             .rejected()
             .map(|pod| OutOfSyncPod { pod: pod.name.clone(), reason: OutOfSyncReason::Rejected(pod.reason.clone()) });

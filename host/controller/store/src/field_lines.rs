@@ -28,7 +28,7 @@ const MAX_VALUE_BYTES: usize = 512;
 // === impl FieldLines ===
 
 impl FieldLines {
-    pub(crate) fn of(document: &Document, lines_before: u32) -> Self {
+    pub(crate) fn from_document(document: &Document, lines_before: u32) -> Self {
         let mut entries = Vec::new();
         document.for_each_scalar(&mut |names, value, position| {
             let mut add = |text: &str| entries.push(FieldLine { hash: hash(text), line: position.line + lines_before });

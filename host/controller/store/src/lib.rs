@@ -36,7 +36,7 @@ pub use object::Object;
 pub use objects::{Difference, Objects};
 pub use packed::{Interner, Packed, write_packed_json};
 pub use raw::{Extent, RawChange, RawKey, RawObject, Transcript};
-pub use resource::{WatchedResource, group_of};
+pub use resource::{WatchedResource, api_group};
 pub use selector::{FieldSelector, InvalidSelector, LabelSelector};
 pub use snapshot::{Changes, Presence, Read, ReadError, Selection, Snapshot, Stamp};
 pub use store::{Changed, Overlay, Store, UnknownResource};

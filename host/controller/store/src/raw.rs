@@ -14,7 +14,7 @@ use haptic_model::{Digest, ObjectRef, SourceLocation};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{FieldLines, group_of, strings};
+use crate::{FieldLines, api_group, strings};
 
 /// The identity of an object in a source: API group, kind, namespace and name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -187,8 +187,8 @@ impl RawObject {
     /// only for metadata-only objects, where nothing else reveals a change to the body.
     pub fn content(&self) -> Digest {
         match self.extent {
-            Extent::Whole => Digest::of(self.json.as_bytes()),
-            Extent::Metadata => Digest::of([&*self.json, &*self.resource_version].concat().as_bytes()),
+            Extent::Whole => Digest::compute(self.json.as_bytes()),
+            Extent::Metadata => Digest::compute([&*self.json, &*self.resource_version].concat().as_bytes()),
         }
     }
 
@@ -221,7 +221,7 @@ impl RawObject {
 
     /// Returns the API group, which is empty for the core group.
     pub fn group(&self) -> &str {
-        group_of(&self.api_version)
+        api_group(&self.api_version)
     }
 
     /// Strictly decodes one of haptic's own kinds.

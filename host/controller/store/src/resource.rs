@@ -132,13 +132,13 @@ impl WatchedResource {
     }
 
     /// Returns true if this resource has the API group and plural name, in any version.
-    pub fn is_of(&self, group: &str, resources: &str) -> bool {
-        self.resources == resources && self.versions.iter().any(|version| group_of(version) == group)
+    pub fn matches_resource(&self, group: &str, resources: &str) -> bool {
+        self.resources == resources && self.versions.iter().any(|version| api_group(version) == group)
     }
 
     /// Returns true if this resource watches the group and kind, in any version.
     pub(crate) fn serves_group(&self, group: &str, kind: &str) -> bool {
-        self.versions.iter().any(|version| group_of(version) == group) && self.is_kind(kind)
+        self.versions.iter().any(|version| api_group(version) == group) && self.is_kind(kind)
     }
 
     /// Returns true if the object matches the namespaces and selectors.
@@ -170,7 +170,7 @@ impl WatchedResource {
 
     /// Returns the default kind for an object that omits it.
     pub(crate) fn assumed_kind(&self) -> String {
-        self.kind.clone().unwrap_or_else(|| kind_of(&self.resources))
+        self.kind.clone().unwrap_or_else(|| guess_kind(&self.resources))
     }
 
     /// Returns true if this resource has the kind, regardless of group and version.
@@ -178,7 +178,7 @@ impl WatchedResource {
         // Every object is offered to every resource, and most kinds differ in their first letter.
         let has_plural = || {
             self.resources.starts_with(|first: char| kind.starts_with([first, first.to_ascii_uppercase()]))
-                && plural_of(kind) == self.resources
+                && pluralize(kind) == self.resources
         };
         self.kind.as_ref().map_or_else(has_plural, |expected| expected == kind)
     }
@@ -220,12 +220,12 @@ impl ErrorCollector<'_> {
 }
 
 /// Returns the group of an API version, which is empty for the core group.
-pub fn group_of(version: &str) -> &str {
+pub fn api_group(version: &str) -> &str {
     version.split_once('/').map_or("", |(group, _)| group)
 }
 
 /// Pluralizes a kind as Kubernetes does.
-pub(crate) fn plural_of(kind: &str) -> String {
+pub(crate) fn pluralize(kind: &str) -> String {
     let singular = kind.to_ascii_lowercase();
     let consonant = |c: char| !matches!(c, 'a' | 'e' | 'i' | 'o' | 'u');
     if singular == "endpoints" {
@@ -241,7 +241,7 @@ pub(crate) fn plural_of(kind: &str) -> String {
 }
 
 /// Guesses the kind from a plural name. For unknown kinds, only the first letter is capitalized.
-fn kind_of(plural: &str) -> String {
+fn guess_kind(plural: &str) -> String {
     const KNOWN: [&str; 19] = [
         "BackendTLSPolicy",
         "ConfigMap",
@@ -263,7 +263,7 @@ fn kind_of(plural: &str) -> String {
         "TLSRoute",
         "UDPRoute",
     ];
-    if let Some(kind) = KNOWN.into_iter().find(|kind| plural_of(kind) == plural) {
+    if let Some(kind) = KNOWN.into_iter().find(|kind| pluralize(kind) == plural) {
         return kind.to_owned();
     }
     let singulars = [
@@ -271,7 +271,7 @@ fn kind_of(plural: &str) -> String {
         plural.strip_suffix("es").map(str::to_owned),
         plural.strip_suffix('s').map(str::to_owned),
     ];
-    let singular = singulars.into_iter().flatten().find(|singular| plural_of(singular) == plural);
+    let singular = singulars.into_iter().flatten().find(|singular| pluralize(singular) == plural);
     let singular = singular.unwrap_or_else(|| plural.to_owned());
     let mut letters = singular.chars();
     letters.next().map_or_else(String::new, |first| first.to_ascii_uppercase().to_string() + letters.as_str())

@@ -235,7 +235,7 @@ impl Snapshot {
 
     /// Returns this snapshot with all objects of some namespaces as they are in `other`, a snapshot of the same store.
     #[must_use]
-    pub fn with_namespaces_of(&self, other: &Self, is_wanted: impl Fn(&str) -> bool) -> Self {
+    pub fn with_namespaces_from(&self, other: &Self, is_wanted: impl Fn(&str) -> bool) -> Self {
         let mut mixed = self.clone();
         for (name, state) in &mut mixed.resources {
             let Some(theirs) = other.resources.get(name).filter(|resource| resource.revision != state.revision) else {
@@ -274,7 +274,7 @@ impl Snapshot {
     /// Returns the objects of a resource that `other` lacks or has in another version. The cost follows the changes.
     pub fn changed_objects(&self, other: &Self, resource: &str) -> Vec<Arc<Object>> {
         let (Some(ours), Some(theirs)) = (self.resources.get(resource), other.resources.get(resource)) else {
-            return self.of_resource(resource).cloned().collect();
+            return self.objects_by_resource(resource).cloned().collect();
         };
         let changed = theirs.objects.diff(&ours.objects).filter_map(|difference| match difference {
             DiffItem::Add(_, object) | DiffItem::Update { new: (_, object), .. } => Some(Arc::clone(object)),
@@ -309,14 +309,14 @@ impl Snapshot {
 
     /// Returns the stored objects of a kind across all resources. Unlike template reads it never fetches or blocks, so
     /// on-demand objects are metadata-only.
-    pub fn of_kind(&self, kind: &str) -> impl Iterator<Item = &Arc<Object>> {
+    pub fn objects_by_kind(&self, kind: &str) -> impl Iterator<Item = &Arc<Object>> {
         // All objects of a resource have the same kind, so the first mismatch ends the scan.
         let is_wanted = move |object: &&Arc<Object>| &*object.reference().kind == kind;
         self.resources.values().flat_map(move |state| state.objects.values().take_while(is_wanted))
     }
 
     /// Returns the objects of a resource as they are stored, without fetching any.
-    pub fn of_resource(&self, resource: &str) -> impl Iterator<Item = &Arc<Object>> {
+    pub fn objects_by_resource(&self, resource: &str) -> impl Iterator<Item = &Arc<Object>> {
         self.resources.get(resource).into_iter().flat_map(|state| state.objects.values())
     }
 

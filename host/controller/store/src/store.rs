@@ -239,7 +239,7 @@ impl Store {
         let mut changed = Changed::default();
         let index = self.index(resource)?;
         let resource = &mut self.resources[index];
-        let kept: HashSet<NamespacedName> = objects.iter().map(|object| NamespacedName::of(object)).collect();
+        let kept: HashSet<NamespacedName> = objects.iter().map(|object| NamespacedName::from_object(object)).collect();
         let removed: Vec<NamespacedName> = resource.existing().filter(|identity| !kept.contains(identity)).collect();
         for identity in removed {
             resource.remove(&identity, &mut changed);
@@ -342,7 +342,7 @@ impl Resource {
             }
             // The object is now in a version that this resource does not watch, so remove it.
             RawChange::Upsert(object) if self.spec.serves_group(object.group(), &object.kind) => {
-                self.remove(&NamespacedName::of(object), changed);
+                self.remove(&NamespacedName::from_object(object), changed);
             }
             RawChange::Delete(key) if self.spec.serves_group(&key.group, &key.kind) => {
                 self.remove(&NamespacedName::named(key), changed);
@@ -442,7 +442,7 @@ impl Resource {
     ) -> Option<ResourceState> {
         let (identity, shaping) = match change {
             RawChange::Upsert(object) if self.spec.serves(&object.api_version, &object.kind) => {
-                (NamespacedName::of(object), self.shape(object, interner))
+                (NamespacedName::from_object(object), self.shape(object, interner))
             }
             RawChange::Delete(key) if self.spec.serves_group(&key.group, &key.kind) => {
                 (NamespacedName::named(key), Shaping::NotSelected)
@@ -553,7 +553,7 @@ impl Changed {
 // === impl NamespacedName ===
 
 impl NamespacedName {
-    fn of(object: &RawObject) -> Self {
+    fn from_object(object: &RawObject) -> Self {
         Self { namespace: Arc::clone(&object.namespace), name: Arc::clone(&object.name) }
     }
 

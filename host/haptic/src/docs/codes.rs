@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use haptic_command::markdown::{self, Row, codes_of};
+use haptic_command::markdown::{self, Row, row_codes};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -32,7 +32,7 @@ const PAGES: [&str; 3] =
 
 pub(super) fn all() -> BTreeSet<&'static str> {
     let pages = PAGES.iter().filter_map(|path| Page::at(path));
-    pages.flat_map(|page| markdown::rows(page.text)).flat_map(|row| codes_of(&row)).collect()
+    pages.flat_map(|page| markdown::rows(page.text)).flat_map(|row| row_codes(&row)).collect()
 }
 
 // === impl Explanation ===
@@ -42,7 +42,7 @@ impl Explanation {
         let code = all().into_iter().find(|code| code.eq_ignore_ascii_case(name))?;
         let mut entries = Vec::new();
         for section in PAGES.into_iter().filter_map(Page::at).flat_map(Page::sections) {
-            let rows = markdown::rows(section.own_text).into_iter().filter(|row| codes_of(row).contains(&code));
+            let rows = markdown::rows(section.own_text).into_iter().filter(|row| row_codes(row).contains(&code));
             entries.extend(rows.map(|row| CodeEntry::new(code, &section, &row)));
         }
         Some(Self { code, entries })

@@ -32,7 +32,7 @@ pub(super) fn for_topic(name: &str) -> Vec<String> {
 }
 
 /// Returns the section of a page with a similar anchor, or else all its sections.
-pub(super) fn sections_of(page: Page, anchor: &str) -> Vec<String> {
+pub(super) fn similar_sections(page: Page, anchor: &str) -> Vec<String> {
     let sections = page.sections();
     let anchors: Vec<_> = sections.iter().map(|section| section.anchor.as_str()).collect();
     let similar = nearest(anchor, &anchors);

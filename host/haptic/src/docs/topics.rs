@@ -34,7 +34,7 @@ fn resolve_with<'a>(topic: &'a str, moves: &[Move]) -> Option<Target<'a>> {
     }
     let old_anchor = markdown::anchor(anchor);
     let mut sections = moves.iter().filter(|moved| moved.old_anchor == old_anchor);
-    if let Some(moved) = sections.clone().find(|moved| moved.old_topic == topic_of(name)) {
+    if let Some(moved) = sections.clone().find(|moved| moved.old_topic == normalize_topic(name)) {
         return Some(moved.target);
     }
     let page = whole?.page;
@@ -50,7 +50,7 @@ fn resolve_with<'a>(topic: &'a str, moves: &[Move]) -> Option<Target<'a>> {
 
 /// Finds a page by its path, its topic, an old topic, or a last part that only one topic has, in this order.
 fn find_page(name: &str, moves: &[Move]) -> Option<Target<'static>> {
-    let topic = topic_of(name);
+    let topic = normalize_topic(name);
     let last_part = format!("/{topic}");
     let whole = |page| Target { page, anchor: "" };
     let moved_pages = || moves.iter().filter(|moved| moved.old_anchor.is_empty());
@@ -69,7 +69,7 @@ fn lines(text: &str) -> impl Iterator<Item = &str> {
     text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
-fn topic_of(name: &str) -> String {
+fn normalize_topic(name: &str) -> String {
     without_decoration(name.trim_start_matches("./").trim_end_matches('/')).to_lowercase()
 }
 
@@ -84,7 +84,11 @@ impl Move {
         let (old, new) = line.split_once(' ')?;
         let (old_name, old_anchor) = split_anchor(old);
         let (path, anchor) = split_anchor(new);
-        Some(Self { old_topic: topic_of(old_name), old_anchor, target: Target { page: Page::at(path)?, anchor } })
+        Some(Self {
+            old_topic: normalize_topic(old_name),
+            old_anchor,
+            target: Target { page: Page::at(path)?, anchor },
+        })
     }
 }
 

@@ -97,7 +97,7 @@ fn report_unreadable(report: &mut Report, topic: &'static str, checked: Result<(
     }
 }
 
-fn name_of(object: &Value) -> &str {
+fn object_name(object: &Value) -> &str {
     text(&object["metadata"]["name"])
 }
 
@@ -121,7 +121,7 @@ fn flag<'a>(pod: &'a Value, name: &str) -> Option<&'a str> {
 impl<'a> Installation<'a> {
     fn new(api: &'a Api, config: &'a Value, pods: &'a [Value]) -> Self {
         let namespace = text(&config["metadata"]["namespace"]);
-        let name = name_of(config);
+        let name = object_name(config);
         let is_current = |pod: &&Value| {
             pod["metadata"]["deletionTimestamp"].is_null()
                 && !matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed")

@@ -50,7 +50,7 @@ pub(super) fn check(
             continue;
         }
         let about = |text: String| format!("{kind} {name}: {text}");
-        for observation in runtime.block_on(diagnose(&spec, &origins_of(id, &files)))? {
+        for observation in runtime.block_on(diagnose(&spec, &check_origins(id, &files)))? {
             match observation {
                 Observation::Works(text) => report.ok(TOPIC, about(text)),
                 Observation::Warning(text, remedy) => report.warn(TOPIC, about(text), remedy),
@@ -92,7 +92,7 @@ fn read_state(root: &Path) -> anyhow::Result<Files> {
 }
 
 /// Returns the origins of the routes with a check. A map's key is `HOST/PATH` or `LISTENER|HOST|PATH`.
-fn origins_of(id: &str, files: &Files) -> BTreeSet<String> {
+fn check_origins(id: &str, files: &Files) -> BTreeSet<String> {
     let maps = files.iter().filter(|(path, _)| path.starts_with(MAPS_DIRECTORY));
     let keys = maps
         .flat_map(|(_, text)| text.lines())

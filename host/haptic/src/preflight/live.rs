@@ -73,7 +73,7 @@ impl ClusterReader {
         }
         let states = states.borrow().clone();
         let findings = resources.iter().filter_map(|resource| sync_finding(resource, &states)).collect();
-        Ok((resources.iter().map(|resource| ResourceLine::of_cluster(resource, &states, store)).collect(), findings))
+        Ok((resources.iter().map(|resource| ResourceLine::from_cluster(resource, &states, store)).collect(), findings))
     }
 }
 
@@ -108,11 +108,11 @@ fn apply(store: &mut Store, update: &Update) {
 // === impl ResourceLine ===
 
 impl ResourceLine {
-    pub(super) fn of_dump(resource: &WatchedResource, store: &Store) -> Self {
+    pub(super) fn from_dump(resource: &WatchedResource, store: &Store) -> Self {
         Self { name: resource.name.clone(), detail: resource.versions.join(" or "), objects: count(resource, store) }
     }
 
-    fn of_cluster(resource: &WatchedResource, states: &States, store: &Store) -> Self {
+    fn from_cluster(resource: &WatchedResource, states: &States, store: &Store) -> Self {
         let state = states.get(&resource.name);
         let detail = match state.and_then(ResourceState::served) {
             Some(served) => served.api_version.to_string(),

@@ -61,7 +61,7 @@ async fn send_on(
     let body = body.map_err(|error| anyhow!("reading the response body: {error}"))?.to_bytes();
     Ok(Exchange {
         status: head.status.as_u16(),
-        headers: headers_of(&head.headers),
+        headers: convert_headers(&head.headers),
         body: String::from_utf8_lossy(&body).into_owned(),
         backends: Vec::new(),
         received: Vec::new(),
@@ -74,7 +74,7 @@ pub(super) fn socket_for(address: IpAddr) -> io::Result<TcpSocket> {
     if address.is_ipv6() { TcpSocket::new_v6() } else { TcpSocket::new_v4() }
 }
 
-pub(super) fn headers_of(map: &HeaderMap) -> Headers {
+pub(super) fn convert_headers(map: &HeaderMap) -> Headers {
     let mut headers = Headers::new();
     for (name, value) in map {
         headers.entry(name.to_string()).or_default().push(String::from_utf8_lossy(value.as_bytes()).into_owned());

@@ -18,7 +18,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use crate::request_test::client::{headers_of, socket_for};
+use crate::request_test::client::{convert_headers, socket_for};
 
 /// The first byte of a TLS handshake.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -111,7 +111,7 @@ async fn respond(
     if state.received.len() < MAX_RECEIVED {
         let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
         let method = head.method.to_string();
-        let headers = headers_of(&head.headers);
+        let headers = convert_headers(&head.headers);
         state.received.push(ReceivedRequest { server, method, path, headers });
     }
     let BackendResponse { status, headers, body } = state.response.clone();

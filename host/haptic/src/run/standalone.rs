@@ -92,7 +92,7 @@ impl StandaloneArgs {
         let console = logging::never_block()?;
         let choice = match haproxy.as_slice() {
             [] => HaproxyChoice::any(),
-            [one] => HaproxyChoice::of(one.clone()),
+            [one] => HaproxyChoice::from_path(one.clone()),
             _ => bail!("--haproxy can be given only once in standalone mode"),
         };
         let binary = choice.find()?;

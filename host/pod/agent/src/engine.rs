@@ -326,7 +326,7 @@ impl AgentTask {
                 let _ = reply.send(Serving { running_plan, pending_deletes, failed_checks, ..self.serving() });
             }
             AgentRequest::Apply { body, reply } => {
-                let summary = apply::ApplySummary::of(&body);
+                let summary = apply::ApplySummary::from_body(&body);
                 let is_delta = body.manifest.delta.is_some();
                 let span = info_span!("apply", correlation = summary.correlation());
                 let outcome = match self.apply(*body).instrument(span).await {

@@ -109,7 +109,7 @@ mod tests {
     use crate::record::{Before, KnownSet};
 
     fn set(number: u64) -> KnownSet {
-        let tree = Digest::of(&number.to_be_bytes());
+        let tree = Digest::compute(&number.to_be_bytes());
         KnownSet { plan: PlanId(tree), tree }
     }
 

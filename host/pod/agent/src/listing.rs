@@ -102,7 +102,7 @@ mod tests {
         let sizes = [CONFIG_PATH, "maps/a.map", "note"].map(|name| (path(name), 10)).into();
         let changed = changed.iter().map(|(name, size)| ManifestFile {
             path: path(name),
-            digest: Digest::of(b""),
+            digest: Digest::compute(b""),
             size: *size,
             kind: FileKind::General,
             sensitive: false,

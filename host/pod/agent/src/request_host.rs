@@ -159,7 +159,7 @@ fn read_retired(directory: &Path) -> Result<Table, AgentError> {
             let _ = fs::remove_file(entry.path());
             continue;
         };
-        table.set(CheckFile::parse(&path, Digest::of(&content), &content));
+        table.set(CheckFile::parse(&path, Digest::compute(&content), &content));
         table.retire(&path);
     }
     Ok(table)

@@ -114,7 +114,7 @@ impl Tree {
     /// Returns whether this is the tree's digest. Earlier releases recorded a list of SHA-256 digests at any size.
     pub(crate) fn has_digest(&self, digest: Digest) -> bool {
         self.files.digest_after(&[]) == digest
-            || self.hash(|content| Digest::of(&content)).is_ok_and(|files| list_digest(&files) == digest)
+            || self.hash(|content| Digest::compute(&content)).is_ok_and(|files| list_digest(&files) == digest)
     }
 
     /// Reads and hashes every file of the tree.
@@ -509,11 +509,11 @@ mod tests {
         for number in 100..300 {
             let content = vec![b'x'; if number == 100 { Content::LARGE_BYTES } else { 1 }];
             fs::write(base.path().join(number.to_string()), &content).unwrap();
-            framer.field(number.to_string()).field(Digest::of(&content).as_bytes());
+            framer.field(number.to_string()).field(Digest::compute(&content).as_bytes());
         }
         let tree = Tree::open(base.path()).unwrap();
         let recorded = framer.finish();
-        assert!(tree.has_digest(recorded) && !tree.has_digest(Digest::of(b"")));
+        assert!(tree.has_digest(recorded) && !tree.has_digest(Digest::compute(b"")));
     }
 
     #[test]
@@ -524,11 +524,16 @@ mod tests {
         for (offset, replaced) in [(5, 0), (6, 0), (5, 1), (u64::MAX, 0), (u64::MAX, 1), (1, u64::MAX)] {
             let file = ManifestFile {
                 path: FilePath::new("file").unwrap(),
-                digest: Digest::of(b"shortnew"),
+                digest: Digest::compute(b"shortnew"),
                 size: 8,
                 kind: FileKind::General,
                 sensitive: false,
-                patch: Some(haptic_agent_api::FilePatch { base: Digest::of(b"short"), offset, replaced, length: 3 }),
+                patch: Some(haptic_agent_api::FilePatch {
+                    base: Digest::compute(b"short"),
+                    offset,
+                    replaced,
+                    length: 3,
+                }),
                 further_ranges: Vec::new(),
             };
             let is_valid = (offset, replaced) == (5, 0);

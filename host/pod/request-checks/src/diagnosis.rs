@@ -81,7 +81,7 @@ async fn check_tokens(jwt: &Jwt, found: &mut Vec<Observation>) {
 }
 
 fn check_token_keys(jwt: &Jwt, keys: &KeySet, found: &mut Vec<Observation>) {
-    let offered = algorithms_of(keys, found);
+    let offered = key_algorithms(keys, found);
     let usable: Vec<_> = jwt
         .algorithms
         .iter()
@@ -96,7 +96,7 @@ fn check_token_keys(jwt: &Jwt, keys: &KeySet, found: &mut Vec<Observation>) {
     });
 }
 
-fn algorithms_of(keys: &KeySet, found: &mut Vec<Observation>) -> BTreeSet<String> {
+fn key_algorithms(keys: &KeySet, found: &mut Vec<Observation>) -> BTreeSet<String> {
     let remedy = "replace it if the provider signs with it";
     found.extend(keys.skipped.iter().map(|reason| Observation::Warning(reason.clone(), remedy.to_owned())));
     keys.algorithms().map(|algorithm| format!("{algorithm:?}")).collect()
@@ -137,7 +137,7 @@ fn check_capabilities(oidc: &Oidc, metadata: &Metadata, keys: &KeySet, found: &m
             found.push(Observation::Warning(format!("`{list}` does not have {value}"), remedy.to_owned()));
         }
     }
-    let mut usable = algorithms_of(keys, found);
+    let mut usable = key_algorithms(keys, found);
     let signed = metadata.list("id_token_signing_alg_values_supported");
     usable.extend(signed.iter().filter(|name| name.starts_with("HS")).map(|name| (*name).to_owned()));
     usable.retain(|name| signed.is_empty() || signed.contains(&name.as_str()));

@@ -104,7 +104,7 @@ impl Jwt {
             }
             (None, _) => {
                 let sources = spec.bearer_key_sources(json).into_iter();
-                Keys::Providers(sources.map(|source| providers.of(spec, source)).collect::<Result<_, _>>()?)
+                Keys::Providers(sources.map(|source| providers.get_or_create(spec, source)).collect::<Result<_, _>>()?)
             }
         };
         Ok(Self {
@@ -171,7 +171,7 @@ impl Check for Jwt {
                 Ok(self.cached(token, keys).unwrap_or_else(verify))
             }
             Keys::Providers(providers) => {
-                let Some(provider) = provider_of(providers, token) else {
+                let Some(provider) = select_provider(providers, token) else {
                     return Ok(challenge(401, "invalid_token", &InvalidToken::Issuer.to_string()));
                 };
                 let mut snapshot = provider.snapshot().await?;
@@ -188,7 +188,7 @@ impl Check for Jwt {
 }
 
 /// Returns the provider of the token's issuer, so that no issuer can sign for another.
-fn provider_of<'a>(providers: &'a [Arc<Provider>], token: &[u8]) -> Option<&'a Arc<Provider>> {
+fn select_provider<'a>(providers: &'a [Arc<Provider>], token: &[u8]) -> Option<&'a Arc<Provider>> {
     if let [only] = providers {
         return Some(only);
     }

@@ -135,7 +135,7 @@ impl Oidc {
         let (cookie_key, unshared_key) = settings.cookie_keys(spec, session_secret);
 
         let source = spec.login_key_source().ok_or_else(|| invalid("the issuer is missing"))?;
-        let provider = providers.of(spec, source)?;
+        let provider = providers.get_or_create(spec, source)?;
         let claim_rules = ClaimRules::new(settings.required_claims.split_off(0), settings.claim_headers.split_off(0))?;
         let client = Client::new(spec, &settings, trimmed(client_secret), claim_rules, provider)?;
         Ok(Self {

@@ -139,7 +139,7 @@ impl Provider {
 
     /// Uses the keys of an earlier process or another pod, with their age, unless it has keys.
     pub(crate) fn adopt(&self, fetched: &FetchedKeys) {
-        let age = fetch::age_of(fetched).filter(|age| *age < MAX_AGE);
+        let age = fetch::keys_age(fetched).filter(|age| *age < MAX_AGE);
         let Some(requested_at) = age.and_then(|age| Instant::now().checked_sub(age)) else { return };
         if self.state.borrow().has_keys() {
             return;

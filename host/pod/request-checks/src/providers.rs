@@ -65,7 +65,11 @@ impl Providers {
     }
 
     /// Returns the provider for one of a check's sources. It does no I/O.
-    pub(crate) fn of(&mut self, spec: &CheckSpec, source: KeySource<'_>) -> Result<Arc<Provider>, CheckError> {
+    pub(crate) fn get_or_create(
+        &mut self,
+        spec: &CheckSpec,
+        source: KeySource<'_>,
+    ) -> Result<Arc<Provider>, CheckError> {
         let source = Source::new(spec, source)?;
         let known = self.providers.entry((source.id, source.access)).or_default();
         let provider = known.upgrade().unwrap_or_else(|| Arc::new(Provider::new(source)));

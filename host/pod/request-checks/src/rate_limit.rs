@@ -42,7 +42,7 @@ impl RateLimit {
         Ok(Self {
             tenant: spec.tenant.clone(),
             owner: spec.owner.clone(),
-            local: Mutex::new(LocalLimit::new(&rates, &store.local_budgets.of(&spec.tenant))),
+            local: Mutex::new(LocalLimit::new(&rates, &store.local_budgets.tenant_budget(&spec.tenant))),
             store_timeout: Duration::from_millis(spec.timeout_ms) / 2,
             key,
             rates,
@@ -54,7 +54,7 @@ impl RateLimit {
     /// Identifies the client by a digest, because a header may be a credential and may be long.
     fn client(&self, request: &CheckRequest) -> u128 {
         let mut context = Context::new(&SHA256);
-        let (source, value) = self.key.of(request);
+        let (source, value) = self.key.extract(request);
         for part in [self.owner.as_bytes(), source.as_bytes(), &value] {
             context.update(&(part.len() as u64).to_be_bytes());
             context.update(part);

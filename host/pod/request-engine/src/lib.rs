@@ -43,7 +43,7 @@ pub use crate::{
     protection::{FragmentReader, Protection},
     request::{BodyState, Forwarding, Listener, Request, RouteQuery},
     response::ResponsePlan,
-    routing::{CLOSED_PATH_BACKEND, FoundRoute, INVALID_BACKEND, TargetText, host_names, tenant_of},
+    routing::{CLOSED_PATH_BACKEND, FoundRoute, INVALID_BACKEND, TargetText, host_names, route_tenant},
     stages::{Connection, IncomingRequest, Protocol, RouteNeeds, Stage, StageSettings, Variables},
 };
 

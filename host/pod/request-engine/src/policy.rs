@@ -34,7 +34,7 @@ use crate::{
     Request, Search, TargetEdit,
     paths::{self, split_target},
     pattern::{Groups, find_groups},
-    routing::{CHALLENGE_PATH, tenant_of},
+    routing::{CHALLENGE_PATH, route_tenant},
     target::{Level, ParsedTarget},
 };
 
@@ -234,7 +234,7 @@ impl<'a> Evaluation<'a> {
     }
 
     fn tenant(&self) -> &'a str {
-        tenant_of(self.request.route)
+        route_tenant(self.request.route)
     }
 
     /// Returns the path with its escapes, before any rewrite.
@@ -243,7 +243,7 @@ impl<'a> Evaluation<'a> {
     }
 
     fn find(&mut self, pattern: &str, subject: &[u8]) -> Step<Option<Groups>> {
-        Ok(find_groups(self.environment, tenant_of(self.request.route), Search { pattern, subject })?)
+        Ok(find_groups(self.environment, route_tenant(self.request.route), Search { pattern, subject })?)
     }
 
     /// Responds with the configuration's page for the status, or else with a short text.
@@ -257,7 +257,7 @@ impl<'a> Evaluation<'a> {
         }
         let body = match body {
             None if self.engine.settings.error_pages.contains(&status) => ReplyBody::ErrorPage,
-            body => ReplyBody::Text(body.unwrap_or_else(|| reason_of(status).into())),
+            body => ReplyBody::Text(body.unwrap_or_else(|| reason_phrase(status).into())),
         };
         Reply { status, headers, body }.into()
     }
@@ -282,7 +282,7 @@ impl<'a> Evaluation<'a> {
     }
 }
 
-pub(crate) fn reason_of(status: u16) -> &'static str {
+pub(crate) fn reason_phrase(status: u16) -> &'static str {
     match status {
         400 => "bad request\n",
         401 => "authentication required\n",
@@ -311,6 +311,6 @@ impl<T: Into<Interrupt>> From<T> for Stop {
     }
 }
 
-fn status_of(number: u64) -> Result<u16, EngineError> {
+fn to_status(number: u64) -> Result<u16, EngineError> {
     u16::try_from(number).map_err(|_| EngineError::InvalidTarget)
 }

@@ -38,7 +38,12 @@ struct Clients {
 impl Protection {
     /// Analyses the parameters of a target, in which fragments are expanded. Each path of its route starts with `path`.
     /// `trusted_peers` are the networks that the settings allow to name any client.
-    pub fn of(parameters: &str, path: &str, trusted_peers: &[String], fragment: FragmentReader<'_>) -> Self {
+    pub fn from_parameters(
+        parameters: &str,
+        path: &str,
+        trusted_peers: &[String],
+        fragment: FragmentReader<'_>,
+    ) -> Self {
         let Some(target) = ParsedTarget::parse(parameters) else { return Self::None };
         let has_snippet_lists =
             target.levels.iter().flat_map(|level| level.server.iter().chain(&level.location)).any(has_address_list);

@@ -10,7 +10,7 @@ use crate::{
     Subresponse,
     headers::{escape_value, is_hop_header},
     pattern::find_groups,
-    policy::{Stickiness, reason_of},
+    policy::{Stickiness, reason_phrase},
     target::ParsedTarget,
     template::{Part, parts},
 };
@@ -100,14 +100,14 @@ impl ResponsePlan {
     /// Adds the edits of the [`Self::checks`], and returns their replacement of the response.
     pub fn apply_review(&mut self, review: Option<&Review>) -> Option<Reply> {
         let reply = |status, headers, body: &[u8]| {
-            let body = if body.is_empty() { reason_of(status).as_bytes() } else { body };
+            let body = if body.is_empty() { reason_phrase(status).as_bytes() } else { body };
             Reply { status, headers, body: ReplyBody::Text(body.to_vec()) }
         };
         let checks = self.checks.take()?;
         let Some(review) = review else { return (!checks.are_optional).then(|| reply(503, Vec::new(), &[])) };
         for (id, edits) in &review.edits {
             if let Some(place) = self.edits.iter().position(|edit| matches!(edit, Edit::OfCheck(own) if own == id)) {
-                self.edits.splice(place..=place, Edit::all_of(edits));
+                self.edits.splice(place..=place, Edit::from_header_edits(edits));
             }
         }
         review.replacement.as_ref().map(|(status, headers, body)| reply(*status, headers.clone(), body))
@@ -169,7 +169,7 @@ impl Edit {
         Self::Add(name.as_ref().to_vec(), value.into())
     }
 
-    pub(crate) fn all_of(edits: &HeaderEdits) -> impl Iterator<Item = Self> {
+    pub(crate) fn from_header_edits(edits: &HeaderEdits) -> impl Iterator<Item = Self> {
         let added = edits.added.iter().map(|(name, value)| Self::add(name, &**value));
         edits.removed.iter().map(Self::remove).chain(added)
     }

@@ -65,7 +65,7 @@ fn parent_domains(host: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Returns the namespace in `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`.
-pub fn tenant_of(route: &str) -> &str {
+pub fn route_tenant(route: &str) -> &str {
     route.rsplit('/').nth(1).unwrap_or_default()
 }
 
@@ -172,7 +172,7 @@ impl<'a> Router<'a> {
     ) -> Result<bool, Interrupt> {
         // The backend of a route on a listener may be in another namespace than the route.
         let of_backend = target.backend.split('_').next().unwrap_or_default();
-        for owner in [of_backend].into_iter().chain(listener.map(|_| tenant_of(target.route))) {
+        for owner in [of_backend].into_iter().chain(listener.map(|_| route_tenant(target.route))) {
             if self.lookup(MapName::ClosedNamespaces, &[owner.as_bytes()])?.is_none() {
                 continue;
             }

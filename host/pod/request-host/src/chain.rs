@@ -64,7 +64,7 @@ pub(crate) fn error_page(status: u16) -> Response {
     Response { status, headers: Vec::new(), body: Vec::new() }
 }
 
-fn response_of(failure: Failure) -> Response {
+fn failure_response(failure: Failure) -> Response {
     match failure {
         Failure::WithPage { page, .. } => page,
         Failure::BodyTooLarge => error_page(413),
@@ -97,14 +97,14 @@ impl Checks {
         let mut ids = call.check_ids.split(',');
         let mut response = loop {
             let Some(id) = ids.next() else {
-                let response = NetEdits::of_response(Vec::new(), all_response_edits);
+                let response = NetEdits::for_response(Vec::new(), all_response_edits);
                 let claims = request.claims.clone().filter(|_| call.has_more);
                 return Verdict::Continue(Admission { response, claims, ..admission });
             };
             let Some(check) = self.get(id) else { break self.report_missing(record) };
             let Decided { decision, effects } = match record.run(&check, &request, call.bytes).await {
                 Ok(decided) => decided,
-                Err(failure) => break response_of(failure),
+                Err(failure) => break failure_response(failure),
             };
             if !effects.context.is_empty() {
                 record.contexts.push((id.to_owned(), effects.context));
@@ -124,7 +124,7 @@ impl Checks {
                 Decision::Respond(response) => break response,
             }
         };
-        response.headers = NetEdits::of_response(response.headers, all_response_edits).added;
+        response.headers = NetEdits::for_response(response.headers, all_response_edits).added;
         Verdict::Respond(response)
     }
 
@@ -139,7 +139,8 @@ impl Checks {
                     let response = Some(ResponseHead { context: context.unwrap_or_default(), ..head.clone() });
                     let request = Arc::new(CheckRequest { response, ..call.request.clone() });
                     let result = record.run(&check, &request, call.bytes).await;
-                    result.map_or_else(|failure| Decision::Respond(response_of(failure)), |decided| decided.decision)
+                    result
+                        .map_or_else(|failure| Decision::Respond(failure_response(failure)), |decided| decided.decision)
                 }
                 None => Decision::Respond(self.report_missing(record)),
             };
@@ -147,7 +148,7 @@ impl Checks {
                 Decision::Continue { response_edits, .. } if response_edits.is_empty() => {}
                 Decision::Continue { response_edits, .. } => {
                     head.headers = apply(head.headers, response_edits.clone());
-                    edits.push((id.to_owned(), NetEdits::of_response(Vec::new(), response_edits)));
+                    edits.push((id.to_owned(), NetEdits::for_response(Vec::new(), response_edits)));
                 }
                 Decision::Respond(mut response) => {
                     response.headers = apply(response.headers, Vec::new());
@@ -169,7 +170,7 @@ impl Checks {
 }
 
 fn apply(headers: haptic_request_api::Headers, edits: Vec<HeaderEdit>) -> haptic_request_api::Headers {
-    NetEdits::of_response(headers, edits).added
+    NetEdits::for_response(headers, edits).added
 }
 
 // === impl Record ===

@@ -86,7 +86,7 @@ impl LoadedCheck {
     async fn run_builtin(&self, check: &Arc<dyn Check>, request: &Arc<CheckRequest>) -> Result<Decision, Failure> {
         // A limit is always cheap, and must not wait behind the flood that it stops.
         if self.spec.kind == CheckKind::RateLimit {
-            return check.check(request).await.map_err(Failure::of);
+            return check.check(request).await.map_err(Failure::from_error);
         }
         let check = Arc::clone(check);
         let request = Arc::clone(request);

@@ -55,7 +55,7 @@ fn open_store(registry: &mut Registry) -> Store {
 }
 
 fn builtin(check: Result<impl Check + 'static, CheckError>) -> Result<Runner, Failure> {
-    Ok(Runner::Builtin(Arc::new(check.map_err(Failure::of)?)))
+    Ok(Runner::Builtin(Arc::new(check.map_err(Failure::from_error)?)))
 }
 
 fn compile(engine: &RequestEngine, sha256: &str, bytes: &[u8], image: Vec<u8>) -> Result<RequestModule, String> {
@@ -176,7 +176,7 @@ impl Control {
         let tenant = Arc::clone(tenant.or_insert_with(|| Arc::new(Tenant::new(&spec.tenant, *threads, state_memory))));
         let runner = self.runner(&spec, &tenant);
         let result = runner.as_ref().map(drop).map_err(Failure::to_string);
-        let report = self.reports.of(&spec);
+        let report = self.reports.get_or_create(&spec);
         self.checks.set(id, LoadedCheck::new(spec, report, runner, tenant));
         result
     }

@@ -14,7 +14,7 @@ pub(crate) struct NetEdits {
 
 impl NetEdits {
     /// Nets the edits of a response that has at least the fields `headers`.
-    pub(crate) fn of_response(headers: Headers, edits: Vec<HeaderEdit>) -> Self {
+    pub(crate) fn for_response(headers: Headers, edits: Vec<HeaderEdit>) -> Self {
         let mut net = Self::default();
         let own = headers.into_iter().map(|(name, value)| HeaderEdit::Add(name, value));
         for (name, removes, value) in own.chain(edits).map(split) {

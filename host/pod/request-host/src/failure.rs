@@ -23,7 +23,7 @@ pub(crate) enum Failure {
 // === impl Failure ===
 
 impl Failure {
-    pub(crate) fn of(error: impl std::error::Error) -> Self {
+    pub(crate) fn from_error(error: impl std::error::Error) -> Self {
         Self::Error(haptic_util::ErrorChain(&error).to_string())
     }
 }
@@ -32,7 +32,7 @@ impl From<CheckError> for Failure {
     fn from(error: CheckError) -> Self {
         match error {
             CheckError::WithPage { reason, page } => Self::WithPage { reason, page },
-            other => Self::of(other),
+            other => Self::from_error(other),
         }
     }
 }

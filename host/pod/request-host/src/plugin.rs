@@ -76,7 +76,7 @@ impl PluginCheck {
         plugin: &PluginSpec,
     ) -> Result<Self, Failure> {
         let may_block = !plugin.grants.urls.is_empty() || plugin.grants.state && store.is_configured();
-        let client = HttpClient::new(&plugin.grants.urls).map_err(Failure::of)?;
+        let client = HttpClient::new(&plugin.grants.urls).map_err(Failure::from_error)?;
         // The brackets delimit the names, whatever these contain.
         let key_prefix = serde_json::json!([spec.owner, plugin.name]).to_string().into();
         let template = Template {
@@ -85,7 +85,7 @@ impl PluginCheck {
                 settings: spec.settings.to_string(),
                 secrets: Arc::new(spec.secrets.clone()),
                 data,
-                ..InstanceOptions::of_plugin(format!("{}/{}", spec.tenant, plugin.name), plugin)
+                ..InstanceOptions::for_plugin(format!("{}/{}", spec.tenant, plugin.name), plugin)
             },
             services: Services { client, store, key_prefix },
             max_instances: if may_block { WAITING_INSTANCES } else { runtime.instances_per_check },

@@ -114,7 +114,7 @@ impl Reports {
         self.outcomes.get_or_create_owned(&with_outcome(&labels("", UNKNOWN_CHECK), Outcome::Missing))
     }
 
-    pub(crate) fn of(&mut self, spec: &CheckSpec) -> Arc<CheckReport> {
+    pub(crate) fn get_or_create(&mut self, spec: &CheckSpec) -> Arc<CheckReport> {
         let name = match &spec.kind {
             CheckKind::Jwt { .. } => "jwt",
             CheckKind::Oidc { .. } => "oidc",

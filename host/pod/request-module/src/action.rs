@@ -49,7 +49,8 @@ pub(crate) fn step(
     (txn, is_resumed, result): (Txn, bool, Value),
 ) -> Result<Wait> {
     let is_known = is_resumed || !txn.take("txn.waits")?.is_empty();
-    let mut session = if is_known { Session::of(&txn)? } else { (interface.start)(worker, &txn)?.attach(lua, &txn)? };
+    let mut session =
+        if is_known { Session::from_transaction(&txn)? } else { (interface.start)(worker, &txn)?.attach(lua, &txn)? };
     if is_resumed && session.admitted.is_none() {
         txn.unset("txn.decision")?;
         txn.unset("txn.hop_state")?;

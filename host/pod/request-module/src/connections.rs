@@ -12,7 +12,7 @@ use crate::{
 
 /// Sets the variables of the route for the name in `txn.host`. Without `txn.backend`, the rules close the connection.
 pub(crate) fn step(lua: &Lua, worker: &Worker, (txn, is_resumed): (Txn, bool)) -> Result<Wait> {
-    let mut session = if is_resumed { Session::of(&txn)? } else { Session::new([]).attach(lua, &txn)? };
+    let mut session = if is_resumed { Session::from_transaction(&txn)? } else { Session::new([]).attach(lua, &txn)? };
     if let Some(sleep) = session.remaining_sleep(worker) {
         return Ok(sleep);
     }

@@ -16,13 +16,13 @@ fn undecided() -> mlua::Error {
     mlua::Error::runtime("the request has no decision")
 }
 
-fn status_of(txn: &Txn) -> Result<u16> {
+fn response_status(txn: &Txn) -> Result<u16> {
     Ok(txn.sample("status", ())?.unwrap_or(0))
 }
 
 /// Applies the result of the plugins' response phases. The rules fail the response unless this removes their list.
 pub(crate) fn review_response(_: &Lua, _: &Worker, txn: Txn) -> Result<()> {
-    let mut session = Session::of(&txn)?;
+    let mut session = Session::from_transaction(&txn)?;
     let admitted = session.admitted.as_mut().ok_or_else(undecided)?;
     admitted.reply = admitted.response.apply_review(checks::read_review(&txn)?.as_ref());
     match &admitted.reply {
@@ -48,7 +48,7 @@ fn replace_decision(txn: &Txn, outcome: &str) -> Result<()> {
 
 /// Fetches the page for an error of the backend, and turns the decision into a reply with it.
 pub(crate) fn replace_error(lua: &Lua, worker: &Worker, (txn, _, result): (Txn, bool, Value)) -> Result<Wait> {
-    let mut session = Session::of(&txn)?;
+    let mut session = Session::from_transaction(&txn)?;
     let awaited = session.awaited.take();
     let admitted = session.admitted.as_mut().ok_or_else(undecided)?;
     if let Some(Awaited::Response(name)) = awaited {
@@ -59,7 +59,7 @@ pub(crate) fn replace_error(lua: &Lua, worker: &Worker, (txn, _, result): (Txn, 
     if admitted.reply.is_some() {
         return Ok(Wait::None);
     }
-    let Some(request) = admitted.response.error_page_request(status_of(&txn)?) else { return Ok(Wait::None) };
+    let Some(request) = admitted.response.error_page_request(response_status(&txn)?) else { return Ok(Wait::None) };
     let (wait, awaited) = subrequest::fetch(lua, worker, &txn, &request)?;
     session.awaited = Some(awaited);
     Ok(wait)
@@ -67,14 +67,14 @@ pub(crate) fn replace_error(lua: &Lua, worker: &Worker, (txn, _, result): (Txn, 
 
 /// Edits the response's headers. The rules fail the response unless this removes `txn.edits_response`.
 pub(crate) fn edit_response(lua: &Lua, worker: &Worker, txn: Txn) -> Result<()> {
-    let mut session = Session::of(&txn)?;
+    let mut session = Session::from_transaction(&txn)?;
     let admitted = session.admitted.as_mut().ok_or_else(undecided)?;
     let plan = std::mem::take(&mut admitted.response);
     let reply = admitted.reply.take();
     let edits = match reply.map(|reply| plan.edits_of_reply(&reply)).or_else(|| plan.fixed_edits()) {
         Some(edits) => edits,
         None => {
-            let status = status_of(&txn)?;
+            let status = response_status(&txn)?;
             let headers = txn.fetch("res_hdrs", ())?;
             let mut host = Host::new(lua, worker, Some(&txn), &mut session);
             plan.edits_of_response(&mut host, status, Headers::parse(&headers)).map_err(

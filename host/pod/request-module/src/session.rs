@@ -127,7 +127,7 @@ impl Session {
         data.borrow_mut()
     }
 
-    pub(crate) fn of(txn: &Txn) -> mlua::Result<UserDataRefMut<Self>> {
+    pub(crate) fn from_transaction(txn: &Txn) -> mlua::Result<UserDataRefMut<Self>> {
         txn.0.call_method("get_priv", ())
     }
 }

@@ -13,7 +13,7 @@ use std::{
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bstr::ByteSlice as _;
 use mlua::{BString, Lua, LuaString, ObjectLike as _, Result, Table, Value};
-use request_engine::{Headers, Remote, Subrequest, Subresponse, tenant_of};
+use request_engine::{Headers, Remote, Subrequest, Subresponse, route_tenant};
 
 use crate::{
     Txn, Worker,
@@ -49,8 +49,8 @@ pub(crate) fn fetch(lua: &Lua, worker: &Worker, txn: &Txn, request: &Subrequest)
     let route = txn.get::<String>("txn.route")?.unwrap_or_default();
     let filters = if request.reads_body { "page=1" } else { "-" };
     let internal =
-        format!("{}|{backend}|{method}|{filters}|{}/|{}", token(txn)?, tenant_of(&route), max_subrequests(worker)?);
-    let unresolved = request.remote.as_ref().filter(|remote| address_of(worker, remote).is_none());
+        format!("{}|{backend}|{method}|{filters}|{}/|{}", token(txn)?, route_tenant(&route), max_subrequests(worker)?);
+    let unresolved = request.remote.as_ref().filter(|remote| resolve_address(worker, remote).is_none());
     let argument = client_argument(lua, worker, request, ("x-haptic-internal", internal))?;
     Ok((Wait::Fetch(argument), Awaited::Response(unresolved.map(|remote| remote.name.clone()))))
 }
@@ -58,7 +58,7 @@ pub(crate) fn fetch(lua: &Lua, worker: &Worker, txn: &Txn, request: &Subrequest)
 pub(crate) fn mirror(lua: &Lua, worker: &Worker, txn: &Txn, request: &Subrequest, body: &[u8]) -> Result<Wait> {
     let internal = format!("{}|{}|{}", token(txn)?, request.backend, request.method);
     let argument = client_argument(lua, worker, request, ("x-haptic-mirror", internal))?;
-    argument.raw_set("tenant", tenant_of(&txn.get::<String>("txn.route")?.unwrap_or_default()))?;
+    argument.raw_set("tenant", route_tenant(&txn.get::<String>("txn.route")?.unwrap_or_default()))?;
     argument.raw_set("body", (!body.is_empty()).then(|| LuaString::wrap(body)))?;
     Ok(Wait::Mirror(argument))
 }
@@ -80,8 +80,9 @@ fn client_argument(lua: &Lua, worker: &Worker, request: &Subrequest, internal: (
         }
     }
     let remote = request.remote.as_ref();
-    let remote = remote
-        .map(|remote| [format!("{}|{}|{}", remote.name, remote.port, address_of(worker, remote).unwrap_or_default())]);
+    let remote = remote.map(|remote| {
+        [format!("{}|{}|{}", remote.name, remote.port, resolve_address(worker, remote).unwrap_or_default())]
+    });
     headers.raw_set("x-haptic-remote", remote)?;
     headers.raw_set(internal.0, [internal.1])?;
     let argument = lua.create_table_from([("headers", headers)])?;
@@ -94,7 +95,7 @@ fn known_address(worker: &Worker, name: &str) -> Rc<RefCell<Option<(String, Inst
     known
 }
 
-fn address_of(worker: &Worker, remote: &Remote) -> Option<String> {
+fn resolve_address(worker: &Worker, remote: &Remote) -> Option<String> {
     remote.address.clone().or_else(|| {
         let (address, expiry) = known_address(worker, &remote.name).borrow().clone()?;
         (expiry > Instant::now() && !address.is_empty()).then_some(address)

@@ -2,7 +2,7 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use mlua::{Lua, Result};
-use request_engine::{TlsSession, tenant_of};
+use request_engine::{TlsSession, route_tenant};
 use route_model::{read_block, write_block};
 
 use crate::{Txn, Worker, host::read_tls_session};
@@ -32,7 +32,7 @@ pub(crate) fn prepare(txn: &Txn, bytes: u64) -> Result<()> {
     let mut values = FACTS.iter().map(|name| txn.text(name)).collect::<Result<Vec<_>>>()?;
     values.extend([ticket.clone(), encode_tls_session(&read_tls_session(txn)?)]);
     txn.set_text("txn.upload_facts", BASE64_STANDARD.encode(write_block(values.iter().map(Vec::as_slice))).as_bytes())?;
-    txn.set_text("txn.upload", &[format!("{bytes}|{}|", tenant_of(&route)).as_bytes(), &ticket].concat())
+    txn.set_text("txn.upload", &[format!("{bytes}|{}|", route_tenant(&route)).as_bytes(), &ticket].concat())
 }
 
 /// Restores the variables behind the hop. The rules deny the request unless the last one is set.

@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn the_largest_set_fits_one_apply_body() {
-        let digest = Digest::of(b"");
+        let digest = Digest::compute(b"");
         let patch = Some(FilePatch { base: digest, offset: u64::MAX, replaced: u64::MAX, length: u64::MAX });
         let path = path(&"a".repeat(FilePath::MAX_BYTES));
         let entry = ManifestFile {

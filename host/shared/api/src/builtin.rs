@@ -42,12 +42,12 @@ pub fn validate(object: &Value) -> Vec<Violation> {
     let text = |field: &str| object[field].as_str().unwrap_or_default();
     let api_version = text("apiVersion");
     let kind = text("kind");
-    if let Some(schemas) = schemas::of_kind(api_version, kind) {
+    if let Some(schemas) = schemas::for_kind(api_version, kind) {
         let mut validator = Validator::new(schemas);
         validator.value(schemas.root(), object, &[]);
         return validator.violations;
     }
-    let mut validator = Validator::new(schemas::of_metadata());
+    let mut validator = Validator::new(schemas::for_metadata());
     let is_gateway_api = api_version.starts_with(gateway::GROUP_PREFIX);
     let intended =
         if is_gateway_api { gateway::misspelt_kind(kind) } else { schemas::misspelt_kind(api_version, kind) };

@@ -166,7 +166,7 @@ impl fmt::Display for OutputReason {
 
 impl ConfigReason {
     /// Returns the reason for a rejected configuration, which its first error decides.
-    pub fn of_rejection(findings: &[Finding]) -> Self {
+    pub fn from_rejection(findings: &[Finding]) -> Self {
         let first = findings.iter().find(|finding| finding.severity == Severity::Error).or(findings.first());
         match first.map(|finding| finding.code) {
             Some(FindingCode::RefusedByHAProxy) => Self::HAProxyValidationFailed,

@@ -275,7 +275,7 @@ impl Node {
 impl FieldList {
     const MAX_SEARCHED: usize = 16;
 
-    fn position_of(&mut self, name: &str) -> Option<Position> {
+    fn find_position(&mut self, name: &str) -> Option<Position> {
         if self.fields.len() <= Self::MAX_SEARCHED {
             return self.fields.iter().find(|field| field.name == name).map(|field| field.position);
         }
@@ -368,7 +368,7 @@ impl<'a> Reader<'a> {
                 continue;
             }
             let name = Cow::into_owned(name);
-            if let Some(first) = list.position_of(&name) {
+            if let Some(first) = list.find_position(&name) {
                 let message = format!("duplicate field `{name}`, first set on line {}", first.line);
                 let hint = match name.as_str() {
                     "apiVersion" | "kind" if depth == 0 => "separate the objects with a `---` line",
@@ -379,7 +379,7 @@ impl<'a> Reader<'a> {
             list.fields.push(Field { name, position, value });
         }
         for field in merged {
-            if list.position_of(&field.name).is_none() {
+            if list.find_position(&field.name).is_none() {
                 list.fields.push(field);
             }
         }

@@ -127,7 +127,7 @@ pub enum TimeoutCause {
 // === impl TimeoutCause ===
 
 impl TimeoutCause {
-    fn of(files: &FileSet) -> Self {
+    fn guess(files: &FileSet) -> Self {
         let config = files.get(CONFIG_PATH).map(|file| String::from_utf8_lossy(&file.content)).unwrap_or_default();
         if config.lines().any(|line| line.trim_start().starts_with("lua-load")) { Self::Lua } else { Self::Size }
     }
@@ -248,7 +248,7 @@ impl ConfigChecker {
         let status = match watched.outcome {
             _ if cancellation.is_cancelled() => return Err(ConfigCheckError::Cancelled),
             ConfigCheckExit::TimedOut => {
-                return Err(ConfigCheckError::TimedOut { limit: limits.wall, cause: TimeoutCause::of(files) });
+                return Err(ConfigCheckError::TimedOut { limit: limits.wall, cause: TimeoutCause::guess(files) });
             }
             ConfigCheckExit::Starved { cpu } => {
                 return Err(ConfigCheckError::Starved { elapsed: started.elapsed(), cpu });
@@ -257,7 +257,7 @@ impl ConfigChecker {
             ConfigCheckExit::Exited(status) => status,
         };
         if let Some(signal) = self.starter.signal(status) {
-            return Err(ConfigCheckError::Killed { signal, cpu: limits.cpu, cause: TimeoutCause::of(files) });
+            return Err(ConfigCheckError::Killed { signal, cpu: limits.cpu, cause: TimeoutCause::guess(files) });
         }
         let (report, output) = match started_check.report {
             Some(report) => (report, watched.output.as_slice()),

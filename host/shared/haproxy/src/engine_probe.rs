@@ -92,7 +92,7 @@ impl InstalledEngine {
         let load = async |path: io::Result<PathBuf>| {
             let path = std::path::absolute(path?)?;
             let interfaces = probe(binary, &path, directory, timeout).await?;
-            let build = format!("{}-{}", interfaces.end(), Digest::of(module.content).short());
+            let build = format!("{}-{}", interfaces.end(), Digest::compute(module.content).short());
             io::Result::Ok(Self { module, path, interfaces, build })
         };
         let from_file = match load(module.write_to(directory)).await {

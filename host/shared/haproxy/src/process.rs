@@ -194,8 +194,8 @@ impl Launch {
         if !scan::runs(processes.master, &self.binary, &self.config) {
             return None;
         }
-        let master = ProcessIdentity::of(processes.master)?;
-        let worker = ProcessIdentity::of(processes.worker?)?;
+        let master = ProcessIdentity::read(processes.master)?;
+        let worker = ProcessIdentity::read(processes.worker?)?;
         Some(Running { master, worker })
     }
 
@@ -207,7 +207,7 @@ impl Launch {
 
     /// Returns the workers that started before the current one, oldest first. Does not need a responsive master.
     pub fn old_workers(&self, running: Running) -> Vec<ProcessIdentity> {
-        let mut workers: Vec<_> = self.leftovers().into_iter().filter_map(ProcessIdentity::of).collect();
+        let mut workers: Vec<_> = self.leftovers().into_iter().filter_map(ProcessIdentity::read).collect();
         workers.retain(|process| {
             ![running.master, running.worker].contains(process) && process.start_ticks <= running.worker.start_ticks
         });
@@ -230,12 +230,12 @@ impl Launch {
 
 impl ProcessIdentity {
     /// Identifies a process. Returns `None` if it does not exist or is a zombie.
-    pub fn of(pid: u32) -> Option<Self> {
+    pub fn read(pid: u32) -> Option<Self> {
         Some(Self { pid, start_ticks: start_ticks(pid)? })
     }
 
     pub fn is_alive(&self) -> bool {
-        Self::of(self.pid) == Some(*self)
+        Self::read(self.pid) == Some(*self)
     }
 
     /// Sends a signal, unless the process has exited.

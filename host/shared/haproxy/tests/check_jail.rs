@@ -25,12 +25,12 @@ fn starter() -> Starter {
     Starter::Process { program: binary(), arguments: vec!["check-jail".to_owned()] }
 }
 
-fn cases_of(version: &'static str) -> [Case; 2] {
+fn version_cases(version: &'static str) -> [Case; 2] {
     [Starter::InProcess, starter()].map(|starter| Case { version, starter })
 }
 
 fn cases() -> Vec<Case> {
-    VERSIONS.into_iter().flat_map(cases_of).collect()
+    VERSIONS.into_iter().flat_map(version_cases).collect()
 }
 
 fn set(files: &[(&str, FileKind, &str)]) -> FileSet {
@@ -300,7 +300,7 @@ fn waiting_for_a_busy_cpu_does_not_count_against_the_time_limit() {
             });
         }
         let outcomes = std::panic::catch_unwind(|| {
-            cases_of(NEWEST).map(|case| case.checker(limits).check(&files, &Cancellation::new()))
+            version_cases(NEWEST).map(|case| case.checker(limits).check(&files, &Cancellation::new()))
         });
         done.cancel();
         outcomes
@@ -317,7 +317,7 @@ fn a_check_without_lua_that_runs_out_of_time_does_not_blame_lua() {
     let text = config("", "  use_backend %[req.hdr(host),map_reg(maps/large.map)]\n");
     let files = set(&[("haproxy.cfg", FileKind::Config, &text), ("maps/large.map", FileKind::Map, &map)]);
     let limits = ConfigCheckLimits { wall: Duration::from_millis(50), ..ConfigCheckLimits::STANDARD };
-    let error = cases_of(NEWEST)[0].checker(limits).check(&files, &Cancellation::new()).unwrap_err();
+    let error = version_cases(NEWEST)[0].checker(limits).check(&files, &Cancellation::new()).unwrap_err();
     assert!(
         matches!(
             error,
@@ -333,7 +333,7 @@ fn a_check_without_lua_that_runs_out_of_time_does_not_blame_lua() {
 fn cpu_time_is_bounded() {
     let limits =
         ConfigCheckLimits { wall: Duration::from_secs(30), cpu: Duration::from_secs(1), ..ConfigCheckLimits::STANDARD };
-    for case in &cases_of(NEWEST) {
+    for case in &version_cases(NEWEST) {
         let checker = case.checker(limits);
         let error = checker.check(&lua("while true do end"), &Cancellation::new()).unwrap_err();
         assert!(matches!(error, ConfigCheckError::Killed { signal: 9, .. }), "{error}");
@@ -357,7 +357,7 @@ fn memory_is_bounded() {
 #[ignore = "make test"]
 fn output_is_bounded() {
     let limits = ConfigCheckLimits { output_bytes: 4096, ..ConfigCheckLimits::STANDARD };
-    for case in &cases_of(NEWEST) {
+    for case in &version_cases(NEWEST) {
         let checker = case.checker(limits);
         let script = "for i = 1, 20000 do io.stderr:write(string.rep('x', 100), '\\n') end";
         let verdict = checker.check(&lua(script), &Cancellation::new()).unwrap();
@@ -369,7 +369,7 @@ fn output_is_bounded() {
 #[test]
 #[ignore = "make test"]
 fn cancelled_check_is_killed_and_never_passes() {
-    for case in &cases_of(NEWEST) {
+    for case in &version_cases(NEWEST) {
         // No limit ends the script within the runner's timeout, so only the cancellation can.
         let hours = Duration::from_hours(2);
         let checker = case.checker(ConfigCheckLimits { wall: hours, cpu: hours, ..ConfigCheckLimits::STANDARD });
@@ -397,8 +397,10 @@ fn set_without_listener_or_configuration_does_not_pass() {
         assert!(!verdict.passed);
         assert!(texts(&verdict).contains("no listener"), "{case}: {:?}", verdict.messages);
     }
-    let error =
-        cases_of(NEWEST)[0].checker(ConfigCheckLimits::STANDARD).check(&set(&[]), &Cancellation::new()).unwrap_err();
+    let error = version_cases(NEWEST)[0]
+        .checker(ConfigCheckLimits::STANDARD)
+        .check(&set(&[]), &Cancellation::new())
+        .unwrap_err();
     assert!(matches!(error, ConfigCheckError::NoConfig));
 }
 
@@ -483,7 +485,7 @@ fn without_system_call(call: i64, test: impl FnOnce() + Send) {
 #[ignore = "make test"]
 fn checks_work_without_pidfd_open() {
     without_system_call(libc::SYS_pidfd_open, || {
-        for case in &cases_of(NEWEST) {
+        for case in &version_cases(NEWEST) {
             assert!(check(case, &set(&[("haproxy.cfg", FileKind::Config, &config("", ""))])).passed, "{case}");
             let rejected = check(case, &set(&[("haproxy.cfg", FileKind::Config, &config("", "  bogus\n"))]));
             assert!(!rejected.passed && texts(&rejected).contains("bogus"), "{case}: {:?}", rejected.messages);
@@ -502,7 +504,7 @@ fn checks_work_without_pidfd_open() {
 #[ignore = "make test"]
 fn without_landlock_only_errors_are_reported_as_a_rejection() {
     without_system_call(libc::SYS_landlock_create_ruleset, || {
-        for case in &cases_of(NEWEST) {
+        for case in &version_cases(NEWEST) {
             for (line, passes) in [(".warning private-text\n", true), ("  private-text\n", false)] {
                 let verdict = check(case, &set(&[("haproxy.cfg", FileKind::Config, &config("", line))]));
                 assert!(!verdict.jail.landlock.is_enforced());

@@ -84,7 +84,7 @@ impl Content {
     /// Returns the SHA-256 of small content, and a digest over the chunks of large content.
     pub fn digest(&self) -> Digest {
         match &self.0 {
-            Storage::Small(bytes) => Digest::of(bytes),
+            Storage::Small(bytes) => Digest::compute(bytes),
             Storage::Large(large) => large.digest,
         }
     }
@@ -92,8 +92,8 @@ impl Content {
     /// Returns the SHA-256 at any size. The first call reads all of the content.
     pub fn sha256(&self) -> Digest {
         match &self.0 {
-            Storage::Small(bytes) => Digest::of(bytes),
-            Storage::Large(large) => *large.sha256.get_or_init(|| Digest::of_parts(self.chunks())),
+            Storage::Small(bytes) => Digest::compute(bytes),
+            Storage::Large(large) => *large.sha256.get_or_init(|| Digest::compute_from_parts(self.chunks())),
         }
     }
 
@@ -192,7 +192,7 @@ impl Content {
     }
 
     fn large(chunks: Vec<Chunk>, joined: Option<Bytes>) -> Self {
-        let digest = Digest::of_parts(chunks.iter().map(|chunk| &chunk.digest.as_bytes()[..])).derived();
+        let digest = Digest::compute_from_parts(chunks.iter().map(|chunk| &chunk.digest.as_bytes()[..])).derived();
         Self(Storage::Large(Arc::new(Chunked {
             len: chunks.iter().map(|chunk| chunk.bytes.len()).sum(),
             chunks,
@@ -275,7 +275,7 @@ impl fmt::Debug for Content {
 
 impl Chunk {
     fn new(bytes: Bytes) -> Self {
-        Self { digest: Digest::of(&bytes), bytes }
+        Self { digest: Digest::compute(&bytes), bytes }
     }
 
     fn detached(&self) -> Self {
@@ -387,7 +387,7 @@ mod tests {
             let edited = content.spliced(&splices).unwrap();
             let expected = Content::from(Bytes::from(expected));
             assert!(edited.chunks().eq(expected.chunks()), "round {round}");
-            assert_eq!((edited.digest(), edited.sha256()), (expected.digest(), Digest::of(&expected)));
+            assert_eq!((edited.digest(), edited.sha256()), (expected.digest(), Digest::compute(&expected)));
             assert!(content.spliced(&content.diff(&edited)).unwrap() == edited, "round {round}");
             assert!(edited.spliced(&edited.diff(&content)).unwrap() == content, "round {round}");
             kinds[usize::from(edited.is_large())] += 1;

@@ -45,12 +45,12 @@ fn update(hasher: &mut Context, content: &[u8]) {
 // === impl Digest ===
 
 impl Digest {
-    pub fn of(content: &[u8]) -> Self {
-        Self::of_parts(iter::once(content))
+    pub fn compute(content: &[u8]) -> Self {
+        Self::compute_from_parts(iter::once(content))
     }
 
     /// Returns the digest of the concatenated parts.
-    pub(crate) fn of_parts<'a>(parts: impl Iterator<Item = &'a [u8]>) -> Self {
+    pub(crate) fn compute_from_parts<'a>(parts: impl Iterator<Item = &'a [u8]>) -> Self {
         let mut hasher = Context::new(&SHA256);
         parts.for_each(|part| update(&mut hasher, part));
         Self::from_output(hasher.finish())
@@ -167,7 +167,7 @@ mod tests {
     /// Stored state and agents of other releases have these digests.
     #[test]
     fn algorithms_are_sha256_and_sha512_256() {
-        let digest = Digest::of(b"abc");
+        let digest = Digest::compute(b"abc");
         assert_eq!(digest.to_string(), "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
         assert_eq!(digest.derived().to_string(), "8a65945a925fd83536df80dd5a91aa833d0b63f3917f79ca68f8d7daa3ebe344");
     }
@@ -181,6 +181,6 @@ mod tests {
             framer.field(&field);
             framed.extend((length as u64).to_be_bytes().into_iter().chain(field));
         }
-        assert_eq!(framer.finish(), Digest::of(&framed));
+        assert_eq!(framer.finish(), Digest::compute(&framed));
     }
 }

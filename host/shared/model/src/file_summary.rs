@@ -94,7 +94,7 @@ mod tests {
     use crate::{Digest, Entries, FileKind, Plan};
 
     fn put(files: &mut Records, path: &str, text: &str) {
-        let digest = Digest::of(text.as_bytes());
+        let digest = Digest::compute(text.as_bytes());
         let size = text.len() as u64;
         let kind = FileKind::General;
         let record =

@@ -26,7 +26,7 @@ impl SetHash {
     }
 
     pub fn digest(&self) -> Digest {
-        Digest::of(self.0.map(u16::to_le_bytes).as_flattened()).derived()
+        Digest::compute(self.0.map(u16::to_le_bytes).as_flattened()).derived()
     }
 
     fn combine(&mut self, member: Digest, operation: impl Fn(u16, u16) -> u16) {
@@ -34,7 +34,7 @@ impl SetHash {
         input[..32].copy_from_slice(member.as_bytes());
         for (lanes, counter) in self.0.chunks_exact_mut(16).zip(0..) {
             input[32] = counter;
-            let block = Digest::of(&input);
+            let block = Digest::compute(&input);
             for (lane, bytes) in lanes.iter_mut().zip(block.as_bytes().as_chunks::<2>().0) {
                 *lane = operation(*lane, u16::from_le_bytes(*bytes));
             }

@@ -41,7 +41,7 @@ impl<T> SharedList<T> {
     }
 
     pub fn get(&self, index: usize) -> Option<&T> {
-        let leaf = self.leaves.get(self.leaf_of(index))?;
+        let leaf = self.leaves.get(self.find_leaf(index))?;
         leaf.items.get(index - leaf.start)
     }
 
@@ -55,7 +55,7 @@ impl<T> SharedList<T> {
 
     /// Returns the items in a range of indexes.
     pub fn range(&self, range: Range<usize>) -> impl Iterator<Item = &T> {
-        let leaves = &self.leaves[self.leaf_of(range.start)..];
+        let leaves = &self.leaves[self.find_leaf(range.start)..];
         let skipped = leaves.first().map_or(0, |leaf| range.start - leaf.start);
         leaves.iter().flat_map(|leaf| leaf.items.iter()).skip(skipped).take(range.len())
     }
@@ -67,7 +67,7 @@ impl<T> SharedList<T> {
 
     /// Returns the items from `index` to the end of its run, or none at the end of the list.
     pub fn run_from(&self, index: usize) -> &[T] {
-        self.leaves.get(self.leaf_of(index)).map_or(&[], |leaf| &leaf.items[index - leaf.start..])
+        self.leaves.get(self.find_leaf(index)).map_or(&[], |leaf| &leaf.items[index - leaf.start..])
     }
 
     /// Searches a sorted list, like [`slice::binary_search_by`].
@@ -78,7 +78,7 @@ impl<T> SharedList<T> {
     }
 
     /// Returns the index of the leaf that holds the item, or that is nearest to it.
-    fn leaf_of(&self, index: usize) -> usize {
+    fn find_leaf(&self, index: usize) -> usize {
         self.leaves.partition_point(|leaf| leaf.start <= index).saturating_sub(1)
     }
 }
@@ -125,7 +125,7 @@ impl<T: Clone> SharedList<T> {
         if index == self.len() {
             return self.push_back(item);
         }
-        let position = self.leaf_of(index);
+        let position = self.find_leaf(index);
         let leaves = Arc::make_mut(&mut self.leaves);
         leaves[position + 1..].iter_mut().for_each(|leaf| leaf.start += 1);
         let start = leaves[position].start;
@@ -140,7 +140,7 @@ impl<T: Clone> SharedList<T> {
     }
 
     pub fn remove(&mut self, index: usize) -> T {
-        let position = self.leaf_of(index);
+        let position = self.find_leaf(index);
         let leaves = Arc::make_mut(&mut self.leaves);
         leaves[position + 1..].iter_mut().for_each(|leaf| leaf.start -= 1);
         let leaf = &mut leaves[position];
@@ -174,7 +174,7 @@ impl<T> Index<usize> for SharedList<T> {
 
 impl<T: Clone> IndexMut<usize> for SharedList<T> {
     fn index_mut(&mut self, index: usize) -> &mut T {
-        let position = self.leaf_of(index);
+        let position = self.find_leaf(index);
         let leaf = &mut Arc::make_mut(&mut self.leaves)[position];
         &mut Arc::make_mut(&mut leaf.items)[index - leaf.start]
     }

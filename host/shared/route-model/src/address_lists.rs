@@ -192,12 +192,12 @@ impl Network {
             None => (text, None),
         };
         let address: IpAddr = address.parse().ok()?;
-        Self::around(address, length.unwrap_or(bits_of(address)))
+        Self::around(address, length.unwrap_or(address_bits(address)))
     }
 
     /// Returns the network of this length that contains the address, or `None` if its family has fewer bits.
     fn around(address: IpAddr, length: u8) -> Option<Self> {
-        let host_bits = u32::from(bits_of(address).checked_sub(length)?);
+        let host_bits = u32::from(address_bits(address).checked_sub(length)?);
         let first = match address {
             IpAddr::V4(address) => {
                 IpAddr::V4(Ipv4Addr::from_bits(address.to_bits() & u32::MAX.checked_shl(host_bits).unwrap_or(0)))
@@ -216,7 +216,7 @@ impl Network {
 
 impl Display for Network {
     fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
-        if self.length == bits_of(self.first) {
+        if self.length == address_bits(self.first) {
             write!(formatter, "{}", self.first)
         } else {
             write!(formatter, "{}/{}", self.first, self.length)
@@ -224,6 +224,6 @@ impl Display for Network {
     }
 }
 
-fn bits_of(address: IpAddr) -> u8 {
+fn address_bits(address: IpAddr) -> u8 {
     if address.is_ipv4() { 32 } else { 128 }
 }

@@ -155,7 +155,7 @@ impl Match {
 
     /// Returns the prefixes from which the path pattern can take requests. Each ends with `/`.
     pub fn named_prefixes(&self) -> Vec<String> {
-        self.path_pattern().filter(|_| self.path == "/").map(prefixes::of_pattern).unwrap_or_default()
+        self.path_pattern().filter(|_| self.path == "/").map(prefixes::from_pattern).unwrap_or_default()
     }
 
     /// Returns the rank among the routes of one path, lowest first, as Gateway API specifies it.

@@ -36,7 +36,7 @@ enum Rest {
 type Starts = BTreeSet<Start>;
 
 /// Returns the prefixes that the pattern names and their parents, except `/`. Each ends with `/`, and parents come first.
-pub(crate) fn of_pattern(pattern: &str) -> Vec<String> {
+pub(crate) fn from_pattern(pattern: &str) -> Vec<String> {
     let ignores_case = regex!(r"\(\?[-s]*i").is_match(pattern);
     let mut found = BTreeSet::new();
     for Start { text, rest } in parse(pattern).iter().filter(|start| start.can_be_path()) {
@@ -80,13 +80,13 @@ fn starts(node: &Ast) -> Starts {
             empty(Rest::End)
         }
         Ast::Empty(_) | Ast::Flags(_) | Ast::Assertion(_) => empty(Rest::Complete),
-        Ast::Literal(literal) => [Start::of(literal.c)].into(),
+        Ast::Literal(literal) => [Start::from_character(literal.c)].into(),
         // The author of `/v1.0/` means a dot.
-        Ast::Dot(_) => empty(Rest::Unknown).into_iter().chain([Start::of('.')]).collect(),
+        Ast::Dot(_) => empty(Rest::Unknown).into_iter().chain([Start::from_character('.')]).collect(),
         Ast::ClassPerl(class) if !class.negated && class.kind != ClassPerlKind::Space => empty(Rest::SameSegment),
         Ast::ClassPerl(_) | Ast::ClassUnicode(_) => empty(Rest::Unknown),
-        Ast::ClassBracketed(class) => of_class(class),
-        Ast::Repetition(repetition) => of_repetition(repetition),
+        Ast::ClassBracketed(class) => class_starts(class),
+        Ast::Repetition(repetition) => repetition_starts(repetition),
         Ast::Group(group) => starts(&group.ast),
         Ast::Alternation(alternation) => alternation.asts.iter().flat_map(starts).collect(),
         Ast::Concat(concat) => concat.asts.iter().fold(empty(Rest::Complete), append),
@@ -105,7 +105,7 @@ fn append(heads: Starts, node: &Ast) -> Starts {
     joined
 }
 
-fn of_repetition(repetition: &Repetition) -> Starts {
+fn repetition_starts(repetition: &Repetition) -> Starts {
     use RepetitionRange::{AtLeast, Bounded, Exactly};
     let once = if matches!(*repetition.ast, Ast::Dot(_)) { empty(Rest::Unknown) } else { starts(&repetition.ast) };
     match repetition.op.kind {
@@ -122,7 +122,7 @@ fn of_repetition(repetition: &Repetition) -> Starts {
     }
 }
 
-fn of_class(class: &ClassBracketed) -> Starts {
+fn class_starts(class: &ClassBracketed) -> Starts {
     let items = match &class.kind {
         ClassSet::Item(ClassSetItem::Union(union)) => union.items.as_slice(),
         ClassSet::Item(item) => std::slice::from_ref(item),
@@ -137,7 +137,7 @@ fn of_class(class: &ClassBracketed) -> Starts {
     let has_slash = ranges.iter().any(|range| range.contains(&'/')) != class.negated;
     let members: Vec<_> = ranges.into_iter().flatten().take(MAX_CLASS + 1).collect();
     if !class.negated && members.len() <= MAX_CLASS {
-        return members.into_iter().map(Start::of).collect();
+        return members.into_iter().map(Start::from_character).collect();
     }
     empty(if has_slash { Rest::Unknown } else { Rest::SameSegment })
 }
@@ -149,7 +149,7 @@ fn empty(rest: Rest) -> Starts {
 // === impl Start ===
 
 impl Start {
-    fn of(character: char) -> Self {
+    fn from_character(character: char) -> Self {
         Self { text: character.into(), rest: Rest::Complete }
     }
 

@@ -25,10 +25,10 @@ pub enum Winner {
 }
 
 impl Restrictions {
-    pub fn of(target: &Target) -> Self {
+    pub fn from_target(target: &Target) -> Self {
         let policy = &target.policy;
         let levels = policy.guards.iter().cloned().chain([policy.clone().into()]);
-        let mut all: Vec<_> = levels.flat_map(|level| of_level(&level)).collect();
+        let mut all: Vec<_> = levels.flat_map(|level| level_restrictions(&level)).collect();
         all.extend(
             [&policy.server, &policy.location]
                 .into_iter()
@@ -61,7 +61,7 @@ impl AccessControl {
     }
 }
 
-fn of_level(access: &AccessControl) -> Vec<Value> {
+fn level_restrictions(access: &AccessControl) -> Vec<Value> {
     let mut alternatives = Vec::new();
     let mut required = Vec::new();
     for (condition, field, value) in access.conditions() {

@@ -156,13 +156,13 @@ impl Route {
         }
         let (tests, targets) = self.stored_texts(lookup, &mut entries.fragments)?;
         let value = self.value(key.len(), &tests, &targets);
-        let condition = (!self.yields).then(|| condition_of(&tests));
+        let condition = (!self.yields).then(|| encode_condition(&tests));
         let candidate = Candidate { keys: keys(&key), value, order: None, shadowed_by_guards: false, condition };
         entries.candidates.push(candidate);
         let pattern = self.matching.path_pattern().filter(|_| key == "/" && !self.yields);
         // A pointer has the tests of its pattern and no targets.
         let pointer = format!("|{}", text::encode(&self.name, "/"));
-        for path in pattern.into_iter().flat_map(prefixes::of_pattern) {
+        for path in pattern.into_iter().flat_map(prefixes::from_pattern) {
             entries.candidates.push(Candidate {
                 keys: keys(&path),
                 value: self.value(path.len(), &tests, &pointer),
@@ -178,7 +178,7 @@ impl Route {
         let value = self.targets[0].backend.clone();
         let mut entries = RouteEntries { guard: value == CLOSED_BACKEND, value, ..RouteEntries::default() };
         for (map, path) in lookup.keys() {
-            self.hosts.iter().for_each(|host| entries.add(map, key_of(host, &path), None));
+            self.hosts.iter().for_each(|host| entries.add(map, encode_key(host, &path), None));
         }
         entries
     }
@@ -276,13 +276,13 @@ impl Route {
     }
 
     fn add_host(&self, host: &str, lookup: &Lookup, entries: &mut RouteEntries) {
-        let key_of = |path: &str| key_of(host, path);
-        entries.check_readings(key_of(""));
+        let encode_key = |path: &str| encode_key(host, path);
+        entries.check_readings(encode_key(""));
         for (map, key) in lookup.keys().into_iter().filter(|(map, key)| !self.claimed.contains(&format!("{map}{key}")))
         {
-            entries.add(map, key_of(&key), None);
+            entries.add(map, encode_key(&key), None);
             if let Some(decoded) = decoded_path(&key).filter(|_| entries.guard) {
-                entries.add(map, key_of(&decoded), None);
+                entries.add(map, encode_key(&decoded), None);
             }
         }
         let Some(pattern) = &lookup.pattern else { return };
@@ -294,13 +294,13 @@ impl Route {
         entries.add("path-regex-targets.map", format!("{host}~{regex}"), None);
         entries.join("path-regex-targets.map", format!("{host}{prefix}~{owner}"), Some(described));
         if !self.claimed.contains(&prefix) {
-            entries.join("path-regex.map", key_of(&prefix), Some(format!("{}:{owner}", prefix.len())));
+            entries.join("path-regex.map", encode_key(&prefix), Some(format!("{}:{owner}", prefix.len())));
         }
     }
 }
 
 /// Returns a short text for a set of encoded tests.
-fn condition_of(tests: &[String]) -> String {
+fn encode_condition(tests: &[String]) -> String {
     let mut tests = tests.to_vec();
     tests.sort();
     if tests.is_empty() { "-".to_owned() } else { text::digest(&tests.join("&"), 16) }
@@ -313,7 +313,7 @@ fn decoded_path(path: &str) -> Option<String> {
 }
 
 /// Returns the key for a host's path, or for the host itself.
-fn key_of(host: &str, path: &str) -> String {
+fn encode_key(host: &str, path: &str) -> String {
     if host.is_empty() && path.is_empty() { "*".to_owned() } else { [host, path].concat() }
 }
 

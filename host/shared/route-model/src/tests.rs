@@ -139,9 +139,9 @@ fn a_path_test_names_prefixes_and_their_parents() {
         (r".*\.php", ""),
         ("/a/%2f/b//c", "/a/"),
     ] {
-        assert_eq!(prefixes::of_pattern(pattern).join(" "), expected, "{pattern}");
+        assert_eq!(prefixes::from_pattern(pattern).join(" "), expected, "{pattern}");
     }
-    assert!(prefixes::of_pattern(&format!("/x{}", "/[ab]/c".repeat(50))).len() <= 32);
+    assert!(prefixes::from_pattern(&format!("/x{}", "/[ab]/c".repeat(50))).len() <= 32);
     assert!([r"\.php$", "api/.*", "[a-z]+", ""].iter().all(|pattern| !can_match_path(pattern)));
 }
 
@@ -265,9 +265,9 @@ fn checks_survive_the_storing_of_a_large_target() {
 
 #[test]
 fn a_pattern_wins_only_with_all_restrictions_of_the_prefix() {
-    let of = |target: &Value| {
+    let restrictions = |target: &Value| {
         let target = json!({ "backend": "web", "policy": target[0], "checks": target[1] });
-        Restrictions::of(&serde_json::from_value(target).unwrap())
+        Restrictions::from_target(&serde_json::from_value(target).unwrap())
     };
     let list = json!([["deny", "::1"]]);
     let basic = json!({ "secret": "a/b", "realm": "" });
@@ -283,6 +283,6 @@ fn a_pattern_wins_only_with_all_restrictions_of_the_prefix() {
         (&either, &listed, Winner::Neither),
         (&both, &token, Winner::Neither),
     ] {
-        assert_eq!(of(pattern).against_prefix(&of(prefix)), winner, "{pattern} {prefix}");
+        assert_eq!(restrictions(pattern).against_prefix(&restrictions(prefix)), winner, "{pattern} {prefix}");
     }
 }

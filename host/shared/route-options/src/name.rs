@@ -95,7 +95,7 @@ crate::with_options!(option_names);
 
 impl OptionName {
     /// Returns the option that a field of a RoutePolicy sets.
-    pub fn of_field(field: &str) -> Option<Self> {
+    pub fn from_field(field: &str) -> Option<Self> {
         let name = key_name(field);
         Self::ALL.iter().copied().find(|option| option.native_key().is_some() && option.key_name() == name)
     }
@@ -135,7 +135,7 @@ mod tests {
     fn each_option_is_found_by_its_name_and_by_its_field() {
         for &option in OptionName::ALL {
             assert_eq!(OptionName::find(option.as_str()), Some(option));
-            assert_eq!(OptionName::of_field(&field_name(option.key_name())), option.native_key().map(|_| option));
+            assert_eq!(OptionName::from_field(&field_name(option.key_name())), option.native_key().map(|_| option));
         }
     }
 

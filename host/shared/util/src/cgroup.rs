@@ -36,10 +36,10 @@ fn threads_for(limits: Limits, cores: usize) -> usize {
 
 pub fn limits() -> Limits {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
-    limits_of(&read("/proc/self/cgroup"), &read("/proc/self/mountinfo"))
+    read_limits(&read("/proc/self/cgroup"), &read("/proc/self/mountinfo"))
 }
 
-fn limits_of(memberships: &str, mounts: &str) -> Limits {
+fn read_limits(memberships: &str, mounts: &str) -> Limits {
     let smallest = |controller, limit: fn(&Path) -> Option<u64>| {
         let directories = mounts.lines().filter_map(|mount| directories(mount, memberships, controller)).flatten();
         directories.filter_map(|directory| limit(&directory)).min()
@@ -96,7 +96,7 @@ mod tests {
             fs::create_dir_all(path.parent().expect("a parent")).expect("create a cgroup");
             fs::write(path, format!("{content}\n")).expect("write a limit");
         }
-        let limits = limits_of(memberships, &mounts.replace("ROOT", &root.path().to_string_lossy()));
+        let limits = read_limits(memberships, &mounts.replace("ROOT", &root.path().to_string_lossy()));
         (limits.memory_bytes, limits.cpu_millicores)
     }
 

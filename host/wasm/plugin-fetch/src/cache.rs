@@ -77,7 +77,7 @@ impl Cache {
     pub fn module(&self, digest: Digest) -> Option<Bytes> {
         let path = self.module_path(digest);
         let bytes = read_at_most(&path, MAX_DATA_BYTES).ok()?;
-        if Digest::of(&bytes) == digest {
+        if Digest::compute(&bytes) == digest {
             return Some(Bytes::from(bytes));
         }
         tracing::warn!(path = %path.display(), "cached module does not match its digest; removing it and fetching it again");
@@ -86,7 +86,7 @@ impl Cache {
     }
 
     pub fn store_module(&self, bytes: &[u8]) -> Result<(), CacheError> {
-        replace(&self.module_path(Digest::of(bytes)), bytes)
+        replace(&self.module_path(Digest::compute(bytes)), bytes)
     }
 
     /// Returns the last good version of a data file, and its digest.
@@ -196,7 +196,7 @@ impl Cache {
 
     /// The path includes the image, because two images may contain the same module with different signatures.
     fn signatures_path(&self, module: Digest, image: &ImageReference) -> PathBuf {
-        let image = Digest::of(image.to_string().as_bytes());
+        let image = Digest::compute(image.to_string().as_bytes());
         self.dir.join(format!("{module}.{}.signatures.json", image.short()))
     }
 }
@@ -220,7 +220,7 @@ mod tests {
     fn discards_modified_module() {
         let dir = tempfile::tempdir().unwrap();
         let cache = Cache::open(&dir.path().join("modules")).unwrap();
-        let digest = Digest::of(b"module");
+        let digest = Digest::compute(b"module");
         assert_eq!(cache.module(digest), None);
         cache.store_module(b"module").unwrap();
         assert_eq!(cache.module(digest).as_deref(), Some(&b"module"[..]));
@@ -236,8 +236,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let cache = Cache::open(dir.path()).unwrap();
         let slots = ["a", "b"].map(|plugin| DataSlot::new("haptic", plugin, "list"));
-        let old = Digest::of(b"old");
-        let new = Digest::of(b"new");
+        let old = Digest::compute(b"old");
+        let new = Digest::compute(b"new");
         for slot in &slots {
             assert_eq!(cache.set_last_good(slot, old, b"old").unwrap(), None);
         }
@@ -253,8 +253,8 @@ mod tests {
     fn directory_at_module_path_is_a_miss() {
         let dir = tempfile::tempdir().unwrap();
         let cache = Cache::open(dir.path()).unwrap();
-        fs::create_dir(cache.module_path(Digest::of(b"m"))).unwrap();
-        assert_eq!(cache.module(Digest::of(b"m")), None);
+        fs::create_dir(cache.module_path(Digest::compute(b"m"))).unwrap();
+        assert_eq!(cache.module(Digest::compute(b"m")), None);
         assert!(cache.store_module(b"m").is_err());
     }
 
@@ -268,8 +268,8 @@ mod tests {
             let file = fs::File::create(dir.path().join(format!("{name}.wasm"))).unwrap();
             file.set_len(MAX_UNUSED_BYTES / 2).unwrap();
         }
-        cache.prune(&[Digest::of(b"wanted")]);
-        assert!(cache.module(Digest::of(b"wanted")).is_some());
+        cache.prune(&[Digest::compute(b"wanted")]);
+        assert!(cache.module(Digest::compute(b"wanted")).is_some());
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3);
     }
 }

@@ -69,7 +69,7 @@ impl SignedManifest {
         if layer.digest != pin {
             return Err(digest_mismatch(image, layer.digest, pin));
         }
-        let digest = Digest::of(&self.manifest.0);
+        let digest = Digest::compute(&self.manifest.0);
         let mut mismatches = Vec::new();
         for evidence in &self.evidence {
             match evidence.verify(key, digest) {

@@ -7,7 +7,7 @@ use http::HeaderValue;
 use serde::Deserialize;
 use thiserror::Error;
 
-use crate::reference::{ImageReference, host_of};
+use crate::reference::{ImageReference, strip_port};
 
 /// A user name and password, or an identity token. Redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
@@ -189,12 +189,12 @@ fn specificity(pattern: &str, image: &ImageReference) -> Option<(usize, usize)> 
         "index.docker.io" | "registry-1.docker.io" => "docker.io",
         other => other,
     };
-    let port = |authority: &str| authority.strip_prefix(host_of(authority)).unwrap_or_default().to_owned();
+    let port = |authority: &str| authority.strip_prefix(strip_port(authority)).unwrap_or_default().to_owned();
     if port(authority) != port(image.registry()) {
         return None;
     }
-    let wanted: Vec<&str> = host_of(authority).split('.').collect();
-    let found: Vec<&str> = host_of(image.registry()).split('.').collect();
+    let wanted: Vec<&str> = strip_port(authority).split('.').collect();
+    let found: Vec<&str> = strip_port(image.registry()).split('.').collect();
     let hosts =
         wanted.len() == found.len() && wanted.iter().zip(&found).all(|(wanted, found)| label_matches(wanted, found));
     let paths = path.is_empty()

@@ -192,7 +192,7 @@ impl Fetcher {
             return Ok(cached);
         }
         let fetched = own.transport.with_timeout(&redacted, own.get(&wanted.source, pin, key.as_ref())).await?;
-        let Some(cache) = self.cache_of(&wanted.source).cloned() else { return Ok(fetched.module) };
+        let Some(cache) = self.source_cache(&wanted.source).cloned() else { return Ok(fetched.module) };
         let fetcher = self.clone();
         let request = wanted.clone();
         let module = fetched.module.clone();
@@ -233,7 +233,7 @@ impl Fetcher {
         if let (Source::File { path }, None) = (&wanted.source, &key) {
             // Local files are read in place instead of being cached. The cache has those of a restored configuration.
             let module = from_file(path, self.for_kind(wanted.kind).transport.limits.module_bytes).ok();
-            return module.filter(|module| Digest::of(module) == pin).or_else(|| self.cache.as_ref()?.module(pin));
+            return module.filter(|module| Digest::compute(module) == pin).or_else(|| self.cache.as_ref()?.module(pin));
         }
         let cache = self.cache.as_ref()?;
         if let Some(key) = key {
@@ -256,7 +256,7 @@ impl Fetcher {
         self.cache.is_some() || matches!(source, Source::File { .. })
     }
 
-    fn cache_of(&self, source: &Source) -> Option<&Cache> {
+    fn source_cache(&self, source: &Source) -> Option<&Cache> {
         self.cache.as_ref().filter(|_| !matches!(source, Source::File { .. }))
     }
 
@@ -429,7 +429,7 @@ struct Fetched {
 
 impl Fetched {
     fn plain(module: Bytes, redacted: &str, pin: Digest) -> Result<Self, FetchError> {
-        let actual = Digest::of(&module);
+        let actual = Digest::compute(&module);
         if actual == pin {
             return Ok(Self { module, signed: None, annotations: BTreeMap::new() });
         }

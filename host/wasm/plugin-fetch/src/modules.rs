@@ -285,7 +285,7 @@ impl Modules {
         })?;
         match wanted.pin {
             Some(digest) => Ok(Download { digest, content }),
-            None => blocking(move || Download { digest: Digest::of(&content), content }).await,
+            None => blocking(move || Download { digest: Digest::compute(&content), content }).await,
         }
     }
 

@@ -70,7 +70,7 @@ impl ImageReference {
     /// Returns `https://host`, or `http://host` for a loopback registry.
     pub(crate) fn origin(&self) -> String {
         let host = if self.registry == DOCKER_HUB { DOCKER_HUB_REGISTRY } else { &self.registry };
-        let scheme = if is_loopback(host_of(host)) { "http" } else { "https" };
+        let scheme = if is_loopback(strip_port(host)) { "http" } else { "https" };
         format!("{scheme}://{host}")
     }
 
@@ -147,7 +147,7 @@ pub(crate) fn is_loopback(host: &str) -> bool {
 }
 
 /// Strips the port from an authority.
-pub(crate) fn host_of(authority: &str) -> &str {
+pub(crate) fn strip_port(authority: &str) -> &str {
     match authority.rsplit_once(':') {
         Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => host,
         _ => authority,
@@ -155,7 +155,7 @@ pub(crate) fn host_of(authority: &str) -> &str {
 }
 
 fn is_registry(registry: &str) -> bool {
-    let host = host_of(registry);
+    let host = strip_port(registry);
     let named = !host.is_empty()
         && !host.starts_with(['.', '-'])
         && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'.' || byte == b'-');

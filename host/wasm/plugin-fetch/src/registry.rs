@@ -67,7 +67,7 @@ impl<'a> Repository<'a> {
         }
         let redacted = response.redacted().to_owned();
         let bytes = success(response)?.read(MAX_MANIFEST_BYTES).await?;
-        let digest = Digest::of(&bytes);
+        let digest = Digest::compute(&bytes);
         if name.strip_prefix("sha256:").is_some_and(|wanted| wanted != digest.to_string()) {
             let message = format!("{redacted} returned a manifest with sha256 {digest}");
             return Err(FetchError::new(
@@ -84,7 +84,7 @@ impl<'a> Repository<'a> {
         let response = self.send(FetchRequest::get(self.url(&format!("blobs/sha256:{digest}"))?)).await?;
         let redacted = response.redacted().to_owned();
         let bytes = success(response)?.read(limit).await?;
-        let actual = Digest::of(&bytes);
+        let actual = Digest::compute(&bytes);
         if actual != digest {
             let message = format!("{redacted} returned content with sha256 {actual}");
             return Err(FetchError::new(

@@ -19,7 +19,7 @@ pub(crate) struct Arguments {
 
 impl Arguments {
     /// Canonicalizes a call. Returns `None` if it is already canonical, as almost all template calls are.
-    pub(crate) fn of(call: FilterCall<'_>) -> Option<Self> {
+    pub(crate) fn from_call(call: FilterCall<'_>) -> Option<Self> {
         let serialized = std::iter::once(call.value).chain(call.positional.iter().map(String::as_str));
         let sorted = call.named.is_sorted_by(|(one, _), (other, _)| one <= other);
         let mut serialized = serialized.chain(call.named.iter().map(|(_, value)| value.as_str()));
@@ -36,7 +36,7 @@ impl Arguments {
         })
     }
 
-    pub(crate) fn of_filter<'a>(&'a self, filter: &'a str) -> FilterCall<'a> {
+    pub(crate) fn for_filter<'a>(&'a self, filter: &'a str) -> FilterCall<'a> {
         FilterCall { filter, value: &self.value, positional: &self.positional, named: &self.named }
     }
 }
@@ -164,8 +164,8 @@ mod tests {
     fn sorts_named_arguments() {
         let named = [("b".to_owned(), "1".to_owned()), ("a".to_owned(), "2".to_owned())];
         let call = FilterCall { filter: "f", value: "1", positional: &[], named: &named };
-        let arguments = Arguments::of(call).unwrap();
-        assert_eq!(arguments.of_filter("f").named[0].0, "a");
-        assert!(Arguments::of(arguments.of_filter("f")).is_none());
+        let arguments = Arguments::from_call(call).unwrap();
+        assert_eq!(arguments.for_filter("f").named[0].0, "a");
+        assert!(Arguments::from_call(arguments.for_filter("f")).is_none());
     }
 }

@@ -133,7 +133,7 @@ impl Cost {
         if bytes > MAX_FUNCTION_BYTES {
             return Err(TooCostly::LongFunction { bytes });
         }
-        let joins = self.joins_of(body).unwrap_or(0);
+        let joins = self.count_joins(body).unwrap_or(0);
         if joins > MAX_FUNCTION_JOINS {
             return Err(TooCostly::FunctionJoins { joins });
         }
@@ -143,7 +143,7 @@ impl Cost {
 
     /// Estimates a function's joins. Each edge into a block merges the block's values (at most those of the widest
     /// block) and every local or parameter that the function uses.
-    fn joins_of(&self, body: &FunctionBody<'_>) -> Result<u64, BinaryReaderError> {
+    fn count_joins(&self, body: &FunctionBody<'_>) -> Result<u64, BinaryReaderError> {
         let mut edges = 0_u64;
         let mut widest = 0_u64;
         let mut uses = 0_u64;

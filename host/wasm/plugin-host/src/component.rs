@@ -32,7 +32,7 @@ impl PluginHost {
     /// Returns whether the host has an image of the module. A load still compiles the module if the image is invalid.
     pub fn is_cached(&self, bytes: &[u8]) -> bool {
         self.embedded.iter().any(|embedded| embedded.module == bytes)
-            || self.cache.as_ref().is_some_and(|cache| cache.image_path(&Digest::of(bytes)).is_file())
+            || self.cache.as_ref().is_some_and(|cache| cache.image_path(&Digest::compute(bytes)).is_file())
     }
 
     pub(crate) fn component(&self, digest: Digest, bytes: &[u8]) -> Result<(Arc<Component>, Origin), LoadErrorReason> {

@@ -49,7 +49,7 @@ pub(crate) struct Shape {
 pub fn inspect(bytes: &[u8]) -> Result<Inspection, LoadErrorReason> {
     let engine = engine().map_err(LoadErrorReason::Runtime)?;
     let (component, _) = compile(&engine, &Compiler::InProcess, bytes)?;
-    Ok(Inspection::of(bytes, Shape::of(&component, &engine)))
+    Ok(Inspection::new(bytes, Shape::from_component(&component, &engine)))
 }
 
 // === impl PluginHost ===
@@ -57,18 +57,18 @@ pub fn inspect(bytes: &[u8]) -> Result<Inspection, LoadErrorReason> {
 impl PluginHost {
     /// Like [`inspect`], but reuses a module that is already loaded or cached.
     pub fn inspect(&self, bytes: &[u8]) -> Result<Inspection, LoadErrorReason> {
-        let (component, _) = self.component(Digest::of(bytes), bytes)?;
-        Ok(Inspection::of(bytes, Shape::of(&component, &self.engine)))
+        let (component, _) = self.component(Digest::compute(bytes), bytes)?;
+        Ok(Inspection::new(bytes, Shape::from_component(&component, &self.engine)))
     }
 }
 
 // === impl Inspection ===
 
 impl Inspection {
-    fn of(bytes: &[u8], shape: Shape) -> Self {
+    fn new(bytes: &[u8], shape: Shape) -> Self {
         Self {
             size: bytes.len() as u64,
-            sha256: Digest::of(bytes),
+            sha256: Digest::compute(bytes),
             generation: shape.generation().map(str::to_owned),
             contracts: shape.contracts(),
             pure: shape.impure().is_empty(),
@@ -99,7 +99,7 @@ fn is_v1_1_interface(name: &str, interface: &str) -> bool {
 // === impl Shape ===
 
 impl Shape {
-    pub(crate) fn of(component: &Component, engine: &Engine) -> Self {
+    pub(crate) fn from_component(component: &Component, engine: &Engine) -> Self {
         let ty = component.component_type();
         let mut imports: Vec<_> = ty.imports(engine).map(|(name, _)| name.to_owned()).collect();
         let mut exports = Vec::new();

@@ -186,7 +186,7 @@ impl PluginHost {
         settings: &PluginSettings,
     ) -> Result<Arc<LoadedPlugin>, LoadError> {
         let name: Arc<str> = name.into();
-        let totals = self.totals.of(&name);
+        let totals = self.totals.for_plugin(&name);
         let loaded = self.load_named(&totals, bytes, expected_sha256, settings);
         loaded.map_err(|reason| {
             totals.load_failed(reason.label());
@@ -207,7 +207,7 @@ impl PluginHost {
         let (component, origin) =
             self.component(digest, bytes).map_err(|reason| classify_pool_error(reason, settings.limits))?;
         let compile_time = started.elapsed();
-        let shape = Shape::of(&component, &self.engine);
+        let shape = Shape::from_component(&component, &self.engine);
         check_shape(&shape, settings.purity)?;
         let pre = self.linker.instantiate_pre(&component).map_err(LoadErrorReason::Type)?;
         let exports = Exports::find(&pre, &shape).map_err(LoadErrorReason::Type)?;
@@ -261,7 +261,7 @@ pub(crate) fn verify(bytes: &[u8], expected: Option<Digest>) -> Result<Digest, L
     if bytes.len() > MAX_MODULE_BYTES {
         return Err(LoadErrorReason::TooLarge { bytes: bytes.len(), limit: MAX_MODULE_BYTES });
     }
-    let actual = Digest::of(bytes);
+    let actual = Digest::compute(bytes);
     match expected {
         Some(expected) if expected != actual => Err(LoadErrorReason::Digest { expected, actual }),
         _ => Ok(actual),

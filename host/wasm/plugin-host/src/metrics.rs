@@ -52,7 +52,7 @@ impl Collector for PluginMetrics {
             MetricType::Histogram,
         )?;
         each(&all, |totals| {
-            of_contracts(totals, |labels, contract| encode_histogram(&mut histogram, &labels, contract))
+            write_contract_metrics(totals, |labels, contract| encode_histogram(&mut histogram, &labels, contract))
         })?;
 
         gauge(
@@ -107,7 +107,7 @@ fn by_contract<'a>(
     counts: impl Fn(&ContractTotals) -> Vec<(&'static str, u64)>,
 ) -> Vec<(Labels<'a>, u64)> {
     let mut all = Vec::new();
-    let done = of_contracts(totals, |labels, contract| {
+    let done = write_contract_metrics(totals, |labels, contract| {
         all.extend(counts(contract).into_iter().map(|(value, count)| (with(labels.clone(), label, value), count)));
         Ok(())
     });
@@ -116,7 +116,7 @@ fn by_contract<'a>(
 }
 
 /// Visits each contract of a plugin that has been called at least once.
-fn of_contracts<'a>(
+fn write_contract_metrics<'a>(
     totals: &'a Totals,
     mut work: impl FnMut(Labels<'a>, &'a ContractTotals) -> fmt::Result,
 ) -> fmt::Result {

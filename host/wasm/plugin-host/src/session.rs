@@ -83,9 +83,9 @@ impl Session {
 
 impl FilterSession for Session {
     fn call(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
-        match canonical::Arguments::of(call) {
+        match canonical::Arguments::from_call(call) {
             None => self.cached_call(call),
-            Some(arguments) => self.cached_call(arguments.of_filter(call.filter)),
+            Some(arguments) => self.cached_call(arguments.for_filter(call.filter)),
         }
     }
 

@@ -117,7 +117,7 @@ pub(crate) struct AllTotals(Arc<Mutex<BTreeMap<Arc<str>, Arc<Totals>>>>);
 // === impl AllTotals ===
 
 impl AllTotals {
-    pub(crate) fn of(&self, name: &Arc<str>) -> Arc<Totals> {
+    pub(crate) fn for_plugin(&self, name: &Arc<str>) -> Arc<Totals> {
         let mut all = self.0.lock();
         if all.len() >= MAX_NAMES && !all.contains_key(name) {
             all.retain(|_, totals| Arc::strong_count(totals) > 1);
@@ -393,13 +393,13 @@ mod tests {
     #[test]
     fn evicts_unused_names_at_the_limit() {
         let all = AllTotals::default();
-        let kept = all.of(&"kept".into());
+        let kept = all.for_plugin(&"kept".into());
         kept.held(7);
         for number in 0..3 * MAX_NAMES {
-            all.of(&format!("gone-{number}").into());
+            all.for_plugin(&format!("gone-{number}").into());
         }
         assert!(all.all().len() <= MAX_NAMES);
-        assert_eq!(all.of(&"kept".into()).memory_peak(), 7);
+        assert_eq!(all.for_plugin(&"kept".into()).memory_peak(), 7);
     }
 
     #[test]

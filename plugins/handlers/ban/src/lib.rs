@@ -84,7 +84,7 @@ impl RequestHandler for Ban {
 
     fn handle(&mut self, request: &Request) -> Result<Decision, PluginError> {
         // The state comes first, so that the controller's trial finds a missing grant with any exemptions.
-        if is_banned(&self.key_of(request))? && !self.exempt.covers(request) {
+        if is_banned(&self.state_key(request))? && !self.exempt.covers(request) {
             return Ok(block());
         }
         challenge::note_credentials(request)?;
@@ -99,7 +99,7 @@ impl RequestHandler for Ban {
         if !self.statuses.contains(&response.status) || self.exempt.covers(&response.request) {
             return Ok(Decision::UNCHANGED);
         }
-        let key = self.key_of(&response.request);
+        let key = self.state_key(&response.request);
         if challenge::is_challenge(response) {
             return Ok(if is_banned(&key)? { block() } else { Decision::UNCHANGED });
         }
@@ -119,7 +119,7 @@ impl RequestHandler for Ban {
 }
 
 impl Ban {
-    fn key_of(&self, request: &Request) -> String {
+    fn state_key(&self, request: &Request) -> String {
         let mut key = match request.client {
             IpAddr::V4(address) => address.to_string(),
             IpAddr::V6(address) => format!("{:016x}", address.to_bits() >> SUBSCRIBER_BITS),

@@ -16,13 +16,13 @@ fn from(client: &str) -> Request {
 #[test]
 fn keys_are_those_of_the_released_handler() {
     let ban = start(json!({ "lift": { "10.0.0.1": 1 } }));
-    assert_eq!(ban.key_of(&from("192.0.2.1")), "192.0.2.1");
-    assert_eq!(ban.key_of(&from("2001:db8::1")), "20010db800000000");
+    assert_eq!(ban.state_key(&from("192.0.2.1")), "192.0.2.1");
+    assert_eq!(ban.state_key(&from("2001:db8::1")), "20010db800000000");
 }
 
 #[test]
 fn each_higher_number_lifts_the_ban_of_its_clients_again() {
-    let key = |lift: Value, client| start(json!({ "lift": lift })).key_of(&from(client));
+    let key = |lift: Value, client| start(json!({ "lift": lift })).state_key(&from(client));
     for (listed, client) in [("192.0.2.1", "192.0.2.1"), ("0.0.0.0/0", "192.0.2.1"), ("2001:db8::1", "2001:db8::2")] {
         let [banned, first, second] = [0, 1, 2].map(|number| key(json!({ listed: number }), client));
         assert_eq!(banned, key(json!({}), client));

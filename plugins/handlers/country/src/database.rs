@@ -62,7 +62,7 @@ impl Database {
         let node_count = number("node_count")?;
         let record_bits = number("record_size")?;
         let tree = Tree { node_count, node_bytes: record_bits / 4 };
-        let records = Section { start: tree.offset_of(node_count) + u64::from(SEPARATOR_BYTES) };
+        let records = Section { start: tree.node_offset(node_count) + u64::from(SEPARATOR_BYTES) };
         if !matches!(record_bits, 24 | 28 | 32) || records.start > metadata.start {
             return Err(damaged());
         }
@@ -76,7 +76,7 @@ impl Database {
         Ok(database)
     }
 
-    pub(crate) fn country_of(&mut self, address: IpAddr) -> Result<Code, PluginError> {
+    pub(crate) fn find_country(&mut self, address: IpAddr) -> Result<Code, PluginError> {
         let leaf = match address {
             IpAddr::V4(address) => self.tree.walk(self.ipv4_root, address.to_bits().into(), 32)?,
             IpAddr::V6(address) if self.has_ipv6 => self.tree.walk(0, address.to_bits(), 128)?,
@@ -145,7 +145,7 @@ impl Tree {
     }
 
     fn children(&self, node: u32) -> Result<[u32; 2], PluginError> {
-        let children = match data::read(FILE, self.offset_of(node), self.node_bytes)?[..] {
+        let children = match data::read(FILE, self.node_offset(node), self.node_bytes)?[..] {
             [l1, l2, l3, r1, r2, r3] => [[0, l1, l2, l3], [0, r1, r2, r3]],
             [l1, l2, l3, shared, r1, r2, r3] => [[shared >> 4, l1, l2, l3], [shared & 0xf, r1, r2, r3]],
             [l0, l1, l2, l3, r0, r1, r2, r3] => [[l0, l1, l2, l3], [r0, r1, r2, r3]],
@@ -154,7 +154,7 @@ impl Tree {
         Ok(children.map(u32::from_be_bytes))
     }
 
-    fn offset_of(&self, node: u32) -> u64 {
+    fn node_offset(&self, node: u32) -> u64 {
         u64::from(node) * u64::from(self.node_bytes)
     }
 }

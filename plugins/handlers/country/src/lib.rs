@@ -60,7 +60,7 @@ impl RequestHandler for Country {
             Some(database) => database,
             unopened => unopened.insert(Database::open()?),
         };
-        let country = database.country_of(request.client)?;
+        let country = database.find_country(request.client)?;
         let is_admitted =
             self.allow.as_ref().is_none_or(|allowed| allowed.contains(&country)) && !self.deny.contains(&country);
         // A CA validates from several countries.

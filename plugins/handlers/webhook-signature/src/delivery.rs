@@ -101,7 +101,7 @@ impl Delivery {
 
 impl Receiver {
     /// Returns the same text for the usual spellings of a URL, so that a replay cannot pass under another one.
-    pub(crate) fn of(self, request: &Request) -> String {
+    pub(crate) fn identify(self, request: &Request) -> String {
         let host = request.authority.trim_end_matches(|character: char| character.is_ascii_digit());
         let host = host.strip_suffix(':').unwrap_or(&request.authority).trim_end_matches('.');
         let path = percent_decode_str(request.path()).decode_utf8_lossy();

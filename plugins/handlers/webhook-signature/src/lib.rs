@@ -101,7 +101,7 @@ impl RequestHandler for WebhookSignature {
         // The key is the computed signature, because a client could spell its own in another way.
         let signature = hex::encode(mac.finalize().into_bytes());
         let receiver = match self.format {
-            Format::GitHub => self.receiver.of(request),
+            Format::GitHub => self.receiver.identify(request),
             // Each endpoint has its own secret.
             Format::Stripe => String::new(),
         };

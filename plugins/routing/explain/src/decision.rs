@@ -114,7 +114,7 @@ impl Frontend {
         let found = found.unwrap_or_default();
         note_route(environment, &found);
         let action = match found.target.as_deref().map(|target| TargetText::split(target).backend) {
-            Some(backend) if status_of(backend).is_none() => {
+            Some(backend) if backend_status(backend).is_none() => {
                 Action::Forward { backend: backend.to_owned(), target: None, edited_headers: BTreeSet::new() }
             }
             _ => Action::Close,
@@ -186,7 +186,7 @@ fn never_waits<T>(result: Result<T, Pending>) -> T {
 impl Action {
     fn to_backend(backend: &str, target: String, forward: &Forward) -> Self {
         let backend = forward.backend.as_deref().unwrap_or(backend);
-        if let Some(status) = status_of(backend) {
+        if let Some(status) = backend_status(backend) {
             return Self::Reply { status, location: None };
         }
         // The values of headers may be credentials.
@@ -208,7 +208,7 @@ impl Action {
     }
 }
 
-fn status_of(backend: &str) -> Option<u16> {
+fn backend_status(backend: &str) -> Option<u16> {
     RESPONDERS.iter().find(|(name, _)| *name == backend).map(|(_, status)| *status)
 }
 

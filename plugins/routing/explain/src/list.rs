@@ -93,7 +93,7 @@ pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translati
         Some(Row {
             matching: Matching::Tcp,
             listener: Some(format!("TCP service {name}, port {port}")),
-            targets: vec![targets::Target::of_backend(&format!("tcp-service:{name}"))],
+            targets: vec![targets::Target::from_backend(&format!("tcp-service:{name}"))],
             ..Row::default()
         })
     };

@@ -75,7 +75,7 @@ impl Trace {
         }
         self.tried = tried;
         if let Some(entry) = self.entry.as_ref().filter(|entry| entry.value.starts_with('?')) {
-            self.listeners.insert(0, tables::of_default_listener(render, entry));
+            self.listeners.insert(0, tables::default_listener_routes(render, entry));
         }
         match &found.target {
             Some(target) => self.summary = self.follow(render, target, &decision),

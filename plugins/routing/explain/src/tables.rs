@@ -83,7 +83,7 @@ pub(crate) fn listener_routes(
 }
 
 /// Returns the candidates of an entry in the path maps.
-pub(crate) fn of_default_listener(render: &mut Render<'_>, entry: &MapEntry) -> ListenerRoutes {
+pub(crate) fn default_listener_routes(render: &mut Render<'_>, entry: &MapEntry) -> ListenerRoutes {
     let candidates = Candidate::parse(render, &entry.value, entry).into_iter().collect();
     ListenerRoutes {
         listener: "default".to_owned(),
@@ -99,7 +99,7 @@ fn candidates(render: &mut Render<'_>, listener: &str, names: &[String], path: &
         let root = format!("{listener}|{name}|/");
         for entry in render.prefixes(ROUTES, &format!("{listener}|{name}|{path}/?")) {
             let (pointers, others): (Vec<_>, _) =
-                of_line(render, &entry).into_iter().partition(|candidate| candidate.targets.is_empty());
+                parse_candidates(render, &entry).into_iter().partition(|candidate| candidate.targets.is_empty());
             for candidate in others {
                 if !pointers.is_empty() {
                     candidates.extend(patterns_before(render, &root, &pointers, &candidate));
@@ -116,7 +116,7 @@ fn candidates(render: &mut Render<'_>, listener: &str, names: &[String], path: &
 }
 
 /// Returns the candidates of a line, up to the first without conditions.
-fn of_line(render: &mut Render<'_>, entry: &MapEntry) -> Vec<Candidate> {
+fn parse_candidates(render: &mut Render<'_>, entry: &MapEntry) -> Vec<Candidate> {
     let mut candidates = Vec::new();
     for (text, entry) in pages(render, entry).iter().flat_map(|page| page.value.split('^').zip(repeat(page))) {
         candidates.extend(Candidate::parse(render, text, entry));
@@ -129,7 +129,7 @@ fn of_line(render: &mut Render<'_>, entry: &MapEntry) -> Vec<Candidate> {
 
 /// Returns the patterns of the line `root` that compete with a prefix with these pointers.
 fn patterns_before(render: &mut Render<'_>, root: &str, pointers: &[Candidate], prefix: &Candidate) -> Vec<Candidate> {
-    let mut patterns = render.entry(ROUTES, root).map(|entry| of_line(render, &entry)).unwrap_or_default();
+    let mut patterns = render.entry(ROUTES, root).map(|entry| parse_candidates(render, &entry)).unwrap_or_default();
     let is_pointed_at = |pattern: &Candidate| pointers.iter().any(|pointer| pointer.conditions == pattern.conditions);
     patterns.truncate(patterns.iter().rposition(is_pointed_at).map_or(0, |last| last + 1));
     for pattern in &mut patterns {
@@ -213,7 +213,7 @@ impl WeightedTarget {
                 .filter(|(name, _)| !name.starts_with("check"))
                 .map(describe)
                 .collect(),
-            policies: words::of_access(&target),
+            policies: words::describe_access(&target),
             backend: render.backend(name),
         }
     }

@@ -13,7 +13,7 @@ type Entries = BTreeMap<(String, String), String>;
 
 /// Traces a request through the entries of these routes, which are listed from the oldest.
 fn trace(routes: &Value, host: &str, path: &str) -> Value {
-    trace_entries(&entries_of(routes), &request(host, path))
+    trace_entries(&declare_entries(routes), &request(host, path))
 }
 
 fn request(host: &str, path: &str) -> Value {
@@ -34,7 +34,7 @@ fn entries_of_lines(lines: &[(&str, &str, &str)]) -> Entries {
     lines.iter().map(|(map, key, value)| ((format!("maps/{map}"), (*key).to_owned()), (*value).to_owned())).collect()
 }
 
-fn entries_of(routes: &Value) -> Entries {
+fn declare_entries(routes: &Value) -> Entries {
     let mut entries = Entries::new();
     for route in serde_json::from_value::<Vec<Route>>(routes.clone()).unwrap() {
         let encoded = route.entries(&route.matching.lookup()).unwrap();
@@ -155,7 +155,8 @@ fn a_lookahead_is_evaluated() {
 #[test]
 fn the_client_address_decides_and_a_forwarding_header_does_not() {
     let policy = json!({ "addresses": [["allow", "192.0.2.0/24"], ["deny", "all"]] });
-    let entries = entries_of(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
+    let entries =
+        declare_entries(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
     assert_eq!(trace_with(&entries, json!({ "client": "192.0.2.7" }))["decision"]["backend"], "web");
     let forged = trace_with(&entries, json!({ "headers": [["x-forwarded-for", "192.0.2.7"]] }));
     assert_eq!(forged["decision"]["status"], 403);
@@ -166,7 +167,7 @@ fn the_entry_is_that_of_the_reading_with_access_control() {
     let restricted = json!({ "backend": "admin", "policy": { "addresses": [["deny", "all"]] } });
     let routes =
         [route("a/web", "prefix", "/", json!({ "backend": "web" })), route("a/admin", "prefix", "/admin", restricted)];
-    let mut entries = entries_of(&json!(routes));
+    let mut entries = declare_entries(&json!(routes));
     entries.extend(entries_of_lines(&[("decoded-hosts.map", "shop.example", "true")]));
     for path in ["/admin;x/y", "/x/..%2Fadmin/y"] {
         let trace = trace_with(&entries, json!({ "path": path }));
@@ -222,7 +223,8 @@ fn a_plain_route_is_redirected_to_https_by_its_backend() {
 #[test]
 fn a_password_is_required_but_not_verified() {
     let policy = json!({ "basic": { "secret": "a/users", "realm": "shop" } });
-    let entries = entries_of(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
+    let entries =
+        declare_entries(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
     assert_eq!(trace_with(&entries, json!({}))["decision"]["status"], 401);
     let decision = trace_with(&entries, json!({ "headers": [["authorization", "Basic YTpi"]] }))["decision"].take();
     assert!(decision["backend"] == "web" && decision["steps"].to_string().contains("assumed"), "{decision}");
@@ -237,7 +239,8 @@ fn a_password_without_a_realm_is_described_without_one() {
 #[test]
 fn a_decision_omits_the_values_that_a_route_sets() {
     let policy = json!({ "replace_path": [["^/", "/new?token=secret"]], "request": [["x-token", "secret"]] });
-    let entries = entries_of(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
+    let entries =
+        declare_entries(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
     let decision = trace_with(&entries, json!({ "query": "?a=b" }))["decision"].take();
     assert!(decision["target"] == "/new?token=***&a=b", "{decision}");
     assert!(decision["editedHeaders"] == json!(["x-token"]) && !decision.to_string().contains("secret"), "{decision}");
@@ -277,7 +280,7 @@ fn a_moved_path_continues_on_the_listener_in_every_spelling() {
         route["listener"] = "l".into();
         route
     };
-    let mut entries = entries_of(&json!([
+    let mut entries = declare_entries(&json!([
         route("a/web", "prefix", "/", json!({ "backend": "old" })),
         route("a/a_edge_HTTPRoute_web", "prefix", "/admin", moved),
         on_listener("/", "new"),

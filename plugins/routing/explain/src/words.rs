@@ -6,11 +6,11 @@ use route_model::{Access, Block, Check, Destination, Filters, Level, Limits, Lis
 struct Sentences(Vec<String>);
 
 pub(crate) fn describe(target: &Target) -> Vec<String> {
-    [of_access(target), of_filters(&target.filters)].concat()
+    [describe_access(target), describe_filters(&target.filters)].concat()
 }
 
 /// Describes the policy and the checks, in the order in which they apply.
-pub(crate) fn of_access(target: &Target) -> Vec<String> {
+pub(crate) fn describe_access(target: &Target) -> Vec<String> {
     let (firewalls, checks): (Vec<_>, Vec<_>) = target.checks.iter().partition(|check| check.is_firewall());
     let mut counts: Vec<_> = target.levels.iter().map(Level::check_count).collect();
     if counts.is_empty() && target.check_level() <= target.policy.guards.len() {
@@ -19,26 +19,28 @@ pub(crate) fn of_access(target: &Target) -> Vec<String> {
     }
     let mut all = Sentences::default();
     let mut inner = target.policy.clone();
-    let mut checks =
-        checks.into_iter().zip(1..).map(|(check, number): (_, u32)| format!("check {number}: {}", of_check(check)));
+    let mut checks = checks
+        .into_iter()
+        .zip(1..)
+        .map(|(check, number): (_, u32)| format!("check {number}: {}", describe_check(check)));
     let outer_access: Vec<_> = inner.guards.drain(..counts.len().min(inner.guards.len())).collect();
     for (access, count) in outer_access.into_iter().zip(counts) {
-        all.0.extend(of_policy(&Policy { guards: vec![access], ..Policy::default() }));
+        all.0.extend(describe_policy(&Policy { guards: vec![access], ..Policy::default() }));
         all.0.extend(checks.by_ref().take(count));
     }
     let own: Vec<_> = checks.collect();
     if !own.is_empty() {
-        all.0.extend(of_policy(&std::mem::take(&mut inner)).into_iter().chain(own));
+        all.0.extend(describe_policy(&std::mem::take(&mut inner)).into_iter().chain(own));
     }
     all.add_if(target.checks.iter().any(|check| check.reads_body), "sends the body to the checks");
     all.add_if(target.checks.iter().any(|check| check.sees_responses), "shows the response to a plugin");
     all.add_if(target.checks.iter().any(|check| check.is_optional), "continues if the checks fail");
-    all.0.extend(of_policy(&inner));
+    all.0.extend(describe_policy(&inner));
     all.add(firewalls, |firewall| format!("sends the request to the firewall application {}", firewall.id));
     all.0
 }
 
-fn of_check(Check { id, name, .. }: &Check) -> String {
+fn describe_check(Check { id, name, .. }: &Check) -> String {
     let action = match name.as_str() {
         "jwt" => "requires a valid JWT".to_owned(),
         "oidc" => "requires an OIDC login".to_owned(),
@@ -49,7 +51,7 @@ fn of_check(Check { id, name, .. }: &Check) -> String {
     format!("{action} (ID {id})")
 }
 
-fn of_policy(policy: &Policy) -> Vec<String> {
+fn describe_policy(policy: &Policy) -> Vec<String> {
     // Without `..`, so that a new field needs words.
     let Policy {
         guards,
@@ -84,7 +86,7 @@ fn of_policy(policy: &Policy) -> Vec<String> {
         variables: _,
     } = policy;
     let mut all = Sentences::default();
-    all.add(guards.iter().flat_map(|access| of_policy(&access.clone().into())), |words| format!("first {words}"));
+    all.add(guards.iter().flat_map(|access| describe_policy(&access.clone().into())), |words| format!("first {words}"));
     all.add(addresses, |(access, list)| {
         let verb = if *access == Access::Allow { "allows" } else { "denies" };
         if list == "all" {
@@ -107,7 +109,7 @@ fn of_policy(policy: &Policy) -> Vec<String> {
     all.add(api_key, |key| format!("requires an API key in the header {}", key.header));
     all.add(auth, |auth| format!("requires the approval of {}", url(&auth.destination)));
     all.add_if(*satisfy_any, "admits a client that passes any one of these checks");
-    all.add(limits, of_limits);
+    all.add(limits, describe_limits);
     all.add_if(*bandwidth > 0, &format!("limits a response to {bandwidth} bytes per second"));
     let has_blocks = [server, location].iter().any(|block| **block != Block::default());
     all.add_if(has_blocks || !rules.is_empty(), "runs rules that may rewrite the request or respond to it");
@@ -136,7 +138,7 @@ pub(crate) fn printable(text: &str) -> String {
     text.replace(char::is_control, "\u{fffd}")
 }
 
-fn of_filters(filters: &Filters) -> Vec<String> {
+fn describe_filters(filters: &Filters) -> Vec<String> {
     let mut all = Sentences::default();
     all.add(filters.https.filter(|status| *status > 0), |status| format!("redirects HTTP to HTTPS with {status}"));
     all.add(&filters.hsts, |value| format!("sends Strict-Transport-Security: {value}"));
@@ -181,7 +183,7 @@ fn of_filters(filters: &Filters) -> Vec<String> {
     all.0
 }
 
-fn of_limits(limits: &Limits) -> String {
+fn describe_limits(limits: &Limits) -> String {
     let rate = |rate: &str| {
         let (microseconds, burst) = rate.split_once(':')?;
         let at_once = burst.parse::<u64>().ok()? + 1;

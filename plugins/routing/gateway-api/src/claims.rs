@@ -44,7 +44,7 @@ pub(crate) struct ListenerSet {
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Owner(pub(crate) u8, pub(crate) String, pub(crate) String);
 
-pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn claim_for_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     report_failure(translation);
     let metadata = input.metadata()?;
     let spec: GatewaySpec = input.spec()?;
@@ -52,7 +52,7 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> 
         namespace: metadata.namespace.clone(),
         allowed_sets: spec.allowed_listeners.namespaces("None"),
         frontend_tls: spec.tls["frontend"].clone(),
-        minimum_tls_version: metadata.annotation(MINIMUM_TLS_VERSION).map(translation::text_of),
+        minimum_tls_version: metadata.annotation(MINIMUM_TLS_VERSION).map(translation::to_text),
         ..Gateway::default()
     };
     gateway.read_addresses(&spec);
@@ -73,7 +73,7 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> 
         translation.warn(&Finding::warning(Reason::UnsupportedValue, "spec.defaultScope has no effect", hint));
     }
     if gateway.problem.is_none() {
-        let owner = Owner::of_gateway(&metadata);
+        let owner = Owner::from_gateway(&metadata);
         gateway.claim_ports(translation, &metadata.id(), &owner, metadata.created(), &spec);
         claim_hosts(translation, &metadata.id(), &owner, spec.listeners.iter());
     }
@@ -90,7 +90,7 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> 
     Ok(())
 }
 
-pub(crate) fn of_set(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn claim_for_set(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let parent: Reference = read("spec.parentRef", &input.item["spec"]["parentRef"])?;
     let id = format!("{}/{}", parent.namespace_or(&metadata.namespace), parent.name);
@@ -105,7 +105,7 @@ pub(crate) fn of_set(translation: &mut Translation, input: GatewayInput) -> Resu
     } else if gateway.problem.is_some() {
         Some(Problem(Reason::ParentNotAccepted, format!("Gateway {id} is not accepted; see its status")))
     } else {
-        let owner = Owner::of_set(&metadata);
+        let owner = Owner::from_set(&metadata);
         let spec: GatewaySpec = input.spec()?;
         if input.settings.untrusted_tenants && tenants::is_tenant(&id, &metadata.namespace) {
             verdicts = tenants::sets::verdicts(translation, &id, &metadata.namespace, &spec.listeners)?;
@@ -201,11 +201,11 @@ impl ListenerSet {
 // === impl Owner ===
 
 impl Owner {
-    pub(crate) fn of_gateway(metadata: &Metadata) -> Self {
+    pub(crate) fn from_gateway(metadata: &Metadata) -> Self {
         Self(0, metadata.namespace.clone(), metadata.name.clone())
     }
 
-    pub(crate) fn of_set(metadata: &Metadata) -> Self {
+    pub(crate) fn from_set(metadata: &Metadata) -> Self {
         Self(1, metadata.namespace.clone(), metadata.name.clone())
     }
 

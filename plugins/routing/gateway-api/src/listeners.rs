@@ -82,24 +82,24 @@ struct Listeners<'a> {
     verdicts: Option<Vec<String>>,
 }
 
-pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostEntry>> {
+pub(crate) fn gateway_host_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostEntry>> {
     let metadata = input.metadata()?;
     let Some(gateway) = Gateway::find(translation, &metadata.id())? else { return Ok(Vec::new()) };
     report_failure(translation);
     let spec: GatewaySpec = input.spec()?;
     let id = &metadata.id();
-    let owner = Owner::of_gateway(&metadata);
+    let owner = Owner::from_gateway(&metadata);
     let settings = &input.settings;
     Listeners { id, gateway: &gateway, owner, all: &spec.listeners, settings, verdicts: None }.program(translation)
 }
 
-pub(crate) fn of_set(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostEntry>> {
+pub(crate) fn set_host_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostEntry>> {
     let metadata = input.metadata()?;
     let Some(set) = ListenerSet::find(translation, &metadata)? else { return Ok(Vec::new()) };
     let Some(gateway) = Gateway::find(translation, &set.gateway)? else { return Ok(Vec::new()) };
     report_failure(translation);
     let spec = if set.problem.is_none() { input.spec()? } else { GatewaySpec::default() };
-    let owner = Owner::of_set(&metadata);
+    let owner = Owner::from_set(&metadata);
     let settings = &input.settings;
     let verdicts = set.verdicts;
     Listeners { id: &set.gateway, gateway: &gateway, owner, all: &spec.listeners, settings, verdicts }
@@ -110,7 +110,7 @@ pub(crate) fn of_set(translation: &mut Translation, input: GatewayInput) -> Resu
 
 impl Section {
     /// Returns what a listener's own fields determine.
-    pub(crate) fn of(listener: &Listener) -> Self {
+    pub(crate) fn from_listener(listener: &Listener) -> Self {
         let mut report = Report::default();
         report.read_kinds(listener);
         Self {
@@ -163,7 +163,8 @@ impl Listeners<'_> {
                 }
                 _ => None,
             };
-            let mut report = Report { name: listener.name.clone(), id: self.id_of(listener), ..Report::default() };
+            let mut report =
+                Report { name: listener.name.clone(), id: self.listener_id(listener), ..Report::default() };
             self.check(translation, index, port.as_ref(), &mut report)?;
             checked.push((listener, port, report));
         }
@@ -185,10 +186,10 @@ impl Listeners<'_> {
                     translation.emit("_gateway-http3-ports", json!([self.id, listener.port]), true.into());
                 }
             }
-            let shared_mode = listener.port.as_u64().and_then(|port| self.settings.sharing.mode_of(self.id, port));
+            let shared_mode = listener.port.as_u64().and_then(|port| self.settings.sharing.port_mode(self.id, port));
             let id = report.id.clone();
             let shared = shared_mode == Some(listener.mode());
-            let section = Section { id, valid: report.valid, shared, is_unused, ..Section::of(listener) };
+            let section = Section { id, valid: report.valid, shared, is_unused, ..Section::from_listener(listener) };
             let may_claim = self.verdicts.is_some() || !tenants::is_tenant(self.id, &self.owner.1);
             if self.settings.untrusted_tenants && may_claim && !is_unused {
                 tenants::add_listener(translation, self.id, &self.owner.1, &section);
@@ -205,7 +206,7 @@ impl Listeners<'_> {
         Ok(entries)
     }
 
-    fn id_of(&self, listener: &Listener) -> String {
+    fn listener_id(&self, listener: &Listener) -> String {
         let Owner(_, namespace, name) = &self.owner;
         let parts: [&str; 4] = [namespace, name, if self.owner.is_set() { "set" } else { "" }, &listener.name];
         parts.iter().filter(|part| !part.is_empty()).map(|part| text::encode(part, "")).collect::<Vec<_>>().join("/")
@@ -230,7 +231,7 @@ impl Listeners<'_> {
     }
 
     /// Returns the object that has a host name on a listener's port.
-    fn owner_of(&self, translation: &mut Translation, listener: &Listener, host: &str) -> Result<Option<Owner>> {
+    fn find_owner(&self, translation: &mut Translation, listener: &Listener, host: &str) -> Result<Option<Owner>> {
         translation.get(Query::first("gateway-host-claims", json!([self.id, listener.port, listener.family(), host])))
     }
 }

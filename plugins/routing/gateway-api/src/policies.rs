@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Phase, Query, Reason, Result, Stop, Translation, text_of};
+use translation::{Finding, Phase, Query, Reason, Result, Stop, Translation, to_text};
 
 use crate::{
     certificates::{Source, check_authorities},
@@ -44,7 +44,7 @@ pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Resul
         };
     let referrer = Referrer { kind: "BackendTLSPolicy", namespace: &metadata.namespace };
     let authorities = check_authorities(translation, referrer, &references, Reason::InvalidKind)?;
-    let hostname = validation.get("hostname").filter(|hostname| !hostname.is_null()).map(text_of).unwrap_or_default();
+    let hostname = validation.get("hostname").filter(|hostname| !hostname.is_null()).map(to_text).unwrap_or_default();
     let invalid = |message| Some(Problem::new(Reason::Invalid, message));
     let well_known = &validation["wellKnownCACertificates"];
     let alternatives = &validation["subjectAltNames"];

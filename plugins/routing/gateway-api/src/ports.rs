@@ -218,7 +218,7 @@ fn requests(translation: &mut Translation, settings: &GatewaySettings) -> Result
     let mut shared_ports = BTreeMap::new();
     requests.retain(|request| seen.insert(request.clone()));
     requests.retain(|PortRequest(gateway, port, _)| {
-        let Some(mode) = settings.sharing.mode_of(gateway, *port) else { return true };
+        let Some(mode) = settings.sharing.port_mode(gateway, *port) else { return true };
         let first = *shared_ports.entry((gateway.clone(), mode.name())).or_insert(*port);
         let message = format!("the ports {first} and {port} are the same port of the Ingresses; use only {first}");
         let problem = (first != *port).then_some(Problem(Reason::PortUnavailable, message));

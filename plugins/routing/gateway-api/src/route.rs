@@ -77,7 +77,7 @@ struct Used {
 pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> Result<Vec<RuleRoutes>> {
     let mut route = Route::new(&input)?;
     route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
-    route.inheritance = Inheritance::of(translation, &route.metadata)?;
+    route.inheritance = Inheritance::read(translation, &route.metadata)?;
     let (mut parents, attachments) = route.attach(translation)?;
     route.has_certificate = attachments.iter().any(Attachment::has_certificate);
     translation.wait()?;

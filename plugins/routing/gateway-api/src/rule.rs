@@ -43,7 +43,7 @@ struct NamedValue {
 impl NamedValue {
     /// Returns the value without the line break with which a block scalar of YAML ends.
     fn header_value(&self) -> String {
-        translation::text_of(&self.value).trim_matches(['\r', '\n']).to_owned()
+        translation::to_text(&self.value).trim_matches(['\r', '\n']).to_owned()
     }
 }
 
@@ -122,7 +122,7 @@ pub(crate) fn translate(
 }
 
 /// Returns the matches of a rule, with `None` for an invalid one.
-pub(crate) fn matches_of(rule: &Value, kind: RouteKind) -> Vec<Option<Match>> {
+pub(crate) fn parse_matches(rule: &Value, kind: RouteKind) -> Vec<Option<Match>> {
     let Ok(mut matches) = read::<Vec<RuleMatch>>("matches", &rule["matches"]) else { return vec![None] };
     if matches.is_empty() {
         matches.push(RuleMatch::default());
@@ -131,7 +131,7 @@ pub(crate) fn matches_of(rule: &Value, kind: RouteKind) -> Vec<Option<Match>> {
 }
 
 /// Returns the filters of a backend. A value that is not a list counts as one filter, so that it is not ignored.
-fn filters_of(reference: &Value) -> &[Value] {
+fn reference_filters(reference: &Value) -> &[Value] {
     reference
         .get("filters")
         .map_or(&[], |filters| filters.as_array().map_or(std::slice::from_ref(filters), Vec::as_slice))
@@ -158,7 +158,7 @@ impl Translator<'_, '_> {
         let mut by_backend = Vec::new();
         for reference in &rule.backend_refs {
             let earlier_error = self.output.error.take();
-            let filtered = self.filters(filters_of(reference), shared.clone())?;
+            let filtered = self.filters(reference_filters(reference), shared.clone())?;
             if let Some(error) = self.output.error.take_if(|_| reference["weight"] == 0) {
                 self.output
                     .limited

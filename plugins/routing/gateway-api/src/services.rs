@@ -104,7 +104,7 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
     let own = [
         ("gateway.networking.k8s.io/gateway-name", &*metadata.name),
         ("haptic.rs/gateway-namespace", &metadata.namespace),
-        (CLASS_LABEL, class_of(&input)),
+        (CLASS_LABEL, gateway_class(&input)),
     ];
     labels.extend(
         own.iter()
@@ -156,7 +156,7 @@ fn load_balancer_ip<'a>(addresses: &'a [String], input: &GatewayInput) -> Option
 pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result<bool> {
     let metadata = input.metadata()?;
     let settings = &input.settings;
-    let class = class_of(&input);
+    let class = gateway_class(&input);
     let name = name(translation, settings, &metadata.id())?;
     let has_class =
         !translation.value(Query::object("gatewayclasses", &[class]).field(&["metadata", "name"])).is_null();
@@ -197,7 +197,7 @@ pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result
     Ok(true)
 }
 
-fn class_of(input: &GatewayInput) -> &str {
+fn gateway_class(input: &GatewayInput) -> &str {
     input.item["spec"]["gatewayClassName"].as_str().unwrap_or_default()
 }
 

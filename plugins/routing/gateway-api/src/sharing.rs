@@ -40,7 +40,7 @@ impl Sharing {
 
     /// Returns the protocol that the Ingresses have on a port of a shared Gateway. A listener can name either the
     /// public port or the one that HAProxy binds.
-    pub(crate) fn mode_of(&self, gateway: &str, port: u64) -> Option<Mode> {
+    pub(crate) fn port_mode(&self, gateway: &str, port: u64) -> Option<Mode> {
         let ports = [
             (Some(PUBLIC_HTTP_PORT), Mode::Http),
             (self.https_port.map(|_| self.public_https_port), Mode::Https),

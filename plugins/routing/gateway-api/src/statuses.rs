@@ -12,10 +12,10 @@ use crate::{
     services::Addresses,
 };
 
-pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn write_gateway_status(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let id = metadata.id();
-    let reports = reports_of(translation, &Owner::of_gateway(&metadata))?;
+    let reports = collect_reports(translation, &Owner::from_gateway(&metadata))?;
     let sets: u64 = translation.get(Query::count("gateway-attached-sets", json!([id])))?;
     let (Some(gateway), Some(reports)) = (Gateway::find(translation, &id)?, reports) else { return Ok(()) };
     let serves = sets > 0 || reports.iter().any(|report| report.valid);
@@ -47,9 +47,9 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: GatewayInput) -> 
     Ok(())
 }
 
-pub(crate) fn of_set(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn write_set_status(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let reports = reports_of(translation, &Owner::of_set(&metadata))?;
+    let reports = collect_reports(translation, &Owner::from_set(&metadata))?;
     let (Some(set), Some(reports)) = (ListenerSet::find(translation, &metadata)?, reports) else { return Ok(()) };
     let serves = reports.iter().any(|report| report.valid);
     let listeners = listener_statuses(translation, &reports, None)?;
@@ -63,7 +63,7 @@ pub(crate) fn of_set(translation: &mut Translation, input: GatewayInput) -> Resu
     Ok(())
 }
 
-fn reports_of(translation: &mut Translation, owner: &Owner) -> Result<Option<Vec<Report>>> {
+fn collect_reports(translation: &mut Translation, owner: &Owner) -> Result<Option<Vec<Report>>> {
     let mut reports: Option<Vec<Report>> = translation.get(Query::first("gateway-listener-reports", owner.key()))?;
     if translation.value(Query::first("_gateway-tracks-binds", json!([]))) == true {
         for report in reports.iter_mut().flatten() {

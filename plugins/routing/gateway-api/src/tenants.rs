@@ -69,7 +69,7 @@ pub(crate) fn claim_hosts(translation: &mut Translation, input: GatewayInput) ->
 
 /// Records a listener that gets requests. That of a tenant also holds its name while it has no routes.
 pub(crate) fn add_listener(translation: &mut Translation, gateway: &str, namespace: &str, listener: &Section) {
-    let names = Round::FINAL.of(gateway);
+    let names = Round::FINAL.gateway_names(gateway);
     names.add_listener(translation, namespace, listener);
     if is_tenant(gateway, namespace) && !listener.host.is_empty() {
         let claim = Claim { is_outsider: false, age: NEWEST.to_owned(), namespace: namespace.to_owned() };
@@ -103,7 +103,7 @@ pub(crate) fn competes(
     name: &str,
     namespace: &str,
 ) -> Result<bool> {
-    let names = Round::FINAL.of(gateway);
+    let names = Round::FINAL.gateway_names(gateway);
     if !names.reaches(translation, listener, name)? {
         return Ok(false);
     }
@@ -111,7 +111,8 @@ pub(crate) fn competes(
         return Ok(true);
     }
     let is_of_tenant = names.closest(translation, name)?.iter().any(|listener| listener.is_tenant);
-    Ok(!is_of_tenant && Round::EARLY.of(gateway).best(translation, name)?.is_none_or(|best| best.is_outsider))
+    Ok(!is_of_tenant
+        && Round::EARLY.gateway_names(gateway).best(translation, name)?.is_none_or(|best| best.is_outsider))
 }
 
 /// Returns the namespace that has a name. On the shared ports, the Ingresses and other Gateways count too.
@@ -120,7 +121,7 @@ fn owner(translation: &mut Translation, gateway: &str, name: &str, is_shared: bo
     if is_shared && !name.is_empty() {
         owner = translation.get(Query::first("ingress-host-owners", json!([name])))?;
     }
-    Ok(owner.or(Round::FINAL.of(gateway).best(translation, name)?.map(|claim| claim.namespace)))
+    Ok(owner.or(Round::FINAL.gateway_names(gateway).best(translation, name)?.map(|claim| claim.namespace)))
 }
 
 /// Returns whether a namespace is not that of the Gateway, whose owner is trusted with all its requests.
@@ -151,7 +152,7 @@ impl Round {
         names: "_gateway-claimed-names",
     };
 
-    fn of<'a>(&'a self, gateway: &'a str) -> Names<'a> {
+    fn gateway_names<'a>(&'a self, gateway: &'a str) -> Names<'a> {
         Names { round: self, gateway }
     }
 
@@ -173,7 +174,7 @@ impl Round {
             let namespace = reference.namespace_or(&own);
             let query = Query::first(self.parents, json!([reference.kind_or("Gateway"), namespace, reference.name]));
             let Some(parent) = translation.get::<Option<Parent>>(query)? else { continue };
-            let names = self.of(&parent.gateway);
+            let names = self.gateway_names(&parent.gateway);
             for listener in parent.listeners.iter().filter(|listener| listener.is_selected(&reference, kind)) {
                 if !admits(translation, &listener.namespaces, namespace, &own) {
                     continue;
@@ -203,12 +204,12 @@ impl Names<'_> {
     }
 
     fn claim(self, translation: &mut Translation, metadata: &Metadata, name: &str) -> Result<()> {
-        let claim = self.claim_of(translation, metadata, name)?;
+        let claim = self.new_claim(translation, metadata, name)?;
         self.emit(translation, name, if claim.is_outsider { 2 } else { 0 }, &claim);
         Ok(())
     }
 
-    fn claim_of(self, translation: &mut Translation, metadata: &Metadata, name: &str) -> Result<Claim> {
+    fn new_claim(self, translation: &mut Translation, metadata: &Metadata, name: &str) -> Result<Claim> {
         let is_outsider = self.is_outsider(translation, name, &metadata.namespace)?;
         Ok(Claim { is_outsider, age: metadata.age(), namespace: metadata.namespace.clone() })
     }
@@ -229,11 +230,11 @@ impl Names<'_> {
         for wildcard in with_wildcards(name) {
             claims.extend(self.first(translation, &wildcard)?);
         }
-        self.best_of(translation, name, claims)
+        self.best_claim(translation, name, claims)
     }
 
     /// Compares claims for a name. The listener for it may admit other namespaces than that for its wildcard.
-    fn best_of(self, translation: &mut Translation, name: &str, mut claims: Vec<Claim>) -> Result<Option<Claim>> {
+    fn best_claim(self, translation: &mut Translation, name: &str, mut claims: Vec<Claim>) -> Result<Option<Claim>> {
         let closest = self.closest(translation, name)?;
         for claim in &mut claims {
             claim.is_outsider = excludes(translation, &closest, &claim.namespace);

@@ -47,9 +47,9 @@ pub(crate) fn store_long(translation: &mut Translation, options: &mut Options) -
 
 /// Returns the `addresses` of a policy. A client must pass each list, so that no option can widen another.
 pub(crate) fn rules(options: &Options) -> Vec<(Access, String)> {
-    let mut denied = texts_of(options.deny_list.as_deref().unwrap_or_default());
+    let mut denied = list_texts(options.deny_list.as_deref().unwrap_or_default());
     denied.extend(options.deny_list_config_map.clone());
-    let mut allowed = texts_of(options.allow_list.as_deref().unwrap_or_default());
+    let mut allowed = list_texts(options.allow_list.as_deref().unwrap_or_default());
     match &options.allow_list_config_map {
         Some(list) if allowed.is_empty() => allowed.push(list.clone()),
         // The name of a ConfigMap that is not loaded makes the policy invalid, which closes its routes.
@@ -65,7 +65,7 @@ pub(crate) fn rules(options: &Options) -> Vec<(Access, String)> {
 }
 
 /// Returns one text for the networks of a list, and one for each reference. The lists of policies add up to such a mix.
-fn texts_of(list: &[String]) -> Vec<String> {
+fn list_texts(list: &[String]) -> Vec<String> {
     let (references, networks): (Vec<&str>, Vec<&str>) =
         list.iter().map(String::as_str).partition(|item| ListReference::parse(item).is_some());
     let networks = (!networks.is_empty()).then(|| networks.join(","));

@@ -33,7 +33,7 @@ impl Notation {
     fn label(self, option: &str) -> String {
         match self {
             Self::Annotations => format!("{}{option}", fields::PREFIX),
-            Self::Policy => fields::path_of(option),
+            Self::Policy => fields::option_path(option),
         }
     }
 }

@@ -35,8 +35,8 @@ use crate::{
     checks::{self, Family},
     ingress::Spec,
     options::{
-        CertificateMode, HttpsRedirect, OptionMap, Options, Role, Satisfy, extend_list, is_on, restricts_access,
-        role_of,
+        CertificateMode, HttpsRedirect, OptionMap, Options, Role, Satisfy, extend_list, is_on, option_role,
+        restricts_access,
     },
 };
 
@@ -196,10 +196,10 @@ impl Reading {
     /// Closes the routes if an option of a check lacks another. An invalid option has its own finding.
     fn check_completeness(&mut self, input: &AnnotationInput) {
         let label = |option: &str| match input.origin {
-            Origin::Policy => fields::path_of(option),
+            Origin::Policy => fields::option_path(option),
             _ => format!("{}{option}", fields::PREFIX),
         };
-        let Some(problem) = checks::problem_of(&self.summary.own, &input.defaults, label) else { return };
+        let Some(problem) = checks::find_problem(&self.summary.own, &input.defaults, label) else { return };
         if !self.summary.closed && !matches!(input.origin, Origin::Service { .. }) {
             let hint = "`haptic docs authentication` lists the options of each check";
             self.findings.push(Finding::invalid(problem, hint));
@@ -254,8 +254,8 @@ impl Summary {
         if self.own.auth_url.is_some() || self.own.default_auth == Some(false) {
             defaults.retain(|name| !OptionGroup::ExternalAuth.contains(name));
         }
-        if !Family::all_of(&defaults).is_empty() {
-            defaults.retain(|name| Family::of(name).is_none());
+        if !Family::from_options(&defaults).is_empty() {
+            defaults.retain(|name| Family::for_option(name).is_none());
             defaults.default_checks = Some(true);
         }
         // The default authentication still sets its headers, so a client's own must still be removed.
@@ -283,7 +283,7 @@ impl Summary {
     }
 
     fn find_protection(&mut self, options: &Options) {
-        self.protection = self.own.only(|name| matches!(role_of(name), Some(Role::Restriction | Role::Switch)));
+        self.protection = self.own.only(|name| matches!(option_role(name), Some(Role::Restriction | Role::Switch)));
         if !self.protection.is_empty() {
             self.protection.satisfy = options.satisfy.or(Some(Satisfy::All));
         }

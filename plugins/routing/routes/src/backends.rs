@@ -9,7 +9,7 @@ pub(crate) mod service_servers;
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Reason, Result, Stop, Translation, parse, text_of};
+use translation::{Finding, Reason, Result, Stop, Translation, parse, to_text};
 
 use self::{
     endpoints::{NearbyCopy, Server, Slice},
@@ -171,7 +171,7 @@ pub(crate) fn resolve(translation: &mut Translation, mut input: BackendInput) ->
     let is_ipv6_first = input.service.as_ref().is_some_and(|service| service.ip_families[0] == "IPv6");
     endpoints::sort(&mut input.slices, if is_ipv6_first { "IPv6" } else { "IPv4" });
     let backend = &input.backend;
-    let rules = Rules::of(backend, input.haproxy);
+    let rules = Rules::for_backend(backend, input.haproxy);
     rules.report(translation, input.haproxy);
     let has_default_retries =
         !matches!(backend.kind, BackendKind::Tcp | BackendKind::Misdirected) && !rules.has_retries();
@@ -229,7 +229,7 @@ impl Backend {
         if let Some(protocol) =
             self.policy.get("protocol").filter(|protocol| parse::<Option<BackendProtocol>>(protocol).is_err())
         {
-            let message = format!("the protocol {} is unknown", text_of(protocol));
+            let message = format!("the protocol {} is unknown", to_text(protocol));
             return Err(Stop::invalid(message, "use http, https, h2c, h2, grpc or grpcs"));
         }
         match resilience::check(options) {
@@ -305,7 +305,7 @@ impl BackendInput {
         }
         if port.port.is_null() || port.port == 0 {
             Err((
-                format!("has no port {} for TCP", text_of(wanted)),
+                format!("has no port {} for TCP", to_text(wanted)),
                 "use a port of the Service; until then clients get 503",
             ))
         } else if is_external && *kind == BackendKind::Tcp {

@@ -13,7 +13,7 @@ use serde_json::json;
 use translation::{Finding, Query, Reason, Result, Translation};
 
 use self::settings::Secret;
-pub(crate) use self::settings::{PluginUse, issuers, problem_of};
+pub(crate) use self::settings::{PluginUse, find_problem, issuers};
 use crate::{
     alternatives::{self, Notation},
     ingress::references::References,
@@ -133,7 +133,9 @@ pub(crate) fn declare_defaults(translation: &mut Translation, input: DefaultsInp
 }
 
 /// Returns the checks of the setting `default_annotations`, or why they close the routes.
-pub(crate) fn of_defaults(translation: &mut Translation) -> Result<std::result::Result<Vec<Declared>, String>> {
+pub(crate) fn declare_default_checks(
+    translation: &mut Translation,
+) -> Result<std::result::Result<Vec<Declared>, String>> {
     let found: Option<Vec<Declared>> = translation.get(Query::first(DEFAULTS, json!([])))?;
     let problem = "a check of the setting default_annotations cannot be enforced; see the configuration's findings";
     Ok(found.ok_or(problem.to_owned()))
@@ -147,7 +149,7 @@ pub(crate) fn without_details(checks: &[Declared]) -> Vec<Check> {
 
 impl Family {
     /// Returns the family of an option, or of its native annotation.
-    pub(crate) fn of(option: &str) -> Option<Self> {
+    pub(crate) fn for_option(option: &str) -> Option<Self> {
         match option.strip_prefix("haptic.rs/").unwrap_or(option) {
             "plugins" => Some(Self::Plugins),
             "firewall" => Some(Self::Firewall),
@@ -159,13 +161,13 @@ impl Family {
         }
     }
 
-    pub(crate) fn all_of(options: &Options) -> Vec<Self> {
-        options.names().iter().filter_map(|option| Self::of(option)).collect()
+    pub(crate) fn from_options(options: &Options) -> Vec<Self> {
+        options.names().iter().filter_map(|option| Self::for_option(option)).collect()
     }
 
     /// Returns whether an option belongs to one of these families.
     pub(crate) fn includes(families: &[Self], option: &str) -> bool {
-        Self::of(option).is_some_and(|family| families.contains(&family))
+        Self::for_option(option).is_some_and(|family| families.contains(&family))
     }
 }
 

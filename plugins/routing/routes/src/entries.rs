@@ -68,7 +68,7 @@ pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> trans
     }
 }
 
-pub(crate) fn of_route(declaration: &str) -> Result<Declared, FilterError> {
+pub(crate) fn declare_route(declaration: &str) -> Result<Declared, FilterError> {
     let Declaration(route, normalize_paths, support, format) = decode(declaration)?;
     let encode = |mut route| Encoder { normalize_paths, support, format }.entries(&mut route);
     Ok(match parse(route.get()).and_then(encode) {
@@ -123,7 +123,7 @@ impl Encoder {
         if let Some(listener) = route.listener.filter(|_| route.hosts.iter().any(|host| host.starts_with("*."))) {
             translation.emit("routing-wildcards", json!(["routes.map", listener]), true.into());
         }
-        Ok(groups::of(entries, route.yields))
+        Ok(groups::group_entries(entries, route.yields))
     }
 
     fn close(self, translation: &mut Translation, route: &str, problem: &str) -> translation::Result<Vec<Group>> {

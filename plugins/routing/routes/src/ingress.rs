@@ -27,7 +27,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use translation::{decode, non_empty, text_of};
+use translation::{decode, non_empty, to_text};
 
 /// The fields of an Ingress that routes depend on. A field whose wrong type affects only its path is a JSON value.
 #[derive(Default, Deserialize)]
@@ -73,7 +73,7 @@ pub(crate) struct ServiceRef {
 }
 
 /// Returns the wildcard for the first label of a host.
-pub(crate) fn wildcard_of(host: &str) -> String {
+pub(crate) fn parent_wildcard(host: &str) -> String {
     format!("*{}", host.find('.').map_or("", |dot| &host[dot..]))
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn wildcard_of(host: &str) -> String {
 
 impl Spec {
     /// Parses the spec of another Ingress, whose errors must not affect this one.
-    pub(crate) fn of(spec: &Value) -> Option<Self> {
+    pub(crate) fn parse(spec: &Value) -> Option<Self> {
         decode(&spec.to_string()).ok()
     }
 
@@ -95,7 +95,7 @@ impl Spec {
     }
 
     pub(crate) fn services(&self) -> impl Iterator<Item = ServiceRef> {
-        self.paths().map(|path| &path.backend).chain([&self.default_backend]).filter_map(ServiceRef::of)
+        self.paths().map(|path| &path.backend).chain([&self.default_backend]).filter_map(ServiceRef::parse)
     }
 
     /// Returns the distinct hosts that have rules or the default backend.
@@ -146,7 +146,7 @@ impl Rule {
 
 impl Path {
     pub(crate) fn written(&self) -> Option<String> {
-        (!self.path.is_null()).then(|| text_of(&self.path))
+        (!self.path.is_null()).then(|| to_text(&self.path))
     }
 
     /// Returns whether ingress-nginx makes two locations of the path: one as it is, and one with a slash appended.
@@ -171,7 +171,7 @@ impl Tls {
 // === impl ServiceRef ===
 
 impl ServiceRef {
-    pub(crate) fn of(backend: &Value) -> Option<Self> {
+    pub(crate) fn parse(backend: &Value) -> Option<Self> {
         let service = &backend["service"];
         Some(Self { name: service["name"].as_str()?.to_owned(), port: service["port"].clone() })
     }

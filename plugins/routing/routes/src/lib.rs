@@ -49,7 +49,7 @@ impl TemplateFilters for Routes {
         "haptic_policy_target" => translating(policies::target::apply): "Applies them to a rule of another route.",
         "haptic_policy_status" => translating(policies::status::report): "Declares the status of a RoutePolicy.",
         // Only the second edition of the libraries calls these steps on their own.
-        "haptic_route_entries" => with_text(entries::of_route): "Validates a route, and returns its map entries.",
+        "haptic_route_entries" => with_text(entries::declare_route): "Validates a route, and returns its map entries.",
         "haptic_basic_annotations" => direct(annotations::basic::read): "Parses the keys of the library ingress.",
         "haptic_ingress_routes" => translating(ingress::plan::translate): "Translates the paths of an Ingress.",
         "haptic_backend_protocol" => direct(ingress::backend::protocol): "Returns the server keywords for a protocol.",

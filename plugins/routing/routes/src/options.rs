@@ -8,7 +8,7 @@ use route_options::OptionName;
 pub(crate) use route_options::Role;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use serde_json::{Map, Value};
-use translation::{distinct, text_of};
+use translation::{distinct, to_text};
 
 pub(crate) use self::{
     choices::{BackendProtocol, CertificateMode, IgnoreCase, ProxyProtocol, Satisfy, UserFormat},
@@ -76,31 +76,32 @@ pub(crate) enum HttpsRedirect {
 }
 
 /// Returns the role of an option. Any other name of an nginx snippet or of a check's option counts as a restriction.
-pub(crate) fn role_of(option: &str) -> Option<Role> {
+pub(crate) fn option_role(option: &str) -> Option<Role> {
     if let Some(declared) = OptionName::find(option) {
         return declared.access().role();
     }
     let is_snippet = option.starts_with("nginx-") && option.ends_with("-snippet");
-    (is_snippet || Family::of(option).is_some()).then_some(Role::Restriction)
+    (is_snippet || Family::for_option(option).is_some()).then_some(Role::Restriction)
 }
 
 /// Returns whether an option can deny a client merely by being set.
 pub(crate) fn restricts_access(option: &str) -> bool {
-    role_of(option) == Some(Role::Restriction)
+    option_role(option) == Some(Role::Restriction)
 }
 
 /// Returns whether an option with this value, or with this annotation text, can deny a client.
 pub(crate) fn restricts(option: &str, value: &Value) -> bool {
-    match role_of(option) {
+    match option_role(option) {
         Some(Role::Restriction) => true,
-        Some(Role::Switch) => !["false", "off"].contains(&&*text_of(value).trim().to_lowercase()),
+        Some(Role::Switch) => !["false", "off"].contains(&&*to_text(value).trim().to_lowercase()),
         _ => false,
     }
 }
 
 /// Returns the options that can deny a client, apart from those of the checks.
 pub(crate) fn restricting_options() -> impl Iterator<Item = String> {
-    let is_check = |option: OptionName| option == OptionName::DefaultChecks || Family::of(option.as_str()).is_some();
+    let is_check =
+        |option: OptionName| option == OptionName::DefaultChecks || Family::for_option(option.as_str()).is_some();
     // The native table adds the snippets where they have an effect.
     let is_snippet = |option: OptionName| option.as_str().ends_with("-snippet");
     let restricts = |option: OptionName| matches!(option.access().role(), Some(Role::Restriction | Role::Switch));
@@ -155,7 +156,7 @@ impl Options {
 
     /// Returns whether any option can deny a client.
     pub(crate) fn restricts_access(&self) -> bool {
-        let is_restricting = |(name, field): &(String, &dyn Field)| match role_of(name) {
+        let is_restricting = |(name, field): &(String, &dyn Field)| match option_role(name) {
             Some(Role::Switch) => restricts(name, &field.get()),
             role => role == Some(Role::Restriction),
         };

@@ -81,7 +81,7 @@ struct TargetRef {
 pub(crate) fn read(translation: &mut Translation, input: PolicyInput) -> Result<()> {
     let Metadata { namespace, name, .. } = &input.metadata;
     let (reading, findings) =
-        translation.with_findings(|translation| Reading::of(translation, namespace, &input.spec, input.settings));
+        translation.with_findings(|translation| Reading::parse(translation, namespace, &input.spec, input.settings));
     // A field still applies if a part of it has no effect.
     let invalid = findings.iter().filter(|finding| finding.reason != Reason::IgnoredAnnotation);
     let mut reading = Reading { invalid: invalid.map(Finding::message_with_hint).collect(), ..reading? };
@@ -107,7 +107,7 @@ impl Reading {
         Ok(found.unwrap_or(Self { is_closed: true, invalid, ..Self::default() }))
     }
 
-    fn of(
+    fn parse(
         translation: &mut Translation,
         namespace: &str,
         spec: &Value,
@@ -131,7 +131,7 @@ impl Reading {
         reading.is_closed = is_closed || read.summary.closed || (targets.is_err() && reading.restricts());
         if reading.is_closed {
             // An Ingress would report incomplete options as its own error.
-            reading.annotations.retain(|key, _| Family::of(key).is_none() && !key.contains("/api-key-"));
+            reading.annotations.retain(|key, _| Family::for_option(key).is_none() && !key.contains("/api-key-"));
         }
         lists::store(translation, namespace, &mut reading)?;
         if json!(reading.options).to_string().len() > MAX_BYTES {

@@ -188,7 +188,7 @@ fn a_missing_secret_closes_the_path() {
 
 #[test]
 fn every_option_of_a_check_is_a_restriction() {
-    for option in OptionName::ALL.iter().filter(|option| Family::of(option.as_str()).is_some()) {
+    for option in OptionName::ALL.iter().filter(|option| Family::for_option(option.as_str()).is_some()) {
         assert_eq!(option.access(), Access::Restriction, "{option:?}");
     }
 }

@@ -18,7 +18,7 @@ pub use calls::Phase;
 pub use finding::{FIX_ANNOTATION, Finding, Reason, Severity};
 use haptic_plugin_sdk::FilterError;
 pub use lookups::{Authority, Certificate, KeyPair, Query, Revocations};
-pub use objects::{Metadata, controller_key_name, text_of, without_nulls};
+pub use objects::{Metadata, controller_key_name, to_text, without_nulls};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 

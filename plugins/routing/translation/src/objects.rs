@@ -53,7 +53,7 @@ pub fn controller_key_name(key: &str) -> Option<&str> {
 }
 
 /// Returns a string as it is, and any other value as JSON.
-pub fn text_of(value: &Value) -> String {
+pub fn to_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 

@@ -34,7 +34,7 @@ pub fn translate<T: TemplateFilters>(filter: &str, input: &Value, world: &Value)
 }
 
 fn words(value: &Value) -> Vec<String> {
-    value.as_array().map_or_else(|| vec![crate::text_of(value)], |items| items.iter().flat_map(words).collect())
+    value.as_array().map_or_else(|| vec![crate::to_text(value)], |items| items.iter().flat_map(words).collect())
 }
 
 impl Translated {

@@ -127,7 +127,7 @@ impl<'a> Certificate<'a> {
             );
             findings.warn(self.position(), message);
         }
-        let algorithm = Algorithm::of(&self.x509.signature_algorithm);
+        let algorithm = Algorithm::from_identifier(&self.x509.signature_algorithm);
         if let Algorithm::Weak(hash) = algorithm
             && !self.is_self_issued()
         {

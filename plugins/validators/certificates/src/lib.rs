@@ -70,7 +70,7 @@ impl Default for Config {
 }
 
 impl Config {
-    fn kind_of(&self, path: &str) -> Kind {
+    fn file_kind(&self, path: &str) -> Kind {
         match &self.server_certificates {
             _ if matches_any(&self.ca_bundles, path) => Kind::Bundle,
             None => Kind::Unknown,
@@ -113,7 +113,7 @@ impl AuxiliaryFileValidator for Certificates {
 
     fn validate(&self, request: &AuxiliaryFile) -> Result<Report, PluginError> {
         let file = &request.file;
-        let kind = self.config.kind_of(file.path());
+        let kind = self.config.file_kind(file.path());
         let mut findings = Findings::default();
         if matches!(kind, Kind::Other) {
             return Ok(findings.finish(|| file.whole()));

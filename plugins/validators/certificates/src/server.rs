@@ -126,7 +126,7 @@ fn check_leaf(config: &Config, leaf: &Certificate<'_>, findings: &mut Findings) 
 fn check_key(request: &AuxiliaryFile, pem: &Pem, certificates: &[Certificate<'_>], findings: &mut Findings) -> Order {
     let keys = |pem: &Pem| pem.blocks.iter().filter(|block| block.label.ends_with("PRIVATE KEY")).count();
     if keys(pem) > 0 {
-        return check_keys_of(&request.file, pem, certificates, findings);
+        return check_private_keys(&request.file, pem, certificates, findings);
     }
     if pem.damaged {
         return Order::Correct;
@@ -146,10 +146,10 @@ fn check_key(request: &AuxiliaryFile, pem: &Pem, certificates: &[Certificate<'_>
     if keys(&pem) == 0 && !pem.damaged {
         findings.error(file.whole(), "neither this file nor the certificate file contains a private key");
     }
-    check_keys_of(file, &pem, certificates, findings)
+    check_private_keys(file, &pem, certificates, findings)
 }
 
-fn check_keys_of(file: &File, pem: &Pem, certificates: &[Certificate<'_>], findings: &mut Findings) -> Order {
+fn check_private_keys(file: &File, pem: &Pem, certificates: &[Certificate<'_>], findings: &mut Findings) -> Order {
     let mut keys = pem.blocks.iter().filter(|block| block.label.ends_with("PRIVATE KEY"));
     let Some(first) = keys.next() else { return Order::Correct };
     let position = |block: &Block| Position::at(file.path(), block.line, 1);

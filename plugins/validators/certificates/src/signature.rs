@@ -38,7 +38,7 @@ pub(crate) enum Signed {
 pub(crate) fn check(certificate: &Certificate<'_>, issuer: &PublicKey) -> Signed {
     let signed = certificate.x509.tbs_certificate.as_ref();
     let signature = certificate.x509.signature_value.data.as_ref();
-    match (Algorithm::of(&certificate.x509.signature_algorithm), issuer) {
+    match (Algorithm::from_identifier(&certificate.x509.signature_algorithm), issuer) {
         (Algorithm::Rsa(hash), PublicKey::Rsa { modulus, exponent }) => {
             // The constructor limits the key size, which bounds the verification time.
             let number = BoxedUint::from_be_slice_vartime;
@@ -54,13 +54,13 @@ pub(crate) fn check(certificate: &Certificate<'_>, issuer: &PublicKey) -> Signed
         (Algorithm::Ecdsa(hash), PublicKey::P256(key)) => {
             let key = p256::ecdsa::VerifyingKey::from(key);
             p256::ecdsa::Signature::from_der(signature)
-                .is_ok_and(|signature| key.verify_prehash(&hash.of(signed), &signature).is_ok())
+                .is_ok_and(|signature| key.verify_prehash(&hash.digest(signed), &signature).is_ok())
                 .into()
         }
         (Algorithm::Ecdsa(hash), PublicKey::P384(key)) => {
             let key = p384::ecdsa::VerifyingKey::from(key);
             p384::ecdsa::Signature::from_der(signature)
-                .is_ok_and(|signature| key.verify_prehash(&hash.of(signed), &signature).is_ok())
+                .is_ok_and(|signature| key.verify_prehash(&hash.digest(signed), &signature).is_ok())
                 .into()
         }
         (Algorithm::Ed25519, PublicKey::Ed25519(key)) => {
@@ -80,7 +80,7 @@ pub(crate) fn check(certificate: &Certificate<'_>, issuer: &PublicKey) -> Signed
 // === impl Algorithm ===
 
 impl Algorithm {
-    pub(crate) fn of(identifier: &AlgorithmIdentifier<'_>) -> Self {
+    pub(crate) fn from_identifier(identifier: &AlgorithmIdentifier<'_>) -> Self {
         match identifier.algorithm.to_id_string().as_str() {
             "1.2.840.113549.1.1.11" => Self::Rsa(Hash::Sha256),
             "1.2.840.113549.1.1.12" => Self::Rsa(Hash::Sha384),
@@ -100,7 +100,7 @@ impl Algorithm {
 // === impl Hash ===
 
 impl Hash {
-    fn of(self, bytes: &[u8]) -> Vec<u8> {
+    fn digest(self, bytes: &[u8]) -> Vec<u8> {
         match self {
             Self::Sha256 => Sha256::digest(bytes).to_vec(),
             Self::Sha384 => Sha384::digest(bytes).to_vec(),

@@ -132,16 +132,16 @@ fn check_arguments(file: &File, name: &str, parameters: &[Parameter], call: &Cal
             }
             (Parameter::Contexts, Shape::Table(items)) => {
                 for item in items {
-                    check_one_of(file, "context", item, ACTION_CONTEXTS, *place, findings);
+                    check_known_name(file, "context", item, ACTION_CONTEXTS, *place, findings);
                 }
             }
-            (Parameter::Mode, mode) => check_one_of(file, "mode", mode, SERVICE_MODES, *place, findings),
+            (Parameter::Mode, mode) => check_known_name(file, "mode", mode, SERVICE_MODES, *place, findings),
             _ => {}
         }
     }
 }
 
-fn check_one_of(
+fn check_known_name(
     file: &File,
     description: &str,
     shape: &Shape<'_>,

@@ -15,7 +15,7 @@ pub(crate) struct Lexer<'a> {
 pub(crate) fn is_name(text: &[u8]) -> bool {
     text.first().is_some_and(|first| is_name_byte(*first) && !first.is_ascii_digit())
         && text.iter().all(|byte| is_name_byte(*byte))
-        && Word::of(text).is_none()
+        && Word::parse(text).is_none()
 }
 
 fn is_name_byte(byte: u8) -> bool {
@@ -54,7 +54,7 @@ impl<'a> Lexer<'a> {
                 let start = self.offset;
                 self.skip_while(is_name_byte);
                 let name = &self.source[start..self.offset];
-                Word::of(name).map_or(Token::Name(name), Token::Word)
+                Word::parse(name).map_or(Token::Name(name), Token::Word)
             }
             _ => {
                 let rest = &self.source[self.offset..];

@@ -37,7 +37,7 @@ macro_rules! words {
         pub(crate) enum Word { $($variant),+ }
 
         impl Word {
-            pub(crate) fn of(name: &[u8]) -> Option<Self> {
+            pub(crate) fn parse(name: &[u8]) -> Option<Self> {
                 match std::str::from_utf8(name).ok()? { $($text => Some(Self::$variant),)+ _ => None }
             }
 

@@ -113,7 +113,7 @@ impl Config {
     }
 
     /// Returns the use that the first matching rule declares for `path`.
-    pub(crate) fn use_of(&self, path: &str) -> Option<Use> {
+    pub(crate) fn find_use(&self, path: &str) -> Option<Use> {
         let matches = |rule: &&Rule| rule.files.iter().any(|glob| fast_glob::glob_match(glob, path));
         let rule = self.rules.iter().find(matches)?;
         Some(Use {

@@ -90,7 +90,7 @@ impl<'a> Entries<'a> {
     ) -> Self {
         let mut list = Vec::with_capacity(memchr::memchr_iter(b'\n', content).count() + 1);
         let mut number = 0;
-        let mut marks = Marks::of_line(0);
+        let mut marks = Marks::from_line(0);
         let mut take = |marks: Marks, end: usize| {
             number += 1;
             let line = Line { file, number, text: &content[marks.line..end], marks: marks.within(end) };
@@ -99,12 +99,12 @@ impl<'a> Entries<'a> {
             let [start, length, end] = places.map(|bytes| u32::try_from(bytes).unwrap_or(u32::MAX));
             list.push(Entry { line: number, start, length, end });
         };
-        let mut specials = Specials::of(content);
+        let mut specials = Specials::find(content);
         for at in specials.by_ref() {
             match content[at] {
                 b'\n' => {
                     take(marks, at);
-                    marks = Marks::of_line(at + 1);
+                    marks = Marks::from_line(at + 1);
                 }
                 b' ' | b'\t' if at == marks.start => marks.start += 1,
                 b' ' | b'\t' => marks.blank = marks.blank.min(at),
@@ -152,14 +152,14 @@ impl<'a> Entries<'a> {
 
     /// Returns the column of the key's first byte.
     pub(crate) fn column(&self, entry: Entry) -> u32 {
-        self.column_of(entry.start as usize)
+        self.column_at(entry.start as usize)
     }
 
     /// Returns the column of the value's first byte, or the column after the key if there is no value.
     pub(crate) fn value_column(&self, entry: Entry) -> u32 {
         match self.rest(entry) {
-            ([], _) => self.column_of((entry.start + entry.length) as usize),
-            (_, start) => self.column_of(start),
+            ([], _) => self.column_at((entry.start + entry.length) as usize),
+            (_, start) => self.column_at(start),
         }
     }
 
@@ -172,7 +172,7 @@ impl<'a> Entries<'a> {
         (&value[..value.len() - trailing], start + blanks)
     }
 
-    fn column_of(&self, offset: usize) -> u32 {
+    fn column_at(&self, offset: usize) -> u32 {
         let start = memchr::memrchr(b'\n', &self.content[..offset]).map_or(0, |feed| feed + 1);
         u32::try_from(offset - start + 1).unwrap_or(u32::MAX)
     }
@@ -271,7 +271,7 @@ impl Line<'_> {
 
 impl Marks {
     /// Returns the initial marks for a line that starts at offset `line`.
-    fn of_line(line: usize) -> Self {
+    fn from_line(line: usize) -> Self {
         Self { line, start: line, blank: usize::MAX, read: usize::MAX }
     }
 
@@ -285,7 +285,7 @@ impl Marks {
 // === impl Specials ===
 
 impl<'a> Specials<'a> {
-    fn of(text: &'a [u8]) -> Self {
+    fn find(text: &'a [u8]) -> Self {
         Self { text, next: 0, found: 0, any: 0 }
     }
 
@@ -347,7 +347,7 @@ mod tests {
             for end in [all.len(), all.len() - 3, start + 5] {
                 let text = &all[start..end];
                 let expected: Vec<usize> = (0..text.len()).filter(|place| text[*place] <= b' ').collect();
-                assert_eq!(Specials::of(text).collect::<Vec<_>>(), expected);
+                assert_eq!(Specials::find(text).collect::<Vec<_>>(), expected);
             }
         }
     }

@@ -66,7 +66,7 @@ impl AuxiliaryFileValidator for Maps {
 impl Maps {
     /// Determines how the file is used: from the plugin's configuration, else from `haproxy.cfg`, else from its name.
     fn uses(&self, file: &File, data_files: &[File]) -> Vec<Use> {
-        if let Some(usage) = self.config.use_of(file.path()) {
+        if let Some(usage) = self.config.find_use(file.path()) {
             return vec![usage];
         }
         let found = usage::uses(file.path(), data_files);

@@ -23,7 +23,7 @@ pub(crate) fn check(inspection: &mut Inspection<'_>) {
             continue;
         }
         let value = entries.value(*entry);
-        let problem = if value.is_empty() { empty(inspection, *entry) } else { of_type(inspection, value) };
+        let problem = if value.is_empty() { empty(inspection, *entry) } else { type_problem(inspection, value) };
         let Some((severity, message)) = problem else { continue };
         let position = Position::at(inspection.file.path(), entry.line(), entries.value_column(*entry));
         match severity {
@@ -51,7 +51,7 @@ fn empty(inspection: &Inspection<'_>, entry: Entry) -> Problem {
     })
 }
 
-fn of_type(inspection: &Inspection<'_>, value: &[u8]) -> Problem {
+fn type_problem(inspection: &Inspection<'_>, value: &[u8]) -> Problem {
     // Limit the length of the value quoted in messages.
     let text = || String::from_utf8_lossy(&value[..value.len().min(100)]).into_owned();
     match inspection.usage.value {

@@ -101,7 +101,7 @@ impl<'a> Checker<'a> {
     fn check_plain(&mut self, expression: &IdedExpr) -> Checked {
         match self.check(expression)? {
             Type::Object(fields) => {
-                Err(CheckError::at(expression, format!("expected one of its fields: {}", names_of(&fields))))
+                Err(CheckError::at(expression, format!("expected one of its fields: {}", list_field_names(&fields))))
             }
             other => Ok(other),
         }
@@ -125,7 +125,7 @@ impl<'a> Checker<'a> {
                 let Some((_, field)) = fields.iter().find(|(known, _)| *known == name) else {
                     return Err(CheckError::new(
                         name,
-                        format!("unknown field `{name}`; use one of {}", names_of(fields)),
+                        format!("unknown field `{name}`; use one of {}", list_field_names(fields)),
                     ));
                 };
                 self.names.insert(name.to_owned());
@@ -280,7 +280,7 @@ fn compare(left: &Type, right: &Type, place: &IdedExpr) -> Checked {
     }
 }
 
-fn names_of(fields: &[(&str, Type)]) -> String {
+fn list_field_names(fields: &[(&str, Type)]) -> String {
     fields.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
 }
 
@@ -292,7 +292,7 @@ impl CheckError {
     }
 
     fn at(expression: &IdedExpr, message: String) -> Self {
-        Self { word: word_of(expression), message }
+        Self { word: source_word(expression), message }
     }
 
     /// Returns the message after its position. The parser keeps no positions, so this is the word's first occurrence.
@@ -310,16 +310,16 @@ impl CheckError {
 }
 
 /// Returns a word in the source of an expression.
-fn word_of(expression: &IdedExpr) -> String {
+fn source_word(expression: &IdedExpr) -> String {
     match &expression.expr {
         Expr::Ident(name) => name.clone(),
         Expr::Select(select) => select.field.clone(),
         Expr::Literal(LiteralValue::String(text)) => text.inner().to_owned(),
         Expr::Literal(LiteralValue::Int(number)) => number.inner().to_string(),
-        Expr::List(list) => list.elements.first().map(word_of).unwrap_or_default(),
+        Expr::List(list) => list.elements.first().map(source_word).unwrap_or_default(),
         Expr::Call(call) if call.target.is_some() => call.func_name.clone(),
-        Expr::Call(call) => call.args.first().map(word_of).unwrap_or_default(),
-        Expr::Comprehension(comprehension) => word_of(&comprehension.iter_range),
+        Expr::Call(call) => call.args.first().map(source_word).unwrap_or_default(),
+        Expr::Comprehension(comprehension) => source_word(&comprehension.iter_range),
         _ => String::new(),
     }
 }

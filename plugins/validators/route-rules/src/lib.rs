@@ -73,7 +73,7 @@ impl RenderedOutputValidator for RouteRules {
         while let Some(route) = routes.next_route()? {
             // A route without an owner, such as a TCP service, is the operator's own.
             let Some(owner) = &route.owner else { continue };
-            let fields = fields_of(&route)?;
+            let fields = route_fields(&route)?;
             if let Some((name, remedy)) = self.missing_field(&fields) {
                 let message = format!("a rule reads `{name}`, which the route list lacks; {remedy}");
                 report.error(Position::whole(routes::PATH), message);
@@ -101,7 +101,7 @@ impl RouteRules {
 }
 
 /// Returns the fields of a route's line, and those that rules have in addition.
-fn fields_of(route: &Route<'_>) -> Result<Value, PluginError> {
+fn route_fields(route: &Route<'_>) -> Result<Value, PluginError> {
     let mut fields: Value = serde_json::from_str(route.json()).map_err(|error| PluginError::new(error.to_string()))?;
     fields["public"] = route.is_public().into();
     Ok(fields)
@@ -115,7 +115,7 @@ fn oldest_owners(request: &RenderedOutput) -> Result<HashMap<String, Value>, Plu
     let mut owners = HashMap::new();
     let mut routes = Routes::changed(request)?;
     while let Some(route) = routes.next_route()? {
-        let owner = fields_of(&route)?["owner"].take();
+        let owner = route_fields(&route)?["owner"].take();
         if owner.is_object() && owners.get(&*route.host).is_none_or(|oldest| rank(&owner) < rank(oldest)) {
             owners.insert(route.host.into_owned(), owner);
         }

@@ -75,7 +75,7 @@ fn use_backend(line: &mut Line<'_>, agent: &mut Agent) {
         let number = earlier.place.line();
         line.warn(0, format!("this overrides `use-backend {name}` on line {number}; remove one of them"));
     }
-    agent.backend = Some(Name::of(line.words, 1));
+    agent.backend = Some(Name::from_word(line.words, 1));
 }
 
 fn timeout(line: &mut Line<'_>, agent: &mut Agent) {
@@ -156,7 +156,7 @@ fn option(line: &mut Line<'_>, agent: &mut Agent) {
         return line.error(wanted, format!("wrong number of arguments; expected `option {option}{shape}`"));
     }
     if takes_name {
-        let name = Name::of(line.words, at + 1);
+        let name = Name::from_word(line.words, at + 1);
         variable(line, at + 1, &name.text);
         if option == "var-prefix" {
             agent.prefix = Some(name);

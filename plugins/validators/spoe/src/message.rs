@@ -55,7 +55,7 @@ fn arguments(line: &mut Line<'_>, message: &mut Message) {
         line.warn(0, "`args` has no arguments; add one, e.g. `ip=src`, or remove the line");
     }
     for index in 1..line.words.len() {
-        let word = Name::of(line.words, index);
+        let word = Name::from_word(line.words, index);
         // Like HAProxy, split at the first `=`, even inside parentheses.
         let (name, expression) = match word.text.split_once('=') {
             Some((name, expression)) => (Some(name), expression),
@@ -65,7 +65,7 @@ fn arguments(line: &mut Line<'_>, message: &mut Message) {
         match name {
             Some("") => line.warn(index, "add an argument name before `=`, or remove the `=`"),
             Some(name) => {
-                if let Some(number) = message.argument_names.line_of(name) {
+                if let Some(number) = message.argument_names.find_line(name) {
                     let advice = "the agent would receive both, so rename one";
                     line.warn(index, format!("argument `{name}` is already defined on line {number}; {advice}"));
                 } else {
@@ -86,7 +86,7 @@ fn arguments(line: &mut Line<'_>, message: &mut Message) {
 }
 
 fn acl(line: &mut Line<'_>, message: &mut Message) {
-    let name = Name::of(line.words, 1);
+    let name = Name::from_word(line.words, 1);
     if line.words.len() < 3 {
         return line.error(1, "expected an ACL name and a criterion, e.g. `acl local src 127.0.0.1`");
     }
@@ -96,7 +96,7 @@ fn acl(line: &mut Line<'_>, message: &mut Message) {
     if name.text.eq_ignore_ascii_case("or") {
         return line.error(1, "`or` is an operator and cannot be an ACL name; rename the ACL");
     }
-    let expression = Name::of(line.words, 2);
+    let expression = Name::from_word(line.words, 2);
     if let Err(error) = expression::check(&expression.text) {
         return line.error_at(expression.place.plus(error.offset), error.message);
     }
@@ -119,7 +119,7 @@ fn event(line: &mut Line<'_>, message: &mut Message) {
         let advice = "remove one of them, or declare a second message";
         line.warn(1, format!("this overrides `event {earlier}` on line {number}; {advice}"));
     }
-    message.event = Some((event, Place::of(line.words, 1)));
+    message.event = Some((event, Place::from_word(line.words, 1)));
     match line.words.get(2) {
         None => {}
         Some(b"if" | b"unless") => condition(line, message, event),
@@ -173,7 +173,7 @@ fn condition(line: &mut Line<'_>, message: &mut Message, event: Event) {
 }
 
 fn anonymous(line: &mut Line<'_>, start: usize, end: usize, event: Event) {
-    let expression = Name::of(line.words, start + 1);
+    let expression = Name::from_word(line.words, start + 1);
     if end == start + 1 {
         return line.error(start, "empty anonymous ACL; add a criterion, e.g. `{ src 127.0.0.1 }`");
     }

@@ -94,7 +94,7 @@ pub(crate) fn has_variable(text: &str) -> bool {
 // === impl Place ===
 
 impl Place {
-    pub(crate) fn of(words: &Words, index: usize) -> Self {
+    pub(crate) fn from_word(words: &Words, index: usize) -> Self {
         Self { line: words.line(), column: words.column(index) }
     }
 
@@ -114,8 +114,8 @@ impl Place {
 // === impl Name ===
 
 impl Name {
-    pub(crate) fn of(words: &Words, index: usize) -> Self {
-        Self { text: words.text(index), place: Place::of(words, index) }
+    pub(crate) fn from_word(words: &Words, index: usize) -> Self {
+        Self { text: words.text(index), place: Place::from_word(words, index) }
     }
 }
 
@@ -134,7 +134,7 @@ impl Names {
         self.lines.contains_key(name)
     }
 
-    pub(crate) fn line_of(&self, name: &str) -> Option<u32> {
+    pub(crate) fn find_line(&self, name: &str) -> Option<u32> {
         self.lines.get(name).copied()
     }
 

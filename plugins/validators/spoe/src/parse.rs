@@ -140,7 +140,7 @@ impl Line<'_> {
         } else if let Some(bad) = invalid_name_char(name) {
             self.error(0, format!("`{bad}` is not allowed in an engine name; use letters, digits, `_`, `-`, `.`, `:`"));
         }
-        scopes.named(Name { text: name.to_owned(), place: Place::of(self.words, 0) })
+        scopes.named(Name { text: name.to_owned(), place: Place::from_word(self.words, 0) })
     }
 
     fn section(&mut self, scope: &mut Scope) -> Section {
@@ -149,7 +149,7 @@ impl Line<'_> {
             self.error(0, format!("the section needs a name: `{kind} NAME`"));
             return Section::Skipped;
         }
-        let name = Name::of(self.words, 1);
+        let name = Name::from_word(self.words, 1);
         if let Some(bad) = invalid_name_char(&name.text) {
             self.error(1, format!("`{bad}` is not allowed in a name; use letters, digits, `_`, `-`, `.`, `:`"));
         }
@@ -158,8 +158,8 @@ impl Line<'_> {
         }
         let earlier = match kind.as_str() {
             "spoe-agent" => scope.agent.as_ref().map(|agent| agent.name.place.line()),
-            "spoe-group" => scope.group_names.line_of(&name.text),
-            _ => scope.message_names.line_of(&name.text),
+            "spoe-group" => scope.group_names.find_line(&name.text),
+            _ => scope.message_names.find_line(&name.text),
         };
         if let Some(earlier) = earlier {
             let message = match kind.as_str() {
@@ -219,8 +219,8 @@ impl Line<'_> {
             self.warn(0, format!("no {description} is listed; add one, or remove the line"));
         }
         for index in 1..self.words.len() {
-            let name = Name::of(self.words, index);
-            match list.line_of(&name.text) {
+            let name = Name::from_word(self.words, index);
+            match list.find_line(&name.text) {
                 Some(line) => {
                     self.error(
                         index,

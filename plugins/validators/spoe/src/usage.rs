@@ -96,7 +96,7 @@ fn backend(file: &File, usage: Option<&Usage>, backend: &Name, listed: &[String]
 impl Usage {
     /// Scans `haproxy.cfg` for the file at `path`. Returns `None` if it is not a data file.
     pub(crate) fn find(data_files: &[File], path: &str) -> Option<Self> {
-        data_files.iter().find(|data| data.path() == CONFIG).map(|config| Self::of(config, path))
+        data_files.iter().find(|data| data.path() == CONFIG).map(|config| Self::from_config(config, path))
     }
 
     /// Returns whether no filter loads the file.
@@ -110,7 +110,7 @@ impl Usage {
     }
 
     /// Scans `config`. Filters may refer to `path` with any directory prefix.
-    fn of(config: &File, path: &str) -> Self {
+    fn from_config(config: &File, path: &str) -> Self {
         let mut usage = Self::default();
         let mut defaults = Defaults::default();
         let mut section = Section::Other;
@@ -127,7 +127,7 @@ impl Usage {
                 Some(b"backend" | b"listen") => {
                     let name = words.text(1);
                     usage.has_variable_backend |= has_variable(&name);
-                    usage.backends.insert(name.clone(), defaults.of(&words));
+                    usage.backends.insert(name.clone(), defaults.inherited(&words));
                     section = Section::Backend(name);
                 }
                 Some(b"defaults") => section = Section::Defaults(defaults.begin(&words)),
@@ -143,7 +143,7 @@ impl Usage {
                         Section::Other => {}
                     }
                 }
-                Some(b"filter") => usage.filters.extend(Filter::of(&words, path)),
+                Some(b"filter") => usage.filters.extend(Filter::parse(&words, path)),
                 _ => {}
             }
         }
@@ -213,7 +213,7 @@ impl Usage {
 
 impl Defaults {
     /// Returns the mode inherited by the proxy that `words` declare.
-    fn of(&self, words: &Words) -> Option<String> {
+    fn inherited(&self, words: &Words) -> Option<String> {
         match words.get(2) {
             Some(b"from") => self.named.get(&words.text(3)).cloned().flatten(),
             _ => self.last.clone(),
@@ -238,7 +238,7 @@ impl Defaults {
 // === impl Filter ===
 
 impl Filter {
-    fn of(words: &Words, path: &str) -> Option<Self> {
+    fn parse(words: &Words, path: &str) -> Option<Self> {
         if words.get(1) != Some(b"spoe") {
             return None;
         }

@@ -98,6 +98,6 @@ impl<'a> Probe<'a> {
         }
         let tunnel = self.env.tunnel(&self.proxy.server.pod, AGENT_METRICS).await?;
         // Adding zero turns the empty sum, which is -0, into 0.
-        Ok(Scrape::of(tunnel.address()).await?.sum("haptic_agent_reloads_total", &[]) + 0.0)
+        Ok(Scrape::fetch(tunnel.address()).await?.sum("haptic_agent_reloads_total", &[]) + 0.0)
     }
 }

@@ -66,7 +66,7 @@ pub(super) async fn uninstall(testbed: &Testbed, scenario: &Scenario) -> Result<
     if scenario.product == Product::Traefik {
         for object in traefik(env).iter().rev() {
             let name = object["metadata"]["name"].as_str().unwrap_or_default();
-            env.objects.delete(Kind::of(object)?, env.system(), name).await?;
+            env.objects.delete(Kind::from_object(object)?, env.system(), name).await?;
         }
     } else {
         block_in_place(|| testbed.helm.run(&["uninstall", &release(scenario), "--namespace", env.system()]))?;

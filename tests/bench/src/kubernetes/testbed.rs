@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use haptic_e2e::{
-    cluster::{TestEnv, images_of},
+    cluster::{TestEnv, test_images},
     helm::{Helm, chart, install_crds},
 };
 use haptic_test_support::tools;
@@ -34,7 +34,7 @@ impl Testbed {
             images.insert("traefik".to_owned(), image);
         }
         if let Some(path) = &options.baseline {
-            let baseline = images_of(&path.join("haptic"))?.into_iter();
+            let baseline = test_images(&path.join("haptic"))?.into_iter();
             images.extend(baseline.map(|(name, image)| (format!("{BASELINE_REGISTRY}/{name}"), image)));
         }
         let env = TestEnv::open_with_images("bench", images).await?;

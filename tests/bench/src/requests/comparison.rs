@@ -57,7 +57,7 @@ fn cells(results: &Results, haptic: Case) -> [Option<String>; 9] {
     let baseline = Case { proxy: Proxy::Baseline, ..haptic };
     let traefik = Case { proxy: Proxy::Traefik, ..haptic };
     let micros = |case: Case, figure: Figure| {
-        let time = figure(&results.median_of(case)?);
+        let time = figure(&results.median_sample(case)?);
         Some(format!("{:.0}", time.as_secs_f64() * 1e6))
     };
     let against = |figure: Figure, reference: (Case, Figure), target: Target| {

@@ -301,7 +301,7 @@ impl Testbed {
             "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -out tls.crt -keyout tls.key".split(' '),
         );
         openssl.args(["-subj", &format!("/CN={DOMAIN}"), "-addext", &format!("subjectAltName=DNS:*.{DOMAIN}")]);
-        let output = CommandOutput::of(openssl.current_dir(self.directory.path()))?;
+        let output = CommandOutput::capture(openssl.current_dir(self.directory.path()))?;
         ensure!(output.code == 0, "openssl: {}", output.err);
         Ok([fs::read_to_string(self.file("tls.crt"))?, fs::read_to_string(self.file("tls.key"))?])
     }

@@ -29,11 +29,11 @@ impl Results {
     pub(super) fn median(&self, protocol: Protocol, kind: Kind, proxy: Proxy) -> Option<Sample> {
         let case = Case { protocol, variant: Variant::Direct, kind, proxy };
         let is_plain = kind == Kind::HttpRoute && self.0.contains_key(&Case { proxy: Proxy::Haptic, ..case });
-        self.median_of(if is_plain && !proxy.has(kind) { Case { kind: Kind::Plain, ..case } } else { case })
+        self.median_sample(if is_plain && !proxy.has(kind) { Case { kind: Kind::Plain, ..case } } else { case })
     }
 
     /// Returns the medians of all rounds.
-    pub(super) fn median_of(&self, case: Case) -> Option<Sample> {
+    pub(super) fn median_sample(&self, case: Case) -> Option<Sample> {
         let samples = self.0.get(&case)?;
         let median = |figure: fn(&Sample) -> Duration| samples.iter().map(figure).collect::<Samples>().median();
         Some(Sample {

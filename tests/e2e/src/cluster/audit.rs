@@ -114,13 +114,13 @@ impl Permission {
                 anyhow::ensure!(binding["roleRef"]["kind"] == kind.kind, "{binding}");
                 let name = binding["roleRef"]["name"].as_str().context("the binding has no role name")?;
                 let role = objects.get(kind, binding_namespace, name).await?;
-                items(&role["rules"]).for_each(|rule| permissions.extend(Self::of_rule(rule, binding_namespace)));
+                items(&role["rules"]).for_each(|rule| permissions.extend(Self::from_rule(rule, binding_namespace)));
             }
         }
         Ok(permissions)
     }
 
-    fn of_rule(rule: &Value, namespace: &str) -> Vec<Self> {
+    fn from_rule(rule: &Value, namespace: &str) -> Vec<Self> {
         let strings =
             |field: &str| -> Vec<String> { items(&rule[field]).filter_map(Value::as_str).map(str::to_owned).collect() };
         let mut names = strings("resourceNames");
@@ -205,7 +205,7 @@ mod tests {
     fn rule_covers_only_the_requests_it_names() {
         let rule =
             json!({ "apiGroups": [""], "resources": ["secrets"], "resourceNames": ["a"], "verbs": ["get", "watch"] });
-        let permissions = Permission::of_rule(&rule, "edge");
+        let permissions = Permission::from_rule(&rule, "edge");
         let request = |verb: &str, namespace: &str, name: &str| {
             let line = json!({
                 "verb": verb, "requestURI": "/", "user": { "username": "somebody" },

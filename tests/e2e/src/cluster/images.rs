@@ -23,7 +23,7 @@ const USER: u32 = 65532;
 pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
     let haptic = fs::canonicalize(binary())
         .with_context(|| format!("{} is missing: run `cargo build --workspace --all-targets`", binary().display()))?;
-    let mut images = images_of(&haptic)?;
+    let mut images = test_images(&haptic)?;
     // Compiling the plugins costs more CPU time than the rest of a controller's start, so all clusters share the result.
     let cache = scratch_path("pod-plugin-cache");
     fs::create_dir_all(&cache)
@@ -33,7 +33,7 @@ pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
     images.extend(further);
     let previous = previous_release().join("haptic");
     if previous.exists() {
-        images.extend(images_of(&previous)?.into_iter().map(|(name, image)| (format!("previous/{name}"), image)));
+        images.extend(test_images(&previous)?.into_iter().map(|(name, image)| (format!("previous/{name}"), image)));
     }
     let binds = json!({ "/haptic-traffic": tool("haptic-traffic") });
     images.insert(
@@ -49,7 +49,7 @@ pub fn previous_release() -> PathBuf {
 }
 
 /// Returns the controller and HAProxy images of one haptic binary.
-pub fn images_of(haptic: &Path) -> Result<Map<String, Value>> {
+pub fn test_images(haptic: &Path) -> Result<Map<String, Value>> {
     let mut images = Map::new();
     let mut binds = json!({ "/haptic": haptic });
     for build in builds(&VERSIONS) {

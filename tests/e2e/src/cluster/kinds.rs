@@ -113,7 +113,7 @@ pub fn gadgets(group: &str) -> Value {
 
 impl Kind {
     /// Looks up the kind of an object.
-    pub fn of(object: &Value) -> Result<Self> {
+    pub fn from_object(object: &Value) -> Result<Self> {
         let api_version = object["apiVersion"].as_str();
         let kind = object["kind"].as_str();
         let (group, version) = api_version.map_or(("", ""), |version| version.split_once('/').unwrap_or(("", version)));

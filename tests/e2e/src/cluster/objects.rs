@@ -192,7 +192,7 @@ impl Objects {
             match event.context("watch")? {
                 WatchEvent::Added(object) | WatchEvent::Modified(object) => {
                     let object = serde_json::to_value(object).context("convert an object")?;
-                    all.insert(name_of(&object), object);
+                    all.insert(object_name(&object), object);
                 }
                 WatchEvent::Deleted(object) => {
                     all.remove(&object.metadata.name.unwrap_or_default());
@@ -223,7 +223,7 @@ impl Objects {
         for object in list.items {
             let mut object = serde_json::to_value(object).context("convert an object")?;
             object["kind"] = kind.kind.into();
-            all.insert(name_of(&object), object);
+            all.insert(object_name(&object), object);
         }
         Ok((all, version))
     }
@@ -243,17 +243,17 @@ fn value(object: kube::Result<DynamicObject>) -> Result<Value> {
 }
 
 fn locate(object: &Value) -> Result<(Kind, &str, &str)> {
-    let kind = Kind::of(object)?;
+    let kind = Kind::from_object(object)?;
     let name = object["metadata"]["name"].as_str().with_context(|| format!("a {} has no name", kind.kind))?;
     Ok((kind, object["metadata"]["namespace"].as_str().unwrap_or_default(), name))
 }
 
-fn name_of(object: &Value) -> String {
+fn object_name(object: &Value) -> String {
     object["metadata"]["name"].as_str().unwrap_or_default().to_owned()
 }
 
 /// Summarizes an object for a failure message.
 fn summarize(object: &Value) -> String {
     let status = if object["status"].is_null() { &object["spec"] } else { &object["status"] };
-    format!("{}: {status}", name_of(object))
+    format!("{}: {status}", object_name(object))
 }

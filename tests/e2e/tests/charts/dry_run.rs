@@ -60,7 +60,7 @@ async fn api_server_accepts_every_object_and_pods_are_restricted() -> Result<()>
             }
             env.objects.dry_run(&object).await.with_context(|| format!("case {}", case.name))?;
             submitted += 1;
-            let Some(pod) = pod_of(&object) else { continue };
+            let Some(pod) = pod_template(&object) else { continue };
             let result = env.objects.dry_run(&pod).await;
             let privileged = PRIVILEGED.iter().find(|(name, ..)| case.name == *name);
             if let Some((.., field)) = privileged.filter(|(_, workload, _)| object["metadata"]["name"] == *workload) {
@@ -76,7 +76,7 @@ async fn api_server_accepts_every_object_and_pods_are_restricted() -> Result<()>
 }
 
 /// Builds the pod that a workload would create. For workloads themselves, Pod Security only warns.
-fn pod_of(object: &Value) -> Option<Value> {
+fn pod_template(object: &Value) -> Option<Value> {
     let template = object.pointer("/spec/template").filter(|template| template["spec"]["containers"].is_array())?;
     let mut pod =
         json!({ "apiVersion": "v1", "kind": "Pod", "metadata": template["metadata"], "spec": template["spec"] });

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Load, Scrape, binary,
-    cluster::{INGRESS, POD, SECRET, TEMPLATE_CONFIG, TestEnv, condition_summary, images_of},
+    cluster::{INGRESS, POD, SECRET, TEMPLATE_CONFIG, TestEnv, condition_summary, test_images},
     get, ingress, within,
 };
 use serde_json::{Value, json};
@@ -64,7 +64,7 @@ async fn helm_4_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Resu
 
 /// Prepares a release in a cluster of its own, because the test lists all objects. Its controllers have no plugin cache.
 async fn prepare(helm: Helm, name: &str) -> Result<Release> {
-    let env = TestEnv::open_with_images(name, images_of(&binary())?).await?;
+    let env = TestEnv::open_with_images(name, test_images(&binary())?).await?;
     Release::prepare_in(env, helm, &chart("haptic-crds")).await
 }
 
@@ -179,7 +179,7 @@ async fn check_deletions_are_reviewed(release: &Release) -> Result<()> {
     let allowed = async || {
         let mut all = Scrape::default();
         for pod in env.ready_pods(CONTROLLERS, 2).await? {
-            all.add(Scrape::of(env.tunnel(&pod, 9090).await?.address()).await?);
+            all.add(Scrape::fetch(env.tunnel(&pod, 9090).await?.address()).await?);
         }
         anyhow::Ok(all.sum("haptic_webhook_requests_total", &[("result", "allowed")]))
     };

@@ -87,7 +87,7 @@ async fn kept_clients_survive_a_lost_backend_and_a_full_pod_reports() -> Result<
     let waiting = try_join_all((0..40).map(|_| Connection::open(tunnel.address()))).await?;
     let agent = env.tunnel(&pod, 5557).await?;
     eventually("the agent to report the saturation", async || {
-        let scrape = Scrape::of(agent.address()).await.ok()?;
+        let scrape = Scrape::fetch(agent.address()).await.ok()?;
         let limit = scrape.sum("haptic_agent_haproxy_max_connections", &[]);
         (limit > 0.0 && scrape.sum("haptic_agent_haproxy_connections", &[]) >= limit).then_some(())
     })

@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::symlink, path::Path};
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Guide, binary,
-    cluster::{Cluster, images_of, tool},
+    cluster::{Cluster, test_images, tool},
 };
 use haptic_test_support::tools;
 use serde_json::{Map, json};
@@ -24,7 +24,7 @@ const REGISTRY: &str = "registry.example/team";
 #[test]
 #[ignore = "make test-cluster"]
 fn an_imported_site_keeps_its_sessions_through_every_change() -> Result<()> {
-    let built = images_of(&fs::canonicalize(binary())?)?;
+    let built = test_images(&fs::canonicalize(binary())?)?;
     let cluster = Cluster::start_with_load_balancers(Map::from_iter([
         (format!("{REGISTRY}/haptic:{VERSION}"), built["haptic"].clone()),
         (format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"), built["haptic-haproxy:3.4"].clone()),

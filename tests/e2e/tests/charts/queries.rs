@@ -41,7 +41,7 @@ fn invalid_query_is_rejected_with_its_place() {
 fn selectors_json_is_up_to_date() -> Result<()> {
     let mut all = Vec::new();
     for WrittenQuery { place, text, displayed_labels } in all_queries()? {
-        let found = selectors::of(&text, &displayed_labels).with_context(|| format!("{place}: `{text}`"))?;
+        let found = selectors::parse(&text, &displayed_labels).with_context(|| format!("{place}: `{text}`"))?;
         all.push(artifacts::Query { place, selectors: found.into_iter().collect() });
     }
     ensure!(all.len() > 60, "too few queries found: {}", all.len());
@@ -50,7 +50,7 @@ fn selectors_json_is_up_to_date() -> Result<()> {
 
 #[test]
 fn selectors_have_the_labels_of_matchers_grouping_and_vector_matching() -> Result<()> {
-    let found = selectors::of(r#"sum by (a) (rate(x_total{b="1"}[5m])) / on (c) y{d=~"z"}"#, &BTreeSet::new())?;
+    let found = selectors::parse(r#"sum by (a) (rate(x_total{b="1"}[5m])) / on (c) y{d=~"z"}"#, &BTreeSet::new())?;
     let expected = json!([
         { "metric": "x_total", "labels": ["a", "b", "c"], "values": { "b": "1" } },
         { "metric": "y", "labels": ["c", "d"], "values": {} },
@@ -62,7 +62,7 @@ fn selectors_have_the_labels_of_matchers_grouping_and_vector_matching() -> Resul
 #[test]
 fn query_without_a_metric_or_of_an_unknown_form_is_rejected() {
     for query in ["1 + 1", "sum by (a (x)", "x / on (a) group_left y"] {
-        assert!(selectors::of(query, &BTreeSet::new()).is_err(), "{query}");
+        assert!(selectors::parse(query, &BTreeSet::new()).is_err(), "{query}");
     }
 }
 

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Guide, binary,
-    cluster::{Cluster, images_of, tool},
+    cluster::{Cluster, test_images, tool},
 };
 use haptic_test_support::tools;
 use serde_json::Map;
@@ -39,7 +39,7 @@ fn the_quick_start_reaches_https_and_a_login() -> Result<()> {
     run(Command::new("strip").arg("-o").args([&haptic, &binary()]))?;
     run(Command::new(root().join("host/haptic/packaging/archive.sh")).args([&haptic, &home]).env("GZIP_LEVEL", "1"))?;
 
-    let built = images_of(&haptic)?;
+    let built = test_images(&haptic)?;
     let cluster = Cluster::start_with_load_balancers(Map::from_iter([
         (format!("{REGISTRY}/haptic:{VERSION}"), built["haptic"].clone()),
         (format!("{REGISTRY}/haptic-haproxy:{VERSION}-3.4"), built["haptic-haproxy:3.4"].clone()),

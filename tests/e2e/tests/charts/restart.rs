@@ -42,7 +42,7 @@ async fn a_restart_of_all_controllers_changes_no_response() -> Result<()> {
 
     env.objects.delete(POD, env.shop(), "modules").await?;
     let served = certificate.der.clone();
-    env.apply_text(&certificate.with_key_of(&Certificate::issue("other.test")?).manifest("shop-tls")).await?;
+    env.apply_text(&certificate.with_key_from(&Certificate::issue("other.test")?).manifest("shop-tls")).await?;
     env.apply_text(&route("kept", ("haptic.rs/timeout-server", "999999999d"))).await?;
     let typo = json!({ "templateSnippets": { "frontend/40-typo": { "template": "http-response set-heder X-A b" } } });
     for (name, config, error) in [("strict", templating("Refused"), "/raw"), ("typo", typo, "set-heder")] {

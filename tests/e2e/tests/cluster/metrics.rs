@@ -90,7 +90,7 @@ pub(crate) async fn scrape_pods(stack: &Stack, labels: &str, port: u16) -> Resul
     let mut all = Scrape::default();
     for pod in stack.env.pods(labels).await?.into_iter().filter(|pod| pod.ready && !pod.terminating) {
         let tunnel = stack.env.tunnel(&pod, port).await?;
-        all.add(Scrape::of(tunnel.address()).await.with_context(|| format!("scrape {}", pod.name))?);
+        all.add(Scrape::fetch(tunnel.address()).await.with_context(|| format!("scrape {}", pod.name))?);
     }
     Ok(all)
 }

@@ -175,7 +175,7 @@ async fn is_active(stack: &Stack) -> bool {
         let mut total = 0.0;
         for pod in stack.env.pods(HAPTIC).await.ok()? {
             let port = stack.env.tunnel(&pod, CONTROLLER).await.ok()?;
-            total += Scrape::of(port.address()).await.ok()?.sum("haptic_retained_config_active", &[]);
+            total += Scrape::fetch(port.address()).await.ok()?.sum("haptic_retained_config_active", &[]);
         }
         Some(total)
     });

@@ -213,7 +213,7 @@ async fn run_cases(
 async fn run_sources(haproxy: &HaproxyBuild, mut sources: Vec<Source>, variants: &[Variant]) -> Result<()> {
     sources.retain(|source| release().is_none() || source.case.suits_a_release());
     let keys = vocabulary::keys()?;
-    let groups = groups_of(sources);
+    let groups = group_sources(sources);
     let runs = groups.iter().map(|group| run::group(haproxy, group, &keys, variants));
     let failures = stream::iter(runs).buffer_unordered(PARALLEL_GROUPS).concat().await;
     ensure!(
@@ -227,7 +227,7 @@ async fn run_sources(haproxy: &HaproxyBuild, mut sources: Vec<Source>, variants:
 }
 
 /// Groups the cases that have the same configuration, with the largest group first.
-fn groups_of(sources: Vec<Source>) -> Vec<Vec<Source>> {
+fn group_sources(sources: Vec<Source>) -> Vec<Vec<Source>> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for source in sources {
         groups.entry(source.group()).or_default().push(source);

@@ -113,7 +113,7 @@ async fn wrong_key(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let web = shop.issue("shop-tls", "shop.localhost")?;
     let corrupt = || {
-        let wrong = Certificate::issue("api.shop.localhost")?.with_key_of(&web);
+        let wrong = Certificate::issue("api.shop.localhost")?.with_key_from(&web);
         shop.write("common/generated/api-tls.yaml", &wrong.manifest("api-tls"))
     };
     corrupt()?;

@@ -14,7 +14,7 @@ fn haptic(arguments: &[&str]) -> Result<CommandOutput> {
     if matches!(arguments[0], "validate" | "render" | "diff" | "explain" | "preflight") {
         command.arg("--haproxy").arg(newest.path);
     }
-    CommandOutput::of(&mut command)
+    CommandOutput::capture(&mut command)
 }
 
 fn directories(shop: &Shop) -> Vec<String> {

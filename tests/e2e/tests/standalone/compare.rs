@@ -91,7 +91,7 @@ fn compare(old: &str, new: &str, ingresses: &[Value], arguments: &[&str]) -> Res
         command.args(["--rate", "500"]);
     }
     // The command fails if it uses this proxy.
-    CommandOutput::of(command.args(arguments).envs(["http_proxy", "https_proxy"].map(|name| (name, "not a URL"))))
+    CommandOutput::capture(command.args(arguments).envs(["http_proxy", "https_proxy"].map(|name| (name, "not a URL"))))
 }
 
 fn report(output: &CommandOutput, code: i32) -> Result<Value> {

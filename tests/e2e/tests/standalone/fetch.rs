@@ -127,7 +127,7 @@ async fn urls_of_objects_are_isolated_and_dropped() -> Result<()> {
     shop.remove("common/one.yaml")?;
     shop.remove("common/slow.yaml")?;
     let scrape = eventually("the URLs to be dropped", async || {
-        Scrape::of(address).await.ok().filter(|scrape| scrape.sum("haptic_http_urls", &[]) < 1.0)
+        Scrape::fetch(address).await.ok().filter(|scrape| scrape.sum("haptic_http_urls", &[]) < 1.0)
     })
     .await;
     assert!(scrape.sum("haptic_http_fetches_total", &[("result", "rejected")]) >= 1.0);

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::Result;
-use haptic_e2e::{CommandOutput, Echo, Network, binary, builds, eventually, get, stop_processes_of};
+use haptic_e2e::{CommandOutput, Echo, Network, binary, builds, eventually, get, stop_directory_processes};
 use haptic_test_support::repository_path;
 use haptic_test_support::tools::search_path;
 use serde_json::Value;
@@ -35,7 +35,7 @@ impl Directory {
     }
 
     pub(crate) fn run(&self, script: &str) -> Result<CommandOutput> {
-        CommandOutput::of(&mut self.shell(script)?)
+        CommandOutput::capture(&mut self.shell(script)?)
     }
 
     /// Runs a command line that must succeed without printing to standard error.
@@ -52,7 +52,7 @@ impl Directory {
 
 impl Drop for Directory {
     fn drop(&mut self) {
-        stop_processes_of(self.0.path());
+        stop_directory_processes(self.0.path());
     }
 }
 

@@ -76,7 +76,7 @@ fn workspace(settings: Value) -> Result<Workspace> {
 fn migrate(workspace: &Workspace, arguments: &[&str]) -> Result<(i32, Value)> {
     let mut command = Command::new(binary());
     command.args(["migrate", "--output", "json", "--resources", &workspace.path(MANIFESTS)]).args(arguments);
-    let output = CommandOutput::of(&mut command)?;
+    let output = CommandOutput::capture(&mut command)?;
     Ok((output.code, serde_json::from_str(&output.out).context(output.err)?))
 }
 

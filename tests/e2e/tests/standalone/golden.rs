@@ -27,7 +27,7 @@ fn renders_match_their_snapshots() -> Result<()> {
     let base = directory.join(BASE).with_extension("yaml");
     let base_render = render(vec![base.clone()])?.rendered;
     assert_eq!(base_render.findings, []);
-    let base_parts = parts_of(&base_render);
+    let base_parts = split_parts(&base_render);
     let mut changed = Vec::new();
     for path in list(&directory)? {
         let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
@@ -37,7 +37,7 @@ fn renders_match_their_snapshots() -> Result<()> {
             }
             Some("yaml") => {
                 let rendered = render(vec![path, base.clone()]).with_context(|| name.clone())?.rendered;
-                differences(&base_parts, &parts_of(&rendered))
+                differences(&base_parts, &split_parts(&rendered))
             }
             Some("snap") => {
                 ensure!(path.with_extension("yaml").exists(), "{name}.snap has no input: remove it");
@@ -60,7 +60,7 @@ fn assert_snapshot(directory: &Path, name: &str, snapshot: &str) {
     });
 }
 
-fn parts_of(rendered: &Rendered) -> Parts {
+fn split_parts(rendered: &Rendered) -> Parts {
     let mut parts = Parts::new();
     for file in rendered.files.values() {
         let text = String::from_utf8_lossy(&file.content);
@@ -76,7 +76,7 @@ fn parts_of(rendered: &Rendered) -> Parts {
 
 /// A backend gets the unusual lines of its profile in place of the profile's name, which changes with any shared line.
 fn add_sections(parts: &mut Parts, config: &str) {
-    let sections = sections_of(config);
+    let sections = split_sections(config);
     let profile_lines = |header: &str| {
         let parent = header.split_once(" from ").map(|(_, parent)| format!("defaults {parent} "));
         let profile = parent.filter(|parent| parent.starts_with("defaults profile-"));
@@ -94,7 +94,7 @@ fn add_sections(parts: &mut Parts, config: &str) {
 }
 
 /// Returns the lines below each section header, without comments.
-fn sections_of(config: &str) -> BTreeMap<&str, Vec<&str>> {
+fn split_sections(config: &str) -> BTreeMap<&str, Vec<&str>> {
     let mut sections = BTreeMap::<_, Vec<_>>::new();
     let mut header = "";
     for line in config.lines().filter(|line| !line.trim().is_empty() && !line.trim_start().starts_with('#')) {

@@ -23,7 +23,7 @@ async fn a_relative_path_works_and_a_script_is_named_as_the_cause() -> Result<()
     let validate = |program: &str| {
         let mut command = Command::new(binary());
         command.arg("validate").arg(shop.manifests()).args(["--haproxy", program]);
-        CommandOutput::of(command.current_dir(&directory))
+        CommandOutput::capture(command.current_dir(&directory))
     };
 
     let output = validate("bin/haproxy")?;

@@ -76,7 +76,7 @@ impl Project {
     fn run(&self, arguments: &[&str]) -> Result<CommandOutput> {
         let mut command = Command::new(binary());
         command.current_dir(self.0.path()).args(arguments).args(["--standalone", "new", "--haproxy"]);
-        CommandOutput::of(command.arg(builds(&["3.4"]).remove(0).path))
+        CommandOutput::capture(command.arg(builds(&["3.4"]).remove(0).path))
     }
 
     /// Returns the exit code of `validate` and its first finding that contains `words`.

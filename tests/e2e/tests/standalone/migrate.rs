@@ -23,7 +23,7 @@ fn run(files: &[&[Value]], arguments: &[&str]) -> Result<CommandOutput> {
     }
     let mut command = Command::new(binary());
     command.args(["migrate", "--resources"]).arg(directory.path()).args(arguments);
-    CommandOutput::of(command.env("PATH", "").env("HAPTIC_HAPROXY_DIR", directory.path()))
+    CommandOutput::capture(command.env("PATH", "").env("HAPTIC_HAPROXY_DIR", directory.path()))
 }
 
 /// Returns the JSON report, after checking the exit code.
@@ -129,9 +129,10 @@ fn classes_every_key_and_gives_each_ingress_a_verdict() -> Result<()> {
         assert_eq!((&found["verdict"], &*column(&found["keys"], "class")), (&json!(verdict), classes), "{found:#}");
         assert_eq!(found["closed"], name == "closed", "{found:#}");
     }
-    let of = |name| find(&report["ingresses"], "name", name);
-    assert!(column(&of("approximated")["keys"], "detail").contains("ewma"));
-    let untranslated = find(&of("snippet")["findings"], "reason", "UntranslatedSnippet")["message"].to_string();
+    let ingress_report = |name| find(&report["ingresses"], "name", name);
+    assert!(column(&ingress_report("approximated")["keys"], "detail").contains("ewma"));
+    let untranslated =
+        find(&ingress_report("snippet")["findings"], "reason", "UntranslatedSnippet")["message"].to_string();
     assert!(untranslated.contains("line 2") && untranslated.contains("sub_filter"), "{untranslated}");
     assert_eq!(items(&report["notes"]).filter(|note| note.to_string().contains("not checked")).count(), 1);
 

@@ -144,7 +144,7 @@ async fn haproxy_metrics(haproxy: HaproxyBuild) -> Result<()> {
     let mut address = shop.http();
     address.set_port(8404);
     assert_eq!(get(address, "anything", "/").await?.status, 404, "the port must serve only metrics");
-    let scrape = Scrape::of(address).await?;
+    let scrape = Scrape::fetch(address).await?;
     assert!(scrape.sum("haproxy_frontend_http_requests_total", &[("proxy", "http")]) > 0.0);
     for query in queries()? {
         for selector in query.selectors.iter().filter(|selector| selector.metric.starts_with("haproxy_")) {

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 fn plugin(directory: &TempDir, arguments: &[&str]) -> Result<CommandOutput> {
     let mut command = Command::new(binary());
     command.arg("plugin").args(arguments).current_dir(directory).env("XDG_CACHE_HOME", directory.path().join("cache"));
-    CommandOutput::of(&mut command)
+    CommandOutput::capture(&mut command)
 }
 
 fn module() -> String {

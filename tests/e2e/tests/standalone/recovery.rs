@@ -37,13 +37,15 @@ fn add_host(shop: &Shop, name: &str) -> Result<()> {
     set_host(shop, name, name)
 }
 
-async fn status_of(shop: &Shop, name: &str) -> Option<u16> {
+async fn host_status(shop: &Shop, name: &str) -> Option<u16> {
     Some(get(shop.http(), &format!("{name}.localhost"), "/").await.ok()?.status)
 }
 
 async fn wait_for_status(shop: &Shop, name: &str, status: u16) {
-    eventually(&format!("status {status} for {name}"), async || (status_of(shop, name).await? == status).then_some(()))
-        .await;
+    eventually(&format!("status {status} for {name}"), async || {
+        (host_status(shop, name).await? == status).then_some(())
+    })
+    .await;
 }
 
 /// Waits for two complete drift checks. Each ends with a new reconciliation in the status.
@@ -202,9 +204,9 @@ async fn crash_under_steady_change(haproxy: HaproxyBuild) -> Result<()> {
         signal(before.worker, Signal::KILL)?;
         add_host(&shop, "newest")?;
         eventually("the newest route in a new worker", async || {
-            assert_ne!(status_of(&shop, "deleted").await, Some(200), "a deleted route is back");
-            assert_ne!(status_of(&shop, "live").await, Some(404), "a live route is lost");
-            (status_of(&shop, "newest").await? == 200).then_some(())
+            assert_ne!(host_status(&shop, "deleted").await, Some(200), "a deleted route is back");
+            assert_ne!(host_status(&shop, "live").await, Some(404), "a live route is lost");
+            (host_status(&shop, "newest").await? == 200).then_some(())
         })
         .await;
         Ok(())

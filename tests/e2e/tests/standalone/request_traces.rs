@@ -194,7 +194,7 @@ async fn traces(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!(span.name, "HTTP");
 
     // Span records are no requests.
-    let metrics = Scrape::of(metrics_address(&shop)).await?;
+    let metrics = Scrape::fetch(metrics_address(&shop)).await?;
     assert_eq!(metrics.sum("haptic_http_requests_total", &[("ingress", "site")]).to_string(), "14");
     assert_eq!(metrics.sum("haptic_agent_log_lines_dropped_total", &[]).to_string(), "0");
     assert!(metrics.sum(SPANS, &[("result", "sent")]) >= 1.0);
@@ -235,7 +235,7 @@ async fn stalled_collector(haproxy: HaproxyBuild) -> Result<()> {
         eventually("a log line per request", async || (haptic.lines_with(0, &["/flood"]).len() == sent).then_some(()))
             .await;
     }
-    let metrics = Scrape::of(metrics_address(&shop)).await?;
+    let metrics = Scrape::fetch(metrics_address(&shop)).await?;
     assert!(metrics.sum(SPANS, &[("result", "dropped")]) > 0.0 && metrics.sum(SPANS, &[("result", "sent")]) < 1.0);
     assert_eq!(haptic.stop().await.code(), Some(0));
     Ok(())

@@ -37,7 +37,7 @@ fn render(shop: &Shop, haproxy: &HaproxyBuild) -> Result<Value> {
     Ok(serde_json::from_slice(&command.output()?.stdout)?)
 }
 
-fn severities_of<'a>(output: &'a Value, object: &str) -> Vec<&'a Value> {
+fn object_severities<'a>(output: &'a Value, object: &str) -> Vec<&'a Value> {
     let findings = output["findings"].as_array().into_iter().flatten();
     let of_validator = findings.filter(|finding| finding["code"] == "RefusedByValidator");
     of_validator.filter(|finding| finding["object"]["name"] == object).map(|finding| &finding["severity"]).collect()
@@ -48,8 +48,8 @@ async fn audit_reports_and_enforcement_skips(haproxy: HaproxyBuild) -> Result<()
     add_plugin_and_routes(&shop)?;
     set_validator(&shop, "Audit")?;
     let output = render(&shop, &haproxy)?;
-    assert_eq!(severities_of(&output, "open"), ["warning"], "{output}");
-    assert!(severities_of(&output, "protected").is_empty(), "{output}");
+    assert_eq!(object_severities(&output, "open"), ["warning"], "{output}");
+    assert!(object_severities(&output, "protected").is_empty(), "{output}");
     let is_protected = |route: &Value| route["owner"]["name"] == "protected" && route["access"]["login"] == true;
     assert!(output["routes"].as_array().is_some_and(|routes| routes.iter().any(is_protected)), "{output}");
 
@@ -61,7 +61,7 @@ async fn audit_reports_and_enforcement_skips(haproxy: HaproxyBuild) -> Result<()
     // A running haptic rejects a configuration that would lose an active object.
     fs::remove_dir_all(shop.state())?;
     set_validator(&shop, "Enforce")?;
-    assert_eq!(severities_of(&render(&shop, &haproxy)?, "open"), ["error"]);
+    assert_eq!(object_severities(&render(&shop, &haproxy)?, "open"), ["error"]);
     let _haptic = Haptic::start(&shop, &haproxy, haptic_e2e::RunOptions::default())?;
     shop.curl("a.test", "/admin").until(401).await;
     shop.curl("a.test", "/open").until(404).await;

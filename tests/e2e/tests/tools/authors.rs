@@ -17,7 +17,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use haptic_e2e::{
     CommandOutput, Guide, Network, PASSWORD, RegistryAccess, RegistryStorage, USER, binary, builds, docker_config,
-    modules, stop_processes_of,
+    modules, stop_directory_processes,
 };
 use haptic_test_support::{repository_path, scratch_path, tools};
 use serde_json::Value;
@@ -67,7 +67,7 @@ impl Author {
 
     fn run(&self, arguments: &[&str]) -> Result<CommandOutput> {
         let mut command = Command::new(binary());
-        CommandOutput::of(self.configure(command.arg("plugin").args(arguments)))
+        CommandOutput::capture(self.configure(command.arg("plugin").args(arguments)))
     }
 
     /// Runs a command that must succeed.
@@ -110,7 +110,7 @@ async fn run_guide(guide: &str) -> Result<()> {
         author.configure(command).env("PATH", &search).env("IMAGE", &image).env("HAPTIC_HAPROXY_DIR", haproxies);
     });
     // `run --once` leaves HAProxy running by design.
-    stop_processes_of(author.directory.path());
+    stop_directory_processes(author.directory.path());
     result?;
     ensure!(author.at("state").is_dir(), "the guide did not load the plugin");
     Ok(())
@@ -145,7 +145,7 @@ fn other_contracts(language: &str, native_test: &[&str]) -> Result<()> {
         let author = Author::new()?;
         author.run_ok(&["new", "my-check", "--language", language, "--contract", contract, "."])?;
         if let [program, arguments @ ..] = native_test {
-            let native = CommandOutput::of(author.configure(Command::new(program).args(arguments)))?;
+            let native = CommandOutput::capture(author.configure(Command::new(program).args(arguments)))?;
             ensure!(native.code == 0, "{native_test:?} exited with {}:\n{}{}", native.code, native.out, native.err);
         }
         let built = author.run_ok(&["build"])?;
@@ -357,7 +357,7 @@ async fn push_authenticates_and_reports_errors() -> Result<()> {
         let mut command = Command::new(binary());
         let arguments = ["plugin", "push", &module, &image, "--username", USER];
         author.configure(command.args(arguments)).env("HAPTIC_REGISTRY_PASSWORD", password);
-        let pushed = CommandOutput::of(&mut command)?;
+        let pushed = CommandOutput::capture(&mut command)?;
         ensure!(pushed.code == code, "{}{}", pushed.out, pushed.err);
         ensure!(!format!("{}{}", pushed.out, pushed.err).contains(password), "the output contains the password");
     }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{Guide, Network, builds, get, stop_processes_of, within};
+use haptic_e2e::{Guide, Network, builds, get, stop_directory_processes, within};
 use haptic_test_support::tools::search_path;
 pub(crate) use haptic_test_support::{repository, tools::cache};
 use rustix::process::{Pid, Signal, kill_process};
@@ -156,6 +156,6 @@ impl User {
 
 impl Drop for User {
     fn drop(&mut self) {
-        stop_processes_of(self.directory.path());
+        stop_directory_processes(self.directory.path());
     }
 }

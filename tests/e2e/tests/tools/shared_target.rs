@@ -48,6 +48,6 @@ fn share(checkout: &Path, action: &str) -> Result<String> {
 
 fn claim_and_run(checkout: &Path) -> Result<String> {
     share(checkout, "claim")?;
-    let ran = CommandOutput::of(Command::new("cargo").args(["run", "--target-dir=target"]).current_dir(checkout))?;
+    let ran = CommandOutput::capture(Command::new("cargo").args(["run", "--target-dir=target"]).current_dir(checkout))?;
     Ok(format!("{} {}", if ran.err.contains("Compiling") { "compiled" } else { "reused" }, ran.out))
 }

@@ -67,7 +67,7 @@ const EXCEPTIONS: [(&str, &str, &str); 2] = [
 // === impl Purpose ===
 
 impl Purpose {
-    pub fn of(kind: &str, spec: &Value) -> Self {
+    pub fn from_spec(kind: &str, spec: &Value) -> Self {
         let fields: Vec<_> = entries(spec).filter(|(name, _)| !TARGETS.contains(name)).collect();
         // Without CORS headers, browsers allow less. A policy without fields may deny everything, as Istio's does.
         let is_only_cors = matches!(fields[..], [("cors", _)]);
@@ -76,7 +76,7 @@ impl Purpose {
         let mut counterparts = BTreeSet::new();
         let mut others = Vec::new();
         for (name, value) in fields {
-            let found = counterparts_of(name, value);
+            let found = find_counterparts(name, value);
             if found.is_empty() {
                 others.push(format!("`{name}`"));
             }
@@ -111,12 +111,12 @@ fn restricts(name: &str, value: &Value) -> bool {
 }
 
 /// Returns the outermost known fields.
-fn counterparts_of(name: &str, value: &Value) -> Vec<(String, &'static str)> {
+fn find_counterparts(name: &str, value: &Value) -> Vec<(String, &'static str)> {
     let is_in = |names: &str| names.split(' ').any(|known| known == name);
     let exception = EXCEPTIONS.iter().find(|(names, inner, _)| is_in(names) && contains(value, inner)).map(|row| row.2);
     match exception.or(COUNTERPARTS.iter().find(|(names, _)| is_in(names)).map(|row| row.1)) {
         Some(counterpart) => vec![(name.to_owned(), counterpart)],
-        None => entries(value).flat_map(|(name, value)| counterparts_of(name, value)).collect(),
+        None => entries(value).flat_map(|(name, value)| find_counterparts(name, value)).collect(),
     }
 }
 
@@ -145,7 +145,7 @@ mod tests {
             (json!({ "tls": { "minVersion": "1.3" } }), "`minimum_tls_version`"),
             (json!({ "proxyProtocol": {} }), "`proxy_protocol_sources`"),
         ] {
-            let advice = Purpose::of("Policy", &spec).advice();
+            let advice = Purpose::from_spec("Policy", &spec).advice();
             assert!(advice.contains(expected), "{advice}");
         }
     }

@@ -61,7 +61,8 @@ impl Targets {
         };
         for reference in items(&spec["targetRefs"]).iter().chain([&spec["targetRef"]]) {
             let kind = text(&reference["kind"]);
-            let namespace = if kind == "GatewayClass" { "" } else { gateway_api::namespace_of(reference, namespace) };
+            let namespace =
+                if kind == "GatewayClass" { "" } else { gateway_api::referenced_namespace(reference, namespace) };
             let object = ObjectRef::new(kind, namespace, text(&reference["name"]));
             if self.0.get(&object).is_some_and(|candidate| candidate.has_group_of(reference)) {
                 add(&object, reference);
@@ -93,7 +94,11 @@ fn services(namespace: &str, spec: &Value) -> Vec<ObjectRef> {
     let paths = rules.iter().flat_map(|rule| items(&rule["http"]["paths"]));
     let backends = paths.map(|path| &path["backend"]).chain([&spec["defaultBackend"]]);
     let service = |reference: &Value| {
-        Some(ObjectRef::new("Service", gateway_api::namespace_of(reference, namespace), reference["name"].as_str()?))
+        Some(ObjectRef::new(
+            "Service",
+            gateway_api::referenced_namespace(reference, namespace),
+            reference["name"].as_str()?,
+        ))
     };
     references.chain(backends.map(|backend| &backend["service"])).filter_map(service).collect()
 }

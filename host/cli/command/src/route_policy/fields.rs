@@ -120,15 +120,15 @@ impl Field {
 
     fn schema(&self) -> Value {
         match self.key.syntax {
-            Syntax::Form(form) => self.schema_of(form),
+            Syntax::Form(form) => self.form_schema(form),
             Syntax::Pattern { pattern, .. } => self.text(&with_other_spellings(pattern), 2048),
             Syntax::Words(words) => choice(words),
             Syntax::Numbers(numbers) => json!({ "type": "integer", "format": "int32", "enum": numbers }),
-            Syntax::TrueOrFalse => self.schema_of(Form::Boolean),
+            Syntax::TrueOrFalse => self.form_schema(Form::Boolean),
         }
     }
 
-    fn schema_of(&self, form: Form) -> Value {
+    fn form_schema(&self, form: Form) -> Value {
         match form {
             Form::Boolean => json!({ "type": "boolean" }),
             Form::Integer => integer(self.key.min, self.key.max.unwrap_or(MAX_NUMBER)),

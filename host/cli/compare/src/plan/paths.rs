@@ -49,14 +49,14 @@ const MAX_PATH_BYTES: usize = 2048;
 /// Returns request paths that a path or a pattern matches, and then those at its boundary.
 pub fn sample_paths(path: &str, is_pattern: bool) -> Vec<String> {
     let Samples { matching, neighbours } =
-        Samples::of(path, if is_pattern { Reading::Regex } else { Reading::Literal });
+        Samples::for_path(path, if is_pattern { Reading::Regex } else { Reading::Literal });
     [matching, neighbours].concat()
 }
 
 // === impl Samples ===
 
 impl Samples {
-    pub(super) fn of(path: &str, reading: Reading) -> Self {
+    pub(super) fn for_path(path: &str, reading: Reading) -> Self {
         let path = if path.is_empty() { "/" } else { path };
         let mut samples = Self::default();
         if reading == Reading::Literal || !path.contains(METACHARACTERS) {

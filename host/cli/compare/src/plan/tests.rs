@@ -75,9 +75,9 @@ fn regular_expressions_get_paths_that_match() {
         (".*", &["/", "/a"]),
         ("/(a{2000}){2000}", &[]),
     ] {
-        assert_eq!(Samples::of(pattern, Reading::Regex).matching, expected, "{pattern}");
+        assert_eq!(Samples::for_path(pattern, Reading::Regex).matching, expected, "{pattern}");
     }
-    assert!(Samples::of("/a(b)", Reading::Either).neighbours.contains(&"/a(b)".to_owned()));
+    assert!(Samples::for_path("/a(b)", Reading::Either).neighbours.contains(&"/a(b)".to_owned()));
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn what_has_no_request_is_listed() {
 
 #[test]
 fn a_path_cannot_add_a_query_or_a_header() {
-    assert_eq!(Samples::of("/ü?a#b c\r\n", Reading::Literal).matching, ["/%C3%BC%3Fa%23b%20c%0D%0A"]);
+    assert_eq!(Samples::for_path("/ü?a#b c\r\n", Reading::Literal).matching, ["/%C3%BC%3Fa%23b%20c%0D%0A"]);
 }
 
 #[test]

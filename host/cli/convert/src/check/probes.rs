@@ -57,7 +57,7 @@ const MEDIAN: u64 = 500;
 
 /// Returns the requests for the hosts of the selected Ingresses, with the paths of every object that has such a host.
 pub(super) fn all(sources: &[Source], installation: &Installation, hosts: &Hosts) -> Vec<Probe> {
-    let routes = installation.of_kind("HTTPRoute").chain(installation.of_kind("GRPCRoute"));
+    let routes = installation.objects_by_kind("HTTPRoute").chain(installation.objects_by_kind("GRPCRoute"));
     let sites: Vec<_> = sources.iter().flat_map(sites_of_ingress).chain(routes.flat_map(sites_of_route)).collect();
     let mut by_name: BTreeMap<&str, Vec<&Site<'_>>> = BTreeMap::new();
     for site in &sites {
@@ -80,7 +80,8 @@ pub(super) fn all(sources: &[Source], installation: &Installation, hosts: &Hosts
 }
 
 fn sites_of_ingress(Source { outline, .. }: &Source) -> Vec<Site<'_>> {
-    let paths = outline.plan.paths.iter().map(|path| (&path.route, outline.options_of(path), outline.target_of(path)));
+    let paths =
+        outline.plan.paths.iter().map(|path| (&path.route, outline.path_options(path), outline.path_target(path)));
     let implicit =
         outline.implicit_routes().iter().map(|route| (&route.selector, &outline.plain, Some(&route.targets[0])));
     let mut sites = Vec::new();

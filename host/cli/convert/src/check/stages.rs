@@ -56,7 +56,7 @@ fn stages(members: &[usize]) -> Vec<Vec<usize>> {
 }
 
 impl Groups {
-    pub(super) fn of(&self, member: usize) -> usize {
+    pub(super) fn find_root(&self, member: usize) -> usize {
         self.positions[&member]
     }
 
@@ -99,8 +99,8 @@ mod tests {
     #[test]
     fn a_chain_of_common_hosts_is_one_group() {
         let groups = groups([vec![0, 1], vec![2, 3], vec![1, 2], vec![4, 5]].into_iter());
-        assert_eq!(groups.of(0), groups.of(3));
-        assert_ne!(groups.of(0), groups.of(4));
+        assert_eq!(groups.find_root(0), groups.find_root(3));
+        assert_ne!(groups.find_root(0), groups.find_root(4));
         assert_eq!(groups.stage_count(), 15);
     }
 }

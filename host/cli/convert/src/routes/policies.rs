@@ -89,7 +89,7 @@ impl<'a> Policies<'a> {
         }
         let ingress = &self.sources[source].ingress.name;
         let policies = self.by_namespace.entry(&ingress.namespace).or_default();
-        let is_shareable = !fields.keys().any(|field| effect_of(field) == Some(Effect::Stateful));
+        let is_shareable = !fields.keys().any(|field| field_effect(field) == Some(Effect::Stateful));
         let fits = |policy: &&mut Policy| policy.fields == fields && (is_shareable || policy.users.contains(&source));
         if let Some(policy) = policies.iter_mut().find(fits) {
             policy.users.insert(source);
@@ -118,9 +118,9 @@ fn changes_not_found(Rule { action, .. }: &Rule) -> bool {
 }
 
 fn is_for_backends(field: &str) -> bool {
-    effect_of(field) == Some(Effect::Backend)
+    field_effect(field) == Some(Effect::Backend)
 }
 
-fn effect_of(field: &str) -> Option<Effect> {
-    OptionName::of_field(field).map(OptionName::effect)
+fn field_effect(field: &str) -> Option<Effect> {
+    OptionName::from_field(field).map(OptionName::effect)
 }

@@ -231,7 +231,7 @@ impl Reader<'_> {
         let mut provided = Vec::new();
         for policy in &self.policies {
             let fields = policy.spec().as_object().into_iter().flatten();
-            let own: Vec<_> = fields.filter_map(|(field, _)| self.table.option_of(field)).collect();
+            let own: Vec<_> = fields.filter_map(|(field, _)| self.table.option_for_field(field)).collect();
             if own.iter().any(|option| is_applied(option) || *option == OptionName::ClientCaSecret.as_str()) {
                 continue;
             }

@@ -50,7 +50,7 @@ pub(crate) fn resolve(sources: &mut [Source], installation: &Installation) -> bo
 fn can_share_route(one: &Source, other: &Source, installation: &Installation) -> bool {
     one.ingress.name.namespace == other.ingress.name.namespace
         && one.outline.inherited() == other.outline.inherited()
-        && [one, other].iter().all(|source| installation.policies_of(&source.ingress.name, "").is_empty())
+        && [one, other].iter().all(|source| installation.attached_policies(&source.ingress.name, "").is_empty())
 }
 
 /// Returns each pair of rules whose patterns may match the same request, in both orders.

@@ -9,7 +9,7 @@ use anyhow::ensure;
 use haptic_convert::ObjectName;
 use haptic_util::json::{items, text};
 
-use super::{document::Document, name_of};
+use super::{document::Document, object_name};
 use crate::{Current, render::INGRESS_CONTROLLER, selection::Ingress};
 
 /// The chart's default class.
@@ -27,21 +27,21 @@ pub(super) fn select(
     }
     let mut selected = BTreeSet::new();
     for ingress in &current.selection.ingresses {
-        match owner_of(ingress) {
+        match ingress_owner(ingress) {
             Some(owner) => document.notes.push(format!(
                 "Ingress {} is skipped, because {owner} owns it and would create it again.",
-                name_of(&ingress.object)
+                object_name(&ingress.object)
             )),
-            None => drop(selected.insert(name_of(&ingress.object))),
+            None => drop(selected.insert(object_name(&ingress.object))),
         }
     }
     let selection = &mut current.selection;
-    let present: BTreeSet<_> = selection.ingresses.iter().map(|ingress| name_of(&ingress.object)).collect();
-    let related: BTreeSet<_> = selection.also_served.drain(..).map(|ingress| name_of(&ingress.object)).collect();
-    for ingress in current.input.of_kind("Ingress").map(Ingress::read) {
-        let name = name_of(&ingress.object);
+    let present: BTreeSet<_> = selection.ingresses.iter().map(|ingress| object_name(&ingress.object)).collect();
+    let related: BTreeSet<_> = selection.also_served.drain(..).map(|ingress| object_name(&ingress.object)).collect();
+    for ingress in current.input.objects_by_kind("Ingress").map(Ingress::read) {
+        let name = object_name(&ingress.object);
         let is_served =
-            related.contains(&name) || selection.controller_of(ingress.class.as_deref()) == Some(&controller);
+            related.contains(&name) || selection.class_controller(ingress.class.as_deref()) == Some(&controller);
         if is_served && !present.contains(&name) {
             selection.ingresses.push(ingress);
         }
@@ -57,7 +57,7 @@ fn own_controller(current: &Current<'_>) -> String {
     }
     let selection = &current.selection;
     let controllers: BTreeSet<_> =
-        selection.ingresses.iter().filter_map(|ingress| selection.controller_of(ingress.class.as_deref())).collect();
+        selection.ingresses.iter().filter_map(|ingress| selection.class_controller(ingress.class.as_deref())).collect();
     let only = controllers.first().filter(|_| controllers.len() == 1 && selection.class_names().len() <= 1);
     let own = controllers.get(INGRESS_CONTROLLER).or(only);
     own.copied().unwrap_or(current.controller.controller_class()).to_owned()
@@ -66,14 +66,14 @@ fn own_controller(current: &Current<'_>) -> String {
 fn skip_other_classes(current: &mut Current<'_>, controller: &str, document: &mut Document) -> anyhow::Result<()> {
     let selection = &current.selection;
     let used = selection.class_names();
-    let is_own = |class: Option<&str>| selection.controller_of(class) == Some(controller);
+    let is_own = |class: Option<&str>| selection.class_controller(class) == Some(controller);
     let has_known_class = used.iter().any(|class| is_own(Some(class)));
     // Without its IngressClass, only its name or the lack of an alternative shows that a class is the right one.
     let usual = [OWN_CLASS, current.controller.class_name()].into_iter().find(|class| used.contains(class));
     let assumed = usual.or(used.first().copied().filter(|_| used.len() == 1));
-    let assumed = assumed.filter(|class| !has_known_class && selection.controller_of(Some(class)).is_none());
+    let assumed = assumed.filter(|class| !has_known_class && selection.class_controller(Some(class)).is_none());
     let takes_classless = current.controller.switch("--watch-ingress-without-class") == Some(true)
-        || (!has_known_class && selection.controller_of(None).is_none());
+        || (!has_known_class && selection.class_controller(None).is_none());
     let is_served = |ingress: &Ingress| match ingress.class.as_deref() {
         None => is_own(None) || takes_classless,
         class => is_own(class) || class == assumed,
@@ -94,7 +94,7 @@ fn skip_other_classes(current: &mut Current<'_>, controller: &str, document: &mu
         .ingresses
         .iter()
         .filter(|ingress| is_served(ingress))
-        .map(|ingress| name_of(&ingress.object))
+        .map(|ingress| object_name(&ingress.object))
         .collect();
     ensure!(
         !served.is_empty(),
@@ -104,7 +104,7 @@ fn skip_other_classes(current: &mut Current<'_>, controller: &str, document: &mu
     document.notes.extend(skipped.iter().map(|(class, count)| {
         format!("The Ingresses {class} ({count} here) are skipped, because haptic does not serve them. --class converts a class.")
     }));
-    current.selection.ingresses.retain(|ingress| served.contains(&name_of(&ingress.object)));
+    current.selection.ingresses.retain(|ingress| served.contains(&object_name(&ingress.object)));
     Ok(())
 }
 
@@ -113,7 +113,7 @@ fn describe_class(ingress: &Ingress) -> String {
 }
 
 /// Returns the controller that manages an Ingress, such as cert-manager for a challenge.
-fn owner_of(ingress: &Ingress) -> Option<String> {
+fn ingress_owner(ingress: &Ingress) -> Option<String> {
     let value = ingress.object.value();
     let owner = items(&value["metadata"]["ownerReferences"]).iter().find(|owner| owner["controller"] == true)?;
     Some(format!("{} {}", text(&owner["kind"]), text(&owner["name"])))

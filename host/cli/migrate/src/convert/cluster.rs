@@ -13,7 +13,7 @@ use haptic_store::RawObject;
 use haptic_util::json::text;
 use serde_json::{Value, json};
 
-use super::{effects::Inspector, name_of, surroundings::Surroundings};
+use super::{effects::Inspector, object_name, surroundings::Surroundings};
 use crate::{
     input::{MigrationInput, is_route_policy, object},
     render::{Preview, Rendering},
@@ -60,7 +60,7 @@ impl<'a> Simulation<'a> {
             ingresses.chain(input.custom().filter(is_served).map(|object| (object, OTHERS_CREATED)))
         {
             let mut manifest = object.value();
-            let name = name_of(object);
+            let name = object_name(object);
             manifest["metadata"]["namespace"] = json!(name.namespace);
             if manifest["metadata"]["creationTimestamp"].is_null() {
                 manifest["metadata"]["creationTimestamp"] = json!(created);
@@ -101,7 +101,7 @@ impl<'a> Simulation<'a> {
         let mut manifests = self.manifests.clone();
         manifests.retain(|(kind, name), _| kind != "Ingress" || !deleted.contains(name));
         for manifest in applied {
-            let key = (text(&manifest["kind"]).to_owned(), ObjectName::of(manifest));
+            let key = (text(&manifest["kind"]).to_owned(), ObjectName::from_object(manifest));
             let created = manifests.get(&key).map(|updated| updated["metadata"]["creationTimestamp"].clone());
             let mut manifest = (*manifest).clone();
             manifest["metadata"]["creationTimestamp"] = created.unwrap_or(json!(OUTPUT_CREATED));

@@ -49,7 +49,7 @@ pub(super) struct Rejection {
 // === impl RequestDocument ===
 
 impl RequestDocument {
-    pub(super) fn is_format_of(text: &str) -> bool {
+    pub(super) fn accepts_format(text: &str) -> bool {
         let document: Value = serde_json::from_str(text).unwrap_or_default();
         document.get("requests").or(document.get("settings")).is_some()
     }

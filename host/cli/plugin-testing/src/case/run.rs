@@ -233,7 +233,7 @@ fn exchanges(
                 .map(|plugin| {
                     let result = probe::measure(&plugin, &subject.validator_request(Now(exchange.now)));
                     cost.add(result.report.elapsed, result.memory_bytes, result.input_bytes);
-                    Response::of_report(&result.report)
+                    Response::from_report(&result.report)
                 }),
         };
         let blessed = response.as_ref().ok().cloned();

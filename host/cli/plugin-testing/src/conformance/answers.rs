@@ -7,7 +7,7 @@ use haptic_plugin_host::{ProbeResult, ProbeVerdict, RawReport};
 use haptic_protocol_v1::Subject;
 
 use crate::{
-    conformance::{Context, fingerprint, first_of, problem},
+    conformance::{Context, fingerprint, problem, summarize_problems},
     probe,
     report::TestOutcome,
     sample::Sample,
@@ -161,7 +161,7 @@ fn check_reports(ctx: &Context<'_>, hint: &str, wrong: impl Fn(&RawReport, &Subj
     match (problems.as_slice(), reports) {
         ([], 0) => TestOutcome::skip("no request produced a report"),
         ([], _) => TestOutcome::pass(format!("{reports} reports")),
-        (problems, _) => TestOutcome::fail(format!("{}; {hint}", first_of(problems))),
+        (problems, _) => TestOutcome::fail(format!("{}; {hint}", summarize_problems(problems))),
     }
 }
 
@@ -208,7 +208,7 @@ fn determinism_outcome(problems: &[String], summary: impl FnOnce() -> String) ->
         problems => TestOutcome::fail(format!(
             "a result must depend only on the request and the config: {}; avoid address hashes, random ordering, \
              counters and clocks other than `now`",
-            first_of(problems)
+            summarize_problems(problems)
         )),
     }
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::{
     case::Call,
-    conformance::{Context, first_of},
+    conformance::{Context, summarize_problems},
     probe,
     report::TestOutcome,
     sample::FilterSample,
@@ -164,7 +164,7 @@ pub(super) fn arguments(ctx: &Context<'_>) -> TestOutcome {
     if problems.is_empty() && !lenient.is_empty() {
         return TestOutcome::warn(format!(
             "{}; reject unknown arguments, or typos will go unnoticed",
-            first_of(&lenient)
+            summarize_problems(&lenient)
         ));
     }
     summarize(
@@ -270,7 +270,7 @@ fn one_of_each(samples: &[FilterSample]) -> Vec<&FilterSample> {
     for sample in samples {
         match chosen.iter_mut().find(|other| other.call.filter == sample.call.filter) {
             // Prefer the call with the most arguments, which allows the most mutations.
-            Some(other) if arguments_of(&other.call) < arguments_of(&sample.call) => *other = sample,
+            Some(other) if count_arguments(&other.call) < count_arguments(&sample.call) => *other = sample,
             Some(_) => {}
             None => chosen.push(sample),
         }
@@ -280,7 +280,7 @@ fn one_of_each(samples: &[FilterSample]) -> Vec<&FilterSample> {
     chosen
 }
 
-fn arguments_of(call: &Call) -> usize {
+fn count_arguments(call: &Call) -> usize {
     call.positional.len() + call.named.len()
 }
 
@@ -310,6 +310,6 @@ fn call_once(filters: &mut DirectFilters, call: FilterCall<'_>) -> CallResult {
 fn summarize(problems: &[String], hint: &str, summary: impl FnOnce() -> String) -> TestOutcome {
     match problems {
         [] => TestOutcome::pass(summary()),
-        problems => TestOutcome::fail(format!("{}{hint}", first_of(problems))),
+        problems => TestOutcome::fail(format!("{}{hint}", summarize_problems(problems))),
     }
 }

@@ -8,7 +8,7 @@ use haptic_protocol_v1::Subject;
 
 use crate::{
     case::file,
-    conformance::{Context, first_of, mutate, problem},
+    conformance::{Context, mutate, problem, summarize_problems},
     probe,
     report::TestOutcome,
     sample::Sample,
@@ -31,7 +31,7 @@ pub(super) fn empty(ctx: &Context<'_>) -> TestOutcome {
 pub(super) fn one_byte(ctx: &Context<'_>) -> TestOutcome {
     let step = ctx.pick(1, 16);
     run_variants(ctx, |sample, quota| {
-        let bytes = bytes_of(quota, step);
+        let bytes = generate_bytes(quota, step);
         bytes
             .map(|byte| (format!("replaced by the single byte 0x{byte:02x}"), sample.with_content(vec![byte])))
             .collect()
@@ -40,7 +40,7 @@ pub(super) fn one_byte(ctx: &Context<'_>) -> TestOutcome {
 
 /// Returns the bytes to test with one sample, at least `step` apart. They fit the sample's share, and each sample
 /// starts at a different offset.
-fn bytes_of(quota: SampleQuota, step: usize) -> impl Iterator<Item = u8> {
+fn generate_bytes(quota: SampleQuota, step: usize) -> impl Iterator<Item = u8> {
     let step = step.max(256_usize.div_ceil(quota.share));
     (0..=u8::MAX).skip(quota.index % step).step_by(step)
 }
@@ -134,7 +134,7 @@ fn run_variants_limited(
     if !problems.is_empty() {
         return TestOutcome::fail(format!(
             "{}; report the problem in the file as a finding, or return an error",
-            first_of(&problems)
+            summarize_problems(&problems)
         ));
     }
     let errors = if plugin_errors == 0 { String::new() } else { format!(" ({plugin_errors} with a plugin error)") };
@@ -161,7 +161,7 @@ mod tests {
             let share = share(MAX_VARIANTS, samples);
             let mut tried = BTreeSet::new();
             for index in 0..samples {
-                let bytes: Vec<u8> = bytes_of(SampleQuota { index, share }, 1).collect();
+                let bytes: Vec<u8> = generate_bytes(SampleQuota { index, share }, 1).collect();
                 assert!(!bytes.is_empty() && bytes.len() <= share, "{samples} samples: {} bytes", bytes.len());
                 tried.extend(bytes);
             }

@@ -7,7 +7,7 @@ use haptic_plugin_host::{Limits, ProbeResult};
 
 use crate::{
     case::CaseKind,
-    conformance::{Context, fingerprint, first_of, mutate},
+    conformance::{Context, fingerprint, mutate, summarize_problems},
     probe,
     report::{CaseCost, TestOutcome},
     sample::{Sample, largest_of_each},
@@ -108,7 +108,7 @@ pub(super) fn cancellation(ctx: &Context<'_>) -> TestOutcome {
         [] => TestOutcome::pass(format!(
             "{stopped} calls stopped, {in_time} finished before their deadline, all later calls unaffected"
         )),
-        problems => TestOutcome::fail(first_of(problems)),
+        problems => TestOutcome::fail(summarize_problems(problems)),
     }
 }
 
@@ -142,13 +142,13 @@ pub(super) fn memory(ctx: &Context<'_>) -> TestOutcome {
 fn headroom(
     ctx: &Context<'_>,
     warn_percent: u64,
-    of: impl Fn(&CaseCost) -> u64,
+    used: impl Fn(&CaseCost) -> u64,
     limit: impl Fn(&CaseCost) -> u64,
     text: impl Fn(&CaseCost) -> String,
 ) -> TestOutcome {
     let costs = costs(ctx);
-    let percent = |cost: &CaseCost| of(cost).saturating_mul(100).checked_div(limit(cost)).unwrap_or(100);
-    let Some(peak) = costs.iter().max_by_key(|cost| (percent(cost), of(cost))) else {
+    let percent = |cost: &CaseCost| used(cost).saturating_mul(100).checked_div(limit(cost)).unwrap_or(100);
+    let Some(peak) = costs.iter().max_by_key(|cost| (percent(cost), used(cost))) else {
         return TestOutcome::skip("no case produced a result");
     };
     let percent = percent(peak);

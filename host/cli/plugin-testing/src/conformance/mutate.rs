@@ -210,13 +210,13 @@ mod tests {
 
     #[test]
     fn line_ending_variants_match_their_descriptions() {
-        let of = |description: &str| {
+        let mutated = |description: &str| {
             let found = line_ends(TEXT).into_iter().find(|(name, _)| name.starts_with(description));
             String::from_utf8(found.map(|(_, content)| content).unwrap_or_default()).unwrap_or_default()
         };
-        assert_eq!(of("with LF line"), "one\ntwo\nthree");
-        assert_eq!(of("with CR LF"), "one\r\ntwo\r\nthree");
-        assert_eq!(of("with CR line"), "one\rtwo\rthree");
+        assert_eq!(mutated("with LF line"), "one\ntwo\nthree");
+        assert_eq!(mutated("with CR LF"), "one\r\ntwo\r\nthree");
+        assert_eq!(mutated("with CR line"), "one\rtwo\rthree");
     }
 
     #[test]

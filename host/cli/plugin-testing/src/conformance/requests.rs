@@ -9,7 +9,7 @@ use haptic_request_api::{CheckRequest, Grants};
 use serde_json::{Map, Value};
 
 use crate::{
-    conformance::{Context, config, first_of},
+    conformance::{Context, config, summarize_problems},
     manifest::Language,
     report::TestOutcome,
     request::{DecisionText, Environment, Handled, Handler},
@@ -294,7 +294,7 @@ fn object(value: &Value) -> Map<String, Value> {
 fn summarize(problems: &[String], warnings: &[String], warning_hint: &str, summary: String) -> TestOutcome {
     match (problems, warnings) {
         ([], []) => TestOutcome::pass(summary),
-        ([], warnings) => TestOutcome::warn(format!("{}; {warning_hint}", first_of(warnings))),
-        (problems, _) => TestOutcome::fail(first_of(problems)),
+        ([], warnings) => TestOutcome::warn(format!("{}; {warning_hint}", summarize_problems(warnings))),
+        (problems, _) => TestOutcome::fail(summarize_problems(problems)),
     }
 }

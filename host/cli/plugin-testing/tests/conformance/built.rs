@@ -86,7 +86,7 @@ impl TestProject {
 }
 
 /// Returns the status and message of the named case or check.
-pub(crate) fn result_of(report: &Report, name: &str) -> (Status, String) {
+pub(crate) fn check_result(report: &Report, name: &str) -> (Status, String) {
     let result = report.results.iter().find(|result| result.name == name).unwrap();
     (result.status, result.says.clone())
 }

@@ -2,7 +2,7 @@
 
 use haptic_plugin_testing::{Options, Project, RunError, Status, run, text};
 
-use crate::built::{TestProject, only, plugin, quick, result_of, root};
+use crate::built::{TestProject, check_result, only, plugin, quick, root};
 
 fn open_error(project_dir: &TestProject) -> String {
     let project = project_dir.project();
@@ -14,7 +14,7 @@ fn open_error(project_dir: &TestProject) -> String {
 fn case_fails_when_result_differs_from_expectation() {
     let project_dir = TestProject::new(None);
     let unblessed = run(&project_dir.project(), &only("good")).unwrap();
-    let (actual_status, message) = result_of(&unblessed, "good");
+    let (actual_status, message) = check_result(&unblessed, "good");
     assert!(actual_status == Status::Failed && message.contains("no expectation is set"), "{message}");
 
     let report = project_dir.run_blessed(&only("bad"));
@@ -26,11 +26,11 @@ fn case_fails_when_result_differs_from_expectation() {
     let calls = project_dir.read("cases/lists/case.json");
     project_dir.write("cases/lists/case.json", calls.replace("\"a+b\"", "\"a+c\""));
     let report = run(&project_dir.project(), &quick()).unwrap();
-    let (actual_status, message) = result_of(&report, "bad");
+    let (actual_status, message) = check_result(&report, "bad");
     assert_eq!(actual_status, Status::Failed);
     assert!(message.contains("- error maps/a.map:2:7: `none` was no number"), "{message}");
     assert!(message.contains("+ error maps/a.map:2:7: `none` is no number"), "{message}");
-    let (_, message) = result_of(&report, "lists");
+    let (_, message) = check_result(&report, "lists");
     assert!(
         message.contains("call 3 of `join`: unexpected result") && message.contains("+ answer \"a+b\""),
         "{message}"
@@ -58,7 +58,7 @@ fn case_can_expect_a_rejected_config() {
         ),
     );
     project_dir.write("cases/refused/files/a", "");
-    assert_eq!(result_of(&run(&project_dir.project(), &only("refused")).unwrap(), "refused").0, Status::Passed);
+    assert_eq!(check_result(&run(&project_dir.project(), &only("refused")).unwrap(), "refused").0, Status::Passed);
 }
 
 #[test]
@@ -100,11 +100,11 @@ fn replays_transcripts_like_protocol_v1() {
     project_dir.write("cases/config/transcript.json", &config);
     let report = run(&project_dir.project(), &Options { filter: Some("o".to_owned()), ..quick() }).unwrap();
     for name in ["good (transcript)", "two", "config"] {
-        assert_eq!(result_of(&report, name).0, Status::Passed, "{}", text(&report));
+        assert_eq!(check_result(&report, name).0, Status::Passed, "{}", text(&report));
     }
 
     project_dir.write("cases/two/transcript.json", good.replace("a 1\\n", "a none\\n"));
-    let (actual_status, message) = result_of(&run(&project_dir.project(), &only("two")).unwrap(), "two");
+    let (actual_status, message) = check_result(&run(&project_dir.project(), &only("two")).unwrap(), "two");
     assert!(actual_status == Status::Failed && message.contains("+ error a.map:1:7: `none` is no number"), "{message}");
     project_dir.run_blessed(&only("two"));
     assert!(project_dir.read("cases/two/transcript.json").contains("`none` is no number"));

@@ -5,7 +5,7 @@ use std::fs;
 use haptic_plugin_testing::{CONFORMANCE_CHECKS, Project, Report, Status, run, text};
 
 use crate::{
-    built::{TestProject, guest, only, quick, result_of},
+    built::{TestProject, check_result, guest, only, quick},
     requests,
 };
 
@@ -70,7 +70,7 @@ fn each_bug_is_detected_by_its_check() {
     for (error, check, status, expected) in BUGS.into_iter().chain(arguments) {
         let project_dir = TestProject::new(Some(error));
         let report = run(&project_dir.project(), &only(check)).unwrap();
-        let (actual_status, message) = result_of(&report, check);
+        let (actual_status, message) = check_result(&report, check);
         if actual_status != status || !message.contains(expected) {
             failures.push(format!("`{error}`: {check} {actual_status:?}: {message}"));
         }
@@ -101,15 +101,15 @@ fn load_failure_is_reported_and_skips_other_checks() {
         run(&Project::open_with_module(project_dir.path.path(), module).unwrap(), &quick()).unwrap()
     };
     let report = check(&core);
-    let (actual_status, message) = result_of(&report, "loads");
+    let (actual_status, message) = check_result(&report, "loads");
     assert!(actual_status == Status::Failed && message.contains("a core module, not a component"), "{message}");
-    assert_eq!(result_of(&report, "empty-input"), (Status::Skipped, "the plugin failed to load".to_owned()));
+    assert_eq!(check_result(&report, "empty-input"), (Status::Skipped, "the plugin failed to load".to_owned()));
     assert!(!report.passed() && report.module.is_none());
 
     let report = check(&guest("foreign-import"));
-    let (actual_status, message) = result_of(&report, "imports");
+    let (actual_status, message) = check_result(&report, "imports");
     assert!(actual_status == Status::Failed && message.contains("which is not allowed"), "{message}");
-    assert_eq!(result_of(&report, "loads").0, Status::Failed);
+    assert_eq!(check_result(&report, "loads").0, Status::Failed);
 }
 
 /// The guest also exports the rendered-output contract, which no case covers.
@@ -120,7 +120,7 @@ fn generic_sample_uses_an_accepted_config() {
     project_dir
         .write("plugin.yaml", "name: fallible\nlanguage: rust\nlimits: { timeout: 400ms }\nconfig: { weight: no }\n");
     let report = run(&project_dir.project(), &only("repeat")).unwrap();
-    assert_eq!(result_of(&report, "repeat").0, Status::Passed, "{}", text(&report));
+    assert_eq!(check_result(&report, "repeat").0, Status::Passed, "{}", text(&report));
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn pure_project_fails_with_wasi_imports() {
     let project_dir = TestProject::new(None);
     project_dir.write("plugin.yaml", "name: fallible\nlanguage: rust\npure: true\n");
     let report = run(&project_dir.project(), &only("imports")).unwrap();
-    let (actual_status, message) = result_of(&report, "imports");
+    let (actual_status, message) = check_result(&report, "imports");
     assert!(actual_status == Status::Failed && message.contains("plugin.yaml sets `pure: true`"), "{message}");
 }
 
@@ -141,6 +141,6 @@ fn persistent_timeout_fails_the_case() {
     let case = r#"{"description":"empty","config":{"mistake":"loop-on-empty"},"file":"maps/a.map"}"#;
     project_dir.write("cases/empty/case.json", case);
     let report = run(&project_dir.project(), &only("empty")).unwrap();
-    let (actual_status, message) = result_of(&report, "empty");
+    let (actual_status, message) = check_result(&report, "empty");
     assert!(actual_status == Status::Failed && message.contains("ran longer than its limit of 400 ms"), "{message}");
 }

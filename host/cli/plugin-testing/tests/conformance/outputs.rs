@@ -66,9 +66,9 @@ fn bench_measures_filters_uncached_and_cached() {
     let options = BenchOptions { input: None, scratch: scratch.path().to_owned(), cache_dir: None };
     let project = Project { cases: Vec::new(), ..project_dir.project() };
     let costs = bench(&project, &options).unwrap();
-    let of = |description: &str| costs.rows.iter().find(|row| row.what == description).unwrap();
-    let new = of("filter join (a generic call), uncached");
-    let cached = of("filter join (a generic call), cached");
+    let find_row = |description: &str| costs.rows.iter().find(|row| row.what == description).unwrap();
+    let new = find_row("filter join (a generic call), uncached");
+    let cached = find_row("filter join (a generic call), cached");
     assert!(cached.median <= new.median, "{}", costs.text());
     assert_eq!(new.ended.as_deref(), Some("answered"));
 }
@@ -77,7 +77,7 @@ fn bench_measures_filters_uncached_and_cached() {
 #[ignore = "make test-tools"]
 fn bench_input_requires_a_validator() {
     let scratch = tempfile::tempdir().unwrap();
-    let project = Project::of_module(&plugin("network"));
+    let project = Project::from_module(&plugin("network"));
     let options = BenchOptions { input: Some(guest("fallible")), scratch: scratch.path().to_owned(), cache_dir: None };
     assert!(matches!(bench(&project, &options), Err(BenchError::NoValidator)));
 }

@@ -6,7 +6,7 @@ use haptic_plugin_testing::{BenchOptions, Options, Project, ProjectError, Report
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::built::{guest, only, quick, result_of};
+use crate::built::{check_result, guest, only, quick};
 
 /// The bug, the check that detects it, and the expected status and message.
 pub(crate) const BUGS: [(&str, &str, Status, &str); 13] = [
@@ -79,7 +79,7 @@ fn correct_handler_passes_every_listed_check() {
     assert_eq!(project.bless()["requests"][0]["expect"], expected);
     let report = project.run(&quick());
     assert!(report.results.iter().all(|result| result.status == Status::Passed), "{}", text(&report));
-    assert!(result_of(&report, "time").1.contains("of 200ms"), "{}", text(&report));
+    assert!(check_result(&report, "time").1.contains("of 200ms"), "{}", text(&report));
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn each_bug_of_a_handler_is_detected_by_its_check() {
         let grants =
             json!({ "clock": mistake == "clock-at-start", "responses": true, "secrets": ["api"], "urls": [URL] });
         let project = HandlerProject::new(json!({ "settings": { "mistake": mistake, "weight": 1 }, "grants": grants }));
-        let (actual, message) = result_of(&project.run(&only(check)), check);
+        let (actual, message) = check_result(&project.run(&only(check)), check);
         assert!(actual == status && message.contains(expected), "`{mistake}`: {check} {actual:?}: {message}");
     }
 }
@@ -100,7 +100,7 @@ fn a_case_sets_the_time_of_a_plugin_with_a_clock() {
         let grants = json!({ "clock": true, "responses": true, "secrets": ["api"], "urls": [URL] });
         HandlerProject::new(json!({ "settings": { "mistake": "clock-at-start" }, "grants": grants, "time": time }))
     };
-    let result = |project: HandlerProject| result_of(&project.run(&only("denied")), "denied").1;
+    let result = |project: HandlerProject| check_result(&project.run(&only("denied")), "denied").1;
     assert!(result(case("2001-01-01T00:00:00Z")).contains("the licence is not valid yet"));
     assert!(!result(case("2030-01-01T00:00:00Z")).contains("the licence"));
 }
@@ -111,7 +111,7 @@ fn blessing_records_edits_errors_and_rejected_settings() {
     let expect = |changes| {
         let project = HandlerProject::new(changes);
         let blessed = project.bless();
-        assert_eq!(result_of(&project.run(&only("denied")), "denied").0, Status::Passed, "{blessed}");
+        assert_eq!(check_result(&project.run(&only("denied")), "denied").0, Status::Passed, "{blessed}");
         blessed.get("expect").unwrap_or(&blessed["requests"][0]["expect"]).clone()
     };
     let edits = json!({ "continue": { "request": [{ "set": "x-user: known" }] } });
@@ -136,7 +136,7 @@ fn case_fails_with_the_next_step() {
         (json!({ "settings": { "wieght": true } }), "unknown field `wieght`"),
         (json!({ "settings": { "mistake": "loop" } }), "ran longer than its limit of 200 ms"),
     ] {
-        let (status, message) = result_of(&HandlerProject::new(changes).run(&only("denied")), "denied");
+        let (status, message) = check_result(&HandlerProject::new(changes).run(&only("denied")), "denied");
         assert!(status == Status::Failed && message.contains(expected), "{expected}: {status:?}: {message}");
     }
     for (changes, expected) in [

@@ -126,7 +126,7 @@ impl Inputs<'_> {
         }
         let resolve = |path: &Path| path::absolute(path).with_context(|| format!("resolving {}", path.display()));
         let absolute = resolve(file)?;
-        let base = resolve(self.base.or_else(|| render_of(&absolute)).unwrap_or(Path::new(".")))?;
+        let base = resolve(self.base.or_else(|| render_directory(&absolute)).unwrap_or(Path::new(".")))?;
         let inside = |relative: &&Path| relative.components().all(|part| matches!(part, Component::Normal(_)));
         let relative = absolute.strip_prefix(base).ok().filter(inside).map(Path::as_os_str);
         Ok(relative.or(file.file_name()).unwrap_or_default().to_string_lossy().into_owned())
@@ -169,7 +169,7 @@ fn read_render(directory: &Path) -> anyhow::Result<(InputFile, Vec<InputFile>)> 
 }
 
 /// Returns the directory of the render that a file is part of.
-fn render_of(file: &Path) -> Option<&Path> {
+fn render_directory(file: &Path) -> Option<&Path> {
     file.ancestors().find_map(|entry| {
         let is_rendered = entry.ends_with(CONFIG_PATH) || RENDER_DIRECTORIES.iter().any(|name| entry.ends_with(name));
         entry.parent().filter(|directory| is_rendered && directory.join(CONFIG_PATH).is_file())

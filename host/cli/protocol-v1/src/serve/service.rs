@@ -47,7 +47,7 @@ impl Service {
             Err(error) => self.reject(&error, stats),
             Ok(subject) => {
                 let report = self.plugin.validate(&subject.validator_request((self.clock)()));
-                let response = Response::of_report(&report);
+                let response = Response::from_report(&report);
                 match frame(&response.encode()) {
                     Ok(frame) => {
                         stats.completed(&report, Some(&response));

@@ -208,9 +208,9 @@ impl StatusDocument {
             started: record.started,
             identity: process.map(|process| process.identity.to_string()).unwrap_or_default(),
             health: Health { ok: health.ok, report: health },
-            leadership: Role::of(iteration, cluster),
-            config: Config::of(process, iteration, record),
-            serving: ActivePlan::of(record),
+            leadership: Role::from_iteration(iteration, cluster),
+            config: Config::new(process, iteration, record),
+            serving: ActivePlan::from_record(record),
             rendered: newest.map(|render| render.plan()),
             render_error: record.failure.as_ref().map(|failure| RenderError {
                 phase: failure.phase,
@@ -238,7 +238,7 @@ impl StatusDocument {
 // === impl Role ===
 
 impl Role {
-    fn of(iteration: Option<&IterationInfo>, cluster: Option<&ClusterInfo>) -> Self {
+    fn from_iteration(iteration: Option<&IterationInfo>, cluster: Option<&ClusterInfo>) -> Self {
         match (iteration, cluster.map(|cluster| cluster.leadership.borrow().clone())) {
             (None, _) => Self::Starting,
             (Some(_), None) => Self::Standalone,
@@ -253,7 +253,7 @@ impl Role {
 // === impl Config ===
 
 impl Config {
-    fn of(process: Option<&ProcessInfo>, iteration: Option<&IterationInfo>, record: &Record) -> Self {
+    fn new(process: Option<&ProcessInfo>, iteration: Option<&IterationInfo>, record: &Record) -> Self {
         let name = iteration.map(|iteration| iteration.compiled.get().name.to_string());
         let Some(state) = process.and_then(|process| process.config_state.as_ref()) else {
             return Self {
@@ -287,7 +287,7 @@ impl Config {
 // === impl ActivePlan ===
 
 impl ActivePlan {
-    fn of(record: &Record) -> Option<Self> {
+    fn from_record(record: &Record) -> Option<Self> {
         let (render, since) = record.deployed.as_ref()?;
         let plan = &render.output.rendered.plan;
         let statuses = record.pods.values().filter_map(|pod| pod.status.as_ref());
@@ -309,7 +309,7 @@ fn objects(process: Option<&ProcessInfo>, record: &Record, newest: Option<&Rende
     let rendered = newest.map(|render| render.output.findings.as_slice()).unwrap_or_default();
     let statuses = record.pods.values().filter_map(|pod| pod.status.as_ref());
     let failed_checks = statuses.flat_map(|status| status.failed_checks.iter());
-    Objects::of(manifests.all().chain(rendered).chain(record.gate_findings()).chain(failed_checks))
+    Objects::from_findings(manifests.all().chain(rendered).chain(record.gate_findings()).chain(failed_checks))
 }
 
 fn pods(records: &BTreeMap<Arc<str>, PodRecord>) -> TruncatedList<PodEntry> {
@@ -338,7 +338,7 @@ fn rejected(cluster: &ClusterInfo) -> Vec<RejectedEntry> {
 fn resources(iteration: &IterationInfo) -> Vec<Resource> {
     let snapshot = iteration.compiled.get().store.lock().snapshot();
     let states = iteration.cluster.as_ref().map(|cluster| cluster.states.borrow().clone());
-    let of = |name: &Arc<str>| {
+    let pod_entry = |name: &Arc<str>| {
         let state = states.as_ref().and_then(|states| states.get(name));
         Resource {
             name: name.to_string(),
@@ -353,5 +353,5 @@ fn resources(iteration: &IterationInfo) -> Vec<Resource> {
                 .map(|error| truncate(&error.to_string(), findings::MAX_TEXT_BYTES)),
         }
     };
-    snapshot.resources().map(of).collect()
+    snapshot.resources().map(pod_entry).collect()
 }

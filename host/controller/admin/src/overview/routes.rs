@@ -143,7 +143,7 @@ impl RoutePage {
         let shown = matches.iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
         let backends = backends.into_iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
         Self {
-            backends: backends.map(|name| TargetEntry::new(ListedTarget::of_backend(name), list, render)).collect(),
+            backends: backends.map(|name| TargetEntry::new(ListedTarget::from_backend(name), list, render)).collect(),
             query: query.to_owned(),
             plan: render.plan(),
             deployed: false,

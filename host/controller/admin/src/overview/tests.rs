@@ -10,7 +10,7 @@ use haptic_pipeline::{
 use haptic_stages::{
     events::{Correlation, GateOutcome, GateVerdict},
     pod::{PodOutcome, PodReport},
-    testing::{pod, pod_report, rejected_verdict, render, render_of, trigger},
+    testing::{pod, pod_report, rejected_verdict, render, test_render, trigger},
 };
 use serde_json::Value;
 
@@ -110,7 +110,7 @@ fn render_error_persists_until_next_render() {
 #[test]
 fn counts_all_objects_with_findings_and_truncates_list() {
     let overview = overview(None);
-    let mut render = render_of(1, "a", trigger());
+    let mut render = test_render(1, "a", trigger());
     for number in 0..5_000 {
         let object = ObjectRef::new("Ingress", "shop", &format!("web-{number:04}"));
         let finding = match number % 2 {

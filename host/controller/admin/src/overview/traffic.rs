@@ -87,10 +87,10 @@ impl FleetTraffic {
                 }
             });
         }
-        Self::of(reads.join_all().await)
+        Self::from_responses(reads.join_all().await)
     }
 
-    fn of(responses: Vec<Result<Vec<BackendTraffic>, String>>) -> Self {
+    fn from_responses(responses: Vec<Result<Vec<BackendTraffic>, String>>) -> Self {
         let mut unknown: Vec<_> = responses.iter().filter_map(|response| response.as_ref().err().cloned()).collect();
         unknown.sort();
         if unknown.len() > MAX_REASONS {
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn sums_the_traffic_of_pods_and_copies_but_not_their_endpoints() {
         let pod = |healthy| Ok(vec![backend("web", healthy, Some(1.0)), backend("web:zone", 1, Some(4.0))]);
-        let figures = FleetTraffic::of(vec![pod(3), pod(2)]).figures(&target("web", &["web:zone"]));
+        let figures = FleetTraffic::from_responses(vec![pod(3), pod(2)]).figures(&target("web", &["web:zone"]));
         let rates = Some(Rates { requests_per_second: 10.0, errors_per_second: 2.0, seconds: 2.0 });
         assert_eq!(figures, Some(Figures { healthy: 2, healthy_at_most: 3, requests: 40, errors: 4, rates }));
     }
@@ -177,9 +177,9 @@ mod tests {
         let web = target("web", &[]);
         let good = || Ok(vec![backend("web", 2, Some(1.0))]);
         for pods in [vec![], vec![good(), Err("no response".to_owned())], vec![good(), Ok(Vec::new())]] {
-            assert_eq!(FleetTraffic::of(pods).figures(&web), None);
+            assert_eq!(FleetTraffic::from_responses(pods).figures(&web), None);
         }
-        let restarted = FleetTraffic::of(vec![good(), Ok(vec![backend("web", 2, None)])]);
+        let restarted = FleetTraffic::from_responses(vec![good(), Ok(vec![backend("web", 2, None)])]);
         assert!(restarted.figures(&web).is_some_and(|figures| figures.is_measuring()));
     }
 

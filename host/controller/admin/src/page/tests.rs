@@ -13,7 +13,7 @@ use haptic_stages::{
     bus::EventBus,
     events::{Correlation, Event},
     telemetry::commentator::History,
-    testing::{render_of, trigger},
+    testing::{test_render, trigger},
 };
 use serde_json::Value;
 use tokio::{
@@ -53,7 +53,7 @@ impl Fixture {
         let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
         overview.set_active(IterationInfo { number: 1, compiled, cluster: None });
         let observer = overview.observe(&bus, clock);
-        let mut render = render_of(1, text, trigger());
+        let mut render = test_render(1, text, trigger());
         render.output.findings.push(finding);
         bus.start();
         bus.publish(Event::TemplateRendered { correlation: Correlation(1), render: Arc::new(render) });

@@ -20,7 +20,7 @@ pub(super) struct StoredObject {
 }
 
 pub(super) fn to_file(objects: &ConfigObjects) -> File {
-    let stored: Vec<_> = objects.all().map(|object| StoredObject::of(object)).collect();
+    let stored: Vec<_> = objects.all().map(|object| StoredObject::from_object(object)).collect();
     let path = FilePath::new(FILE_NAME).expect("the path is a constant");
     File::new(path, FileKind::General, serde_json::to_vec(&stored).expect("the objects were read from JSON"))
 }
@@ -28,7 +28,7 @@ pub(super) fn to_file(objects: &ConfigObjects) -> File {
 /// Restores the objects. Unchanged ones are taken from `live`, so that [`ConfigObjects::is_same`] recognizes them.
 pub(super) fn from_files(files: &FileSet, live: &ConfigObjects) -> Option<ConfigObjects> {
     let stored: Vec<StoredObject> = serde_json::from_slice(&files.get(FILE_NAME)?.content).ok()?;
-    let live: Vec<_> = live.all().map(|object| (StoredObject::of(object), object)).collect();
+    let live: Vec<_> = live.all().map(|object| (StoredObject::from_object(object), object)).collect();
     let restore = |stored: StoredObject| match live.iter().find(|(current, _)| *current == stored) {
         Some((_, object)) => Some(Arc::clone(object)),
         None => RawObject::new(&stored.content, &stored.namespace, stored.source).map(Arc::new),
@@ -37,7 +37,7 @@ pub(super) fn from_files(files: &FileSet, live: &ConfigObjects) -> Option<Config
 }
 
 impl StoredObject {
-    fn of(object: &RawObject) -> Self {
+    fn from_object(object: &RawObject) -> Self {
         let mut content = object.value();
         if let Some(fields) = content.as_object_mut() {
             fields.retain(|name, _| name != "status");
@@ -54,7 +54,7 @@ impl StoredObject {
 
 /// A stored module needs no pull secret, and a deleted one must not come back. Only the data's digest is kept.
 fn without_credentials(secret: &Value) -> Value {
-    let digest = Digest::of(secret["data"].to_string().as_bytes());
+    let digest = Digest::compute(secret["data"].to_string().as_bytes());
     json!({
         "apiVersion": "v1",
         "kind": "Secret",

@@ -57,7 +57,7 @@ pub(super) async fn read<S: Storage>(
     let digests = storage.index().parts.get(&section).cloned().unwrap_or_default();
     for (name, digest) in section.part_names().into_iter().zip(digests) {
         let part = storage.part(&name).await?;
-        if Digest::of(&part) != digest {
+        if Digest::compute(&part) != digest {
             damaged.push(name);
             return Ok(Vec::new());
         }

@@ -125,7 +125,7 @@ async fn a_module_that_does_not_fit_is_reported_and_the_others_are_kept() {
         fastrand::Rng::with_seed(1).fill(&mut content);
         std::fs::write(&path, &content).unwrap();
         let source = Source::File { path };
-        let pin = Some(Digest::of(&content));
+        let pin = Some(Digest::compute(&content));
         ModuleRequest { name: name.to_owned(), source, pin, cosign_key: None, kind: ContentKind::Data }
     });
     let config =
@@ -145,7 +145,7 @@ async fn a_module_that_does_not_fit_is_reported_and_the_others_are_kept() {
 async fn the_last_good_version_of_a_data_file_survives_a_restart() {
     let (first, _directory) = modules();
     let slot = DataSlot::new("haptic", "country", "country.mmdb");
-    let digest = Digest::of(b"database");
+    let digest = Digest::compute(b"database");
     first.cache().unwrap().set_last_good(&slot, digest, b"database").unwrap();
     let config = ConfigSource { objects: ConfigObjects::default(), modules: Vec::new(), data: vec![slot.clone()] };
     let mut storage = Memory::default();

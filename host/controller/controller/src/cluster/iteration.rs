@@ -181,7 +181,7 @@ impl Iteration {
             gate: prepared.gate.clone(),
             connect: prepared.connect.clone(),
             fleet: prepared.fleet.clone(),
-            writers: Writers::of(
+            writers: Writers::new(
                 &self.shared,
                 prepared.states.clone(),
                 prepared.term_settings.clone(),

@@ -17,7 +17,7 @@ use haptic_certificates::CertificateNames;
 use haptic_kubernetes::kinds::CLUSTER_EVENT_NAMESPACE;
 use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::{config::ConfigObjects, declared::OwnedKind};
-use haptic_store::{FieldSelector, RawObject, WatchedResource, group_of};
+use haptic_store::{FieldSelector, RawObject, WatchedResource, api_group};
 pub use objects::RbacObject;
 
 use crate::cluster::retained;
@@ -71,7 +71,7 @@ impl Access {
     ///
     /// # Errors
     /// Returns findings, each with file and line, if the objects are not a valid configuration.
-    pub fn of(objects: &ConfigObjects, names: AccessNames) -> Result<Self, Vec<Finding>> {
+    pub fn from_objects(objects: &ConfigObjects, names: AccessNames) -> Result<Self, Vec<Finding>> {
         let candidate = objects.candidate()?;
         let watched = candidate.resources().map_err(|findings| candidate.sources.all_in_manifests(findings))?;
         // A candidate always has exactly one configuration object.
@@ -217,12 +217,12 @@ fn grant_lease(grants: &mut Grants, own_namespace: &Scope, election: &api::Leade
 fn grant_watched(grants: &mut Grants, resource: &WatchedResource, features: Features) {
     if resource.admission && resource.versions.len() > 1 {
         // A write may use a different version than the templates read. The CRD shows whether their fields differ.
-        for group in resource.versions.iter().map(|version| group_of(version)).filter(|group| group.contains('.')) {
+        for group in resource.versions.iter().map(|version| api_group(version)).filter(|group| group.contains('.')) {
             let name = format!("{}.{group}", resource.resources);
             grants.named(&Scope::Cluster, "apiextensions.k8s.io", "customresourcedefinitions", Verbs::GET, &name);
         }
     }
-    for group in resource.versions.iter().map(|version| group_of(version)) {
+    for group in resource.versions.iter().map(|version| api_group(version)) {
         let cluster_scoped = CLUSTER_SCOPED.contains(&(group, resource.resources.as_str()));
         // The webhook fetches objects that templates look up by namespace and name.
         let fetched_by_webhook = features.admission && resource.is_indexed_by_names() && !cluster_scoped;
@@ -248,7 +248,7 @@ fn grant_watched(grants: &mut Grants, resource: &WatchedResource, features: Feat
 /// Grants access to read the objects of a watched resource individually and to write their status.
 fn grant_status(grants: &mut Grants, resource: &WatchedResource) {
     let subresource = format!("{}/status", resource.resources);
-    for group in resource.versions.iter().map(|version| group_of(version)) {
+    for group in resource.versions.iter().map(|version| api_group(version)) {
         for scope in scopes(resource, group) {
             for (resources, verbs) in [(&resource.resources, Verbs::GET), (&subresource, Verbs::PATCH)] {
                 match only_name(&resource.field_selector) {
@@ -263,7 +263,7 @@ fn grant_status(grants: &mut Grants, resource: &WatchedResource) {
 fn grant_owned(grants: &mut Grants, own_namespace: &Scope, kind: &OwnedKind) {
     let scope = if kind.namespace().is_some() { own_namespace } else { &Scope::Cluster };
     for version in &kind.resource.versions {
-        grants.all(scope, group_of(version), &kind.resource.resources, Verbs::OWN);
+        grants.all(scope, api_group(version), &kind.resource.resources, Verbs::OWN);
     }
 }
 
@@ -277,7 +277,7 @@ fn scopes(resource: &WatchedResource, group: &str) -> Vec<Scope> {
 
 /// Returns whether a namespaced resource is watched in all namespaces.
 fn watches_all_namespaces(resource: &WatchedResource) -> bool {
-    let is_namespaced = |version: &String| !CLUSTER_SCOPED.contains(&(group_of(version), resource.resources.as_str()));
+    let is_namespaced = |version: &String| !CLUSTER_SCOPED.contains(&(api_group(version), resource.resources.as_str()));
     resource.namespaces.is_empty() && resource.versions.iter().any(is_namespaced)
 }
 

@@ -211,7 +211,7 @@ impl StatusApplier {
         let manifests = self.manifests.borrow_and_update().clone();
         let findings = manifests.all().chain(&self.render_findings).chain(&self.gate_findings);
         let failed_checks = self.pods.values().flat_map(|pod| pod.failed_checks.iter());
-        let objects = ObjectsStatus::of(findings.chain(failed_checks));
+        let objects = ObjectsStatus::from_findings(findings.chain(failed_checks));
         let compiled = self.compiled.get();
         let states = self.plugins.borrow_and_update().clone();
         let plugins = self.plugin_statuses.list(&states, Some(&compiled.plugins), self.clock.timestamp());

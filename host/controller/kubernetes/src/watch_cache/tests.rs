@@ -5,10 +5,10 @@ use haptic_store::{Extent, Transcript};
 use super::*;
 
 fn object(name: &str, version: &str, content: &str) -> RawObject {
-    object_of("networking.k8s.io/v1", name, version, content)
+    raw_object("networking.k8s.io/v1", name, version, content)
 }
 
-fn object_of(api_version: &str, name: &str, version: &str, content: &str) -> RawObject {
+fn raw_object(api_version: &str, name: &str, version: &str, content: &str) -> RawObject {
     RawObject::transcribed(Transcript {
         api_version: api_version.into(),
         kind: "Ingress".into(),
@@ -127,14 +127,14 @@ fn accepts_unordered_versions_in_arrival_order() {
 fn same_name_in_another_group_is_another_object() {
     let mut cache = WatchCache::default();
     list(&mut cache, "10", vec![object("a", "5", "x")]).unwrap();
-    let moved = list(&mut cache, "11", vec![object_of("extensions/v1beta1", "a", "5", "z")]).unwrap();
+    let moved = list(&mut cache, "11", vec![raw_object("extensions/v1beta1", "a", "5", "z")]).unwrap();
     assert_eq!(moved, [r#"Changed a "z""#, "Removed a of `networking.k8s.io`"]);
     assert_eq!(describe(cache.clear()), ["Removed a of `extensions`"]);
 }
 
 #[test]
 fn new_version_is_a_change_for_metadata_only_objects() {
-    let of = |version: &str, extent: Extent| {
+    let event = |version: &str, extent: Extent| {
         let raw = RawObject::transcribed(Transcript {
             api_version: "v1".into(),
             kind: "Secret".into(),
@@ -148,7 +148,7 @@ fn new_version_is_a_change_for_metadata_only_objects() {
     };
     for (extent, changes) in [(Extent::Whole, 0), (Extent::Metadata, 1)] {
         let mut cache = WatchCache::default();
-        assert_eq!(cache.apply_events(vec![of("1", extent)]).len(), 1);
-        assert_eq!(cache.apply_events(vec![of("2", extent)]).len(), changes, "{extent:?}");
+        assert_eq!(cache.apply_events(vec![event("1", extent)]).len(), 1);
+        assert_eq!(cache.apply_events(vec![event("2", extent)]).len(), changes, "{extent:?}");
     }
 }

@@ -18,8 +18,8 @@ fn config_map(name: &str, data: &Value) -> Value {
 }
 
 fn identity(object: &Value) -> DeletePreconditions {
-    let of = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
-    DeletePreconditions { uid: of("/metadata/uid"), resource_version: Some(of("/metadata/resourceVersion")) }
+    let field = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
+    DeletePreconditions { uid: field("/metadata/uid"), resource_version: Some(field("/metadata/resourceVersion")) }
 }
 
 #[tokio::test]

@@ -67,8 +67,8 @@ impl TestSource {
     }
 
     pub(crate) fn names(&self, resource: &str) -> Vec<&str> {
-        let of = self.objects.keys().filter(|(known, _)| known == resource);
-        of.map(|(_, name)| name.as_str()).collect()
+        let keys = self.objects.keys().filter(|(known, _)| known == resource);
+        keys.map(|(_, name)| name.as_str()).collect()
     }
 
     /// Waits until the resource's state satisfies the condition.

@@ -229,7 +229,8 @@ impl Admission {
             Err(_) => Default::default(),
         };
         // Deleting a route can uncover a neighbour's with the same match. That one is then skipped, and must not deny it.
-        let has_routes = |proposal: &&Proposal| routes.as_ref().is_some_and(|list| list.has_route_of(&proposal.object));
+        let has_routes =
+            |proposal: &&Proposal| routes.as_ref().is_some_and(|list| list.has_route_from(&proposal.object));
         if review.only_deletes() && review.proposals.iter().all(has_routes) {
             for (_, finding) in issues.iter_mut().filter(|(issue, _)| issue.is_about_route()) {
                 finding.severity = Severity::Warning;
@@ -280,7 +281,7 @@ impl Admission {
             }
             tracing::debug!("the scoped admission check is inconclusive; checking the whole configuration");
         }
-        let messages = match verdict_of(check(&after.files), cancelled)? {
+        let messages = match to_verdict(check(&after.files), cancelled)? {
             Ok(warnings) => return Ok(review.passed(&warnings, after)),
             Err(messages) => messages,
         };
@@ -305,8 +306,8 @@ fn check_scope(
     check: impl Fn(&FileSet) -> ConfigCheckResult,
     cancelled: &Cancellation,
 ) -> Result<Option<ConfigCheckOutcome>, EarlyExit> {
-    let Some(scope) = Scope::of_change(before, after) else { return Ok(None) };
-    let messages = match verdict_of(scope.translate(check(&scope.files)), cancelled)? {
+    let Some(scope) = Scope::from_change(before, after) else { return Ok(None) };
+    let messages = match to_verdict(scope.translate(check(&scope.files)), cancelled)? {
         Ok(warnings) => return Ok(Some(review.passed(&warnings, after))),
         Err(messages) => messages,
     };
@@ -333,7 +334,7 @@ fn check_scope(
 type ConfigCheckVerdict = Result<Vec<ConfigCheckMessage>, Vec<ConfigCheckMessage>>;
 
 /// Stops with an undetermined decision if HAProxy produced no verdict.
-fn verdict_of(result: ConfigCheckResult, cancelled: &Cancellation) -> Result<ConfigCheckVerdict, EarlyExit> {
+fn to_verdict(result: ConfigCheckResult, cancelled: &Cancellation) -> Result<ConfigCheckVerdict, EarlyExit> {
     match result {
         ConfigCheckResult::Passed { warnings, .. } => Ok(Ok(warnings)),
         ConfigCheckResult::Rejected { messages, .. } => Ok(Err(messages)),
@@ -349,7 +350,7 @@ fn known_issues(
     before: &Rendered,
     cancelled: &Cancellation,
 ) -> Result<Vec<Issue>, EarlyExit> {
-    let messages = verdict_of(result, cancelled)?.err().unwrap_or_default();
+    let messages = to_verdict(result, cancelled)?.err().unwrap_or_default();
     Ok(relevant_messages(&messages, before).iter().map(|message| haproxy_issue(message, before)).collect())
 }
 

@@ -11,7 +11,7 @@ use crate::{
     admission::Proposal,
     attribution::{
         self,
-        validators::{ValidatedOutput, path_of},
+        validators::{ValidatedOutput, diagnostic_path},
         without_line_numbers,
     },
     config_check::ConfigCheckMessage,
@@ -64,8 +64,8 @@ pub(super) fn validator_issues(
     let mut issues = Vec::new();
     for report in reports {
         let diagnostics = report.errors.iter().chain(&report.warnings).map(|diagnostic| {
-            let path = path_of(report, diagnostic);
-            (path, diagnostic.message.clone(), Subject::of_diagnostic(path, diagnostic, output, proposals))
+            let path = diagnostic_path(report, diagnostic);
+            (path, diagnostic.message.clone(), Subject::from_diagnostic(path, diagnostic, output, proposals))
         });
         let failure = report.failure.as_ref().map(|failure| (&*report.path, failure.to_string(), Subject::Plugin));
         for ((file, message, subject), finding) in diagnostics.chain(failure).zip(output.findings(report)) {
@@ -76,7 +76,7 @@ pub(super) fn validator_issues(
 }
 
 pub(super) fn haproxy_issue(message: &ConfigCheckMessage, rendered: &Rendered) -> Issue {
-    let subject = Subject::of_line(&message.file, message.line, rendered);
+    let subject = Subject::from_line(&message.file, message.line, rendered);
     Issue::new("haproxy".into(), Severity::Error, &message.file, &message.text, subject)
 }
 
@@ -95,7 +95,7 @@ impl Issue {
 // === impl Subject ===
 
 impl Subject {
-    fn of_diagnostic(
+    fn from_diagnostic(
         path: &str,
         diagnostic: &Diagnostic,
         output: ValidatedOutput<'_>,
@@ -109,11 +109,11 @@ impl Subject {
         }
         match output.part_at(path, diagnostic) {
             Some((key, part)) => Self::Part { key: key.to_owned(), value: part.value },
-            None => Self::of_line(path, diagnostic.line, output.rendered),
+            None => Self::from_line(path, diagnostic.line, output.rendered),
         }
     }
 
-    fn of_line(file: &str, line: u32, rendered: &Rendered) -> Self {
+    fn from_line(file: &str, line: u32, rendered: &Rendered) -> Self {
         let digest = if line > 0 {
             unit_digest(file, line, rendered)
         } else if file == CONFIG_PATH {
@@ -122,7 +122,7 @@ impl Subject {
         } else {
             rendered.files.get(file).map(|file| file.digest)
         };
-        Self::Content { line: (line > 0).then(|| attribution::line_of(file, line, rendered)).flatten(), digest }
+        Self::Content { line: (line > 0).then(|| attribution::read_line(file, line, rendered)).flatten(), digest }
     }
 }
 

@@ -110,7 +110,7 @@ pub(super) fn is_preferable(before: &Rendered, after: &Rendered, limit: Duration
 
 impl<'a> Scope<'a> {
     /// Reduces `after` to its difference from `before`. Returns `None` if only a full check can cover the change.
-    pub(super) fn of_change(before: &'a Rendered, after: &'a Rendered) -> Option<Self> {
+    pub(super) fn from_change(before: &'a Rendered, after: &'a Rendered) -> Option<Self> {
         Self::new(after, before, &[])
     }
 
@@ -120,7 +120,7 @@ impl<'a> Scope<'a> {
     }
 
     fn new(rendered: &'a Rendered, other: &'a Rendered, backends: &[&'a str]) -> Option<Self> {
-        let changes = Changes::of(rendered, other);
+        let changes = Changes::between(rendered, other);
         if changes.replaced.len() > MAX_SEARCHES {
             return None;
         }
@@ -228,7 +228,7 @@ impl<'a> Scope<'a> {
 // === impl Changes ===
 
 impl<'a> Changes<'a> {
-    fn of(rendered: &'a Rendered, other: &'a Rendered) -> Self {
+    fn between(rendered: &'a Rendered, other: &'a Rendered) -> Self {
         let mut changes = Self::default();
         for item in other.plan.backends.diff(&rendered.plan.backends) {
             match item {

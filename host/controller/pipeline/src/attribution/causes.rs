@@ -21,8 +21,9 @@ static PROXY_NAME: LazyLock<Regex> =
 pub fn from_haproxy(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
     // Locating a line reads every template, and hundreds of warnings can follow the same few rules.
     let mut located = BTreeMap::new();
-    let mut is_users =
-        |line| *located.entry(line).or_insert_with(|| LineSource::of(CONFIG_PATH, line, rendered, renderer).is_users());
+    let mut is_users = |line| {
+        *located.entry(line).or_insert_with(|| LineSource::locate(CONFIG_PATH, line, rendered, renderer).is_users())
+    };
     let convert = |message| match early_rule(message, rendered, &mut is_users) {
         Some(cause) => {
             let (finding, _) = message_finding(&cause, Severity::Warning, rendered, renderer);

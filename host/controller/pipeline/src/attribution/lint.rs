@@ -38,7 +38,7 @@ pub(crate) fn lint(rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
     let mut linter = Linter {
         rendered,
         renderer,
-        pod: PodContents::of(&rendered.files),
+        pod: PodContents::from_files(&rendered.files),
         findings: Vec::new(),
         final_rules: HashMap::new(),
         routing: None,
@@ -185,7 +185,7 @@ impl<'a> Linter<'a> {
     }
 
     fn source(&self, number: u32) -> LineSource<'a> {
-        LineSource::of(CONFIG_PATH, number, self.rendered, self.renderer)
+        LineSource::locate(CONFIG_PATH, number, self.rendered, self.renderer)
     }
 
     fn warn(&mut self, number: u32, message: &str, hint: &str) {

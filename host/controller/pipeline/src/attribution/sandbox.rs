@@ -16,7 +16,7 @@ use crate::config_check::ConfigCheckMessage;
 pub(super) fn hint(message: &ConfigCheckMessage, rendered: &Rendered) -> Option<String> {
     let config = rendered.files.get(CONFIG_PATH).filter(|_| message.file == CONFIG_PATH)?;
     let line = text_at(config, message.line)?;
-    let pod = PodContents::of(&rendered.files);
+    let pod = PodContents::from_files(&rendered.files);
     if let Some(hint) = missing_input(&line, &message.text, &pod, rendered) {
         return Some(hint);
     }
@@ -38,12 +38,12 @@ pub(super) fn hint(message: &ConfigCheckMessage, rendered: &Rendered) -> Option<
 pub(super) fn unread_lines(messages: &[ConfigCheckMessage], rendered: &Rendered, renderer: &Renderer) -> Vec<Finding> {
     let Some(config) = rendered.files.get(CONFIG_PATH) else { return Vec::new() };
     let config = String::from_utf8_lossy(&config.content);
-    let pod = PodContents::of(&rendered.files);
+    let pod = PodContents::from_files(&rendered.files);
     let last = messages.iter().filter(|message| message.file == CONFIG_PATH).map(|message| message.line).max();
     let warning = |(number, line): (u32, &str)| {
         // The line stands for the error that would name its files.
         let hint = missing_input(line, line, &pod, rendered)?;
-        let source = LineSource::of(CONFIG_PATH, number, rendered, renderer);
+        let source = LineSource::locate(CONFIG_PATH, number, rendered, renderer);
         let finding = Finding::warning(FindingCode::TemplateWarning, "this line needs something that the check lacks");
         source.is_users().then(|| source.annotate(finding, 0).hint(hint))
     };

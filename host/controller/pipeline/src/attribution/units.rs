@@ -3,7 +3,7 @@
 use haptic_model::{CONFIG_PATH, Finding, Rendered, ServerLines};
 use haptic_render::content_at;
 
-use crate::{attribution::line_of, quarantine::RejectedUnit};
+use crate::{attribution::read_line, quarantine::RejectedUnit};
 
 /// Returns the content to exclude for an error at `line` of `file`, where line 0 is the whole file. Returns `None` if
 /// the error is in the configuration itself.
@@ -13,7 +13,7 @@ pub(crate) fn attribute(rendered: &Rendered, file: &str, line: u32, finding: &Fi
     if file == CONFIG_PATH {
         let origin = rendered.sources.origin(file, line)?;
         let unit = origin.unit.clone()?;
-        let is_server = line_of(file, line, rendered).is_some_and(|text| text.trim_start().starts_with("server "));
+        let is_server = read_line(file, line, rendered).is_some_and(|text| text.trim_start().starts_with("server "));
         let servers = if is_server { ServerLines::Included } else { ServerLines::Ignored };
         let output = owners.and_then(|owners| owners.unit_digest(&unit, servers));
         return Some(RejectedUnit { unit, object: origin.object.clone(), finding, file: None, output });

@@ -27,7 +27,7 @@ pub(crate) struct ValidatedOutput<'a> {
 }
 
 /// Returns the file that a diagnostic refers to.
-pub(crate) fn path_of<'a>(report: &'a PluginReport, diagnostic: &'a Diagnostic) -> &'a str {
+pub(crate) fn diagnostic_path<'a>(report: &'a PluginReport, diagnostic: &'a Diagnostic) -> &'a str {
     if diagnostic.path.is_empty() { &report.path } else { &diagnostic.path }
 }
 
@@ -88,7 +88,7 @@ impl<'a> ValidatedOutput<'a> {
         for report in reports.iter().filter(|report| report.is_blocking()) {
             let findings = self.findings(report);
             for (error, finding) in report.errors.iter().zip(&findings) {
-                rejected.extend(self.rejection(path_of(report, error), error, finding));
+                rejected.extend(self.rejection(diagnostic_path(report, error), error, finding));
             }
             let too_large =
                 report.failure.iter().any(|failure| matches!(failure.kind, PluginFailureKind::InputLimit { .. }));
@@ -104,7 +104,7 @@ impl<'a> ValidatedOutput<'a> {
         let mut rejected = Vec::new();
         for report in reports {
             for (error, finding) in report.errors.iter().zip(&self.findings(report)) {
-                let Some(route) = self.route_at(path_of(report, error), error.line) else { continue };
+                let Some(route) = self.route_at(diagnostic_path(report, error), error.line) else { continue };
                 rejected.extend(route.rejection(finding).map(|rejection| (rejection, Arc::clone(route))));
             }
         }
@@ -134,14 +134,14 @@ impl<'a> ValidatedOutput<'a> {
     }
 
     fn finding(self, report: &PluginReport, diagnostic: &Diagnostic, sensitive: &FileSet) -> Finding {
-        let path = path_of(report, diagnostic);
+        let path = diagnostic_path(report, diagnostic);
         let replacement = withheld(&format!("{path} {} {}", report.path, diagnostic.message), sensitive);
         let text = replacement.map_or_else(|| redacted(&diagnostic.message), Cow::Owned);
         let finding = Finding::error(FindingCode::RefusedByValidator, format!("plugin `{}`: {text}", report.plugin));
         if let Some(route) = self.route_at(path, diagnostic.line) {
             return about_route(finding, route);
         }
-        let mut source = LineSource::of(path, diagnostic.line, self.rendered, self.renderer);
+        let mut source = LineSource::locate(path, diagnostic.line, self.rendered, self.renderer);
         let part = self.part_at(path, diagnostic);
         source.origin = part.as_ref().map(|(_, part)| &part.origin).or(source.origin);
         source.annotate(finding, diagnostic.column)

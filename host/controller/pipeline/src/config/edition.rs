@@ -73,7 +73,7 @@ fn select_edition(
     engine_failure: &dyn Fn() -> Option<EngineFailure>,
 ) -> Result<Selection, Vec<Finding>> {
     let (current, own): (Vec<_>, Vec<_>) = libraries.iter().partition(|library| is_current(library));
-    let layers: Vec<_> = own.into_iter().map(OwnLayer::of_library).chain([OwnLayer::of_config(config)]).collect();
+    let layers: Vec<_> = own.into_iter().map(OwnLayer::from_library).chain([OwnLayer::from_config(config)]).collect();
     let mut needs = v2::needs(libraries, &layers, named);
     needs.extend(v1::needs(libraries, &layers, named));
     let needed = needs.iter().map(|need| need.edition).min().unwrap_or(LibraryEdition::CURRENT);
@@ -170,7 +170,7 @@ fn only_current(name: &str) -> String {
 
 /// Puts an older edition in the place of the bundled libraries and their unedited copies.
 fn in_edition(libraries: &[Library], edition: LibraryEdition) -> Vec<Library> {
-    let replaced = libraries.iter().map(|library| match original_of(library) {
+    let replaced = libraries.iter().map(|library| match find_original(library) {
         Some(original) if is_current(library) || edition == LibraryEdition::V1 => {
             replace(library, original.in_edition(edition))
         }
@@ -204,8 +204,8 @@ fn has_file(spec: &HAProxyTemplateLibrarySpec, name: &str, file: &FileTemplate) 
 }
 
 /// Returns the bundled library whose snippets this one has, unless they are from the first edition.
-fn original_of(library: &Library) -> Option<&'static BundledLibrary> {
-    let older = || unchanged(LibraryEdition::V2, library).or_else(|| released::original_of(library));
+fn find_original(library: &Library) -> Option<&'static BundledLibrary> {
+    let older = || unchanged(LibraryEdition::V2, library).or_else(|| released::find_original(library));
     unchanged(LibraryEdition::CURRENT, library).or_else(older)
 }
 

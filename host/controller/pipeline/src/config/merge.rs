@@ -102,7 +102,7 @@ pub(super) fn candidate(
         layers.push(Arc::clone(&raw));
         let spec = library.spec;
         authors.add_library(&raw, &spec);
-        let layer = Layer::of(&raw);
+        let layer = Layer::from_raw(&raw);
         merged
             .findings
             .extend(settings::check_schemas(&spec.extra_context_schema).into_iter().map(|error| located(&raw, error)));
@@ -126,7 +126,7 @@ pub(super) fn candidate(
         let hint = Some("correct the entry".to_owned());
         vec![located(raw, FieldError { path, message, hint })]
     })?;
-    let layer = Layer::of(raw);
+    let layer = Layer::from_raw(raw);
     merged.config(&layer, spec.haproxy_config);
     merged.templates(&layer, spec.template_snippets, spec.ssl_certificates, spec.crt_lists);
     merged.files(&layer, spec.maps, spec.files);
@@ -160,7 +160,7 @@ pub(super) fn candidate(
     if !merged.findings.is_empty() {
         return Err(merged.findings);
     }
-    let address_lists = merged.watched.iter().filter_map(AddressList::of).collect();
+    let address_lists = merged.watched.iter().filter_map(AddressList::from_watch).collect();
     let templates = TemplateSet {
         config: config_template,
         snippets: merged.snippets,
@@ -246,7 +246,7 @@ pub(crate) fn merge_values(into: &mut Map<String, Value>, from: Map<String, Valu
 // === impl Layer ===
 
 impl<'a> Layer<'a> {
-    fn of(raw: &'a Arc<RawObject>) -> Self {
+    fn from_raw(raw: &'a Arc<RawObject>) -> Self {
         Self { raw, name: raw.reference().to_string().into() }
     }
 

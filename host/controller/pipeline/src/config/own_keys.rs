@@ -66,7 +66,7 @@ impl<'a> OwnKeys<'a> {
                 keys.names.push(name);
             } else if let Some(violation) = keys.violation(name, value) {
                 let readers = own.iter().filter(|template| !keys.copies_library(template, name, sources));
-                let readers = readers.map(|template| Usage::of(&template.source)).filter(|usage| usage.reads(name));
+                let readers = readers.map(|template| Usage::scan(&template.source)).filter(|usage| usage.reads(name));
                 keys.add_setting(name, violation, &readers.collect::<Vec<_>>());
             }
         }
@@ -77,7 +77,7 @@ impl<'a> OwnKeys<'a> {
         }
         let is_copy = |template: &Template| keys.names.iter().all(|name| keys.copies_library(template, name, sources));
         let rewritten =
-            own.iter().filter(|template| !is_copy(template) || Usage::of(&template.source).reads_any_setting);
+            own.iter().filter(|template| !is_copy(template) || Usage::scan(&template.source).reads_any_setting);
         keys.templates = rewritten.map(|template| Arc::clone(&template.name)).collect();
         keys
     }
@@ -129,7 +129,7 @@ impl<'a> OwnKeys<'a> {
         }
         let names = [&self.names[..], &[ALL_SETTINGS]].concat();
         for template in templates.filter(|template| self.templates.contains(&template.name)) {
-            template.source = Usage::of(&template.source).rename(&template.source, &names, ALIAS_SUFFIX).into();
+            template.source = Usage::scan(&template.source).rename(&template.source, &names, ALIAS_SUFFIX).into();
         }
     }
 

@@ -71,7 +71,7 @@ impl Default for PipelineSettings {
 
 impl AddressList {
     /// A watch replaces a library's as a whole, and may be older than the field. It therefore inherits the list.
-    pub(super) fn of((name, watch): (&String, &WatchedResource)) -> Option<Self> {
+    pub(super) fn from_watch((name, watch): (&String, &WatchedResource)) -> Option<Self> {
         let libraries = BUNDLED_LIBRARIES.iter().filter(|library| library.text().contains("addressList:"));
         let mut bundled = libraries.flat_map(|library| library.spec().watched_resources.values());
         let group = |watch: &WatchedResource| Some(watch.versions().next()?.split_once('/')?.0.to_owned());

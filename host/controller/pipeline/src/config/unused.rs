@@ -33,7 +33,7 @@ impl<'a> Uses<'a> {
         let mut uses = Self { layers, sources, bundled: Vec::new(), own: Vec::new() };
         for template in templates {
             let is_own = sources.origin(template).is_some_and(|(raw, _)| layers.own.contains(raw));
-            if is_own { &mut uses.own } else { &mut uses.bundled }.push(Usage::of(&template.source));
+            if is_own { &mut uses.own } else { &mut uses.bundled }.push(Usage::scan(&template.source));
         }
         uses
     }

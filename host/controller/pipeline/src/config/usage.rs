@@ -46,7 +46,7 @@ type Scopes<'a> = Vec<Vec<(&'a str, Binding)>>;
 // === impl Usage ===
 
 impl<'a> Usage<'a> {
-    pub(super) fn of(source: &'a str) -> Self {
+    pub(super) fn scan(source: &'a str) -> Self {
         let mut usage = Self::default();
         let mut scopes: Scopes<'a> = vec![Vec::new()];
         for tag in tags(source) {
@@ -211,12 +211,12 @@ mod tests {
             ("{% macro m(a, b=c) %}{{ a }}{{ b }}{{ d }}{% endmacro %}{% call(e) m(f) %}{{ e }}{% endcall %}", "c d f"),
             ("{{ extraContext.a }}{{ extraContext['b'] }}{{ extraContext | dig('c', 'd') }}é{{ \"é\\", "a b c"),
         ] {
-            let usage = Usage::of(source);
+            let usage = Usage::scan(source);
             assert_eq!(Vec::from_iter(usage.settings).join(" "), expected, "{source}");
             assert!(!usage.reads_any_setting, "{source}");
         }
         for source in ["{{ extraContext[name] }}", "{{ extraContext.items() }}", "{{ extraContext | tojson }}"] {
-            assert!(Usage::of(source).reads("anything"), "{source}");
+            assert!(Usage::scan(source).reads("anything"), "{source}");
         }
     }
 
@@ -229,7 +229,7 @@ mod tests {
             "{{ a! }}{% from 'macros' import a %}{{ a }}",
         ] {
             let source = expected.replace('!', "");
-            assert_eq!(Usage::of(&source).rename(&source, &["a"], "!"), expected);
+            assert_eq!(Usage::scan(&source).rename(&source, &["a"], "!"), expected);
         }
     }
 }

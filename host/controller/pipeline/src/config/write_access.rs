@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use haptic_api::{self as api, OwnedResource, OwnedScope, StatusOwnership};
 use haptic_model::{Finding, FindingCode};
 use haptic_render::{Installation, OwnedKind, SharedList, StatusKind, WriteAccess};
-use haptic_store::{RawObject, WatchedResource, group_of};
+use haptic_store::{RawObject, WatchedResource, api_group};
 
 /// Returns what the templates of `config` may write. The installation is standalone until the caller changes that.
 pub(super) fn write_access(
@@ -80,5 +80,5 @@ fn status_kind(resource: WatchedResource, status: &StatusOwnership) -> StatusKin
 }
 
 fn is_same_kind(a: &WatchedResource, b: &WatchedResource) -> bool {
-    a.versions.iter().any(|version| b.is_of(group_of(version), &a.resources))
+    a.versions.iter().any(|version| b.matches_resource(api_group(version), &a.resources))
 }

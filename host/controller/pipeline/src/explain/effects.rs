@@ -111,7 +111,7 @@ fn without_lines(mut result: Value) -> Value {
 }
 
 fn digest(values: &[Value]) -> Digest {
-    Digest::of(encode(values).as_bytes())
+    Digest::compute(encode(values).as_bytes())
 }
 
 fn encode(values: &[Value]) -> String {

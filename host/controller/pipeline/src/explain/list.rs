@@ -90,7 +90,7 @@ pub struct ListedTarget {
 // === impl ListedTarget ===
 
 impl ListedTarget {
-    pub fn of_backend(name: &str) -> Self {
+    pub fn from_backend(name: &str) -> Self {
         Self { backend: Some(name.to_owned()), status: None, weight: None, copies: Vec::new() }
     }
 }
@@ -100,7 +100,7 @@ impl ListedTarget {
 impl RouteList {
     /// Lists the routes, and the hosts that objects with `findings` name without effect. This blocks.
     pub fn build(tracer: &RouteTracer, rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> Self {
-        let inputs = Inputs::of(rendered, snapshot, findings);
+        let inputs = Inputs::new(rendered, snapshot, findings);
         let mut list =
             Self { inputs, routes: Vec::new(), findings: BTreeMap::new(), users: HashMap::new(), error: None };
         for (object, finding) in findings.iter().filter_map(|finding| Some((finding.object.clone()?, finding))) {
@@ -124,7 +124,7 @@ impl RouteList {
 
     /// Returns whether another render has the same list, as it does after a change of endpoints.
     pub fn is_current(&self, rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> bool {
-        self.inputs == Inputs::of(rendered, snapshot, findings)
+        self.inputs == Inputs::new(rendered, snapshot, findings)
     }
 
     pub fn total(&self) -> usize {

@@ -34,7 +34,7 @@ impl Explainer<'_> {
         matching: &BTreeSet<&ObjectRef>,
         names: &[String],
     ) -> Result<Vec<Note>, BuiltinError> {
-        let objects = self.snapshot.resources().flat_map(|resource| self.snapshot.of_resource(resource));
+        let objects = self.snapshot.resources().flat_map(|resource| self.snapshot.objects_by_resource(resource));
         let objects: Vec<_> = objects.filter(|object| mentions(&field(object, &["spec"]), names)).collect();
         let naming: BTreeSet<_> = objects.iter().map(|object| object.reference()).collect();
         let findings = self.rendered.findings.iter().filter_map(|finding| Some((finding.object.as_ref()?, finding)));

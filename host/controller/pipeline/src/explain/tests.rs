@@ -145,7 +145,7 @@ impl Fixture {
     }
 
     /// Returns the number of the first line that contains `text`.
-    fn line_of(&self, text: &str) -> usize {
+    fn find_line(&self, text: &str) -> usize {
         self.config().lines().position(|line| line.contains(text)).expect("a line with the text") + 1
     }
 
@@ -169,7 +169,7 @@ fn assert_in_manifest(template: &TemplateLine, expected: &str) {
 #[test]
 fn attributes_server_line_to_object_and_server_calls() {
     let fixture = Fixture::shop();
-    let result = fixture.explainer().lines(&fixture.line_of("server web-a").to_string());
+    let result = fixture.explainer().lines(&fixture.find_line("server web-a").to_string());
     let [found] = result.matches.as_slice() else { panic!("{result:?}") };
     assert_eq!(found.text, "server web-a 192.0.2.1:8080 weight 100");
     assert_eq!(found.section.as_deref().unwrap().split(' ').nth(1), Some("shop_web_web_80"));
@@ -183,7 +183,7 @@ fn attributes_server_line_to_object_and_server_calls() {
 #[test]
 fn main_template_line_has_no_object() {
     let fixture = Fixture::shop();
-    let result = fixture.explainer().lines(&fixture.line_of("option redispatch").to_string());
+    let result = fixture.explainer().lines(&fixture.find_line("option redispatch").to_string());
     let author = &result.matches[0].author;
     assert_eq!(author.object, None);
     assert_in_manifest(&author.templates[0], "option redispatch");
@@ -229,7 +229,7 @@ fn secrets_are_neither_shown_nor_searchable() {
     assert!(fixture.config().contains("hunter2"), "the password is in the configuration");
     let bob = fixture.explainer().lines("user bob");
     assert_eq!(bob.matches[0].text, "user bob insecure-password ***");
-    let by_number = fixture.explainer().lines(&fixture.line_of("hunter2").to_string());
+    let by_number = fixture.explainer().lines(&fixture.find_line("hunter2").to_string());
     assert_eq!(by_number.matches[0].text, "user bob insecure-password ***");
     // The base64 of the key starts with `MIG`, and that of the certificate with `MIIB`.
     for secret in ["hunter2", "hunter", "h", "password h", "MIG", "PRIVATE KEY", "MIIB"] {

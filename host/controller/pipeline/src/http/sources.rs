@@ -79,13 +79,13 @@ impl HttpSources {
     /// Parses a URL and finds its source.
     pub(super) fn resolve(&self, url: &str) -> Result<(Url, &Source), String> {
         let url = parse(url).map_err(|reason| format!("it {reason}"))?;
-        let source = self.source_of(&url)?;
+        let source = self.find_source(&url)?;
         Ok((url, source))
     }
 
     /// Returns the source with the longest path that allows `url`. Only the parsed URL is compared, because that is
     /// what the client requests.
-    fn source_of(&self, url: &Url) -> Result<&Source, String> {
+    fn find_source(&self, url: &Url) -> Result<&Source, String> {
         if may_leave_directory(url.path()) {
             return Err("its path contains an encoded `..`".to_owned());
         }

@@ -16,7 +16,7 @@ fn render(snippet: &str, template: &str) -> (String, [String; 2]) {
         "namespace: shop, annotations: {haptic.rs/allow-list: 192.0.2.1, haptic.rs/retries: '1'}}",
     );
     let objects = format!("{SHOP}ingresses:\n{listed}{}", ingress("plain", &rule("plain.example", "/a", "Prefix")));
-    let fixture = Fixture::of("annotations").snippet(snippet, template);
+    let fixture = Fixture::with_library("annotations").snippet(snippet, template);
     let editions: Vec<_> =
         fixture.candidate().warnings.iter().map(|warning| warning.message.contains("edition v2")).collect();
     assert_eq!(editions, if REPLACEABLE_SNIPPETS.contains(&snippet) { &[][..] } else { &[true] });
@@ -43,7 +43,7 @@ fn protected_ingress_is_closed_whichever_step_fails() {
     let listed = ingress("listed", &rule("listed.example", "/a", "Prefix"))
         .replace("namespace: shop}", "namespace: shop, annotations: {haptic.rs/allow-list: 192.0.2.1}}");
     for step in ["_ingress-annotations", "ingress-backend-rules", "_backend"] {
-        let fixture = Fixture::of("annotations").snippet(step, "{{ fail('broken') }}");
+        let fixture = Fixture::with_library("annotations").snippet(step, "{{ fail('broken') }}");
         let routes = text(&fixture.render(&format!("{SHOP}ingresses:\n{listed}")), "maps/path-prefix.map");
         assert!(routes.starts_with("listed.example/a/ haptic-closed"), "{step}: {routes}");
     }
@@ -52,7 +52,8 @@ fn protected_ingress_is_closed_whichever_step_fails() {
 #[test]
 fn only_later_rules_disable_a_shortcut() {
     let allows = |snippet, template| {
-        let fixture = Fixture::of("annotations").snippet("filters/50-own", "http-request deny\nhttp-response deny");
+        let fixture =
+            Fixture::with_library("annotations").snippet("filters/50-own", "http-request deny\nhttp-response deny");
         let config = text(&fixture.snippet(snippet, template).render(SHOP), "haproxy.cfg");
         ["request", "response"]
             .map(|kind| config.matches(&format!("http-{kind} allow unless {{ var(txn.decision)")).count())
@@ -77,7 +78,7 @@ fn rules_of_http(fixture: &Fixture) -> Vec<String> {
 #[test]
 fn a_call_of_the_engine_ends_only_before_request_rules() {
     let calls = |snippet, template| {
-        let rules = rules_of_http(&Fixture::of("annotations").snippet(snippet, template));
+        let rules = rules_of_http(&Fixture::with_library("annotations").snippet(snippet, template));
         let stages = rules.iter().filter_map(|rule| rule.strip_prefix("http-request set-var-fmt(req.facts) \""));
         stages.map(|facts| facts.split(' ').take(2).collect::<Vec<_>>().join("-")).collect::<Vec<_>>().join(" ")
     };
@@ -111,7 +112,8 @@ fn a_frontend_has_few_rules_and_only_the_log_and_the_facts_are_long() {
 #[test]
 fn spare_profiles_come_last_and_name_their_purpose() {
     let route = ingress("web", &rule("shop.localhost", "/", "Prefix"));
-    let config = text(&Fixture::of("annotations").render(&format!("{SHOP}ingresses:\n{route}")), "haproxy.cfg");
+    let config =
+        text(&Fixture::with_library("annotations").render(&format!("{SHOP}ingresses:\n{route}")), "haproxy.cfg");
     let (used, spare) = config.split_once("\nbackend shop_web_web_http ").expect("the backend is rendered");
     assert_eq!(used.matches("\ndefaults profile-").count(), 1);
     assert_eq!(spare.matches("\ndefaults profile-").count(), spare.matches("no reload is needed for a").count());

@@ -12,7 +12,7 @@ use super::{Fixture, LOADER, findings, text};
 const PODS: &str = r#"{{ service_servers("shop/web", 80) }}"#;
 
 fn own(template: &str) -> Fixture {
-    let mut fixture = Fixture::of("service-servers");
+    let mut fixture = Fixture::with_library("service-servers");
     let import = r#"{% from "service-servers" import service_servers +%}"#;
     fixture.0["haproxyConfig"]["template"] = format!("{import}{template}\n").into();
     fixture

@@ -97,10 +97,10 @@ impl Installation {
     fn new(rule: impl OutputValidators + 'static) -> Self {
         let libraries =
             ["ssl", "annotations", "ingress-nginx", "gateway"].map(|name| json!({ "name": name, "bundled": true }));
-        Self::of(&Fixture(json!({ "libraryRefs": libraries })), rule)
+        Self::with_rule(&Fixture(json!({ "libraryRefs": libraries })), rule)
     }
 
-    fn of(fixture: &Fixture, rule: impl OutputValidators + 'static) -> Self {
+    fn with_rule(fixture: &Fixture, rule: impl OutputValidators + 'static) -> Self {
         let candidate = fixture.candidate();
         let installation = Self(Arc::new(CompiledConfig {
             name: candidate.name.clone(),
@@ -135,7 +135,7 @@ impl Installation {
         String::from_utf8(lister.list(&rendered, &snapshot, renderer).unwrap().file().content.to_vec()).unwrap()
     }
 
-    fn routes_of(&self, name: &str) -> Vec<Value> {
+    fn listed_routes(&self, name: &str) -> Vec<Value> {
         let text = self.list_with(&LOADER.route_lister(RouteListOptions::default()));
         let routes = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         routes.filter(|route| route["owner"]["name"] == name).collect()
@@ -238,7 +238,7 @@ fn a_line_has_the_documented_fields_and_no_secret() {
     let limits =
         [PASSWORD, ("haptic.rs/rate-limit", "10/s burst 20"), ("haptic.rs/request-headers", "X-Token: hunter2")];
     installation.apply([tls_secret(), labelled(with_tls(ingress("admin", "/admin", &limits)), "team")]);
-    let [route] = &installation.routes_of("admin")[..] else { panic!("a prefix is one route") };
+    let [route] = &installation.listed_routes("admin")[..] else { panic!("a prefix is one route") };
     let expected = json!({
         "owner": { "kind": "Ingress", "namespace": "shop", "name": "admin", "labels": { "team": "true" }, "namespaceLabels": {} },
         "class": "haptic",
@@ -278,7 +278,7 @@ fn every_kind_of_route_has_its_effective_policy() {
         ("inner", "/listener", json!({ "name": "shop/edge/http", "gateway": "shop/edge", "port": "8000" })),
         ("inner", "/match/conditions", json!(["method POST"])),
     ] {
-        let routes = installation.routes_of(name);
+        let routes = installation.listed_routes(name);
         assert!(!routes.is_empty(), "{name}");
         assert!(routes.iter().all(|route| route.pointer(pointer) == Some(&expected)), "{name}: {routes:?}");
     }
@@ -292,7 +292,7 @@ fn routes_of_a_users_library_are_listed() {
     let fixture = Fixture::libraries()
         .snippet("site", unit)
         .snippet("units/60-sites", "{{ render_each('site', resources.services.list()) }}");
-    let routes = Installation::of(&fixture, Rule::LOGIN).routes_of("web");
+    let routes = Installation::with_rule(&fixture, Rule::LOGIN).listed_routes("web");
     assert_eq!(
         routes.iter().map(|route| (&route["owner"]["kind"], &route["host"])).collect::<Vec<_>>(),
         [(&json!("Service"), &json!("site.test"))]
@@ -420,7 +420,7 @@ fn a_mirror_is_a_backend_even_if_the_routes_own_is_missing() {
         json!([{ "type": "RequestMirror", "requestMirror": { "backendRef": { "name": "web", "port": 80 } } }]);
     rule["backendRefs"][0]["name"] = "missing".into();
     installation.apply([gateway(8000), route]);
-    let route = installation.routes_of("mirrored").remove(0);
+    let route = installation.listed_routes("mirrored").remove(0);
     assert_eq!((&route["action"], &route["backends"][1]["weight"]), (&json!("forward"), &json!(0)), "{route}");
 }
 

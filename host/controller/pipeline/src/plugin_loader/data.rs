@@ -99,7 +99,7 @@ fn usable(
 fn unpacked(file: &PluginDataFile, digest: Digest, content: Bytes) -> Result<DataFile, PluginError> {
     let Some(format) = file.unpack else { return Ok(DataFile { digest, content }) };
     let content = unpack(&content, format, file.entry.as_deref().unwrap_or(&file.name), MAX_DATA_BYTES)?;
-    Ok(DataFile { digest: Digest::of(&content), content })
+    Ok(DataFile { digest: Digest::compute(&content), content })
 }
 
 // === impl DataState ===
@@ -140,13 +140,13 @@ impl DataState {
 impl<'a> Choice<'a> {
     fn open(modules: &Modules, named: &NamedPlugin, file: &'a PluginDataFile, attached: &[Arc<RawObject>]) -> Self {
         let mut state = DataState { name: file.name.clone(), request: None, seen: None, rejection: None, outage: None };
-        let content = Module::of_data(named, file, attached).map(|source| match source {
+        let content = Module::from_data_file(named, file, attached).map(|source| match source {
             Module::Local(content) => Some(content),
             Module::Remote(request) => modules.open(state.request.insert(request)),
         });
         let newest = content.transpose().map(|content| {
             let content = content?;
-            let digest = *state.seen.insert(Digest::of(&content));
+            let digest = *state.seen.insert(Digest::compute(&content));
             unpacked(file, digest, content)
         });
         let newest = newest.transpose().unwrap_or_else(|error| {

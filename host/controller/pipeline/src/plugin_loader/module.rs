@@ -82,7 +82,7 @@ impl Module {
     }
 
     /// Resolves one of a plugin's data files.
-    pub(super) fn of_data(
+    pub(super) fn from_data_file(
         named: &NamedPlugin,
         file: &PluginDataFile,
         attached: &[Arc<RawObject>],
@@ -108,7 +108,7 @@ impl Module {
             (_, _, Some(local), _) => Source::File { path: Path::new(named.directory.as_ref()).join(&local.path) },
             (.., config_map) => {
                 let content = data_of_config_map(&config_map.clone().unwrap_or_default(), find(named, attached))?;
-                let digest = Digest::of(&content).to_string();
+                let digest = Digest::compute(&content).to_string();
                 if digest != pin {
                     let message = format!("its digest is {digest}, not {pin}");
                     return Err(PluginError::new(PluginReason::DigestMismatch, message, "correct its sha256"));

@@ -56,7 +56,7 @@ pub struct PluginCondition {
 
 impl PluginState {
     /// Returns the state of a plugin that has no error.
-    pub(super) fn of(named: &NamedPlugin) -> Self {
+    pub(super) fn from_resource(named: &NamedPlugin) -> Self {
         let spec = &named.plugin.spec;
         let verification = match (&spec.module.builtin, &spec.module.oci, &spec.cosign_key) {
             (Some(_), ..) => Verification::BuiltIn,
@@ -85,14 +85,14 @@ impl PluginState {
     }
 
     fn condition(&self, kind: PluginConditionType) -> PluginCondition {
-        let of = |status, reason, message: String| PluginCondition { kind, status, reason, message };
-        let satisfied = || of(ConditionStatus::True, self.success(kind), self.success_message(kind).to_owned());
+        let condition = |status, reason, message: String| PluginCondition { kind, status, reason, message };
+        let satisfied = || condition(ConditionStatus::True, self.success(kind), self.success_message(kind).to_owned());
         let Err(error) = &self.progress else {
             // The plugin is ready with the last good version of such a file.
             return match self.data.iter().find_map(DataState::error).filter(|_| kind == PluginConditionType::Fetched) {
                 Some(PluginError { reason, message, next_step }) => {
                     let message = format!("{message}; the last good version stays in use; next step: {next_step}");
-                    of(ConditionStatus::False, reason, message)
+                    condition(ConditionStatus::False, reason, message)
                 }
                 None => satisfied(),
             };
@@ -101,19 +101,21 @@ impl PluginState {
         let message = format!("{}; next step: {}", error.message, error.next_step);
         let fetching = error.reason == PluginReason::Fetching;
         match kind {
-            _ if kind == failed_kind && fetching => of(ConditionStatus::Unknown, error.reason, message),
-            PluginConditionType::Ready => of(ConditionStatus::False, error.reason, message),
-            _ if kind == failed_kind => of(ConditionStatus::False, error.reason, message),
+            _ if kind == failed_kind && fetching => condition(ConditionStatus::Unknown, error.reason, message),
+            PluginConditionType::Ready => condition(ConditionStatus::False, error.reason, message),
+            _ if kind == failed_kind => condition(ConditionStatus::False, error.reason, message),
             // A module that fails verification is discarded, so it does not count as fetched.
-            PluginConditionType::Fetched if failed_kind == PluginConditionType::Verified => of(
+            PluginConditionType::Fetched if failed_kind == PluginConditionType::Verified => condition(
                 ConditionStatus::Unknown,
                 PluginReason::Pending,
                 "the module is stored only after it has been verified".to_owned(),
             ),
             _ if kind < failed_kind => satisfied(),
-            _ => {
-                of(ConditionStatus::Unknown, PluginReason::Pending, format!("waiting for the {failed_kind} condition"))
-            }
+            _ => condition(
+                ConditionStatus::Unknown,
+                PluginReason::Pending,
+                format!("waiting for the {failed_kind} condition"),
+            ),
         }
     }
 
@@ -162,7 +164,7 @@ impl PluginError {
         )
     }
 
-    pub(super) fn of(error: &LoadErrorReason) -> Self {
+    pub(super) fn from_error(error: &LoadErrorReason) -> Self {
         let (reason, next_step) = match error {
             LoadErrorReason::Digest { .. } => {
                 (PluginReason::DigestMismatch, "pin the new digest if the change is intended")

@@ -44,7 +44,7 @@ fn plugin(module: &Value, bytes: &[u8], policy: &str) -> Value {
         "apiVersion": "haptic.rs/v1alpha1",
         "kind": "HAProxyPlugin",
         "metadata": { "namespace": "default", "name": "guard", "generation": 7 },
-        "spec": { "module": module, "sha256": Digest::of(bytes).to_string(), "failurePolicy": policy },
+        "spec": { "module": module, "sha256": Digest::compute(bytes).to_string(), "failurePolicy": policy },
     })
 }
 

@@ -73,7 +73,7 @@ impl Trials {
     ) -> Result<bool, TrialError> {
         let limits = handler.limits(loaded);
         let inputs = (&handler.spec, limits.start, limits.call, settings, secrets);
-        let digest = Digest::of(&serde_json::to_vec(&inputs).expect("the inputs are valid JSON"));
+        let digest = Digest::compute(&serde_json::to_vec(&inputs).expect("the inputs are valid JSON"));
         if let Some(result) = self.results.lock().get(&digest) {
             return result.clone();
         }
@@ -139,7 +139,7 @@ impl Handler {
             settings: settings.to_owned(),
             secrets: Arc::new(secrets.clone()),
             data: Arc::new(self.data.iter().map(|(name, file)| (name.clone(), file.content.clone())).collect()),
-            ..InstanceOptions::of_plugin(self.spec.name.as_str(), &self.spec)
+            ..InstanceOptions::for_plugin(self.spec.name.as_str(), &self.spec)
         }
     }
 }

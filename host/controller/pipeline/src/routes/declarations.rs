@@ -41,14 +41,14 @@ struct RenderedMap<'a> {
 type Line<'a> = (&'a MapEntry, Option<&'a Arc<Origin>>);
 
 /// Returns the declarations in the lines that only `earlier` has, and those in the lines that only `rendered` has.
-pub(super) fn of_changed_entries(
+pub(super) fn read_changed_entries(
     path: &FilePath,
     earlier: Option<&Rendered>,
     rendered: &Rendered,
 ) -> (Declarations, Declarations) {
     let all = |map: Option<RenderedMap<'_>>| map.map(|map| map.declarations(map.lines(0..map.entries.len())));
     let (before, after) =
-        match (earlier.and_then(|render| RenderedMap::of(render, path)), RenderedMap::of(rendered, path)) {
+        match (earlier.and_then(|render| RenderedMap::find(render, path)), RenderedMap::find(rendered, path)) {
             (Some(before), Some(after)) => (before, after),
             (before, after) => return (all(before).unwrap_or_default(), all(after).unwrap_or_default()),
         };
@@ -67,7 +67,7 @@ pub(super) fn of_changed_entries(
 }
 
 /// Returns the declarations whose keys an older object holds.
-pub(super) fn of_lost_entries(maps: &[FilePath], rendered: &Rendered) -> Declarations {
+pub(super) fn read_lost_entries(maps: &[FilePath], rendered: &Rendered) -> Declarations {
     let mut declarations = Declarations::new();
     for map in maps {
         for (key, part) in rendered.owners.iter().flat_map(|owners| owners.lost_entries(map.as_str())) {
@@ -93,8 +93,8 @@ impl Declaration {
 }
 
 impl<'a> RenderedMap<'a> {
-    fn of(rendered: &'a Rendered, path: &'a FilePath) -> Option<Self> {
-        Some(Self { path, rendered, entries: Map::of(rendered, path.as_str())?.entries })
+    fn find(rendered: &'a Rendered, path: &'a FilePath) -> Option<Self> {
+        Some(Self { path, rendered, entries: Map::find(rendered, path.as_str())?.entries })
     }
 
     /// Returns the numbers of the first and of the last lines that have the same entries and origins in both maps.

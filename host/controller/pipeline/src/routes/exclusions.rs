@@ -122,7 +122,7 @@ impl ExcludedRoutes {
             let errors = ErrorIndex::new(&rendered.findings);
             let mut certificates = Certificates::new(rendered);
             for (file, entry) in &self.entries {
-                let is_declared = errors.has_object_of(&entry.rejection);
+                let is_declared = errors.has_rejected_object(&entry.rejection);
                 if !is_declared || entry.rejection.object.as_ref().is_some_and(|object| changed.affect(object)) {
                     continue;
                 }
@@ -209,7 +209,7 @@ impl<'a> ErrorIndex<'a> {
         self.0.get(&object).into_iter().flatten().copied()
     }
 
-    fn has_object_of(&self, rejection: &RejectedUnit) -> bool {
+    fn has_rejected_object(&self, rejection: &RejectedUnit) -> bool {
         self.0.contains_key(&rejection.object.as_ref())
     }
 

@@ -93,7 +93,7 @@ impl RouteFile {
             file: File::from_content(path, FileKind::General, content),
             lines: lines.into(),
             oversized: Vec::new(),
-            context: earlier.map_or_else(|| Digest::of(b""), |earlier| earlier.context),
+            context: earlier.map_or_else(|| Digest::compute(b""), |earlier| earlier.context),
             has_maps: true,
         }
     }
@@ -122,7 +122,7 @@ impl RouteFile {
         self.line(line)?.object()
     }
 
-    pub(crate) fn has_route_of(&self, object: &ObjectRef) -> bool {
+    pub(crate) fn has_route_from(&self, object: &ObjectRef) -> bool {
         self.lines.iter().any(|line| line.object() == Some(object))
     }
 

@@ -169,10 +169,10 @@ impl OwnerIndex {
     fn update_declarations(&mut self, sources: &Sources, earlier: Option<&Rendered>, rendered: &Rendered) -> OwnerSet {
         let mut changed = OwnerSet::new();
         for map in &sources.maps {
-            let (before, after) = declarations::of_changed_entries(map, earlier, rendered);
+            let (before, after) = declarations::read_changed_entries(map, earlier, rendered);
             self.replace_declarations(&before, &after, &mut changed);
         }
-        let lost = declarations::of_lost_entries(&sources.maps, rendered);
+        let lost = declarations::read_lost_entries(&sources.maps, rendered);
         let lost_before = std::mem::take(&mut self.lost);
         self.replace_declarations(&lost_before, &lost, &mut changed);
         self.lost = lost;
@@ -209,7 +209,7 @@ impl OwnerIndex {
         let mut updated = OwnerSet::new();
         let objects: Vec<_> = match earlier {
             Some(earlier) => snapshot.resources().flat_map(|name| snapshot.changed_objects(earlier, name)).collect(),
-            None => snapshot.of_kind(NAMESPACE_KIND).cloned().collect(),
+            None => snapshot.objects_by_kind(NAMESPACE_KIND).cloned().collect(),
         };
         let mut namespaces = BTreeSet::new();
         for object in &objects {
@@ -232,7 +232,7 @@ impl OwnerIndex {
         let unread: BTreeSet<&ObjectRef> =
             changed.iter().filter(is_unread).filter_map(|owner| owner.object.as_ref()).collect();
         let kinds: BTreeSet<_> = unread.iter().map(|object| &object.kind).collect();
-        for object in kinds.into_iter().flat_map(|kind| snapshot.of_kind(kind)) {
+        for object in kinds.into_iter().flat_map(|kind| snapshot.objects_by_kind(kind)) {
             if unread.contains(object.reference()) {
                 self.set_object(object, &mut updated);
             }
@@ -241,10 +241,11 @@ impl OwnerIndex {
     }
 
     fn remove_deleted_namespaces(&mut self, snapshot: &Snapshot) -> Vec<Arc<str>> {
-        if snapshot.of_kind(NAMESPACE_KIND).count() == self.namespaces.len() {
+        if snapshot.objects_by_kind(NAMESPACE_KIND).count() == self.namespaces.len() {
             return Vec::new();
         }
-        let existing: BTreeSet<_> = snapshot.of_kind(NAMESPACE_KIND).map(|object| &object.reference().name).collect();
+        let existing: BTreeSet<_> =
+            snapshot.objects_by_kind(NAMESPACE_KIND).map(|object| &object.reference().name).collect();
         self.namespaces.extract_if(|name, _| !existing.contains(name)).map(|(name, _)| name).collect()
     }
 

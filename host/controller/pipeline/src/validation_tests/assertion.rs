@@ -46,7 +46,7 @@ enum Quoting {
 // === impl Quoting ===
 
 impl Quoting {
-    fn of(file: &File) -> Self {
+    fn for_file(file: &File) -> Self {
         if file.sensitive || file.kind == FileKind::Cert || has_private_key(&String::from_utf8_lossy(&file.content)) {
             Self::Withheld
         } else {
@@ -115,14 +115,14 @@ impl<'a> Subject<'a> {
     /// Returns the rendered files by path, except those that may contain private keys.
     pub(super) fn texts(&self) -> BTreeMap<String, String> {
         let Ok(Rendered { files, .. }) = &self.outcome else { return BTreeMap::new() };
-        let shown = files.values().filter(|file| Quoting::of(file) == Quoting::Allowed);
+        let shown = files.values().filter(|file| Quoting::for_file(file) == Quoting::Allowed);
         shown.map(|file| (file.path.to_string(), String::from_utf8_lossy(&file.content).into_owned())).collect()
     }
 
     pub(super) fn evaluate(&self, assertion: &Assertion) -> AssertionResult {
         if assertion.request.is_some() || assertion.backend_response.is_some() || assertion.expect.is_some() {
             let message = "`request`, `backendResponse` and `expect` need `type: request`";
-            return AssertionResult::of(assertion, Err(message.to_owned()));
+            return AssertionResult::from_outcome(assertion, Err(message.to_owned()));
         }
         let targets_text = matches!(
             assertion.kind,
@@ -147,7 +147,7 @@ impl<'a> Subject<'a> {
             target,
             target_size: shown.as_ref().map(String::len),
             target_preview: shown.map(|text| text.chars().take(PREVIEW_CHARACTERS).collect()),
-            ..AssertionResult::of(assertion, outcome)
+            ..AssertionResult::from_outcome(assertion, outcome)
         }
     }
 
@@ -178,9 +178,10 @@ impl<'a> Subject<'a> {
         };
         let files = &self.outcome.as_ref().map_err(String::clone)?.files;
         match files.get(path.as_str()) {
-            Some(file) => {
-                Ok(Target { text: String::from_utf8_lossy(&file.content).into_owned(), quoting: Quoting::of(file) })
-            }
+            Some(file) => Ok(Target {
+                text: String::from_utf8_lossy(&file.content).into_owned(),
+                quoting: Quoting::for_file(file),
+            }),
             None => Err(format!("the render has no `{target}`; it has {}", names(files))),
         }
     }
@@ -218,7 +219,7 @@ impl<'a> Subject<'a> {
                     first_difference(
                         first.get(path).map(|file| &*file.content),
                         second.get(path).map(|file| &*file.content),
-                        first.get(path).map_or(Quoting::Withheld, Quoting::of),
+                        first.get(path).map_or(Quoting::Withheld, Quoting::for_file),
                     )
                 ));
             }
@@ -284,7 +285,7 @@ fn evaluate_text(assertion: &Assertion, Target { text, quoting }: &Target) -> Re
             let pattern = pattern()?;
             match pattern.find(text) {
                 None => Ok(()),
-                Some(found) => Err(format!("`{pattern}` was found on line {}", line_of(text, found.start()))),
+                Some(found) => Err(format!("`{pattern}` was found on line {}", line_at_offset(text, found.start()))),
             }
         }
         AssertionType::MatchCount => {
@@ -351,7 +352,7 @@ fn plain(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-fn line_of(text: &str, offset: usize) -> usize {
+fn line_at_offset(text: &str, offset: usize) -> usize {
     text[..offset].matches('\n').count() + 1
 }
 

@@ -122,7 +122,7 @@ pub(super) fn evaluate(
                 indexes.push(index);
                 requests.push(request);
             }
-            Err(error) => drop(results.insert(index, AssertionResult::of(assertion, Err(error)))),
+            Err(error) => drop(results.insert(index, AssertionResult::from_outcome(assertion, Err(error)))),
         }
     }
     let Some(rendered) = rendered.ok().filter(|_| !requests.is_empty()) else { return results };
@@ -136,12 +136,12 @@ pub(super) fn evaluate(
     for (position, index) in indexes.into_iter().enumerate() {
         let assertion = &assertions[index];
         let result = match outcomes.as_ref().map(|outcomes| &outcomes[position]) {
-            Ok(Ok(exchange)) => AssertionResult::of(assertion, compare(assertion, exchange)),
+            Ok(Ok(exchange)) => AssertionResult::from_outcome(assertion, compare(assertion, exchange)),
             Err(RunError::Unsupported(reason)) if !matches!(run.requests, Requests::Required(_)) => {
-                AssertionResult { skipped: Some(reason.clone()), ..AssertionResult::of(assertion, Ok(())) }
+                AssertionResult { skipped: Some(reason.clone()), ..AssertionResult::from_outcome(assertion, Ok(())) }
             }
             Ok(Err(error)) | Err(RunError::Unsupported(error) | RunError::Failed(error)) => {
-                AssertionResult::of(assertion, Err(error.clone()))
+                AssertionResult::from_outcome(assertion, Err(error.clone()))
             }
         };
         results.insert(index, result);

@@ -27,7 +27,7 @@ struct Dependency {
 }
 
 impl ConditionalIndex {
-    pub(super) fn of(units: &Units) -> Self {
+    pub(super) fn from_units(units: &Units) -> Self {
         let mut index = Self::default();
         for unit in units {
             index.set(unit, Some(unit));

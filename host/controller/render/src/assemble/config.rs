@@ -92,7 +92,7 @@ pub(super) fn write(
         text.extend_from_slice(b"\n");
         text.extend_from_slice(backend.text.as_bytes());
         spans.push(line + 1, Arc::clone(owner.as_ref().unwrap_or(&outside)));
-        let size = Size::of(backend);
+        let size = Size::measure(backend);
         line += size.lines;
         sizes.push(size);
         sections.push_back(backend_section(&backend.record, backend.digest));
@@ -147,7 +147,7 @@ impl Edit {
 // === impl Size ===
 
 impl Size {
-    fn of(section: &BackendSection) -> Self {
+    fn measure(section: &BackendSection) -> Self {
         Self { bytes: section.text.len() + 1, lines: 1 + lines(&section.text) }
     }
 }
@@ -181,12 +181,12 @@ impl ConfigText {
         self.text = self.text.spliced(&splices).expect("the edits are in the order of the text");
 
         let moves_lines = changes().any(|(edit, position)| {
-            let lines = edit.updated().map(|section| Size::of(section).lines);
+            let lines = edit.updated().map(|section| Size::measure(section).lines);
             !edit.affects_existing() || lines != Some(self.sizes[*position].lines)
         });
         // Iterate in reverse, so that earlier indexes stay valid.
         for (edit, &position) in changes().rev() {
-            let now = edit.updated().map(|now| (backend_section(&now.record, now.digest), Size::of(now)));
+            let now = edit.updated().map(|now| (backend_section(&now.record, now.digest), Size::measure(now)));
             match now {
                 Some(now) if edit.affects_existing() => (self.sections[first + position], self.sizes[position]) = now,
                 Some((section, size)) => {
@@ -245,10 +245,10 @@ impl CoreText {
             }
             let header = format!("{} {}", current.keyword, current.name);
             let name = if current.keyword.is_empty() { "preamble" } else { header.trim_end() };
-            printed.sections.push(section(SectionKind::Core, &name.into(), Digest::of(plain.as_bytes())));
+            printed.sections.push(section(SectionKind::Core, &name.into(), Digest::compute(plain.as_bytes())));
             if !servers.is_empty() {
                 let name = current.name.as_str().into();
-                server_sections.push(section(SectionKind::Servers, &name, Digest::of(servers.as_bytes())));
+                server_sections.push(section(SectionKind::Servers, &name, Digest::compute(servers.as_bytes())));
             }
         }
         printed.sections.extend(server_sections);

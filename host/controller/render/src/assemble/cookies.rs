@@ -33,7 +33,7 @@ pub(super) fn add_to_section(core: &mut Core, index: usize) {
 /// Returns the value for a pod, unless it has one. A backup server gets none, so that clients return after an outage.
 pub(super) fn pod_cookie(name: &str, keywords: &[Keyword]) -> Option<String> {
     let is_decided = keywords.iter().any(|keyword| matches!(&*keyword.name, "cookie" | "backup"));
-    (!is_decided).then(|| Digest::of(name.as_bytes()).short())
+    (!is_decided).then(|| Digest::compute(name.as_bytes()).short())
 }
 
 impl CookieSettings {

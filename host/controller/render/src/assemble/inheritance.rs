@@ -58,7 +58,10 @@ impl Inheritance {
                 core.preceding_defaults.get(name).filter(|defaults| Some(**defaults) != core.last_defaults)
             {
                 let variant: Arc<str> = format!("{profile}-{parent}").into();
-                profiles.insert(Arc::clone(&variant), UsedProfile::of_core(Arc::clone(&profiles[profile].section)));
+                profiles.insert(
+                    Arc::clone(&variant),
+                    UsedProfile::from_core_section(Arc::clone(&profiles[profile].section)),
+                );
                 parents.insert(Arc::clone(&variant), Some(parent));
                 inheritance.variants.insert(Arc::clone(name), variant);
             }
@@ -76,7 +79,7 @@ impl Inheritance {
             match parent {
                 Some(parent) if section.from.is_none() || core.sections[parent].lines.iter().any(is_rule) => {
                     let copy = inherit_from_copy(core, parent, &mut section);
-                    profiles.insert(Arc::clone(&copy.record.name), UsedProfile::of_core(Arc::new(copy)));
+                    profiles.insert(Arc::clone(&copy.record.name), UsedProfile::from_core_section(Arc::new(copy)));
                 }
                 _ => referenced.extend(parent),
             }
@@ -122,7 +125,7 @@ impl Inheritance {
             record.mode = ProxyMode::Tcp;
             text = text.replacen('\n', "\n  mode tcp\n", 1);
         }
-        let digest = Digest::of(text.as_bytes());
+        let digest = Digest::compute(text.as_bytes());
         Arc::new(BackendSection {
             record: Arc::new(record),
             text: text.into(),
@@ -199,12 +202,12 @@ fn inherit_from_copy(core: &Core, parent: usize, profile: &mut ProfileSection) -
     let name = format!("inherited-{parent}");
     let (_, content) = profile.text.split_once('\n').unwrap_or_default();
     profile.text = format!("defaults {} from {name}\n{rules}{content}", profile.record.name).into();
-    profile.record.text = Digest::of(profile.text.as_bytes());
+    profile.record.text = Digest::compute(profile.text.as_bytes());
 
     let from = original.parent.map(|index| format!(" from {}", core.sections[index].name)).unwrap_or_default();
     let text =
         format!("defaults {name}{from}\n  # A copy of `{}` for profiles.\n{settings}", original.lines[0].text.trim());
-    let digest = Digest::of(text.as_bytes());
+    let digest = Digest::compute(text.as_bytes());
     let record = ProfileRecord { name: name.into(), text: digest, mode: profile.record.mode, server_lines: Vec::new() };
     ProfileSection { record, from: None, text: text.into(), purpose: None }
 }

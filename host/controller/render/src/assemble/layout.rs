@@ -194,7 +194,7 @@ impl Layout {
             if !versions.only_backends() || !self.keeps_profiles(&versions) {
                 return None;
             }
-            self.edits_of(&versions, &mut edits)?;
+            self.collect_edits(&versions, &mut edits)?;
         }
         edits.sort_by(|a, b| a.name().cmp(b.name()));
         let twice = edits.windows(2).any(|pair| pair[0].name() == pair[1].name());
@@ -218,7 +218,7 @@ impl Layout {
     }
 
     /// Collects the edits for one unit's backends. Returns `None` if they affect another unit's backend.
-    fn edits_of(&self, versions: &UnitVersions<'_>, edits: &mut Vec<Edit>) -> Option<()> {
+    fn collect_edits(&self, versions: &UnitVersions<'_>, edits: &mut Vec<Edit>) -> Option<()> {
         let before = versions.old.map(|(_, unit)| &*unit.backends).unwrap_or_default();
         let now = versions.new.map(|(_, unit)| &*unit.backends).unwrap_or_default();
         let named = |sections: &[Arc<BackendSection>], name: &str| {
@@ -347,7 +347,7 @@ impl Layout {
 
 impl UsedProfile {
     /// Creates a profile that stays for as long as the core sections and the other profiles do.
-    pub(super) fn of_core(section: Arc<ProfileSection>) -> Self {
+    pub(super) fn from_core_section(section: Arc<ProfileSection>) -> Self {
         Self { section, uses: 1, owner: None, heirs: 1 }
     }
 

@@ -280,7 +280,7 @@ impl SharedFiles {
 // === impl Rank ===
 
 impl Rank {
-    fn of(unit: Option<&UnitOutput>) -> Self {
+    fn from_unit(unit: Option<&UnitOutput>) -> Self {
         Self(unit.map(|unit| Arc::new((unit.precedence.clone(), Arc::clone(&unit.origin)))))
     }
 

@@ -36,7 +36,7 @@ pub(super) fn stable_keywords(
 }
 
 fn derived_id(name: &str, taken: &mut HashSet<u32>) -> Keyword {
-    let [a, b, c, d, ..] = *Digest::of(name.as_bytes()).as_bytes();
+    let [a, b, c, d, ..] = *Digest::compute(name.as_bytes()).as_bytes();
     let mut id = FIRST_ID + (u32::from_be_bytes([a, b, c, d]) >> 2);
     while !taken.insert(id) {
         id += 1;

@@ -19,7 +19,7 @@ use crate::{
 pub(crate) struct ConstantBinds(HashSet<String>);
 
 impl ConstantBinds {
-    pub(crate) fn of(names: &Names) -> Self {
+    pub(crate) fn from_names(names: &Names) -> Self {
         static BIND: LazyLock<Regex> = LazyLock::new(|| {
             Regex::new(r"(?m)(?:^|[%#]\})[ \t]*bind[ \t]+(\S+?)(?:\s|\{[%#]|$)").expect("the pattern is a constant")
         });

@@ -87,7 +87,7 @@ impl DeclarationIndex {
                 for step in steps {
                     match step.indexes() {
                         (_, Some(new)) => index.set_unit(&outcome.units[new], &mut touched),
-                        (Some(gone), None) => index.set(&key_of(&old[gone]), None, &mut touched),
+                        (Some(gone), None) => index.set(&unit_key(&old[gone]), None, &mut touched),
                         (None, None) => {}
                     }
                 }
@@ -176,7 +176,7 @@ impl DeclarationIndex {
             object: unit.origin.object.clone(),
             declared,
         });
-        self.set(&key_of(unit), claimant, touched);
+        self.set(&unit_key(unit), claimant, touched);
     }
 
     /// Replaces the claims of one unit.
@@ -274,7 +274,7 @@ impl DeclarationIndex {
     }
 }
 
-fn key_of(unit: &UnitOutput) -> Arc<str> {
+fn unit_key(unit: &UnitOutput) -> Arc<str> {
     unit.origin.unit.clone().unwrap_or_default()
 }
 

@@ -7,11 +7,11 @@ fn in_loop(statements: &str) -> String {
     ["{% set n = namespace(a=[1]) %}{% for i in range(50000) %}", statements, "{% endfor %}"].concat()
 }
 
-fn error_of(template: &str) -> String {
+fn render_error(template: &str) -> String {
     Fixture::new(template, &[]).failure(NO_OBJECTS).remove(0)
 }
 
-fn output_of(template: &str) -> String {
+fn render_output(template: &str) -> String {
     text(&Fixture::new(&["global\n# ", template, "\n"].concat(), &[]).render(NO_OBJECTS), "haproxy.cfg")
 }
 
@@ -26,7 +26,7 @@ fn a_namespace_cannot_contain_itself() {
         "{% set m = namespace(inner=n) %}{% set m.inner.a = n %}",
     ] {
         for usage in ["{{ n }}", "{{ n | tojson }}", "{{ n == n.a }}", "{{ n | string }}"] {
-            let error = error_of(&["{% set n = namespace(a=[]) %}\n", assignment, usage].concat());
+            let error = render_error(&["{% set n = namespace(a=[]) %}\n", assignment, usage].concat());
             assert!(error.contains("main:2") && error.contains("cannot contain itself"), "{assignment}: {error}");
         }
     }
@@ -35,21 +35,23 @@ fn a_namespace_cannot_contain_itself() {
 #[test]
 fn a_loop_cannot_nest_a_value_without_limit() {
     for value in ["[n.a]", "{'a': n.a}", "n.a, 1", "namespace(a=n.a)", "n.a + [n.a]", "[n.a, n.a]"] {
-        let error = error_of(&in_loop(&["{% set n.a = ", value, " %}"].concat()));
+        let error = render_error(&in_loop(&["{% set n.a = ", value, " %}"].concat()));
         assert!(error.contains("is limited to 64 levels"), "{value}: {error}");
     }
     let chain = "{% set last = n.a if i else namespace() %}{% set last.next = namespace() %}{% set n.a = last.next %}";
-    assert!(error_of(&in_loop(chain)).contains("at most 16 nested namespaces"));
+    assert!(render_error(&in_loop(chain)).contains("at most 16 nested namespaces"));
 }
 
 #[test]
 fn any_number_of_namespaces_can_share_one() {
-    assert!(output_of(&(in_loop("{% set own = namespace() %}{% set own.shared = n %}") + "done")).contains("# done"));
+    assert!(
+        render_output(&(in_loop("{% set own = namespace() %}{% set own.shared = n %}") + "done")).contains("# done")
+    );
 }
 
 #[test]
 fn a_loop_can_slice_a_list_any_number_of_times() {
-    assert!(output_of(&(in_loop("{% set n.a = (n.a + [i])[1:] %}") + "{{ n.a[0] }}")).contains("# 49999"));
+    assert!(render_output(&(in_loop("{% set n.a = (n.a + [i])[1:] %}") + "{{ n.a[0] }}")).contains("# 49999"));
 }
 
 #[test]
@@ -58,7 +60,7 @@ fn assigned_values_keep_their_meaning() {
         {% set n.all = n.all + [child] %}{% set child.count = child.count + 2 * 3 %}\
         {% set n.text, n.absent = '%}', missing %}{% set n.groups = [{'k': 'g'}] | groupby('k') %}\
         {{ n.all[0].count }} {{ n.text | length }} {{ n.absent | default('unset') }} {{ n.groups[0].grouper }}";
-    assert!(output_of(template).contains("# 7 2 unset g"));
+    assert!(render_output(template).contains("# 7 2 unset g"));
 }
 
 #[test]

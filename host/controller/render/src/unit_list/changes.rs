@@ -38,7 +38,7 @@ const MIN_LIMIT: usize = 64;
 
 impl Items {
     /// Also returns the items as a value that can be iterated twice.
-    pub(super) fn of(items: &Value) -> Result<(Self, Value), Error> {
+    pub(super) fn from_value(items: &Value) -> Result<(Self, Value), Error> {
         if let Some(selected) = items.downcast_object_ref::<Selected>() {
             return Ok((Self::Objects(selected.objects.clone()), items.clone()));
         }

@@ -112,7 +112,7 @@ impl Collection {
 
     /// Returns the result of `contested`. From then on, each `commit` updates it.
     pub(super) fn contested(&mut self) -> Values {
-        self.contests.get_or_insert_with(|| (Contests::of(&self.values), self.last_version)).0.firsts.clone()
+        self.contests.get_or_insert_with(|| (Contests::from_values(&self.values), self.last_version)).0.firsts.clone()
     }
 
     pub(super) fn insert<'a>(&mut self, emitter: Option<&Arc<Emitter>>, emissions: impl Iterator<Item = &'a Emission>) {
@@ -178,7 +178,7 @@ impl Collection {
 
     /// Updates the summary of every prefix of a key whose values changed.
     fn summarize(&mut self, id: CollectionId, key: &Key, value_growth: isize, key_growth: isize) {
-        for prefix in (0..=key.0.len()).map(|length| Prefix::of(&key.0[..length])) {
+        for prefix in (0..=key.0.len()).map(|length| Prefix::from_parts(&key.0[..length])) {
             let summary = self.summaries.entry(prefix).or_default();
             let mut update = |extent: &mut Extent, view, growth| {
                 if extent.version != self.last_version {

@@ -219,7 +219,7 @@ impl Writer {
             let name = Arc::clone(&list[*id].name);
             if !previous.is_some_and(|previous| self.writes_like(previous, *id, &name)) {
                 list[*id].writers += 1;
-                list[*id].insert(Some(&self.emitter), self.emissions_of(&name));
+                list[*id].insert(Some(&self.emitter), self.collection_emissions(&name));
             }
         }
     }
@@ -230,7 +230,7 @@ impl Writer {
             let name = Arc::clone(&list[*id].name);
             if !next.is_some_and(|next| self.writes_like(next, *id, &name)) {
                 list[*id].writers -= 1;
-                list[*id].remove(Some(&self.emitter), self.emissions_of(&name));
+                list[*id].remove(Some(&self.emitter), self.collection_emissions(&name));
             }
         }
     }
@@ -238,10 +238,10 @@ impl Writer {
     fn writes_like(&self, other: &Self, id: CollectionId, name: &str) -> bool {
         other.emitter == self.emitter
             && other.access.writes.contains(&id)
-            && other.emissions_of(name).eq(self.emissions_of(name))
+            && other.collection_emissions(name).eq(self.collection_emissions(name))
     }
 
-    fn emissions_of(&self, collection: &str) -> impl Iterator<Item = &Emission> {
+    fn collection_emissions(&self, collection: &str) -> impl Iterator<Item = &Emission> {
         self.emissions.iter().filter(move |emission| *emission.collection == *collection)
     }
 }

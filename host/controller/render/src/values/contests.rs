@@ -29,7 +29,7 @@ pub(super) struct Contests {
 type Place = (Option<Arc<Emitter>>, Arc<Key>, usize);
 
 impl Contests {
-    pub(super) fn of(values: &Values) -> Self {
+    pub(super) fn from_values(values: &Values) -> Self {
         let mut contests = Self::default();
         contests.add_groups(values, &Arc::default());
         contests
@@ -59,7 +59,7 @@ impl Contests {
             Some(data) => values.insert(slot.clone(), data.clone()),
             None => values.remove(slot),
         };
-        let keys = [&before, &*values].map(|values| group_of(values, &slot.key));
+        let keys = [&before, &*values].map(|values| find_group(values, &slot.key));
         if let [Some(key), Some(same)] = &keys
             && key == same
             && let Some(namespaces) = self.groups.get_mut(key)
@@ -116,7 +116,7 @@ impl Contests {
 }
 
 /// Returns the shortest key of the collection with which `key` starts.
-fn group_of(values: &Values, key: &Key) -> Option<Arc<Key>> {
+fn find_group(values: &Values, key: &Key) -> Option<Arc<Key>> {
     let mut prefixes = (0..=key.0.len()).map(|length| Arc::new(Key(key.0[..length].into())));
     prefixes.find(|prefix| starting_with(values, prefix).next().is_some_and(|(slot, _)| slot.key == *prefix))
 }

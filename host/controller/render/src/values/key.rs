@@ -31,7 +31,7 @@ pub(super) struct Prefix([u64; 2]);
 /// Converts arguments into the parts of a key. A list contributes each of its elements.
 pub(super) fn parts(arguments: &[Value]) -> Result<Box<[Part]>, Error> {
     convert(arguments, |value| {
-        Part::of(value).ok_or_else(|| invalid("a part of a key must be a string or an integer", value))
+        Part::from_value(value).ok_or_else(|| invalid("a part of a key must be a string or an integer", value))
     })
 }
 
@@ -39,7 +39,8 @@ pub(super) fn parts(arguments: &[Value]) -> Result<Box<[Part]>, Error> {
 pub(crate) fn sort_key(order: Value) -> Result<Box<[Part]>, Error> {
     convert(&[order], |value| match value.kind() {
         ValueKind::Bool => Ok(Part::Number(value.is_true().into())),
-        _ => Part::of(value).ok_or_else(|| invalid("`order` must consist of integers, Booleans and strings", value)),
+        _ => Part::from_value(value)
+            .ok_or_else(|| invalid("`order` must consist of integers, Booleans and strings", value)),
     })
 }
 
@@ -67,7 +68,7 @@ fn invalid(rule: &str, value: &Value) -> Error {
 // === impl Part ===
 
 impl Part {
-    fn of(value: &Value) -> Option<Self> {
+    fn from_value(value: &Value) -> Option<Self> {
         match value.kind() {
             ValueKind::String => value.as_str().map(strings::shared).map(Self::Text),
             ValueKind::Number => value.as_i64().map(Self::Number),
@@ -79,7 +80,7 @@ impl Part {
 // === impl Prefix ===
 
 impl Prefix {
-    pub(super) fn of(parts: &[Part]) -> Self {
+    pub(super) fn from_parts(parts: &[Part]) -> Self {
         static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
         if parts.is_empty() { Self::default() } else { Self([0_u8, 1].map(|half| HASHER.hash_one((half, parts)))) }
     }

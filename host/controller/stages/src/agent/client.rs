@@ -74,7 +74,7 @@ impl WireAgent {
 
     async fn document(&self, plan: Arc<Plan>) -> Result<Bytes, AgentError> {
         const OPERATION: &str = "serializing a plan document";
-        let document = self.latest.lock().of(plan.id);
+        let document = self.latest.lock().for_plan(plan.id);
         let serialize = || async move {
             tokio::task::spawn_blocking(move || serde_json::to_vec(&plan.without_sensitive_entries()))
                 .await
@@ -188,7 +188,7 @@ impl Agent for WireAgent {
 
 impl LatestDocument {
     /// Returns the cell for the document of `plan`.
-    fn of(&mut self, plan: PlanId) -> Arc<OnceCell<Bytes>> {
+    fn for_plan(&mut self, plan: PlanId) -> Arc<OnceCell<Bytes>> {
         if self.plan != Some(plan) {
             *self = Self { plan: Some(plan), document: Arc::default() };
         }

@@ -66,7 +66,7 @@ impl Drift {
             }
         }
         for backend in plan.backends.values() {
-            let settings = BackendLines::of(plan, backend);
+            let settings = BackendLines::from_plan(plan, backend);
             match audit.backends.get(&*backend.name) {
                 _ if settings.has_directive("disabled") => {}
                 Some(live) => drift.compare_backend(backend, &settings, live),
@@ -193,7 +193,7 @@ struct BackendLines<'a>(Vec<&'a str>);
 // === impl BackendLines ===
 
 impl<'a> BackendLines<'a> {
-    fn of(plan: &'a Plan, backend: &'a BackendRecord) -> Self {
+    fn from_plan(plan: &'a Plan, backend: &'a BackendRecord) -> Self {
         let inherited = plan.profiles.get(&backend.profile).into_iter().flat_map(|profile| &profile.server_lines);
         Self(inherited.map(|line| &**line).chain(backend.body.lines()).collect())
     }

@@ -191,7 +191,7 @@ async fn diffs_again_after_concurrent_apply() {
     let mut fixture = Fixture::new();
     fixture.schedule(&render(1, "a"));
     fixture.report().await;
-    let foreign = haptic_model::PlanId(Digest::of(b"foreign"));
+    let foreign = haptic_model::PlanId(Digest::compute(b"foreign"));
     fixture.agent.fail_next(Fault::ConcurrentApply(foreign));
     fixture.schedule(&render(2, "b"));
     assert_eq!(fixture.report().await.outcome, PodOutcome::Serving);
@@ -504,7 +504,7 @@ async fn only_an_agent_with_chunks_gets_the_chunk_digest_of_a_large_file() {
         fixture.deploy_all(&renders).await;
         let [old, new] = renders.each_ref().map(|render| {
             let file = &render.output.rendered.files[&map];
-            if is_supported { file.digest } else { Digest::of(&file.content) }
+            if is_supported { file.digest } else { Digest::compute(&file.content) }
         });
         let applies = fixture.agent.applies();
         let sent =

@@ -51,5 +51,5 @@ fn open() -> Latch {
 }
 
 fn plan(text: &str) -> PlanId {
-    PlanId(Digest::of(text.as_bytes()))
+    PlanId(Digest::compute(text.as_bytes()))
 }

@@ -16,7 +16,7 @@ use crate::{
     bus::{EventBus, Subscription},
     events::{Correlation, Event, EventKind, GateOutcome, GateVerdict, Render},
     render_gate::RenderGate,
-    testing::{next, pod, render, render_of, trigger},
+    testing::{next, pod, render, test_render, trigger},
 };
 
 struct Fixture {
@@ -102,7 +102,7 @@ impl Fixture {
 
 /// Builds a render in which an Ingress unit wrote line 3.
 fn with_unit(seq: u64) -> Render {
-    let mut render = render_of(seq, "global\nbackend web\n  bogus\n", trigger());
+    let mut render = test_render(seq, "global\nbackend web\n  bogus\n", trigger());
     let origin = Origin {
         template: "config".into(),
         unit: Some("ingress/shop/web".into()),

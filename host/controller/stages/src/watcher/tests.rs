@@ -67,7 +67,7 @@ async fn debounces_each_resource_separately() {
     let mut fixture = Fixture::with_window(WINDOW);
     fixture.change("a");
     assert_eq!(fixture.published(), Some(1));
-    fixture.change_of("ingresses", "b");
+    fixture.change_object("ingresses", "b");
     assert_eq!(fixture.published(), Some(1), "the other resource has its own window");
 }
 
@@ -82,10 +82,10 @@ impl Fixture {
     }
 
     fn change(&mut self, name: &str) {
-        self.change_of("services", name);
+        self.change_object("services", name);
     }
 
-    fn change_of(&mut self, resource: &str, name: &str) {
+    fn change_object(&mut self, resource: &str, name: &str) {
         let object = ChangedObject { object: ObjectRef::new("Service", "shop", name), change: Change::Changed };
         self.watcher.changed(&self.bus, &resource.into(), object);
     }

@@ -158,7 +158,12 @@ impl AddressPass {
                 return Candidates::new(snapshot, lists, changed, replaced);
             }
         }
-        Candidates::new(snapshot, lists, |watch| snapshot.of_resource(watch).cloned().collect(), self.synced.keys())
+        Candidates::new(
+            snapshot,
+            lists,
+            |watch| snapshot.objects_by_resource(watch).cloned().collect(),
+            self.synced.keys(),
+        )
     }
 
     /// Returns the objects whose status differs from the desired one, according to the store.
@@ -258,7 +263,7 @@ impl AddressPass {
         if reporting.ingress_status.is_none() {
             return Ok(found);
         }
-        let all = |watch: &str| snapshot.of_resource(watch).cloned().collect();
+        let all = |watch: &str| snapshot.objects_by_resource(watch).cloned().collect();
         let mut samples: BTreeMap<Vec<Arc<str>>, usize> = BTreeMap::new();
         for (object, location) in Candidates::new(snapshot, &reporting.address_lists, all, []).stored {
             let entries = location.stored_entries(&object).unwrap_or_default();
@@ -397,7 +402,7 @@ impl Candidates {
         let mut stored = Vec::new();
         let mut present = HashSet::new();
         for list in lists {
-            let first = snapshot.of_resource(&list.watch).next();
+            let first = snapshot.objects_by_resource(&list.watch).next();
             let Some(location) = first.and_then(|first| ListLocation::new(list, first)).map(Arc::new) else { continue };
             let new = select(&list.watch).into_iter().filter(|object| present.insert(object.reference().clone()));
             stored.extend(new.map(|object| (object, location.clone())));

@@ -39,7 +39,7 @@ pub fn accepted(config_state: &ConfigState) -> ConditionDraft {
         return ConditionDraft::new(
             Kind::Accepted,
             False,
-            Reason::of_rejection(&rejected.findings),
+            Reason::from_rejection(&rejected.findings),
             message,
             Some(rejected.generation),
         );
@@ -143,7 +143,7 @@ fn rolled_out(inputs: &StatusInputs, generation: Option<i64>) -> ConditionDraft 
     // An identity provider's outage is no failure of the deployment.
     let (keyless, failed_checks): (BTreeSet<_>, BTreeSet<_>) =
         inputs.rollout.failed_checks().cloned().partition(|finding| finding.code.is_fetch());
-    let out_of_sync = match inputs.rollout.state_of(newest.plan()) {
+    let out_of_sync = match inputs.rollout.plan_state(newest.plan()) {
         RolloutState::Unknown => return pending("pod discovery has not finished yet"),
         RolloutState::NoPods => {
             let message = "no HAProxy pod found; next step: check that the pods are running in this object's namespace and \

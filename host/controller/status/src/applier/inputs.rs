@@ -110,7 +110,7 @@ impl StatusInputs {
     }
 
     pub(super) fn settle(&mut self, deployed: Option<&Arc<Render>>) {
-        let rollout = self.newest.as_ref().map(|newest| self.rollout.state_of(newest.plan()));
+        let rollout = self.newest.as_ref().map(|newest| self.rollout.plan_state(newest.plan()));
         self.is_unserved |= rollout == Some(RolloutState::NoPods);
         self.out_of_sync_since = match rollout {
             Some(RolloutState::OutOfSync(_)) => self.out_of_sync_since.or_else(|| Some(Instant::now())),

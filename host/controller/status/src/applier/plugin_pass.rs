@@ -101,7 +101,7 @@ impl Pass for PluginPass {
             let Some(namespace) = plugin.namespace else { continue };
             let key = (namespace, plugin.name);
             let before = self.last_written.remove(&key);
-            let mut wanted = LastWritten::of(&plugin.status, before.as_ref());
+            let mut wanted = LastWritten::from_status(&plugin.status, before.as_ref());
             let generation = plugin.status.observed_generation;
             let state = &inputs.config_state;
             wanted.uid = state.latest.inputs.find(PLUGIN.name, &key.1).map(|latest| latest.uid.clone());
@@ -130,7 +130,7 @@ impl Pass for PluginPass {
 impl LastWritten {
     /// Builds the desired status. The mean call time changes with every call, so it is updated only when it moves by
     /// more than half.
-    fn of(status: &HAProxyPluginStatus, before: Option<&Self>) -> Self {
+    fn from_status(status: &HAProxyPluginStatus, before: Option<&Self>) -> Self {
         let known = before.and_then(|before| before.module.as_ref()?.mean_call_nanos);
         let mean_call_nanos = match (known, status.mean_call_nanos) {
             (Some(known), Some(mean)) if mean.abs_diff(known) <= known.unsigned_abs() / 2 => Some(known),

@@ -81,7 +81,7 @@ impl PublishedCache {
             for (metadata, object) in cache.list(kind, listing).await? {
                 let Some(key) = cache.cache_object(kind, metadata) else { continue };
                 if kind == CFG && first_name(&key.name) == &*key.name {
-                    cache.sets.insert(key.name, PublishedSet::of(&object)?);
+                    cache.sets.insert(key.name, PublishedSet::from_object(&object)?);
                 }
             }
         }
@@ -112,7 +112,7 @@ impl PublishedCache {
 
     /// Publishes a render, writing the configuration after its files.
     pub(super) async fn put(&mut self, render: &Arc<Render>, settings: &PublisherSettings) -> Result<(), ApiError> {
-        let mut output = Output::of(render, &self.owner, &mut self.kinds);
+        let mut output = Output::from_render(render, &self.owner, &mut self.kinds);
         let name = output.config.key.name.clone();
         if let Some(set) = self.sets.get(&name) {
             // Files that were too large before are still too large.
@@ -266,7 +266,7 @@ impl PublishedCache {
     ) -> Result<Result<(), WithheldReason>, ApiError> {
         let settings = settings.clone();
         let encoded = blocking(move || {
-            let redacted_text = RedactedText::of(&file)?;
+            let redacted_text = RedactedText::from_file(&file)?;
             let encoded = encode(redacted_text.text.clone(), &settings).ok_or(WithheldReason::TooLarge)?;
             Ok((redacted_text, encoded))
         });

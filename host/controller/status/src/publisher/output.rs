@@ -60,7 +60,7 @@ pub(super) struct PublishedFile {
 
 impl Output {
     /// Maps a render to its objects, scanning the files that are not cached in `kinds`.
-    pub(super) fn of(render: &Render, owner: &ConfigOwner, kinds: &mut KindCache) -> Self {
+    pub(super) fn from_render(render: &Render, owner: &ConfigOwner, kinds: &mut KindCache) -> Self {
         let plan = render.plan().to_string();
         let mut output = Self {
             config: PublishedFile::new(CFG, owner, CONFIG_PATH, &plan),
@@ -72,7 +72,7 @@ impl Output {
             if path.as_str() == CONFIG_PATH {
                 continue;
             }
-            match kinds.of(file) {
+            match kinds.classify(file) {
                 Ok(kind) => {
                     output.files.push(PublishedFile::new(kind, owner, path.as_str(), &file.digest.to_string()));
                 }
@@ -95,7 +95,7 @@ impl Output {
     }
 
     pub(super) fn auxiliary(&self, namespace: &str) -> AuxiliaryFiles {
-        let of = |kind: Kind| {
+        let files_with_kind = |kind: Kind| {
             let files = self.files.iter().filter(|file| file.key.kind == kind);
             files
                 .map(|file| PublishedObject {
@@ -106,10 +106,10 @@ impl Output {
                 .collect()
         };
         AuxiliaryFiles {
-            map_files: of(MAP_FILE),
+            map_files: files_with_kind(MAP_FILE),
             ssl_certificates: Vec::new(),
-            general_files: of(GENERAL_FILE),
-            crt_list_files: of(CRT_LIST_FILE),
+            general_files: files_with_kind(GENERAL_FILE),
+            crt_list_files: files_with_kind(CRT_LIST_FILE),
         }
     }
 }
@@ -117,15 +117,15 @@ impl Output {
 // === impl KindCache ===
 
 impl KindCache {
-    fn of(&mut self, file: &File) -> Result<Kind, WithheldReason> {
+    fn classify(&mut self, file: &File) -> Result<Kind, WithheldReason> {
         // These need no scan, and the mark can change while the digest does not.
         if file.sensitive || file.kind == FileKind::Cert {
-            return kind_of(file);
+            return classify_file(file);
         }
         match self.0.get(&file.path) {
             Some((digest, kind)) if *digest == file.digest => *kind,
             _ => {
-                let kind = kind_of(file);
+                let kind = classify_file(file);
                 self.0.insert(file.path.clone(), (file.digest, kind));
                 kind
             }
@@ -216,8 +216,8 @@ pub(super) struct RedactedText {
 
 impl RedactedText {
     /// Redacts a file. Slow for large files.
-    pub(super) fn of(file: &File) -> Result<Self, WithheldReason> {
-        kind_of(file)?;
+    pub(super) fn from_file(file: &File) -> Result<Self, WithheldReason> {
+        classify_file(file)?;
         let text = String::from_utf8_lossy(&file.content);
         // Only HAProxy's configuration language has keywords whose values are known to be secret.
         Ok(Self::new(if file.kind == FileKind::Config { redacted(&text).into_owned() } else { text.into_owned() }))
@@ -229,7 +229,7 @@ impl RedactedText {
     }
 
     fn new(text: String) -> Self {
-        let checksum = Digest::of(text.as_bytes()).to_string();
+        let checksum = Digest::compute(text.as_bytes()).to_string();
         Self { text, checksum }
     }
 }
@@ -248,7 +248,7 @@ pub(super) fn first_name(name: &str) -> &str {
 }
 
 /// Returns the kind that a file is published as. Scans the whole file.
-fn kind_of(file: &File) -> Result<Kind, WithheldReason> {
+fn classify_file(file: &File) -> Result<Kind, WithheldReason> {
     if file.kind == FileKind::Cert {
         return Err(WithheldReason::Certificate);
     }

@@ -56,17 +56,17 @@ pub(super) enum Recency {
 
 impl PublishedSet {
     /// Parses a set that a previous leader published.
-    pub(super) fn of(object: &Value) -> Result<Self, ApiError> {
+    pub(super) fn from_object(object: &Value) -> Result<Self, ApiError> {
         let StoredCfg { metadata, spec, status } = decode(object)?;
         let status = decode_status(&metadata, status);
         let auxiliary = status.auxiliary_files.clone();
-        let of = |kind, list: &[haptic_api::PublishedObject]| -> Vec<Key> {
+        let keys = |kind, list: &[haptic_api::PublishedObject]| -> Vec<Key> {
             list.iter().map(|object| Key { kind, name: object.name.as_str().into() }).collect()
         };
-        let files = of(MAP_FILE, &auxiliary.map_files)
+        let files = keys(MAP_FILE, &auxiliary.map_files)
             .into_iter()
-            .chain(of(GENERAL_FILE, &auxiliary.general_files))
-            .chain(of(CRT_LIST_FILE, &auxiliary.crt_list_files));
+            .chain(keys(GENERAL_FILE, &auxiliary.general_files))
+            .chain(keys(CRT_LIST_FILE, &auxiliary.crt_list_files));
         Ok(Self {
             plan: spec.plan.unwrap_or_default(),
             files: files.collect(),

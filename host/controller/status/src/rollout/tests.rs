@@ -19,26 +19,26 @@ fn render_is_rolled_out_only_when_every_pod_runs_it() {
     let old = render(1, "old").plan();
     let new = render(2, "new").plan();
     let mut rollout = Rollout::default();
-    assert_eq!(rollout.state_of(new), RolloutState::Unknown);
+    assert_eq!(rollout.plan_state(new), RolloutState::Unknown);
     rollout.discovered(&[]);
-    assert_eq!(rollout.state_of(new), RolloutState::NoPods);
+    assert_eq!(rollout.plan_state(new), RolloutState::NoPods);
     rollout.discovered(&[pod("a"), pod("b")]);
     rollout.reported(&report("a", new, PodOutcome::Serving), Timestamp(1));
     rollout.reported(&report("b", old, PodOutcome::Serving), Timestamp(1));
     assert_eq!(
-        rollout.state_of(new),
+        rollout.plan_state(new),
         RolloutState::OutOfSync(vec![OutOfSyncPod { pod: "b".into(), reason: OutOfSyncReason::NoReport }])
     );
     rollout.reported(&report("b", new, PodOutcome::Scheduled), Timestamp(1));
     assert_eq!(
-        rollout.state_of(new),
+        rollout.plan_state(new),
         RolloutState::OutOfSync(vec![OutOfSyncPod { pod: "b".into(), reason: OutOfSyncReason::Scheduled }])
     );
     rollout.reported(&report("b", new, PodOutcome::Failed), Timestamp(1));
     let reason = OutOfSyncReason::Failed("no route to host".to_owned());
-    assert_eq!(rollout.state_of(new), RolloutState::OutOfSync(vec![OutOfSyncPod { pod: "b".into(), reason }]));
+    assert_eq!(rollout.plan_state(new), RolloutState::OutOfSync(vec![OutOfSyncPod { pod: "b".into(), reason }]));
     rollout.discovered(&[pod("a")]);
-    assert_eq!(rollout.state_of(new), RolloutState::InSync { pods: 1 });
+    assert_eq!(rollout.plan_state(new), RolloutState::InSync { pods: 1 });
 }
 
 #[test]
@@ -52,12 +52,12 @@ fn rejected_pod_is_out_of_sync_and_keeps_its_previous_plan() {
         pod: "b".into(),
         reason: OutOfSyncReason::Rejected(reason.into()),
     }]);
-    assert_eq!(rollout.state_of(new), out_of_sync, "even before discovery has reported");
+    assert_eq!(rollout.plan_state(new), out_of_sync, "even before discovery has reported");
     rollout.discovered(&[]);
-    assert_eq!(rollout.state_of(new), out_of_sync, "a rejected pod counts as a pod");
+    assert_eq!(rollout.plan_state(new), out_of_sync, "a rejected pod counts as a pod");
     rollout.discovered(&[pod("a")]);
     rollout.reported(&report("a", new, PodOutcome::Serving), Timestamp(1));
-    assert_eq!(rollout.state_of(new), out_of_sync);
+    assert_eq!(rollout.plan_state(new), out_of_sync);
     let before = PodDeploymentStatus { applied_plan: Some(old.to_string()), ..PodDeploymentStatus::default() };
     let entry = rollout.entries(&BTreeMap::from([("b".to_owned(), before)])).remove(1);
     assert_eq!((entry.pod_name.as_str(), entry.applied_plan), ("b", Some(old.to_string())));
@@ -66,7 +66,7 @@ fn rejected_pod_is_out_of_sync_and_keeps_its_previous_plan() {
     rollout.discovered(&[pod("a"), pod("b")]);
     assert_eq!(rollout.entries(&BTreeMap::new()).len(), 2);
     assert_eq!(
-        rollout.state_of(new),
+        rollout.plan_state(new),
         RolloutState::OutOfSync(vec![OutOfSyncPod { pod: "b".into(), reason: OutOfSyncReason::NoReport }])
     );
 }
@@ -124,9 +124,9 @@ fn report_before_discovery_is_kept_but_hidden() {
     let mut rollout = Rollout::default();
     rollout.discovered(&[]);
     rollout.reported(&report("a", plan, PodOutcome::Serving), Timestamp(1));
-    assert_eq!(rollout.state_of(plan), RolloutState::NoPods);
+    assert_eq!(rollout.plan_state(plan), RolloutState::NoPods);
     rollout.discovered(&[pod("a")]);
-    assert_eq!(rollout.state_of(plan), RolloutState::InSync { pods: 1 });
+    assert_eq!(rollout.plan_state(plan), RolloutState::InSync { pods: 1 });
 }
 
 #[test]
@@ -164,7 +164,7 @@ async fn a_silent_pod_stops_delaying_statuses_and_then_leaves_the_service() {
     assert!(!rollout.is_run_by_reachable_pods(plan));
     tokio::time::sleep_until(rollout.next_deadline().unwrap()).await;
     assert!(rollout.is_run_by_reachable_pods(plan) && rollout.out_of_date(&[].into()).is_empty());
-    assert!(matches!(rollout.state_of(plan), RolloutState::OutOfSync(_)), "the status still names it");
+    assert!(matches!(rollout.plan_state(plan), RolloutState::OutOfSync(_)), "the status still names it");
     tokio::time::sleep_until(rollout.next_deadline().unwrap()).await;
     let marked = rollout.out_of_date(&[].into());
     assert_eq!(marked, ["b".into()].into());

@@ -6,7 +6,7 @@ use haptic_api::yaml::{self, InvalidYaml, Position, Step};
 use haptic_model::{Finding, FindingCode};
 use serde_json::Value;
 
-use super::encoding::line_of;
+use super::encoding::last_line_number;
 use crate::FieldLines;
 
 /// A document, or an item of a list document, with the positions of its fields.
@@ -65,10 +65,10 @@ fn read_json(file: &Arc<str>, text: &str, mut visit: impl FnMut(Document)) -> Re
         };
         if !value.is_null() {
             let blank = &source.as_bytes()[..source.len() - source.trim_start().len()];
-            let start = Position { line: lines_before + line_of(blank), column: 1 };
+            let start = Position { line: lines_before + last_line_number(blank), column: 1 };
             visit(Document { value, start, tree, lines_before });
         }
-        lines_before += line_of(source.as_bytes()) - 1;
+        lines_before += last_line_number(source.as_bytes()) - 1;
         offset = stream.byte_offset();
     }
     Ok(())
@@ -104,6 +104,6 @@ impl Document {
     }
 
     pub(super) fn field_lines(&self) -> FieldLines {
-        self.tree.as_ref().map(|tree| FieldLines::of(tree, self.lines_before)).unwrap_or_default()
+        self.tree.as_ref().map(|tree| FieldLines::from_document(tree, self.lines_before)).unwrap_or_default()
     }
 }

@@ -22,14 +22,14 @@ pub(super) fn decode(bytes: Vec<u8>) -> Result<String, InvalidEncoding> {
         [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(&bytes, u16::from_le_bytes),
         _ => String::from_utf8(bytes).map_err(|error| InvalidEncoding {
             encoding: "UTF-8",
-            line: line_of(&error.as_bytes()[..error.utf8_error().valid_up_to()]),
+            line: last_line_number(&error.as_bytes()[..error.utf8_error().valid_up_to()]),
         }),
     };
     text.map(normalize)
 }
 
 /// Returns the line on which the text after `before` starts.
-pub(super) fn line_of(before: &[u8]) -> u32 {
+pub(super) fn last_line_number(before: &[u8]) -> u32 {
     #[allow(clippy::naive_bytecount, reason = "counts at most one file of limited size")]
     let breaks = before.iter().filter(|byte| **byte == b'\n').count();
     u32::try_from(breaks).map_or(u32::MAX, |breaks| breaks.saturating_add(1))
@@ -55,7 +55,7 @@ fn collect(
     for character in characters.chain(rest.first().map(|_| None)) {
         match character {
             Some(character) => text.push(character),
-            None => return Err(InvalidEncoding { encoding, line: line_of(text.as_bytes()) }),
+            None => return Err(InvalidEncoding { encoding, line: last_line_number(text.as_bytes()) }),
         }
     }
     Ok(text)

@@ -73,7 +73,7 @@ impl LastGood {
     pub(super) fn save(&self, manifest: &Path, objects: &[Arc<RawObject>]) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.directory)?;
         let header = Header { path: path::absolute(manifest)?, objects: objects.len() };
-        AtomicFile::new(self.record_of(manifest)?).single_writer().owner_only().write_with(|file| {
+        AtomicFile::new(self.record_path(manifest)?).single_writer().owner_only().write_with(|file| {
             serde_json::to_writer(&mut *file, &header)?;
             for object in objects {
                 write!(file, "\n{} {} {}", object.source.line, object.source.column, object.json())?;
@@ -83,13 +83,13 @@ impl LastGood {
     }
 
     pub(super) fn forget(&self, manifest: &Path) {
-        if let Ok(record) = self.record_of(manifest) {
+        if let Ok(record) = self.record_path(manifest) {
             remove(&record);
         }
     }
 
-    fn record_of(&self, manifest: &Path) -> io::Result<PathBuf> {
-        let digest = Digest::of(path::absolute(manifest)?.as_os_str().as_encoded_bytes());
+    fn record_path(&self, manifest: &Path) -> io::Result<PathBuf> {
+        let digest = Digest::compute(path::absolute(manifest)?.as_os_str().as_encoded_bytes());
         Ok(self.directory.join(digest.to_string()))
     }
 }

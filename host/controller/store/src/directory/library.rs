@@ -65,7 +65,7 @@ fn with_templates(manifest: &Path, library: &RawObject) -> Result<RawObject, Box
             add_test(&mut value, &library.name, &file)?;
             continue;
         }
-        let fields = relative.to_str().and_then(fields_of).ok_or_else(|| {
+        let fields = relative.to_str().and_then(file_field_path).ok_or_else(|| {
             let names = DIRECTORIES.map(|(_, directory, suffix)| format!("{directory}NAME{suffix}")).join(", ");
             let hint = format!("name it {names} or {MAIN_TEMPLATE}, or move it to tests/");
             error(&file, 0, "the file is not part of a library's layout", &hint)
@@ -131,7 +131,7 @@ pub(super) fn has_templates(manifest: &Path) -> bool {
     places.map(|place| manifest.with_file_name(place)).any(|path| path.exists())
 }
 
-fn fields_of(file: &str) -> Option<Vec<&str>> {
+fn file_field_path(file: &str) -> Option<Vec<&str>> {
     if file == MAIN_TEMPLATE {
         return Some(vec!["spec", "haproxyConfig"]);
     }

@@ -134,7 +134,7 @@ pub(super) fn library_files(manifest: &Path) -> io::Result<BTreeMap<PathBuf, Fil
             let metadata = fs::metadata(entry.path());
             match metadata.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))? {
                 metadata if metadata.is_dir() => pending.push(path),
-                metadata => drop(files.insert(path, FileStamp::of(&metadata))),
+                metadata => drop(files.insert(path, FileStamp::from_metadata(&metadata))),
             }
         }
     }
@@ -151,7 +151,7 @@ impl Walk {
         };
         if metadata.is_file() {
             if is_root || is_manifest(path) {
-                self.files.insert(path.to_owned(), FileStamp::of_manifest(path, &metadata));
+                self.files.insert(path.to_owned(), FileStamp::for_manifest(path, &metadata));
             }
         } else if metadata.is_dir() && (is_root || !is_marked(path)) {
             if library_manifest(path).is_file() {
@@ -208,15 +208,15 @@ impl FileStamp {
         self.inode == other.inode
     }
 
-    fn of_manifest(path: &Path, metadata: &Metadata) -> Self {
+    fn for_manifest(path: &Path, metadata: &Metadata) -> Self {
         if !is_library_manifest(path) {
-            return Self::of(metadata);
+            return Self::from_metadata(metadata);
         }
         let templates = BuildHasherDefault::<DefaultHasher>::default().hash_one(library_files(path).ok());
-        Self { templates, ..Self::of(metadata) }
+        Self { templates, ..Self::from_metadata(metadata) }
     }
 
-    fn of(metadata: &Metadata) -> Self {
+    fn from_metadata(metadata: &Metadata) -> Self {
         Self {
             modified: (metadata.mtime(), metadata.mtime_nsec()),
             changed: (metadata.ctime(), metadata.ctime_nsec()),
@@ -254,7 +254,7 @@ fn try_read(path: &Path) -> io::Result<Read> {
         return Ok(Read::Gone);
     }
     let file = File::open(path)?;
-    let stamp = FileStamp::of_manifest(path, &file.metadata()?);
+    let stamp = FileStamp::for_manifest(path, &file.metadata()?);
     let mut bytes = Vec::new();
     if stamp.size <= MAX_FILE_BYTES {
         file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;

@@ -51,8 +51,8 @@ fn infers_kind_from_plural_name() {
         ("HTTPRoute", "httproutes"),
     ];
     for (kind, plural) in cases {
-        assert_eq!(plural_of(kind), plural);
-        assert_eq!(kind_of(plural), kind);
+        assert_eq!(pluralize(kind), plural);
+        assert_eq!(guess_kind(plural), kind);
     }
 }
 

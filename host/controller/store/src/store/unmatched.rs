@@ -11,7 +11,7 @@ use strsim::damerau_levenshtein;
 use super::{Changed, Resource};
 use crate::{
     RawChange, RawKey, WatchedResource,
-    resource::{group_of, plural_of},
+    resource::{api_group, pluralize},
 };
 
 /// The resources that can be watched in the built-in groups that templates commonly read.
@@ -73,14 +73,14 @@ impl Unmatched {
     fn check(&self, spec: &WatchedResource) -> Option<Finding> {
         let built_in = built_in(spec);
         let exists = built_in.is_some_and(|plurals| plurals.split(' ').any(|plural| plural == spec.resources));
-        if exists && spec.kind.as_ref().is_none_or(|kind| plural_of(kind) == spec.resources) {
+        if exists && spec.kind.as_ref().is_none_or(|kind| pluralize(kind) == spec.resources) {
             return None;
         }
         let subject = format!("watchedResources.{} ({} in {})", spec.name, spec.resources, spec.versions.join(" or "));
         let about = |finding: Finding, (key, source): (&RawKey, &SourceLocation)| {
             let group = if key.group.is_empty() { "the core group" } else { &*key.group };
             let kind = &key.kind;
-            let plural = plural_of(&key.kind);
+            let plural = pluralize(&key.kind);
             finding
                 .about(Some(ObjectRef::new(kind, &key.namespace, &key.name)))
                 .at(Arc::clone(&source.file), source.line, source.column)
@@ -109,7 +109,7 @@ impl Unmatched {
 }
 
 fn groups(spec: &WatchedResource) -> impl Iterator<Item = &str> {
-    spec.versions.iter().map(|version| group_of(version))
+    spec.versions.iter().map(|version| api_group(version))
 }
 
 /// Returns the resources of the group, if it is built in.
@@ -127,7 +127,7 @@ fn is_misspelt(spec: &WatchedResource, key: &RawKey) -> bool {
             && spec.is_kind(&key.kind)
             && groups(spec).any(|group| is_near(group, &key.group));
     }
-    [plural_of(&key.kind), format!("{}s", key.kind), key.kind.to_string()]
+    [pluralize(&key.kind), format!("{}s", key.kind), key.kind.to_string()]
         .iter()
         .any(|plural| is_near(plural, &spec.resources))
         || spec.kind.as_ref().is_some_and(|kind| is_near(kind, &key.kind))

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use haptic_model::{Finding, FindingCode};
 
-use crate::{RawObject, WatchedResource, group_of};
+use crate::{RawObject, WatchedResource, api_group};
 
 /// Returns a finding if `object` appears to be meant for `resource` but has a different API version.
 pub(super) fn mismatch(resource: &WatchedResource, object: &RawObject) -> Option<Finding> {
     let preferred = resource.versions.first()?;
-    let watched = group_of(preferred);
+    let watched = api_group(preferred);
     let written = object.group();
     // Custom groups always contain a dot, and may reuse the name of a built-in kind: Knative has a `Service`.
     let is_built_in = !watched.contains('.') || watched.ends_with(".k8s.io");

@@ -5,7 +5,7 @@ use haptic_kubernetes::{Api, ApiError, Objects};
 use haptic_util::json::items;
 use serde_json::{Value, json};
 
-use super::name_of;
+use super::object_name;
 use crate::doctor::Report;
 
 pub(super) async fn check(api: &Api, report: &mut Report) -> Result<(), ApiError> {
@@ -14,7 +14,7 @@ pub(super) async fn check(api: &Api, report: &mut Report) -> Result<(), ApiError
     let mut outdated = Vec::new();
     let next_step = "install or upgrade the chart haptic-crds, or run `haptic crds | kubectl apply --server-side -f -`";
     for own in haptic_api::crds().iter().map(|definition| json!(definition)).chain([route_policy::definition()]) {
-        let name = name_of(&own);
+        let name = object_name(&own);
         match definitions.get(name).await? {
             None if own["spec"]["names"]["kind"] == route_policy::KIND => {
                 report.warn("CRDs", format!("{name} is not installed; only RoutePolicies need it"), next_step);

@@ -27,7 +27,7 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
         name: (*name).to_owned(),
         certificates: None,
     };
-    let access = match Access::of(&config_objects(installation).await?, names) {
+    let access = match Access::from_objects(&config_objects(installation).await?, names) {
         Ok(access) => access,
         Err(findings) => {
             let cause = findings.first().map(ToString::to_string).unwrap_or_default();

@@ -3,7 +3,7 @@
 use haptic_util::json::{items, text};
 use serde_json::Value;
 
-use super::{Installation, name_of};
+use super::{Installation, object_name};
 use crate::doctor::Report;
 
 pub(super) fn check(installation: &Installation<'_>, report: &mut Report) {
@@ -32,7 +32,7 @@ pub(super) fn check(installation: &Installation<'_>, report: &mut Report) {
 }
 
 fn check_pod(pod: &Value, namespace: &str, report: &mut Report) {
-    let name = name_of(pod);
+    let name = object_name(pod);
     let conditions = items(&pod["status"]["conditions"]);
     let containers = items(&pod["status"]["containerStatuses"]);
     if !conditions.iter().any(|condition| condition["type"] == "Ready" && condition["status"] == "True") {

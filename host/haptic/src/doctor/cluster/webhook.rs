@@ -4,7 +4,7 @@ use haptic_kubernetes::{ApiError, ListContent, Objects};
 use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
-use super::{Installation, has_labels, name_of};
+use super::{Installation, has_labels, object_name};
 use crate::doctor::Report;
 
 const NETWORKING: &str = "networking.k8s.io/v1";
@@ -16,7 +16,7 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
     let services = installation.objects("v1", "services").list("", ListContent::Whole).await?;
     let selects_controller =
         |service: &&Value| installation.controllers.iter().any(|pod| has_labels(pod, &service["spec"]["selector"]));
-    let services: Vec<_> = services.iter().filter(selects_controller).map(name_of).collect();
+    let services: Vec<_> = services.iter().filter(selects_controller).map(object_name).collect();
     let configurations = Objects::in_cluster(api, "admissionregistration.k8s.io/v1", "validatingwebhookconfigurations");
     let configurations = configurations.list("", ListContent::Whole).await?;
     let is_own = |webhook: &&Value| {
@@ -43,7 +43,7 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
     let ingress = json!({
         "apiVersion": NETWORKING, "kind": "Ingress",
         "metadata": { "generateName": "haptic-doctor-", "annotations": { "haptic.rs/timeout-server": "invalid" } },
-        "spec": { "ingressClassName": name_of(class), "defaultBackend": { "service": { "name": "none", "port": { "number": 1 } } } },
+        "spec": { "ingressClassName": object_name(class), "defaultBackend": { "service": { "name": "none", "port": { "number": 1 } } } },
     });
     match Objects::in_namespace(api, NETWORKING, "ingresses", target).create_dry_run(&ingress).await {
         Err(ApiError::Rejected(response)) if response.message.contains("haptic.rs/timeout-server") => {

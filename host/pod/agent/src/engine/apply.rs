@@ -54,7 +54,7 @@ impl From<ApplyRejection> for ApplyError {
 // === impl ApplySummary ===
 
 impl ApplySummary {
-    pub(crate) fn of(body: &ApplyBody) -> Self {
+    pub(crate) fn from_body(body: &ApplyBody) -> Self {
         let manifest = &body.manifest;
         Self {
             plan: manifest.plan_id,

@@ -78,10 +78,10 @@ impl AgentTask {
         }
         let budget = self.sizing.limits.memory_bytes? / 100 * percent;
         // The master's resident memory includes the program and its libraries, which the workers share.
-        let host = self.request_host.table().pid().map_or(0, |pid| Memory::of(pid).private);
-        let fixed = Memory::of(std::process::id()).resident + Memory::of(running.master.pid).resident + host;
-        let current = Memory::of(running.worker.pid).private * (1 + new_workers as u64);
-        let old: u64 = self.old_workers.iter().map(|worker| Memory::of(worker.pid).private).sum();
+        let host = self.request_host.table().pid().map_or(0, |pid| Memory::read(pid).private);
+        let fixed = Memory::read(std::process::id()).resident + Memory::read(running.master.pid).resident + host;
+        let current = Memory::read(running.worker.pid).private * (1 + new_workers as u64);
+        let old: u64 = self.old_workers.iter().map(|worker| Memory::read(worker.pid).private).sum();
         (fixed + current + old > budget).then_some(StopReason::Memory)
     }
 

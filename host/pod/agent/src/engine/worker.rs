@@ -81,7 +81,7 @@ impl AgentTask {
             return Some(identity(known.worker));
         }
         let seen = match self.inspector.worker_pid().await {
-            Ok(pid) => ProcessIdentity::of(pid),
+            Ok(pid) => ProcessIdentity::read(pid),
             Err(_) if !known.master.is_alive() => {
                 self.set_running(None);
                 // `set_running` also cancelled the wait for the master's exit, so schedule the restart here.

@@ -48,7 +48,7 @@ impl CheckFile {
             plugin.iter().flat_map(|plugin| plugin.data.values()).filter_map(|digest| digest.parse().ok()).collect();
         let identities =
             spec.iter().flat_map(|spec| spec.key_sources().into_iter().map(|source| source.identity(&spec.tenant)));
-        let key_sources = identities.map(|identity| Digest::of(identity.as_bytes())).collect();
+        let key_sources = identities.map(|identity| Digest::compute(identity.as_bytes())).collect();
         let owner = serde_json::from_slice(content).unwrap_or_default();
         Self { path: path.clone(), digest, spec, module, data, key_sources, owner }
     }

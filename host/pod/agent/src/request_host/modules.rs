@@ -62,7 +62,7 @@ impl ModuleStore {
 
     /// Verifies and stores a module. This is a blocking call.
     pub(crate) fn put(&self, digest: Digest, module: &[u8]) -> Result<(), AgentError> {
-        if Digest::of(module) != digest {
+        if Digest::compute(module) != digest {
             return Err(AgentError::ModuleDigest(digest));
         }
         let path = self.path(digest);
@@ -74,7 +74,7 @@ impl ModuleStore {
     /// Reads and verifies a module. A damaged one is removed, so that the controller sends it again. This is a blocking
     /// call.
     pub(super) fn read(&self, digest: Digest) -> Option<Vec<u8>> {
-        let module = fs::read(self.path(digest)).ok().filter(|module| Digest::of(module) == digest);
+        let module = fs::read(self.path(digest)).ok().filter(|module| Digest::compute(module) == digest);
         if module.is_none() && self.modules.lock().remove(&digest).is_some() {
             warn!(module = digest.short(), "a stored module is missing or damaged");
             self.remove_file(digest);
@@ -140,8 +140,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let open = || ModuleStore::open(directory.path().to_owned()).unwrap();
         let store = open();
-        let digest = Digest::of(b"module");
-        let other = Digest::of(b"other");
+        let digest = Digest::compute(b"module");
+        let other = Digest::compute(b"other");
         store.put_image(digest, b"code").unwrap();
         store.put(digest, b"module").unwrap();
         assert_eq!(open().read_image(digest).unwrap(), b"code");

@@ -210,7 +210,7 @@ impl Supervisor {
     /// Stores the keys that the host has fetched, and passes it those that it lacks and another pod has fetched.
     async fn poll_keys(&self, host: &mut HostProcess) -> Result<(), HostFailure> {
         let report = host.poll_keys(self.hang_timeout).await?;
-        self.keys.add(report.fetched, |source| self.table.borrow().tenant_of(source));
+        self.keys.add(report.fetched, |source| self.table.borrow().source_tenant(source));
         for missing in &report.missing {
             self.offer_keys(host, Digest::from_bytes(missing.source)).await?;
         }

@@ -130,7 +130,7 @@ impl Table {
     }
 
     /// Returns the namespace of the checks that use a source of keys.
-    pub(super) fn tenant_of(&self, source: Digest) -> Option<String> {
+    pub(super) fn source_tenant(&self, source: Digest) -> Option<String> {
         Some(self.files.get(self.key_users.get(&source)?.first()?)?.owner.tenant.clone())
     }
 
@@ -298,7 +298,7 @@ mod tests {
 
     fn file(id: usize, content: &str) -> CheckFile {
         let path = FilePath::new(&format!("general/request-checks/{id}.json")).unwrap();
-        CheckFile::parse(&path, Digest::of(content.as_bytes()), content.as_bytes())
+        CheckFile::parse(&path, Digest::compute(content.as_bytes()), content.as_bytes())
     }
 
     #[test]
@@ -328,8 +328,8 @@ mod tests {
             file(id, &spec.to_string())
         };
         let mut table = Table::default();
-        let old = Digest::of(b"old");
-        let new = Digest::of(b"new");
+        let old = Digest::compute(b"old");
+        let new = Digest::compute(b"new");
         let upgraded = check(2, new, "{}");
         table.set(check(1, old, "{}"));
         table.set(upgraded.clone());

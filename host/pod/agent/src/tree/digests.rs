@@ -97,8 +97,8 @@ mod tests {
     #[test]
     fn predicts_the_digest_of_the_changed_tree_without_hashing_a_long_list() {
         let path = |number: usize| FilePath::new(&number.to_string()).unwrap();
-        let old = Digest::of(b"old");
-        let new = Digest::of(b"new");
+        let old = Digest::compute(b"old");
+        let new = Digest::compute(b"new");
         let hashed = [5, SetHash::MAX_LISTED, 200, 900].map(|size| {
             let mut before = FileDigests::default();
             let mut after = FileDigests::default();

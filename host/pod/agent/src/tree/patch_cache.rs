@@ -28,7 +28,7 @@ impl PatchCache {
     pub(super) fn read(&self, base: &Path, path: &FilePath) -> io::Result<Content> {
         let file = base.join(path.as_str());
         match self.files.get(path) {
-            Some((stamp, cached)) if Stamp::of(&file).as_ref() == Some(stamp) => Ok(cached.clone()),
+            Some((stamp, cached)) if Stamp::from_file(&file).as_ref() == Some(stamp) => Ok(cached.clone()),
             _ => read(&file),
         }
     }
@@ -38,7 +38,7 @@ impl PatchCache {
         let used: usize = self.files.values().map(|(_, cached)| cached.len()).sum();
         if content.is_large()
             && used + content.len() <= MAX_BYTES
-            && let Some(stamp) = Stamp::of(&base.join(path.as_str()))
+            && let Some(stamp) = Stamp::from_file(&base.join(path.as_str()))
         {
             self.files.insert(path.clone(), (stamp, content.clone()));
         }
@@ -57,7 +57,7 @@ pub(super) fn read(file: &Path) -> io::Result<Content> {
 // === impl Stamp ===
 
 impl Stamp {
-    fn of(file: &Path) -> Option<Self> {
+    fn from_file(file: &Path) -> Option<Self> {
         let metadata = fs::metadata(file).ok()?;
         Some(Self { inode: metadata.ino(), size: metadata.len(), modified: metadata.modified().ok()? })
     }

@@ -201,7 +201,7 @@ impl Pod {
         let mut contents = Vec::new();
         let mut files = Vec::new();
         for (path, kind, content) in &set.files {
-            let digest = Digest::of(content);
+            let digest = Digest::compute(content);
             if state.files.get(path) != Some(&digest) {
                 parts.push(path.clone());
                 contents.push(content.clone());
@@ -338,9 +338,9 @@ impl Set {
         let mut all = Vec::new();
         for (path, _, content) in &self.files {
             all.extend_from_slice(path.as_str().as_bytes());
-            all.extend_from_slice(Digest::of(content).as_bytes());
+            all.extend_from_slice(Digest::compute(content).as_bytes());
         }
-        PlanId(Digest::of(&all))
+        PlanId(Digest::compute(&all))
     }
 }
 

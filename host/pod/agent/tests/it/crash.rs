@@ -174,7 +174,7 @@ async fn master_that_dies_between_applies_restarts_from_the_applied_set() {
         })
         .await;
         assert_settled(&pod, &new, &new, version).await;
-        assert!(ProcessIdentity::of(master.pid) != Some(master));
+        assert!(ProcessIdentity::read(master.pid) != Some(master));
     }
 }
 

@@ -35,7 +35,7 @@ async fn rejects_stale_epoch_wrong_plan_wrong_worker_and_missing_content() {
     assert_eq!(expect_conflict(&pod, &stale, &parts).await.reason, ConflictReason::StaleEpoch);
 
     let mut other_plan = good.clone();
-    other_plan.expected_plan = Some(PlanId(Digest::of(b"another")));
+    other_plan.expected_plan = Some(PlanId(Digest::compute(b"another")));
     let conflict = expect_conflict(&pod, &other_plan, &parts).await;
     assert_eq!(conflict.reason, ConflictReason::PrevMismatch);
     assert_eq!(conflict.state.applied_plan, before.applied_plan, "the response includes the baseline to diff against");
@@ -92,7 +92,7 @@ async fn stores_only_the_document_of_the_applied_plan() {
     let (mut pod, set) = serving().await;
     let document = Bytes::from_static(br#"{"schema_version":1}"#);
     assert!(pod.client().put_plan(set.plan(), document.clone()).await.unwrap());
-    assert!(!pod.client().put_plan(PlanId(Digest::of(b"another")), document).await.unwrap());
+    assert!(!pod.client().put_plan(PlanId(Digest::compute(b"another")), document).await.unwrap());
     assert_eq!(pod.client().state(true).await.unwrap().plan.unwrap()["schema_version"], 1);
     assert_eq!(pod.client().state(false).await.unwrap().plan, None);
     let next = set.with("note.txt", FileKind::General, "next");
@@ -120,12 +120,12 @@ async fn applies_a_patch_and_requests_full_content_when_the_base_differs() {
     let next = set.with("note.txt", FileKind::General, "one 2 three");
     let (mut manifest, _) = pod.manifest(&next, ApplyMode::Auto, Vec::new()).await;
     let note = manifest.files.iter_mut().find(|file| file.path.as_str() == "note.txt").unwrap();
-    let base = Digest::of(b"one two three");
+    let base = Digest::compute(b"one two three");
     note.patch = Some(FilePatch { base, offset: 4, replaced: 3, length: 1 });
     let part = [Bytes::from_static(b"2")];
 
     for wrong in [
-        FilePatch { base: Digest::of(b"other"), offset: 4, replaced: 3, length: 1 },
+        FilePatch { base: Digest::compute(b"other"), offset: 4, replaced: 3, length: 1 },
         FilePatch { base, offset: 5, replaced: 3, length: 1 },
         FilePatch { base, offset: 4, replaced: u64::MAX, length: 1 },
     ] {
@@ -164,7 +164,7 @@ async fn detects_externally_modified_configuration_before_running_operations() {
         Op::MapDel { map, key: "one.test".into() },
     ];
     let (mut manifest, mut parts) = pod.manifest(&next, ApplyMode::Auto, ops).await;
-    let patch = FilePatch { base: Digest::of(text.as_bytes()), offset: text.len() as u64, replaced: 0, length: 7 };
+    let patch = FilePatch { base: Digest::compute(text.as_bytes()), offset: text.len() as u64, replaced: 0, length: 7 };
     manifest.files.iter_mut().find(|file| file.path.as_str() == "haproxy.cfg").unwrap().patch = Some(patch);
     let position = manifest.parts.iter().position(|part| part.as_str() == "haproxy.cfg").unwrap();
     parts[position] = Bytes::from_static(b"# next\n");

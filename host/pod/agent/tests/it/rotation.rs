@@ -93,7 +93,7 @@ async fn until_presented(service: &Service, agent: &Issued, trusts: &str, contro
 async fn certificate_and_ca_rotation_under_load_fail_no_request() {
     let old = Authority::new("old CA").unwrap();
     let new = Authority::new("new CA").unwrap();
-    let mut service = Service::of(&old).await;
+    let mut service = Service::with_ca(&old).await;
     let mut controller = old.issue(&Subject::controller()).unwrap();
     let identity = identity(&controller, old.pem());
     let address = service.address;
@@ -136,7 +136,7 @@ async fn certificate_and_ca_rotation_under_load_fail_no_request() {
 #[ignore = "make test"]
 async fn existing_connection_survives_certificate_rotation() {
     let ca = Authority::new("test CA").unwrap();
-    let mut service = Service::of(&ca).await;
+    let mut service = Service::with_ca(&ca).await;
     let controller = ca.issue(&Subject::controller()).unwrap();
     let client = RawClient { trusts: ca.pem(), presents: Some(&controller), version: &TLS13 };
     let mut connection = service.raw(client).await.unwrap();
@@ -153,7 +153,7 @@ async fn existing_connection_survives_certificate_rotation() {
 #[ignore = "make test"]
 async fn keeps_the_old_certificate_until_the_new_pair_is_complete() {
     let ca = Authority::new("test CA").unwrap();
-    let mut service = Service::of(&ca).await;
+    let mut service = Service::with_ca(&ca).await;
     let controller = ca.issue(&Subject::controller()).unwrap();
     let before = presented_certificate(&service, ca.pem(), &controller).await.unwrap();
     let agent = ca.issue(&Subject::agent()).unwrap();

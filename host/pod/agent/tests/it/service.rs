@@ -38,7 +38,7 @@ pub(crate) struct Service {
 
 impl Service {
     /// Starts an agent with a certificate from `ca` that accepts controllers of the same CA.
-    pub(crate) async fn of(ca: &Authority) -> Self {
+    pub(crate) async fn with_ca(ca: &Authority) -> Self {
         Self::start(&ca.issue(&Subject::agent()).unwrap(), ca.pem(), "127.0.0.1:0".parse().unwrap()).await
     }
 
@@ -121,7 +121,7 @@ pub(crate) fn identity(pair: &Issued, ca: &str) -> Arc<ClientIdentity> {
     Arc::new(ClientIdentity::new(&credentials(pair, ca)).unwrap())
 }
 
-pub(crate) fn controller_of(ca: &Authority) -> Arc<ClientIdentity> {
+pub(crate) fn controller_identity(ca: &Authority) -> Arc<ClientIdentity> {
     identity(&ca.issue(&Subject::controller()).unwrap(), ca.pem())
 }
 

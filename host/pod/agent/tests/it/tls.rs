@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     authority::{Authority, Issued, SecretVolume, Subject, Validity},
     common::{binary, until},
-    service::{RawClient, Service, chain, controller_of, files, http_get, identity, key},
+    service::{RawClient, Service, chain, controller_identity, files, http_get, identity, key},
 };
 
 fn test_ca() -> Authority {
@@ -36,8 +36,8 @@ fn test_ca() -> Authority {
 #[ignore = "make test"]
 async fn controller_connects_to_an_agent_of_the_same_ca() {
     let ca = test_ca();
-    let service = Service::of(&ca).await;
-    let client = service.client(controller_of(&ca));
+    let service = Service::with_ca(&ca).await;
+    let client = service.client(controller_identity(&ca));
     for _ in 0..3 {
         assert_eq!(client.state(false).await.unwrap().applied_plan, None);
     }
@@ -69,7 +69,7 @@ async fn imposter(pair: &Issued) -> SocketAddr {
 /// Returns the error with which a valid controller rejects a server that has this certificate.
 async fn rejects_agent(ca: &Authority, subject: &Subject) -> HandshakeError {
     let address = imposter(&ca.issue(subject).unwrap()).await;
-    handshake_error(AgentClient::tls(address, controller_of(ca)).state(false).await.unwrap_err())
+    handshake_error(AgentClient::tls(address, controller_identity(ca)).state(false).await.unwrap_err())
 }
 
 fn handshake_error(error: ClientError) -> HandshakeError {
@@ -106,7 +106,7 @@ async fn controller_distinguishes_agent_certificate_errors() {
 
     for other in [test_ca(), Authority::new("another CA").unwrap()] {
         let address = imposter(&other.issue(&Subject::agent()).unwrap()).await;
-        let error = AgentClient::tls(address, controller_of(&ca)).state(false).await.unwrap_err();
+        let error = AgentClient::tls(address, controller_identity(&ca)).state(false).await.unwrap_err();
         let error = handshake_error(error);
         assert!(
             matches!(&error, HandshakeError::Untrusted { source: rustls::Error::InvalidCertificate(reason) }
@@ -125,7 +125,7 @@ async fn rejected_by_agent(service: &Service, pair: &Issued, trusts: &Authority)
 #[ignore = "make test"]
 async fn controller_reports_why_the_agent_rejected_it() {
     let ca = test_ca();
-    let service = Service::of(&ca).await;
+    let service = Service::with_ca(&ca).await;
     let rejection = async |subject: Subject| rejected_by_agent(&service, &ca.issue(&subject).unwrap(), &ca).await;
 
     let error = rejection(Subject::controller().named("somebody")).await;
@@ -160,7 +160,7 @@ async fn alert(service: &Service, client: RawClient<'_>) -> AlertDescription {
 #[ignore = "make test"]
 async fn agent_rejects_clients_with_wrong_identity_or_tls_version() {
     let ca = test_ca();
-    let service = Service::of(&ca).await;
+    let service = Service::with_ca(&ca).await;
     let controller = ca.issue(&Subject::controller()).unwrap();
     let valid = RawClient { trusts: ca.pem(), presents: Some(&controller), version: &TLS13 };
     assert_eq!(
@@ -189,7 +189,7 @@ async fn agent_rejects_clients_with_wrong_identity_or_tls_version() {
 #[ignore = "make test"]
 async fn non_tls_peers_and_closed_ports_are_errors() {
     let ca = test_ca();
-    let service = Service::of(&ca).await;
+    let service = Service::with_ca(&ca).await;
     let mut plain = TcpStream::connect(service.address).await.unwrap();
     plain.write_all(b"GET /v1/state HTTP/1.1\r\nHost: agent\r\n\r\n").await.unwrap();
     let mut response = Vec::new();
@@ -203,12 +203,12 @@ async fn non_tls_peers_and_closed_ports_are_errors() {
             let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
         }
     });
-    let error = AgentClient::tls(address, controller_of(&ca)).state(false).await.unwrap_err();
+    let error = AgentClient::tls(address, controller_identity(&ca)).state(false).await.unwrap_err();
     assert!(matches!(handshake_error(error), HandshakeError::Protocol { .. }));
 
     // The listener is dropped immediately, so the port is closed.
     let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    let error = AgentClient::tls(closed, controller_of(&ca)).state(false).await.unwrap_err();
+    let error = AgentClient::tls(closed, controller_identity(&ca)).state(false).await.unwrap_err();
     assert!(matches!(&error, ClientError::Connect { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused));
     assert!(error.is_unsent());
 }
@@ -217,7 +217,7 @@ async fn non_tls_peers_and_closed_ports_are_errors() {
 #[ignore = "make test"]
 async fn idle_unauthenticated_connections_do_not_lock_out_the_controller() {
     let ca = test_ca();
-    let service = Service::of(&ca).await;
+    let service = Service::with_ca(&ca).await;
     let mut idle = Vec::new();
     for number in 0..3 * MAX_CONNECTIONS {
         let mut stream = TcpStream::connect(service.address).await.unwrap();
@@ -227,7 +227,7 @@ async fn idle_unauthenticated_connections_do_not_lock_out_the_controller() {
         }
         idle.push(stream);
     }
-    let client = service.client(controller_of(&ca));
+    let client = service.client(controller_identity(&ca));
     client.state(false).await.unwrap();
     // The newest connections displaced the oldest ones.
     assert_eq!(idle[0].read(&mut [0; 1]).await.unwrap(), 0);
@@ -237,8 +237,8 @@ async fn idle_unauthenticated_connections_do_not_lock_out_the_controller() {
 #[ignore = "make test"]
 async fn a_client_survives_the_restart_of_its_agent() {
     let ca = test_ca();
-    let service = Service::of(&ca).await;
-    let client = service.client(controller_of(&ca));
+    let service = Service::with_ca(&ca).await;
+    let client = service.client(controller_identity(&ca));
     client.state(false).await.unwrap();
     let address = service.address;
     service.stop().await;

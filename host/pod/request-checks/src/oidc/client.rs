@@ -159,7 +159,7 @@ impl Client {
             other => other,
         })?;
         let id_token = tokens.text("id_token").ok_or_else(|| invalid_id_token("it is missing"))?;
-        self.reject_other_tenant(metadata, issuer_of(&unverified_claims(id_token.as_bytes())).unwrap_or_default())?;
+        self.reject_other_tenant(metadata, token_issuer(&unverified_claims(id_token.as_bytes())).unwrap_or_default())?;
         let claims = self.verify_id_token(id_token).await?;
         if claims.get("nonce").and_then(Value::as_str) != Some(&login.nonce) {
             return Err(invalid_id_token("its nonce is from another login"));
@@ -269,9 +269,9 @@ impl Client {
     }
 
     /// Returns whether the policy lists the tenant of a session's claims.
-    pub(super) fn has_tenant_of(&self, claims: &Claims) -> bool {
+    pub(super) fn has_allowed_tenant(&self, claims: &Claims) -> bool {
         let is_listed = |issuer: &str| issuer.split('/').any(|part| self.tenants.iter().any(|tenant| tenant == part));
-        self.tenants.is_empty() || issuer_of(claims).is_some_and(is_listed)
+        self.tenants.is_empty() || token_issuer(claims).is_some_and(is_listed)
     }
 
     /// Fails if the issuer is that of one of the provider's tenants, and the policy does not list it.
@@ -347,7 +347,7 @@ impl Client {
         let issuers = self.issuers(&snapshot.metadata);
         let rules = adapt(TokenRules::new(&issuers, std::slice::from_ref(&self.id), &[algorithm]));
         let result = if algorithm.family() == AlgorithmFamily::Hmac {
-            rules.verify(token, &KeySet::of_secret(&self.secret))
+            rules.verify(token, &KeySet::from_secret(&self.secret))
         } else {
             self.provider.verify(token, &rules, &mut snapshot, token.len()).await?
         };
@@ -457,14 +457,14 @@ impl Tokens {
     }
 }
 
-fn issuer_of(claims: &Claims) -> Option<&str> {
+fn token_issuer(claims: &Claims) -> Option<&str> {
     claims.get("iss")?.as_str()
 }
 
 /// A subject is unique only for its issuer. Google has two spellings, and a reduced session lacks a long one.
 fn is_same_user(known: &Claims, other: &Claims) -> bool {
     let [known_issuer, issuer] =
-        [known, other].map(|client| issuer_of(client).map(|issuer| issuer.trim_start_matches("https://")));
+        [known, other].map(|client| token_issuer(client).map(|issuer| issuer.trim_start_matches("https://")));
     known.get("sub") == other.get("sub") && (known_issuer.is_none() || known_issuer == issuer)
 }
 

@@ -131,10 +131,12 @@ impl Visit<'_> {
         let is_recent = |login: &Login| now_ms() < login.began_at.saturating_add(LOGIN_SECONDS * 1000);
         let Some(login) = self.begun_login().filter(is_recent) else {
             let cause = "The login has expired, or this browser did not begin it or blocks its cookie.";
-            return Ok(self.abandon(400, cause, &self.url_of(&self.return_path()), Vec::new()).await);
+            return Ok(self.abandon(400, cause, &self.absolute_url(&self.return_path()), Vec::new()).await);
         };
-        let url =
-            login.origin.as_ref().map_or_else(|| self.url_of(&login.target), |origin| url_on(origin, &login.target));
+        let url = login
+            .origin
+            .as_ref()
+            .map_or_else(|| self.absolute_url(&login.target), |origin| url_on(origin, &login.target));
         let mut cookies = self.cookies.clear_login(&self.parameter("state").unwrap_or_default());
         let Some(code) = self.parameter("code") else {
             let parts = ["error", "error_description"].into_iter().filter_map(|name| self.parameter(name));
@@ -192,9 +194,9 @@ impl Visit<'_> {
                 .map(str::to_owned)
         };
         let is_page = |target: &String| {
-            let url = self.url_of(target);
+            let url = self.absolute_url(target);
             target.starts_with('/')
-                && own_paths.iter().all(|own| url.split(['?', '#']).next() != Some(&self.url_of(own)))
+                && own_paths.iter().all(|own| url.split(['?', '#']).next() != Some(&self.absolute_url(own)))
         };
         wanted.filter(is_page).unwrap_or_else(|| self.home())
     }

@@ -41,8 +41,8 @@ impl Visit<'_> {
             .oidc
             .post_logout_url
             .as_ref()
-            .map(|url| if url.starts_with('/') { self.url_of(url) } else { url.clone() });
-        cookies.extend(target.as_deref().and_then(page_of).map(|page| self.cookies.set_logout_page(&page)));
+            .map(|url| if url.starts_with('/') { self.absolute_url(url) } else { url.clone() });
+        cookies.extend(target.as_deref().and_then(strip_query).map(|page| self.cookies.set_logout_page(&page)));
         let logout = timeout(MAX_WAIT, client.logout_request(session.as_ref(), target.as_deref()));
         match (tokio::join!(logout, revoke).0, &target) {
             (Ok(Some((url, fields))), _) => pages::submit(url, &fields, cookies),
@@ -53,7 +53,7 @@ impl Visit<'_> {
 
     /// Returns whether the browser has logged out, and requests the page at which that ends.
     pub(super) fn ends_logout(&self) -> bool {
-        page_of(&self.url_of(&self.request.target)).is_some_and(|page| self.cookies.is_logout_page(&page))
+        strip_query(&self.absolute_url(&self.request.target)).is_some_and(|page| self.cookies.is_logout_page(&page))
     }
 
     pub(super) fn logged_out(&self) -> Page {
@@ -62,7 +62,7 @@ impl Visit<'_> {
 }
 
 /// Returns a URL's host and path. A provider may add a query.
-fn page_of(url: &str) -> Option<String> {
+fn strip_query(url: &str) -> Option<String> {
     let url = Url::parse(url).ok()?;
     Some(format!("{}{}", url.host_str()?, url.path()))
 }

@@ -133,7 +133,7 @@ async fn refresh_once(client: &Arc<Client>, storage: &Storage, cipher: &Cipher, 
                     tracing::debug!(policy = %client.policy, %error, "cannot refresh a session");
                 }
                 let bytes = result.iter().flatten().map(Session::memory_bytes).sum::<usize>();
-                sender.send_replace(Some((Instant::now() + lifetime_of(&result), result)));
+                sender.send_replace(Some((Instant::now() + result_lifetime(&result), result)));
                 storage.caches.refreshes.lock().insert(key, sender.subscribe(), 1024 + bytes);
             });
             refresh
@@ -156,7 +156,7 @@ async fn refresh_among_pods(client: &Client, entry: &Entry<'_>, session: &Sessio
     match &result {
         Ok(newer) => {
             let bytes = newer.as_ref().map_or(ENDED.to_vec(), Session::to_bytes);
-            let _ = entry.set(&bytes, lifetime_of(&result), None).await;
+            let _ = entry.set(&bytes, result_lifetime(&result), None).await;
         }
         Err(_) => entry.delete().await.unwrap_or_default(),
     }
@@ -164,7 +164,7 @@ async fn refresh_among_pods(client: &Client, entry: &Entry<'_>, session: &Sessio
 }
 
 /// A session that has ended keeps its used refresh token, so that result is kept longest.
-fn lifetime_of(result: &RefreshResult) -> Duration {
+fn result_lifetime(result: &RefreshResult) -> Duration {
     match result {
         Ok(Some(newer)) => Duration::from_millis(newer.expires_at.saturating_sub(now_ms()))
             .clamp(MIN_RESULT_LIFETIME, MAX_RESULT_LIFETIME),

@@ -125,7 +125,7 @@ impl<'a> Visit<'a> {
 
     fn admit(&self, session: &Session, cookies: Headers) -> Result<Decision, LoginError> {
         let claims = session.claims();
-        if !self.oidc.client.has_tenant_of(&claims) {
+        if !self.oidc.client.has_allowed_tenant(&claims) {
             return Ok(self.no_access(&LoginError::OtherTenant.to_string()).respond(cookies));
         }
         if let Some(reason) = self.oidc.client.claim_rules.unmet_by(&claims) {
@@ -177,7 +177,7 @@ impl<'a> Visit<'a> {
     }
 
     /// Returns the URL of a target on the request's host.
-    pub(super) fn url_of(&self, target: &str) -> String {
+    pub(super) fn absolute_url(&self, target: &str) -> String {
         url_on(&self.callback.origin().ascii_serialization(), target)
     }
 

@@ -41,7 +41,7 @@ pub(crate) struct Metadata {
 }
 
 /// Returns `None` for keys from the future, whose age is unknown.
-pub(super) fn age_of(keys: &FetchedKeys) -> Option<Duration> {
+pub(super) fn keys_age(keys: &FetchedKeys) -> Option<Duration> {
     let now = unix_time();
     let fetched_at = Duration::from_millis(keys.fetched_at_ms);
     (fetched_at <= now + Duration::from_secs(LEEWAY_SECONDS)).then(|| now.saturating_sub(fetched_at))

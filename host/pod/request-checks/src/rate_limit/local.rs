@@ -91,7 +91,7 @@ impl LocalLimit {
 // === impl Budgets ===
 
 impl Budgets {
-    pub(super) fn of(&self, tenant: &str) -> Budget {
+    pub(super) fn tenant_budget(&self, tenant: &str) -> Budget {
         let mut tenants = self.tenants.lock();
         Budget(tenants.get(tenant).and_then(Weak::upgrade).unwrap_or_else(|| {
             let share = Arc::new(Share { token: Arc::clone(&self.token) });

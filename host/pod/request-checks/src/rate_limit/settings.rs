@@ -81,7 +81,7 @@ impl RateLimitSettings {
 
 impl Key {
     /// Returns the source and the value of a request's key. Without a usable header or claim, that is its address.
-    pub(super) fn of<'a>(&'a self, request: &'a CheckRequest) -> (&'static str, Cow<'a, [u8]>) {
+    pub(super) fn extract<'a>(&'a self, request: &'a CheckRequest) -> (&'static str, Cow<'a, [u8]>) {
         let named = match self {
             Self::Address => None,
             Self::Header(name) => only_header(request, name).map(|value| ("header", value.into())),

@@ -62,7 +62,7 @@ impl KeySet {
     }
 
     /// Returns the set with which a client verifies ID tokens that are signed with its secret.
-    pub(crate) fn of_secret(secret: &str) -> Self {
+    pub(crate) fn from_secret(secret: &str) -> Self {
         let key = |material| Key { id: None, algorithms: hmac_algorithms(secret.len()), material };
         let keys = DecodingKey::from_secret(secret.as_bytes()).into_iter().map(key).collect();
         Self { keys, digest: cache_key(&[secret.as_bytes()]), skipped: Vec::new() }

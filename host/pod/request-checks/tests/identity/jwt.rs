@@ -38,7 +38,7 @@ async fn send(jwt: &Jwt, token: &str) -> Result<Decision, CheckError> {
     jwt.check(&request("/", &[("authorization", &format!("Bearer {token}"))])).await
 }
 
-pub(crate) async fn status_of(jwt: &Jwt, token: &str) -> u16 {
+pub(crate) async fn token_status(jwt: &Jwt, token: &str) -> u16 {
     send(jwt, token).await.map_or(503, |decision| status(&decision))
 }
 
@@ -59,9 +59,9 @@ async fn each_algorithm_accepts_only_its_kind_of_key() {
         let jwt = jwt.unwrap();
         for algorithm in &all {
             let token = signer.sign(&json!({ "alg": algorithm, "kid": "a" }), &claims);
-            assert_eq!(status_of(&jwt, &token).await, if own.contains(algorithm) { 0 } else { 401 }, "{algorithm}");
+            assert_eq!(token_status(&jwt, &token).await, if own.contains(algorithm) { 0 } else { 401 }, "{algorithm}");
             let changed = token.replace(&encode(claims.to_string()), &encode(format!("{claims} ")));
-            assert_eq!(status_of(&jwt, &changed).await, 401, "{algorithm}");
+            assert_eq!(token_status(&jwt, &changed).await, 401, "{algorithm}");
         }
     }
 
@@ -70,7 +70,7 @@ async fn each_algorithm_accepts_only_its_kind_of_key() {
     let default = with_keys(&[rsa.jwk("a")], &json!({ "algorithms": null })).unwrap();
     let pinned = with_keys(&[merged(rsa.jwk("a"), &json!({ "alg": "RS256" }))], &json!({ "algorithms": all })).unwrap();
     for jwt in [default, pinned] {
-        assert_eq!((status_of(&jwt, &signed("RS256")).await, status_of(&jwt, &signed("PS256")).await), (0, 401));
+        assert_eq!((token_status(&jwt, &signed("RS256")).await, token_status(&jwt, &signed("PS256")).await), (0, 401));
     }
 }
 
@@ -121,15 +121,15 @@ async fn a_cached_token_expires_and_counts_for_no_other_check() {
     let jwt = with_keys(&keys, &json!({})).unwrap();
     let valid = token(ISSUER, 1, &json!({}));
     assert_eq!(send(&jwt, &valid).await, send(&jwt, &valid).await);
-    assert_eq!(status_of(&with_keys(&keys, &json!({ "audiences": ["other"] })).unwrap(), &valid).await, 401);
-    assert_eq!(status_of(&with_keys(&[Signer::ed25519(2).jwk("1")], &json!({})).unwrap(), &valid).await, 401);
+    assert_eq!(token_status(&with_keys(&keys, &json!({ "audiences": ["other"] })).unwrap(), &valid).await, 401);
+    assert_eq!(token_status(&with_keys(&[Signer::ed25519(2).jwk("1")], &json!({})).unwrap(), &valid).await, 401);
 
     let expiring = eventually(async || {
         let token = token(ISSUER, 1, &json!({ "exp": get_current_timestamp() - 30 }));
-        (status_of(&jwt, &token).await == 0).then_some(token)
+        (token_status(&jwt, &token).await == 0).then_some(token)
     })
     .await;
-    eventually(async || (status_of(&jwt, &expiring).await == 401).then_some(())).await;
+    eventually(async || (token_status(&jwt, &expiring).await == 401).then_some(())).await;
 }
 
 #[tokio::test]
@@ -159,7 +159,7 @@ async fn claims_are_required_and_become_headers() {
         ("https://shop.example/plan.name", Some("gold"), 403),
     ] {
         let jwt = with_keys(&keys, &json!({ "required_claims": [["sub", "ada"], [claim, value]] })).unwrap();
-        assert_eq!(status_of(&jwt, &token).await, expected, "{claim} {value:?}");
+        assert_eq!(token_status(&jwt, &token).await, expected, "{claim} {value:?}");
     }
     let expected = [
         ("name", Some("%20Zoë%0D%0A100%25")),
@@ -210,13 +210,13 @@ async fn unknown_keys_share_one_fetch_per_second_and_hide_no_new_key() {
         for (key, expected) in (10..60).flat_map(|unknown| [(unknown, 401), (key, 0)]) {
             let jwt = jwt.clone();
             let token = token(&provider.url, key, &json!({}));
-            requests.spawn(async move { assert_eq!(status_of(&jwt, &token).await, expected) });
+            requests.spawn(async move { assert_eq!(token_status(&jwt, &token).await, expected) });
         }
         requests.join_all().await;
     }
     let fetches = provider.requests("/keys");
     assert!(fetches as u64 <= began.elapsed().as_secs() + 1, "{fetches}");
-    assert_eq!(status_of(&jwt, &token("https://other.example", 9, &json!({}))).await, 401);
+    assert_eq!(token_status(&jwt, &token("https://other.example", 9, &json!({}))).await, 401);
     assert_eq!(provider.requests("/keys"), fetches);
 }
 
@@ -225,9 +225,9 @@ async fn requests_that_wait_for_an_unknown_key_are_limited_by_their_size() {
     let provider = Provider::start().await;
     let jwt = with_provider(&provider.url, &json!({})).unwrap();
     let [known, unknown] = [1, 2].map(|key| token(&provider.url, key, &json!({})));
-    assert_eq!(status_of(&jwt, &known).await, 0);
+    assert_eq!(token_status(&jwt, &known).await, 0);
     let large = request(&"/".repeat(3 << 20), &[("authorization", &format!("Bearer {unknown}"))]);
-    let (first, second, valid) = tokio::join!(jwt.check(&large), jwt.check(&large), status_of(&jwt, &known));
+    let (first, second, valid) = tokio::join!(jwt.check(&large), jwt.check(&large), token_status(&jwt, &known));
     assert_eq!((status(&first.unwrap()), second.is_err(), valid), (401, true, 0));
 }
 
@@ -237,20 +237,20 @@ async fn keys_outlast_an_outage_but_not_their_removal() {
     let jwt = with_provider(&provider.url, &json!({ "jwks_url": format!("{}/keys", provider.url) })).unwrap();
     let [first, second, third] = [1, 2, 3].map(|key| token(&provider.url, key, &json!({})));
     provider.behaviour().keys = vec![1, 2];
-    assert_eq!((status_of(&jwt, &first).await, status_of(&jwt, &second).await), (0, 0));
+    assert_eq!((token_status(&jwt, &first).await, token_status(&jwt, &second).await), (0, 0));
 
     provider.behaviour().keys = vec![2];
     advance(Duration::from_mins(6)).await;
-    eventually(async || (status_of(&jwt, &first).await == 401).then_some(())).await;
+    eventually(async || (token_status(&jwt, &first).await == 401).then_some(())).await;
 
     provider.behaviour().is_down = true;
     advance(Duration::from_hours(23)).await;
-    assert_eq!((status_of(&jwt, &second).await, status_of(&jwt, &third).await), (0, 503));
+    assert_eq!((token_status(&jwt, &second).await, token_status(&jwt, &third).await), (0, 503));
     advance(Duration::from_hours(2)).await;
-    assert_eq!(status_of(&jwt, &second).await, 503);
+    assert_eq!(token_status(&jwt, &second).await, 503);
     provider.behaviour().is_down = false;
     advance(Duration::from_secs(2)).await;
-    assert_eq!(status_of(&jwt, &second).await, 0);
+    assert_eq!(token_status(&jwt, &second).await, 0);
 }
 
 #[tokio::test]
@@ -260,7 +260,7 @@ async fn discovery_must_name_the_issuer_and_allowed_keys() {
     for metadata in [json!({ "issuer": other.url }), json!({ "jwks_uri": format!("{}/keys", other.url) })] {
         provider.behaviour().metadata = metadata;
         let jwt = with_provider(&provider.url, &json!({})).unwrap();
-        assert_eq!(status_of(&jwt, &token(&provider.url, 1, &json!({}))).await, 503);
+        assert_eq!(token_status(&jwt, &token(&provider.url, 1, &json!({}))).await, 503);
     }
     assert_eq!(other.requests("/keys"), 0);
 }
@@ -272,7 +272,7 @@ async fn one_of_several_values_is_enough() {
     for (groups, scope, expected) in
         [(json!(["x", "admins"]), "b c", 0), (json!("staff"), "a", 0), (json!(["x"]), "a", 403)]
     {
-        assert_eq!(status_of(&jwt, &token(ISSUER, 1, &json!({ "groups": groups, "scope": scope }))).await, expected);
+        assert_eq!(token_status(&jwt, &token(ISSUER, 1, &json!({ "groups": groups, "scope": scope }))).await, expected);
     }
 }
 
@@ -285,7 +285,7 @@ async fn each_issuer_signs_only_for_itself() {
     let both = spec(kind, settings(&first.url, &json!({ "other_issuers": [second.url] })), &[("token", "a")]);
     let jwt = Jwt::new(&both, &mut Providers::default()).unwrap();
     for (issuer, key, expected) in [(&*first.url, 1, 0), (&second.url, 2, 0), (&second.url, 1, 401), (ISSUER, 1, 401)] {
-        assert_eq!(status_of(&jwt, &token(issuer, key, &json!({}))).await, expected, "{issuer} {key}");
+        assert_eq!(token_status(&jwt, &token(issuer, key, &json!({}))).await, expected, "{issuer} {key}");
     }
     assert_eq!((&*first.behaviour().authorization, &*second.behaviour().authorization), ("Bearer a", ""));
     let kind = CheckKind::Jwt { urls: vec![ISSUER.to_owned()] };
@@ -311,7 +311,7 @@ async fn the_type_and_the_client_count_only_where_the_policy_names_them() {
     ] {
         let token = key.sign(&json!({ "alg": "EdDSA", "typ": kind }), &claims(ISSUER, &changed_claims));
         let jwt = with_keys(&[key.jwk("1")], changes).unwrap();
-        assert_eq!(status_of(&jwt, &token).await, expected, "{changes} {kind} {changed_claims}");
+        assert_eq!(token_status(&jwt, &token).await, expected, "{changes} {kind} {changed_claims}");
     }
 }
 
@@ -323,7 +323,7 @@ async fn keys_may_have_padding_and_the_standard_alphabet() {
     let jwk = merged(key.jwk("1"), &json!({ "n": standard, "kid": 1, "x5c": "", "alg": "" }));
     let jwt = with_keys(&[json!({ "kty": "new" }), jwk], &json!({ "algorithms": ["RS256"] })).unwrap();
     let token = key.sign(&json!({ "alg": "RS256", "kid": "1" }), &claims(ISSUER, &json!({})));
-    assert_eq!(status_of(&jwt, &token).await, 0);
+    assert_eq!(token_status(&jwt, &token).await, 0);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::{
     advance, eventually,
-    jwt::{settings, status_of},
+    jwt::{settings, token_status},
     provider::{Provider, token},
     spec,
 };
@@ -47,7 +47,7 @@ async fn checks_of_a_namespace_share_keys_that_stay_fresh_without_requests() {
     next_keys(&mut providers).await;
     provider.behaviour().is_down = true;
     for check in &checks {
-        assert_eq!(status_of(check, &token(&provider.url, 2, &json!({}))).await, 0);
+        assert_eq!(token_status(check, &token(&provider.url, 2, &json!({}))).await, 0);
     }
     assert_eq!((provider.requests("/keys"), providers.poll().missing.len()), (2, 0));
 }
@@ -64,7 +64,7 @@ async fn offered_keys_keep_their_age_their_tenant_and_the_allowed_urls() {
     let old = fetched_at(keys.fetched_at_ms - 23 * HOUR_MS);
 
     provider.behaviour().keys = vec![2];
-    assert_eq!(status_of(&with_offer(&policy, &old), &token).await, 401, "the provider has removed the key");
+    assert_eq!(token_status(&with_offer(&policy, &old), &token).await, 401, "the provider has removed the key");
 
     provider.behaviour().is_down = true;
     let only_discovery = CheckKind::Jwt { urls: vec![format!("{}/.well-known", provider.url)] };
@@ -74,10 +74,10 @@ async fn offered_keys_keep_their_age_their_tenant_and_the_allowed_urls() {
         ("expired", with_offer(&policy, &fetched_at(keys.fetched_at_ms - 25 * HOUR_MS))),
         ("from the future", with_offer(&policy, &fetched_at(keys.fetched_at_ms + HOUR_MS))),
     ] {
-        assert_eq!(status_of(&check, &token).await, 503, "{case}");
+        assert_eq!(token_status(&check, &token).await, 503, "{case}");
     }
     let check = with_offer(&policy, &old);
-    assert_eq!(status_of(&check, &token).await, 0);
+    assert_eq!(token_status(&check, &token).await, 0);
     advance(Duration::from_hours(1)).await;
-    assert_eq!(status_of(&check, &token).await, 503);
+    assert_eq!(token_status(&check, &token).await, 503);
 }

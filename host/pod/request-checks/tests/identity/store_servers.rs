@@ -23,9 +23,9 @@ async fn a_pod_returns_to_the_first_url() {
     let mut second = Server::new();
     second.start("", &[]).await;
     let store = store_at(&[&first, &second]);
-    eventually(async || second.gets_writes_of(&store).await).await;
+    eventually(async || second.receives_writes_from(&store).await).await;
     first.start("", &[]).await;
-    eventually(async || first.gets_writes_of(&store).await).await;
+    eventually(async || first.receives_writes_from(&store).await).await;
 }
 
 #[tokio::test]
@@ -37,17 +37,17 @@ async fn a_pod_follows_its_sentinels_while_the_old_primary_accepts_writes() {
     let monitor = |primary: &Server| format!("sentinel monitor main 127.0.0.1 {} 1", primary.port);
     first.start(&monitor(&old), &["--sentinel"]).await;
     let store = store_at(&[&first, &second]);
-    eventually(async || old.gets_writes_of(&store).await).await;
+    eventually(async || old.receives_writes_from(&store).await).await;
 
     first.process.take().unwrap().kill().await.unwrap();
-    assert!(old.gets_writes_of(&store).await.is_some(), "the primary stays in use without a Sentinel");
+    assert!(old.receives_writes_from(&store).await.is_some(), "the primary stays in use without a Sentinel");
     second.start(&monitor(&new), &["--sentinel"]).await;
-    eventually(async || new.gets_writes_of(&store).await).await;
+    eventually(async || new.receives_writes_from(&store).await).await;
 
     // Unlike a real failover, this never demotes the old primary, so no failed probe can move the pod.
     let moved = format!("SENTINEL REMOVE main\nSENTINEL MONITOR main 127.0.0.1 {} 1", old.port);
     second.run::<()>(&moved).await.unwrap();
-    eventually(async || old.gets_writes_of(&store).await).await;
+    eventually(async || old.receives_writes_from(&store).await).await;
 }
 
 fn store_at(servers: &[&Server]) -> Store {
@@ -91,7 +91,7 @@ impl Server {
         pipeline.query_async(&mut connection).await.ok()
     }
 
-    async fn gets_writes_of(&self, store: &Store) -> Option<()> {
+    async fn receives_writes_from(&self, store: &Store) -> Option<()> {
         self.run::<()>("FLUSHALL").await?;
         let write = StateOperation::Set { value: b"b".to_vec(), ttl: Duration::from_mins(1) };
         store.execute("shop", "a", &write, Duration::from_secs(5)).await?.ok()?;

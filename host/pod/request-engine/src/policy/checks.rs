@@ -40,9 +40,9 @@ impl Evaluation<'_> {
                 if has_login {
                     let added = self.sessions.keep_issued(&response.added);
                     let others = HeaderEdits { removed: response.removed.clone(), added };
-                    self.response.checks.extend(Edit::all_of(&others));
+                    self.response.checks.extend(Edit::from_header_edits(&others));
                 } else {
-                    self.response.checks.extend(Edit::all_of(response));
+                    self.response.checks.extend(Edit::from_header_edits(response));
                 }
                 Ok(())
             }

@@ -4,7 +4,7 @@ use std::{mem::take, rc::Rc};
 
 use route_model::{Block, Filters};
 
-use super::{Evaluation, Step, Stickiness, plugins::places_of};
+use super::{Evaluation, Step, Stickiness, plugins::placeholder_edits};
 use crate::{
     ResponsePlan, Subrequest,
     headers::escape_value,
@@ -148,9 +148,9 @@ impl Evaluation<'_> {
             response_add.iter().flat_map(|headers| &headers.0).map(|[name, value]| Edit::add(name, value.as_str())),
         );
         edits.extend(checks);
-        edits.extend(self.target.levels[self.target.outer_count..].iter().flat_map(places_of));
+        edits.extend(self.target.levels[self.target.outer_count..].iter().flat_map(placeholder_edits));
         for (mut level, of_object) in outer.into_iter().zip(&self.target.levels).rev() {
-            level.extend(places_of(of_object));
+            level.extend(placeholder_edits(of_object));
             let edits_caching = level.iter().any(|edit| edit.concerns("cache-control"));
             edits.extend(edits_caching.then_some(Edit::BeginOuter));
             edits.extend(level);

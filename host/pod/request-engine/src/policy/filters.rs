@@ -2,7 +2,7 @@
 
 use route_model::Filters;
 
-use super::{Evaluation, Step, status_of};
+use super::{Evaluation, Step, to_status};
 use crate::{Reply, headers::split_port, paths};
 
 pub(super) fn without_port(host: &[u8]) -> &[u8] {
@@ -21,7 +21,7 @@ impl Evaluation<'_> {
         }
         let target = self.forward.target.as_deref().unwrap_or(self.request.target);
         if let Some(status) = redirect {
-            return Err(self.redirect_filter(status_of(*status)?, target).into());
+            return Err(self.redirect_filter(to_status(*status)?, target).into());
         }
         // A rewrite can turn `/files../admin` into `/public/../admin`.
         if may_traverse && paths::has_parent_segment(paths::split_target(target).0) {

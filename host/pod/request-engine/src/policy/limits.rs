@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::{Evaluation, Step, status_of};
+use super::{Evaluation, Step, to_status};
 use crate::{Reply, rates::RateLimit};
 
 #[derive(Default)]
@@ -51,7 +51,7 @@ impl Evaluation<'_> {
         let exceeds_connections =
             limits.connections > 0 && self.limits.connections.is_some_and(|count| count > limits.connections);
         if exceeds_rate || exceeds_connections {
-            return Err(self.reply(status_of(limits.status)?));
+            return Err(self.reply(to_status(limits.status)?));
         }
         self.environment.note(format_args!("the request counts towards a limit"));
         Ok(())

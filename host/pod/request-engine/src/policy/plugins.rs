@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Returns the IDs of a level's response phases as places in the plan, in the order in which the response passes them.
-pub(super) fn places_of(level: &Level) -> impl Iterator<Item = Edit> {
+pub(super) fn placeholder_edits(level: &Level) -> impl Iterator<Item = Edit> {
     level.checks.iter().rev().filter(|check| check.sees_responses).map(|check| Edit::OfCheck(check.id.clone()))
 }
 

@@ -48,7 +48,7 @@ impl Sessions {
             fields.iter().cloned().partition(|(name, value)| name == b"set-cookie" && is_of_login(value));
         for (_, cookie) in cookies {
             // Nested logins that share a session both send it after a refresh.
-            self.issued.retain(|earlier| name_of(earlier) != name_of(&cookie));
+            self.issued.retain(|earlier| cookie_name(earlier) != cookie_name(&cookie));
             self.issued.push(cookie);
         }
         others
@@ -85,6 +85,6 @@ fn is_of_login(cookie: &[u8]) -> bool {
     parts.is_some_and(|(id, rest)| id.iter().all(u8::is_ascii_hexdigit) && rest.starts_with(b"-"))
 }
 
-fn name_of(cookie: &[u8]) -> &[u8] {
+fn cookie_name(cookie: &[u8]) -> &[u8] {
     cookie.split_once_str("=").map_or(cookie, |(name, _)| name)
 }

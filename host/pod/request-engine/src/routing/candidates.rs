@@ -6,7 +6,7 @@ use bstr::ByteSlice as _;
 use route_model::{Fragments, Restrictions, Subject, text};
 use sha2::{Digest as _, Sha256};
 
-use super::{Router, TargetText, tenant_of};
+use super::{Router, TargetText, route_tenant};
 use crate::{CACHE_BYTES, Cache, EngineError, HashMap, Interrupt, MapName, Search, paths};
 
 /// The limit for the texts that one lookup uses. They must fit into the caches, or each request would parse them.
@@ -146,7 +146,7 @@ impl Router<'_> {
             key_length,
             tests,
             targets,
-            tenant: tenant_of(first.route).to_owned(),
+            tenant: route_tenant(first.route).to_owned(),
         }))
     }
 
@@ -193,7 +193,7 @@ impl Router<'_> {
     pub(super) fn passes(&mut self, lookup: &mut TableLookup<'_>, candidate: &Conditional) -> Result<bool, Interrupt> {
         for test in &candidate.tests {
             if !lookup.values.contains_key(&test.source) {
-                let value = self.value_of(test, lookup.path);
+                let value = self.tested_value(test, lookup.path);
                 lookup.values.insert(Rc::clone(&test.source), value);
             }
             let stored = match (&lookup.values[&test.source], &test.expected) {
@@ -215,7 +215,7 @@ impl Router<'_> {
         Ok(true)
     }
 
-    fn value_of(&mut self, test: &Test, path: &[u8]) -> Option<Vec<u8>> {
+    fn tested_value(&mut self, test: &Test, path: &[u8]) -> Option<Vec<u8>> {
         let value = match test.subject {
             Subject::Method => self.method.to_ascii_uppercase(),
             Subject::Path => path.to_vec(),

@@ -173,8 +173,9 @@ impl Router<'_> {
     fn select_stricter(&mut self, pattern: Rc<str>, prefix: Rc<str>) -> Result<Rc<str>, Interrupt> {
         let of_pattern = TargetText::split(&pattern);
         let of_prefix = TargetText::split(&prefix);
-        let restrictions =
-            |text| Target::decode(text).map(|(target, _)| Restrictions::of(&target)).ok_or(EngineError::InvalidTarget);
+        let restrictions = |text| {
+            Target::decode(text).map(|(target, _)| Restrictions::from_target(&target)).ok_or(EngineError::InvalidTarget)
+        };
         let winner = if !of_prefix.is_guarded() || of_pattern.is_closed() {
             Winner::Pattern
         } else if !of_pattern.is_guarded() || of_prefix.is_closed() {

@@ -41,8 +41,8 @@ impl Router<'_> {
     pub(crate) fn has_other_protection(&mut self, request: &Request<'_>, path: &[u8]) -> Result<bool, Interrupt> {
         let routed = [request.backend, request.route, request.parameters].join("|");
         for target in self.find_other_targets(request, path, &routed)? {
-            let other = Protection::of(self.engine, TargetText::split(&target))?;
-            if other.is_some() && other != Protection::of(self.engine, TargetText::split(&routed))? {
+            let other = Protection::decode(self.engine, TargetText::split(&target))?;
+            if other.is_some() && other != Protection::decode(self.engine, TargetText::split(&routed))? {
                 return Ok(true);
             }
         }
@@ -97,13 +97,13 @@ impl Router<'_> {
         {
             return Ok(target);
         }
-        let mut protection = Protection::of(self.engine, TargetText::split(&target))?;
+        let mut protection = Protection::decode(self.engine, TargetText::split(&target))?;
         for reading in paths::other_readings(path, if listener.is_some() { path } else { routed }) {
             if protection == Some(Protection::Closed) {
                 break;
             }
             let Some(other) = self.find_other_reading(listener, &reading, &target)? else { continue };
-            let Some(of_other) = Protection::of(self.engine, TargetText::split(&other))? else { continue };
+            let Some(of_other) = Protection::decode(self.engine, TargetText::split(&other))? else { continue };
             if protection.as_ref() == Some(&of_other) {
                 continue;
             }
@@ -121,7 +121,7 @@ impl Router<'_> {
 
 impl Protection {
     /// Returns `None` for an open target.
-    fn of(engine: &Engine, text: TargetText<'_>) -> Result<Option<Self>, EngineError> {
+    fn decode(engine: &Engine, text: TargetText<'_>) -> Result<Option<Self>, EngineError> {
         if !text.is_guarded() || text.is_closed() {
             return Ok(text.is_closed().then_some(Self::Closed));
         }

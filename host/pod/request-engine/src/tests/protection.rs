@@ -26,10 +26,12 @@ fn protection(target: &Target, fragments: &BTreeMap<String, String>) -> Protecti
 fn protection_behind(trusted_peers: &[String], target: &Target, fragments: &BTreeMap<String, String>) -> Protection {
     let encoded = target.encode("shop/web");
     let parameters = encoded.splitn(3, '|').nth(2).unwrap_or_default();
-    Protection::of(parameters, "/", trusted_peers, &mut |digest| fragments.get(&format!("@{digest}")).cloned())
+    Protection::from_parameters(parameters, "/", trusted_peers, &mut |digest| {
+        fragments.get(&format!("@{digest}")).cloned()
+    })
 }
 
-fn target_of(policy: Value) -> Target {
+fn target_with_policy(policy: Value) -> Target {
     serde_json::from_value(json!({ "backend": "web", "policy": policy })).unwrap()
 }
 
@@ -179,7 +181,7 @@ fn ordinary_policies_have_their_protection() {
         (json!({ "addresses": only("0.0.0.0/1,128.0.0.0/1") }), Protection::None),
         (json!({ "addresses": [["deny", "192.0.2.0/24"]] }), Protection::None),
     ] {
-        let target = target_of(policy.clone());
+        let target = target_with_policy(policy.clone());
         assert_eq!(protection(&target, &BTreeMap::new()), expected, "{policy}");
         let is_open = REQUESTS.iter().any(|request| is_forwarded(&target, "203.0.113.1", request));
         assert_eq!(is_open, expected == Protection::None, "{policy}");
@@ -188,9 +190,13 @@ fn ordinary_policies_have_their_protection() {
 
 #[test]
 fn an_exempt_path_counts_only_if_the_route_can_have_it() {
-    let encoded = target_of(json!({ "auth": service(json!({ "exempt": "/oauth2/" })) })).encode("shop/web");
-    let of = |path| Protection::of(encoded.splitn(3, '|').nth(2).unwrap(), path, &[], &mut |_| None);
-    assert_eq!([of("/app"), of("/"), of("/oauth2/a")], [Protection::Login, Protection::None, Protection::None]);
+    let encoded = target_with_policy(json!({ "auth": service(json!({ "exempt": "/oauth2/" })) })).encode("shop/web");
+    let protection =
+        |path| Protection::from_parameters(encoded.splitn(3, '|').nth(2).unwrap(), path, &[], &mut |_| None);
+    assert_eq!(
+        [protection("/app"), protection("/"), protection("/oauth2/a")],
+        [Protection::Login, Protection::None, Protection::None]
+    );
 }
 
 #[test]
@@ -198,7 +204,7 @@ fn a_stored_list_is_expanded_if_it_has_one_page() {
     let store = |networks: Vec<String>| {
         let mut fragments = Fragments::default();
         let reference = store_networks(networks.iter().map(String::as_str), &mut fragments).unwrap();
-        let target = target_of(json!({ "addresses": only(&reference) }));
+        let target = target_with_policy(json!({ "addresses": only(&reference) }));
         (protection(&target, &fragments.into_iter().collect()), reference)
     };
     let many = || (0..5_000).map(|number| format!("2001:db8:{number:x}::/64"));

@@ -186,7 +186,7 @@ impl Pool {
             state: caller.clone(),
             ..options.clone()
         };
-        let guest = module.instantiate(options, Instant::now() + START_TIMEOUT).map_err(Failure::of)?;
+        let guest = module.instantiate(options, Instant::now() + START_TIMEOUT).map_err(Failure::from_error)?;
         Ok(Box::new(Instance { guest, caller, _overhead: overhead }))
     }
 }

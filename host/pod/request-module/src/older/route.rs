@@ -51,8 +51,11 @@ pub(super) fn convert(lua: &Lua, worker: &Worker, facts: LuaString) -> String {
 
 /// Sets `txn.backend`. Until then, the rules read its value as the backend `haptic-invalid`.
 pub(super) fn step(lua: &Lua, worker: &Worker, (txn, is_resumed): (Txn, bool)) -> Result<Wait> {
-    let mut session =
-        if is_resumed { Session::of(&txn)? } else { Session::new(facts::fetch_route(&txn)?).attach(lua, &txn)? };
+    let mut session = if is_resumed {
+        Session::from_transaction(&txn)?
+    } else {
+        Session::new(facts::fetch_route(&txn)?).attach(lua, &txn)?
+    };
     if let Some(sleep) = session.remaining_sleep(worker) {
         return Ok(sleep);
     }

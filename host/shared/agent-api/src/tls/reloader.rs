@@ -153,7 +153,7 @@ impl CertificateReloader {
                 Reload::Loaded(not_after)
             }
             Err(source) => {
-                let path = self.path_of(source.part()).to_owned();
+                let path = self.part_path(source.part()).to_owned();
                 state.fail(LastRead::Invalid(digest), TlsFilesError::Content { path, source })
             }
         }
@@ -174,7 +174,7 @@ impl CertificateReloader {
     /// Reads the certificate, the key and the client CA, which is empty without client authentication.
     fn read(&self) -> Result<[Vec<u8>; 3], (&Path, io::Error)> {
         let read = |part| {
-            let path = self.path_of(part);
+            let path = self.part_path(part);
             std::fs::read(path).map_err(|error| (path, error))
         };
         let certificate = read(CredentialsPart::Certificate)?;
@@ -193,7 +193,7 @@ impl CertificateReloader {
         }
     }
 
-    fn path_of(&self, part: CredentialsPart) -> &Path {
+    fn part_path(&self, part: CredentialsPart) -> &Path {
         match (part, &self.client_auth) {
             (CredentialsPart::Key, _) => &self.key,
             (CredentialsPart::Ca, Some((ca, _))) => ca,

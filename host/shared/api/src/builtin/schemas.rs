@@ -35,41 +35,41 @@ struct Kind {
 }
 
 static KINDS: [Kind; 27] = [
-    Kind::of::<apps::v1::DaemonSet>(),
-    Kind::of::<apps::v1::Deployment>(),
-    Kind::of::<apps::v1::ReplicaSet>(),
-    Kind::of::<apps::v1::StatefulSet>(),
-    Kind::of::<autoscaling::v2::HorizontalPodAutoscaler>(),
-    Kind::of::<batch::v1::CronJob>(),
-    Kind::of::<batch::v1::Job>(),
-    Kind::of::<coordination::v1::Lease>(),
-    Kind::of::<core::v1::ConfigMap>(),
-    Kind::of::<core::v1::Endpoints>(),
-    Kind::of::<core::v1::Namespace>(),
-    Kind::of::<core::v1::Node>(),
-    Kind::of::<core::v1::PersistentVolume>(),
-    Kind::of::<core::v1::PersistentVolumeClaim>(),
-    Kind::of::<core::v1::Pod>(),
-    Kind::of::<core::v1::Secret>(),
-    Kind::of::<core::v1::Service>(),
-    Kind::of::<core::v1::ServiceAccount>(),
-    Kind::of::<discovery::v1::EndpointSlice>(),
-    Kind::of::<networking::v1::Ingress>(),
-    Kind::of::<networking::v1::IngressClass>(),
-    Kind::of::<networking::v1::NetworkPolicy>(),
-    Kind::of::<policy::v1::PodDisruptionBudget>(),
-    Kind::of::<rbac::v1::ClusterRole>(),
-    Kind::of::<rbac::v1::ClusterRoleBinding>(),
-    Kind::of::<rbac::v1::Role>(),
-    Kind::of::<rbac::v1::RoleBinding>(),
+    Kind::from_type::<apps::v1::DaemonSet>(),
+    Kind::from_type::<apps::v1::Deployment>(),
+    Kind::from_type::<apps::v1::ReplicaSet>(),
+    Kind::from_type::<apps::v1::StatefulSet>(),
+    Kind::from_type::<autoscaling::v2::HorizontalPodAutoscaler>(),
+    Kind::from_type::<batch::v1::CronJob>(),
+    Kind::from_type::<batch::v1::Job>(),
+    Kind::from_type::<coordination::v1::Lease>(),
+    Kind::from_type::<core::v1::ConfigMap>(),
+    Kind::from_type::<core::v1::Endpoints>(),
+    Kind::from_type::<core::v1::Namespace>(),
+    Kind::from_type::<core::v1::Node>(),
+    Kind::from_type::<core::v1::PersistentVolume>(),
+    Kind::from_type::<core::v1::PersistentVolumeClaim>(),
+    Kind::from_type::<core::v1::Pod>(),
+    Kind::from_type::<core::v1::Secret>(),
+    Kind::from_type::<core::v1::Service>(),
+    Kind::from_type::<core::v1::ServiceAccount>(),
+    Kind::from_type::<discovery::v1::EndpointSlice>(),
+    Kind::from_type::<networking::v1::Ingress>(),
+    Kind::from_type::<networking::v1::IngressClass>(),
+    Kind::from_type::<networking::v1::NetworkPolicy>(),
+    Kind::from_type::<policy::v1::PodDisruptionBudget>(),
+    Kind::from_type::<rbac::v1::ClusterRole>(),
+    Kind::from_type::<rbac::v1::ClusterRoleBinding>(),
+    Kind::from_type::<rbac::v1::Role>(),
+    Kind::from_type::<rbac::v1::RoleBinding>(),
 ];
 
-pub(super) fn of_kind(api_version: &str, name: &str) -> Option<&'static Schemas> {
+pub(super) fn for_kind(api_version: &str, name: &str) -> Option<&'static Schemas> {
     let kind = KINDS.iter().find(|kind| kind.name == name && kind.api_version == api_version)?;
     Some(kind.schemas.get_or_init(kind.generate))
 }
 
-pub(super) fn of_metadata() -> &'static Schemas {
+pub(super) fn for_metadata() -> &'static Schemas {
     static METADATA: LazyLock<Schemas> = LazyLock::new(Schemas::generate::<ObjectMeta>);
     &METADATA
 }
@@ -85,7 +85,7 @@ pub(super) fn misspelt_kind(api_version: &str, name: &str) -> Option<&'static st
 // === impl Kind ===
 
 impl Kind {
-    const fn of<T: Resource + JsonSchema>() -> Self {
+    const fn from_type<T: Resource + JsonSchema>() -> Self {
         Self { api_version: T::API_VERSION, name: T::KIND, generate: Schemas::generate::<T>, schemas: OnceLock::new() }
     }
 }

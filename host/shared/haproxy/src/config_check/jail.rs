@@ -209,7 +209,7 @@ fn readable_paths(binary: &Path, tree: &Path) -> Vec<PathBuf> {
 /// Lists the binary and its dynamic loader, both of which the kernel opens for execution.
 fn executable_paths(binary: &Path) -> Vec<PathBuf> {
     let binary = canonical(binary);
-    let loader = crate::config_check::loader::of(&binary);
+    let loader = crate::config_check::loader::find(&binary);
     let mut paths = vec![binary];
     paths.extend(loader.map(|loader| canonical(&loader)));
     paths

@@ -10,7 +10,7 @@ use std::{
 const PT_INTERP: u32 = 3;
 
 /// Returns the loader's path, or `None` for a static binary or anything other than a 64-bit little-endian ELF file.
-pub(super) fn of(binary: &Path) -> Option<PathBuf> {
+pub(super) fn find(binary: &Path) -> Option<PathBuf> {
     let file = File::open(binary).ok()?;
     let mut header = [0; 64];
     file.read_exact_at(&mut header, 0).ok()?;

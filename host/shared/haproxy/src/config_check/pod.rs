@@ -30,7 +30,7 @@ impl PodContents {
     /// The path in the file set. The function `file` cannot write into a directory, so no object can supply it.
     pub const PATH: &'static str = "general/haptic-check/pod.json";
 
-    pub fn of(files: &FileSet) -> Self {
+    pub fn from_files(files: &FileSet) -> Self {
         files.get(Self::PATH).and_then(|file| serde_json::from_slice(&file.content).ok()).unwrap_or_default()
     }
 

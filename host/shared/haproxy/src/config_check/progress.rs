@@ -18,18 +18,18 @@ pub(super) struct Progress {
 // === impl Progress ===
 
 impl Progress {
-    pub(super) fn of_group(group: u32) -> Self {
+    pub(super) fn for_group(group: u32) -> Self {
         let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
         let members = processes
             .filter(|entry| entry.file_name().as_encoded_bytes().iter().all(u8::is_ascii_digit))
-            .filter_map(|entry| Self::of_member(&fs::read_to_string(entry.path().join("stat")).ok()?, group));
+            .filter_map(|entry| Self::for_member(&fs::read_to_string(entry.path().join("stat")).ok()?, group));
         members.fold(Self::default(), |all, one| Self {
             cpu: all.cpu.max(one.cpu),
             runnable: all.runnable || one.runnable,
         })
     }
 
-    fn of_member(stat: &str, group: u32) -> Option<Self> {
+    fn for_member(stat: &str, group: u32) -> Option<Self> {
         // The process name in parentheses may contain spaces and parentheses.
         let fields: Vec<_> = stat.rsplit_once(") ")?.1.split(' ').collect();
         let number = |index: usize| fields.get(index)?.parse::<u32>().ok();

@@ -100,8 +100,11 @@ impl<'a> Sandbox<'a> {
         let settings =
             settings.render(Path::new(SandboxSpec::STATS_ADDRESS), &String::from_utf8_lossy(&config.content));
         // The configuration's own `maxconn` may need more file descriptors than this process may have.
-        fs::write(root.join(SETTINGS), settings + "    no strict-limits\n" + &PodContents::of(files).variable_lines())
-            .map_err(failed)?;
+        fs::write(
+            root.join(SETTINGS),
+            settings + "    no strict-limits\n" + &PodContents::from_files(files).variable_lines(),
+        )
+        .map_err(failed)?;
         let spec = SandboxSpec { root, tree: inside, is_static, limits: checker.limits.for_files(files) };
         Ok(Self { spec, files, _tree: tree, directory })
     }
@@ -137,7 +140,7 @@ impl<'a> Sandbox<'a> {
         match watched.outcome {
             ConfigCheckExit::Cancelled => Err(ConfigCheckError::Cancelled),
             ConfigCheckExit::TimedOut | ConfigCheckExit::Starved { .. } => {
-                Err(ConfigCheckError::TimedOut { limit, cause: TimeoutCause::of(self.files) })
+                Err(ConfigCheckError::TimedOut { limit, cause: TimeoutCause::guess(self.files) })
             }
             ConfigCheckExit::Exited(_) => {
                 let redaction = Redaction { tree: &self.spec.tree, files: self.files, confined: true };
@@ -192,7 +195,7 @@ fn create_directories(root: &Path, certificate: &str) -> io::Result<()> {
 fn copy_program(binary: &Path, root: &Path) -> io::Result<bool> {
     let binary = fs::canonicalize(binary)?;
     fs::copy(&binary, root.join(BINARY))?;
-    let Some(loader) = loader::of(&binary) else { return Ok(true) };
+    let Some(loader) = loader::find(&binary) else { return Ok(true) };
     fs::copy(&loader, root.join(LOADER))?;
     let list = |preload: String| {
         Command::new(&loader)

@@ -102,7 +102,7 @@ impl<'a> StandIns<'a> {
 
     /// Returns the path of a new stand-in. Its name is not a valid `FilePath`, so no file of a set has it.
     fn add_file(&mut self, original: &Path, role: FileRole, content: String) -> String {
-        let digest = haptic_model::Digest::of(format!("{role:?} {}", original.display()).as_bytes());
+        let digest = haptic_model::Digest::compute(format!("{role:?} {}", original.display()).as_bytes());
         let name = format!(".stand-in-{}", digest.short());
         let path = self.directory.join(&name).display().to_string();
         self.files.insert(name, content);

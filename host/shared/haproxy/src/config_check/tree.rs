@@ -45,7 +45,7 @@ impl Tree {
             .map_err(|source| failed(scratch, source))?;
         let root = directory.path();
         let certificate = fallback::certificate().map_err(ConfigCheckError::FallbackCertificate)?;
-        let pod = PodContents::of(files);
+        let pod = PodContents::from_files(files);
         let inside = seen_as.join(root.file_name().unwrap_or_default());
         let mut stand_ins = StandIns::new(&pod, &inside, certificate);
         let mut created = BTreeSet::new();

@@ -65,7 +65,7 @@ pub(super) fn until_exit(
             break ConfigCheckExit::Cancelled;
         }
         if Instant::now() >= deadline {
-            let Progress { cpu, runnable } = Progress::of_group(group.0.id());
+            let Progress { cpu, runnable } = Progress::for_group(group.0.id());
             // One sample is not enough: the check may have been waiting for this thread to read its output.
             if cpu >= limit || (was_blocked && !runnable) {
                 break ConfigCheckExit::TimedOut;

@@ -205,7 +205,7 @@ impl<'a> References<'a> {
         if within == FileKind::Config && words(line).next() == Some("bind") {
             // A dual-stack listener has two lines with the same certificates.
             let is_new = |bind: &TlsBind<'_>| index.binds.last().is_none_or(|last| !last.repeats(bind));
-            let bind = TlsBind::of(line).filter(is_new);
+            let bind = TlsBind::parse(line).filter(is_new);
             index.binds.extend(bind);
         }
     }
@@ -214,7 +214,7 @@ impl<'a> References<'a> {
 // === impl TlsBind ===
 
 impl<'a> TlsBind<'a> {
-    fn of(line: &'a str) -> Option<Self> {
+    fn parse(line: &'a str) -> Option<Self> {
         let line = line.split('#').next().unwrap_or_default();
         let mut bind = Self { line, ..Self::default() };
         let mut words = words(line);

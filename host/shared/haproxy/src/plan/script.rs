@@ -167,10 +167,10 @@ impl Script {
             }
             _ => false,
         });
-        let oversized: Vec<_> = self.oversized.iter().filter_map(server_of).collect();
-        let waiting: Vec<_> = waiting.filter_map(server_of).chain(oversized.iter().copied()).collect();
+        let oversized: Vec<_> = self.oversized.iter().filter_map(affected_server).collect();
+        let waiting: Vec<_> = waiting.filter_map(affected_server).chain(oversized.iter().copied()).collect();
         let exists = |backend: &str| input.old.backends.contains_key(backend);
-        let runs = |op: &&Op| server_of(op).is_none_or(|server| exists(server.0) && !waiting.contains(&server));
+        let runs = |op: &&Op| affected_server(op).is_none_or(|server| exists(server.0) && !waiting.contains(&server));
         let empties =
             |op: &&Op| matches!(op, Op::ServerSetState { backend, .. } if is_empty_until_reload(input, backend));
         ops.extend(self.server_updates.iter().filter(|op| runs(op) && !empties(op)).cloned());
@@ -247,7 +247,7 @@ fn is_empty_until_reload(input: DiffInput<'_>, backend: &str) -> bool {
     serving.peek().is_some() && serving.all(|server| !loaded.contains(&server.name))
 }
 
-fn server_of(op: &Op) -> Option<(&str, &str)> {
+fn affected_server(op: &Op) -> Option<(&str, &str)> {
     match op {
         Op::ServerAdd { backend, server, .. }
         | Op::ServerEnable { backend, server, .. }

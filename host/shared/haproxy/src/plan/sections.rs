@@ -37,20 +37,20 @@ pub(super) fn compare(input: DiffInput<'_>, script: &mut Script) -> ChangedBacke
     changed
 }
 
-fn of_kind<'a>(sections: &[&'a SectionRecord], kind: SectionKind) -> impl Iterator<Item = &'a SectionRecord> {
+fn sections_by_kind<'a>(sections: &[&'a SectionRecord], kind: SectionKind) -> impl Iterator<Item = &'a SectionRecord> {
     sections.iter().copied().filter(move |section| section.kind == kind)
 }
 
 fn texts<'a>(sections: &[&'a SectionRecord], kind: SectionKind) -> Texts<'a> {
     let mut texts = Texts::new();
-    for section in of_kind(sections, kind) {
+    for section in sections_by_kind(sections, kind) {
         texts.entry(&section.name).or_default().push(section.text);
     }
     texts
 }
 
 fn compare_core(old: &[&SectionRecord], next: &[&SectionRecord], script: &mut Script) {
-    if of_kind(old, SectionKind::Core).eq(of_kind(next, SectionKind::Core)) {
+    if sections_by_kind(old, SectionKind::Core).eq(sections_by_kind(next, SectionKind::Core)) {
         return;
     }
     script.core_changed = true;
@@ -100,13 +100,13 @@ fn changed_backends(old: &[&SectionRecord], next: &[&SectionRecord]) -> ChangedB
     let (old, next) = align::changed_items(old, next, |section| &*section.name);
     let before = texts(&old, SectionKind::Backend);
     let after = texts(&next, SectionKind::Backend);
-    let of = |sections: &[&SectionRecord], other: &Texts<'_>, own: &Texts<'_>| {
-        of_kind(sections, SectionKind::Backend)
+    let differing = |sections: &[&SectionRecord], other: &Texts<'_>, own: &Texts<'_>| {
+        sections_by_kind(sections, SectionKind::Backend)
             .filter(|section| other.get(&*section.name) != own.get(&*section.name))
             .map(|section| section.name.clone())
             .collect::<Vec<_>>()
     };
-    let mut changed = BTreeSet::from_iter(of(&next, &before, &after));
-    changed.extend(of(&old, &after, &before));
+    let mut changed = BTreeSet::from_iter(differing(&next, &before, &after));
+    changed.extend(differing(&old, &after, &before));
     ChangedBackends(changed)
 }

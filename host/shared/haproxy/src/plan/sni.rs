@@ -65,7 +65,7 @@ struct Holders<'a> {
 
 /// Adds a reload reason if the script's operations would change which certificate is presented for a name.
 pub(super) fn check(input: DiffInput<'_>, references: &References<'_>, script: &mut Script) {
-    let moves = Moves::of(script);
+    let moves = Moves::from_script(script);
     if moves.certificates.is_empty() && moves.entries.is_empty() && moves.trust.is_empty() {
         return;
     }
@@ -115,7 +115,7 @@ fn inversion(files: &FileSet, holders: &[BoundCertificate<'_>]) -> Option<String
 // === impl Moves ===
 
 impl<'a> Moves<'a> {
-    fn of(script: &'a Script) -> Self {
+    fn from_script(script: &'a Script) -> Self {
         let mut moves = Self::default();
         for (op, rank) in script.credentials.iter().chain(&script.crt_list_adds).zip(1..) {
             match op {
@@ -301,7 +301,7 @@ mod tests {
             sni: vec![if number == size { "H3".into() } else { format!("h{number}").into() }],
         };
         let record = FileRecord {
-            digest: Digest::of(b""),
+            digest: Digest::compute(b""),
             size: 0,
             kind: FileKind::CrtList,
             reload_on_change: false,
@@ -324,7 +324,7 @@ mod tests {
     fn only_entries_that_share_a_name_are_compared() {
         let mut script = Script::default();
         script.credentials.push(Op::CertSet { certificate: path("3.pem") });
-        let moves = Moves::of(&script);
+        let moves = Moves::from_script(&script);
         let bind = TlsBind { line: "", sources: vec![CertificateSource::CrtList(LIST)], strict_sni: true };
         let files = FileSet::new();
         let inventory = Inventory::default();

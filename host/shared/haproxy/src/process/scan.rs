@@ -14,7 +14,7 @@ pub struct Memory {
 
 impl Memory {
     /// Measures a process. One that has exited uses no memory.
-    pub fn of(pid: u32) -> Self {
+    pub fn read(pid: u32) -> Self {
         // Unlike `smaps_rollup`, this file needs no permission and no walk of the page tables.
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
         let bytes = |field: &str| {

@@ -64,7 +64,7 @@ pub(crate) async fn stop_all(launch: &Launch, signal: Signal, grace: Duration) -
 
 pub(crate) async fn drain(launch: &Launch, limit: Duration) -> Result<(), StartError> {
     let master = Master::new(&launch.master_socket(), launch.start_timeout.min(MASTER_TIMEOUT)).show_proc().await;
-    if let Some(master) = master.ok().and_then(|processes| ProcessIdentity::of(processes.master)) {
+    if let Some(master) = master.ok().and_then(|processes| ProcessIdentity::read(processes.master)) {
         master.signal(Signal::USR1);
         if wait_until_gone(launch, limit).await {
             return Ok(());
@@ -133,7 +133,7 @@ async fn wait_for_sockets(
 }
 
 fn signal_all(launch: &Launch, signal: Signal) {
-    for identity in launch.leftovers().into_iter().filter_map(ProcessIdentity::of) {
+    for identity in launch.leftovers().into_iter().filter_map(ProcessIdentity::read) {
         identity.signal(signal);
     }
 }

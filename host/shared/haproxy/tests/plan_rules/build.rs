@@ -228,14 +228,14 @@ fn put(list: &mut Vec<(String, String)>, name: &str, text: &str) {
 }
 
 fn section(kind: SectionKind, name: &str, text: &str) -> SectionRecord {
-    SectionRecord { kind, name: name.into(), text: Digest::of(text.as_bytes()) }
+    SectionRecord { kind, name: name.into(), text: Digest::compute(text.as_bytes()) }
 }
 
 fn profile_record(name: &str, text: &str) -> ProfileRecord {
     // Settings are indented; the header and placeholder texts are not.
     let recorded = |line: &&str| line.starts_with("default-server") || (line.starts_with(' ') && is_load_only(line));
     let server_lines = text.lines().filter(recorded).map(Into::into).collect();
-    ProfileRecord { name: name.into(), text: Digest::of(text.as_bytes()), mode: ProxyMode::Http, server_lines }
+    ProfileRecord { name: name.into(), text: Digest::compute(text.as_bytes()), mode: ProxyMode::Http, server_lines }
 }
 
 pub(crate) fn path(path: &str) -> FilePath {

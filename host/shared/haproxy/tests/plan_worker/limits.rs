@@ -53,7 +53,7 @@ fn measuring_map() -> Build {
     build
 }
 
-fn has_value_of(worker: &Worker, path: &str, size: usize) -> bool {
+fn has_value_with_size(worker: &Worker, path: &str, size: usize) -> bool {
     worker.get("192.0.2.1", "any", path).contains(&format!("size: {size}\r\n"))
 }
 
@@ -67,7 +67,8 @@ fn long_map_entry_is_not_truncated_as_a_command_or_a_payload() {
             &measuring_map(),
             |build, size| build.map(MAP).insert(1, ("/m", format!("{start}{}", "v".repeat(size - 3)).leak())),
             |worker, size| {
-                has_value_of(worker, "/m", size) && ["/a", "/z"].iter().all(|key| has_value_of(worker, key, 9))
+                has_value_with_size(worker, "/m", size)
+                    && ["/a", "/z"].iter().all(|key| has_value_with_size(worker, key, 9))
             },
         );
     }

@@ -42,7 +42,7 @@ pub(crate) fn handshake(worker: &Worker, bind: &str, name: &str) -> Option<Hands
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     let mut session = ClientConnection::new(Arc::new(config), name.to_owned().try_into().unwrap()).unwrap();
     session.complete_io(&mut worker.connect(bind)).ok()?;
-    Some((haptic_model::Digest::of(&session.peer_certificates()?[0]), session.alpn_protocol().map(<[u8]>::to_vec)))
+    Some((haptic_model::Digest::compute(&session.peer_certificates()?[0]), session.alpn_protocol().map(<[u8]>::to_vec)))
 }
 
 fn view(worker: &Worker, binds: &[&str]) -> Vec<(String, Option<Handshake>)> {

@@ -15,7 +15,7 @@ fn wanted(source: Source) -> ModuleRequest {
     ModuleRequest {
         name: "guard".to_owned(),
         source,
-        pin: Some(Digest::of(b"module")),
+        pin: Some(Digest::compute(b"module")),
         cosign_key: None,
         kind: crate::ContentKind::Module,
     }

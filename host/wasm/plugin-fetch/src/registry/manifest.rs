@@ -112,10 +112,10 @@ impl Descriptor {
         self.digest.strip_prefix("sha256:")?.parse().ok()
     }
 
-    pub(crate) fn of(media_type: &str, bytes: &[u8]) -> Self {
+    pub(crate) fn for_content(media_type: &str, bytes: &[u8]) -> Self {
         Self {
             media_type: media_type.to_owned(),
-            digest: format!("sha256:{}", Digest::of(bytes)),
+            digest: format!("sha256:{}", Digest::compute(bytes)),
             size: bytes.len() as u64,
             artifact_type: None,
             annotations: BTreeMap::new(),

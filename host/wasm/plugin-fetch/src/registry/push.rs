@@ -58,7 +58,7 @@ pub async fn push(
         let message = format!("the module is {} bytes, which exceeds the limit of {MAX_MODULE_BYTES}", module.len());
         return Err(FetchError::new(Reason::TooLarge, message, "optimize the plugin for size"));
     }
-    let layer = Descriptor::of(WASM_LAYER_TYPE, &module);
+    let layer = Descriptor::for_content(WASM_LAYER_TYPE, &module);
     let config = json!({
         "architecture": "wasm",
         "os": "wasip2",
@@ -70,7 +70,7 @@ pub async fn push(
         schema_version: 2,
         media_type: Some(MANIFEST_TYPE.to_owned()),
         artifact_type: None,
-        config: Descriptor::of(WASM_CONFIG_TYPE, &config),
+        config: Descriptor::for_content(WASM_CONFIG_TYPE, &config),
         layers: vec![layer],
         annotations: names.annotations.clone(),
     };
@@ -100,8 +100,8 @@ pub async fn push_data(
         schema_version: 2,
         media_type: Some(MANIFEST_TYPE.to_owned()),
         artifact_type: Some(DATA_ARTIFACT_TYPE.to_owned()),
-        config: Descriptor::of(EMPTY_CONFIG_TYPE, &config),
-        layers: vec![Descriptor { annotations, ..Descriptor::of("application/octet-stream", &content) }],
+        config: Descriptor::for_content(EMPTY_CONFIG_TYPE, &config),
+        layers: vec![Descriptor { annotations, ..Descriptor::for_content("application/octet-stream", &content) }],
         annotations: BTreeMap::new(),
     };
     let upload = upload(transport, image, Artifact { manifest, config, layer: content }, credentials);
@@ -127,10 +127,10 @@ async fn upload(
     }
     let repository = Repository::new(transport, image, credentials, Access::PullAndPush);
     let manifest = Bytes::from(serde_json::to_vec(&artifact.manifest).expect("a manifest serializes to JSON"));
-    let pushed = Digest::of(&artifact.layer);
+    let pushed = Digest::compute(&artifact.layer);
     repository.put_blob(artifact.layer).await?;
     repository.put_blob(artifact.config).await?;
-    let digest = Digest::of(&manifest);
+    let digest = Digest::compute(&manifest);
     let mut request = FetchRequest::new(Method::PUT, repository.url(&format!("manifests/{}", image.tag()))?)
         .header(header::CONTENT_TYPE, MANIFEST_TYPE);
     request.body = manifest;
@@ -140,7 +140,7 @@ async fn upload(
 
 impl Repository<'_> {
     async fn put_blob(&self, blob: Bytes) -> Result<(), FetchError> {
-        let digest = Digest::of(&blob);
+        let digest = Digest::compute(&blob);
         let existing = self.send(FetchRequest::new(Method::HEAD, self.url(&format!("blobs/sha256:{digest}"))?)).await?;
         if existing.status == StatusCode::OK {
             return Ok(());

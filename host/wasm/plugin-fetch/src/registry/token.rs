@@ -7,7 +7,7 @@ use serde::Deserialize;
 use crate::{
     Credentials, FetchError, ImageReference, Reason,
     credentials::sensitive,
-    reference::{host_of, is_loopback},
+    reference::{is_loopback, strip_port},
     registry::success,
     transport::{FetchRequest, Transport, redact},
 };
@@ -124,14 +124,14 @@ impl Challenge {
         let url: Url = self.realm.parse().map_err(|_| unusable("an invalid URL"))?;
         let host = url.host_str().unwrap_or_default();
         let safe = if is_loopback(host) {
-            matches!(url.scheme(), "http" | "https") && is_loopback(host_of(registry))
+            matches!(url.scheme(), "http" | "https") && is_loopback(strip_port(registry))
         } else {
             url.scheme() == "https"
         };
         if !safe || !url.username().is_empty() || url.password().is_some() {
             return Err(unusable(&redact(&url)));
         }
-        if credentials.is_some() && !same_domain(host, host_of(registry)) {
+        if credentials.is_some() && !same_domain(host, strip_port(registry)) {
             let message = format!(
                 "the registry {registry} requests that credentials be sent to {}, which is outside its domain",
                 redact(&url)

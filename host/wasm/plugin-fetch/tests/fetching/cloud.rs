@@ -67,7 +67,7 @@ async fn push_with(identity_token: &str) -> Result<Pushed, FetchError> {
 #[tokio::test]
 #[ignore = "make test-tools"]
 async fn pushes_with_an_identity_token_and_a_length_on_every_upload_request() {
-    assert_eq!(push_with(IDENTITY_TOKEN).await.unwrap().module, haptic_model::Digest::of(MODULE));
+    assert_eq!(push_with(IDENTITY_TOKEN).await.unwrap().module, haptic_model::Digest::compute(MODULE));
 }
 
 #[tokio::test]

@@ -55,7 +55,7 @@ impl Fixture {
     /// Writes a manifest or index for a tag directly into the registry's storage.
     pub(crate) fn put_manifest(&self, repository: &str, tag: &str, manifest: &Value) {
         let text = manifest.to_string();
-        let digest = Digest::of(text.as_bytes()).to_string();
+        let digest = Digest::compute(text.as_bytes()).to_string();
         let links = self.repository(repository);
         let link = format!("sha256:{digest}");
         for (path, content) in [
@@ -111,7 +111,7 @@ pub(crate) fn wanted(source: Source) -> ModuleRequest {
     ModuleRequest {
         name: "guard".to_owned(),
         source,
-        pin: Some(Digest::of(MODULE)),
+        pin: Some(Digest::compute(MODULE)),
         cosign_key: None,
         kind: haptic_plugin_fetch::ContentKind::Module,
     }

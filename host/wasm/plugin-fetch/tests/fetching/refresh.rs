@@ -35,7 +35,7 @@ async fn a_refreshed_file_follows_its_url_and_outlasts_an_outage() {
     modules.want([file.clone()]);
     for content in ["first", "second"] {
         response.send_replace((StatusCode::OK, content));
-        let expected = Some(Digest::of(content.as_bytes()));
+        let expected = Some(Digest::compute(content.as_bytes()));
         eventually("the download", async || (modules.available(&file) == expected).then_some(())).await;
         response.send_replace((StatusCode::SERVICE_UNAVAILABLE, "down"));
         eventually("the outage", async || matches!(modules.state(&file), ModuleState::Failed(_)).then_some(())).await;

@@ -12,7 +12,7 @@ use crate::fixture::{Fixture, MODULE, expect_failure, fetcher, limits, oci, tran
 async fn pulls_pushed_module_by_tag_and_digest() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let pushed = fixture.push("acme/guard:1", MODULE, None).await;
-    assert_eq!(pushed.module, Digest::of(MODULE));
+    assert_eq!(pushed.module, Digest::compute(MODULE));
     let fetcher = fetcher();
     assert_eq!(fetcher.fetch(&fixture.image("acme/guard:1")).await.unwrap(), MODULE);
     assert_eq!(fetcher.fetch(&oci(&pushed.image.to_string())).await.unwrap(), MODULE);
@@ -37,7 +37,7 @@ async fn rejects_module_that_does_not_match_the_pin() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     fixture.push("acme/guard:1", b"\0asm another", None).await;
     let error = expect_failure(&fetcher(), &fixture.image("acme/guard:1"), Reason::DigestMismatch).await;
-    assert!(error.to_string().contains(&Digest::of(MODULE).to_string()), "{error}");
+    assert!(error.to_string().contains(&Digest::compute(MODULE).to_string()), "{error}");
 }
 
 #[tokio::test]
@@ -45,7 +45,7 @@ async fn rejects_module_that_does_not_match_the_pin() {
 async fn detects_corrupted_blob() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     fixture.push("acme/guard:1", MODULE, None).await;
-    let digest = Digest::of(MODULE).to_string();
+    let digest = Digest::compute(MODULE).to_string();
     let blob = fixture.dir.path().join(format!("data/docker/registry/v2/blobs/sha256/{}/{digest}/data", &digest[..2]));
     let mut bytes = std::fs::read(&blob).unwrap();
     bytes[6] ^= 1;
@@ -62,7 +62,7 @@ async fn not_found_error_names_the_image() {
         let error = expect_failure(&fetcher(), &fixture.image(name), Reason::NotFound).await;
         assert!(error.to_string().contains(name), "{error}");
     }
-    let absent = format!("{}@sha256:{}", fixture.dir.image("acme/guard"), Digest::of(b"absent"));
+    let absent = format!("{}@sha256:{}", fixture.dir.image("acme/guard"), Digest::compute(b"absent"));
     expect_failure(&fetcher(), &oci(&absent), Reason::NotFound).await;
 }
 
@@ -82,7 +82,7 @@ async fn a_module_over_the_limit_is_not_downloaded() {
     // A data file has its own limit, and is found by its digest.
     let data = haptic_plugin_fetch::ModuleRequest { kind: haptic_plugin_fetch::ContentKind::Data, ..large_one };
     assert_eq!(fetcher().fetch(&data).await.unwrap(), large);
-    let other = haptic_plugin_fetch::ModuleRequest { pin: Some(Digest::of(b"other")), ..data };
+    let other = haptic_plugin_fetch::ModuleRequest { pin: Some(Digest::compute(b"other")), ..data };
     assert!(expect_failure(&fetcher(), &other, Reason::DigestMismatch).await.message.contains("no layer"));
 }
 

@@ -74,7 +74,7 @@ async fn refetches_corrupted_cache_file() {
     modules.want([wanted.clone()]);
     becomes(&modules, &wanted, "the module", |state| *state == ModuleState::Ready).await;
 
-    let file = dir.path().join(format!("{}.wasm", Digest::of(MODULE)));
+    let file = dir.path().join(format!("{}.wasm", Digest::compute(MODULE)));
     fs::write(&file, b"\0asm the mOdule").unwrap();
     assert_eq!(modules.open(&wanted), None);
     becomes(&modules, &wanted, "the module again", |state| *state == ModuleState::Ready).await;

@@ -378,6 +378,6 @@ async fn rejects_signed_tag_moved_to_another_module() {
     push(&transport(), &image, moved.clone(), &ComponentNames::default(), None).await.unwrap();
     let signed = with_key(&fixture.image("acme/guard:1"), &cosign);
     expect_failure(&fetcher(), &signed, Reason::DigestMismatch).await;
-    let repinned = ModuleRequest { pin: Some(Digest::of(&moved)), ..signed };
+    let repinned = ModuleRequest { pin: Some(Digest::compute(&moved)), ..signed };
     expect_failure(&fetcher(), &repinned, Reason::SignatureMissing).await;
 }

@@ -38,7 +38,7 @@ fn endless(chunk: &'static [u8], pace: Duration) -> Body {
     Body::from_stream(chunks)
 }
 
-fn status_of(status: u16) -> Router {
+fn respond_with(status: u16) -> Router {
     Router::new().route("/m.wasm", get(move || async move { StatusCode::from_u16(status).unwrap() }))
 }
 
@@ -70,7 +70,7 @@ async fn maps_http_statuses_to_reasons() {
         (204, Reason::DigestMismatch),
     ];
     for (status, reason) in cases {
-        let address = serve(status_of(status)).await;
+        let address = serve(respond_with(status)).await;
         expect_failure(&fetcher(), &http(&format!("http://{address}/m.wasm")), reason).await;
     }
     for url in ["ftp://a/b", "http://", "m.wasm"] {

@@ -47,7 +47,7 @@ impl Adapters {
                 self.open.push((*encoding == Encoding::Component).then(OpenComponent::default));
             }
             Payload::ComponentTypeSection(types) => {
-                let fields = types.clone().into_iter().flatten().map(|ty| fields_of(&ty));
+                let fields = types.clone().into_iter().flatten().map(|ty| count_fields(&ty));
                 self.fields = fields.fold(self.fields, u64::saturating_add);
             }
             Payload::ComponentImportSection(imports) => {
@@ -110,7 +110,7 @@ impl Default for Weight {
     }
 }
 
-fn fields_of(ty: &ComponentType<'_>) -> u64 {
+fn count_fields(ty: &ComponentType<'_>) -> u64 {
     match ty {
         ComponentType::Defined(ty) => fields_of_value(ty),
         ComponentType::Func(function) => 1 + function.params.len() as u64,
@@ -118,7 +118,7 @@ fn fields_of(ty: &ComponentType<'_>) -> u64 {
         ComponentType::Instance(declared) => declared
             .iter()
             .map(|declared| match declared {
-                InstanceTypeDeclaration::Type(ty) => fields_of(ty),
+                InstanceTypeDeclaration::Type(ty) => count_fields(ty),
                 _ => 0,
             })
             .sum(),
@@ -128,7 +128,7 @@ fn fields_of(ty: &ComponentType<'_>) -> u64 {
 
 fn fields_of_declaration(declared: &ComponentTypeDeclaration<'_>) -> u64 {
     match declared {
-        ComponentTypeDeclaration::Type(ty) => fields_of(ty),
+        ComponentTypeDeclaration::Type(ty) => count_fields(ty),
         _ => 0,
     }
 }

@@ -220,7 +220,7 @@ impl ChildIo<'_> {
         let memory = || Err(CompileError::Failed(CompileFailure::Memory { limit_bytes: limits.memory_bytes }));
         if status.success() {
             let body = self.stdout.split_off(1.min(self.stdout.len()));
-            match self.stdout.first().copied().and_then(ResponseTag::of) {
+            match self.stdout.first().copied().and_then(ResponseTag::from_byte) {
                 Some(ResponseTag::Image) => return Ok(body),
                 Some(ResponseTag::OutOfMemory) => return memory(),
                 Some(ResponseTag::Rejected) => {

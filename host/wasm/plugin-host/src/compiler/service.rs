@@ -76,7 +76,7 @@ fn apply_landlock() -> Result<(), RulesetError> {
 // === impl ResponseTag ===
 
 impl ResponseTag {
-    pub(super) fn of(byte: u8) -> Option<Self> {
+    pub(super) fn from_byte(byte: u8) -> Option<Self> {
         [Self::Image, Self::Rejected, Self::OutOfMemory].into_iter().find(|tag| *tag as u8 == byte)
     }
 }

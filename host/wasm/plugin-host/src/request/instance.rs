@@ -96,7 +96,7 @@ impl RequestModule {
         let timeout = deadline.saturating_duration_since(Instant::now());
         let limits = Limits { timeout, memory_bytes, ..Limits::default() };
         let _in_flight = self.ticker.enter();
-        let mut store = call::store(self.pre.engine(), &self.totals.of(&name), limits);
+        let mut store = call::store(self.pre.engine(), &self.totals.for_plugin(&name), limits);
         store.data_mut().limiter.budget = memory_budget;
         // Language runtimes seed their generators at startup, so these grants apply from the beginning.
         let clock = if grants.clock { clock } else { Some(ManualClock::default()) };
@@ -282,7 +282,7 @@ fn call_with_response(
 
 impl InstanceOptions {
     /// Creates options with the operator's config, grants and memory limit.
-    pub fn of_plugin(name: impl Into<Arc<str>>, plugin: &PluginSpec) -> Self {
+    pub fn for_plugin(name: impl Into<Arc<str>>, plugin: &PluginSpec) -> Self {
         Self {
             config: plugin.config.clone(),
             grants: plugin.grants.clone(),

@@ -74,7 +74,7 @@ pub(crate) fn settings(config: Value) -> PluginSettings {
 }
 
 /// Builds a set in which each plugin validates every file.
-pub(crate) fn set_of(plugins: impl IntoIterator<Item = Arc<LoadedPlugin>>) -> PluginSet {
+pub(crate) fn plugin_set(plugins: impl IntoIterator<Item = Arc<LoadedPlugin>>) -> PluginSet {
     let everything = || ValidatorScope { files: vec!["**".to_owned()], ..ValidatorScope::default() };
     let uses = plugins.into_iter().map(|plugin| PluginUse { plugin, validators: vec![everything()] });
     PluginSet::new(uses.collect()).unwrap()

@@ -5,12 +5,12 @@ use haptic_plugin_host::{PluginSet, PluginSettings, PluginUse, ValidatorScope};
 use haptic_test_support::repository_path;
 use serde_json::{Value, json};
 
-use crate::built::{NOW, check_file, files, host, plugin, set_of, settings};
+use crate::built::{NOW, check_file, files, host, plugin, plugin_set, settings};
 
 #[test]
 #[ignore = "make test, alone"]
 fn error_file_must_be_a_complete_response() {
-    let set = set_of([host().load("error-file", &plugin("error-file"), None, &settings(json!({}))).unwrap()]);
+    let set = plugin_set([host().load("error-file", &plugin("error-file"), None, &settings(json!({}))).unwrap()]);
     let good = "HTTP/1.0 503 Service Unavailable\r\nContent-Length: 5\r\n\r\nsorry";
     let report = check_file(&set, "general/errors/503.http", good);
     assert!(report.failure.is_none() && !report.is_blocking(), "{report:?}");
@@ -28,7 +28,7 @@ fn policy_locates_violation_in_a_large_configuration() {
         "forbidden": [{ "directive": "stats socket", "reason": "haptic owns it" }],
         "minTlsVersion": "TLSv1.2",
     });
-    let set = set_of([host().load("policy", &plugin("policy"), None, &settings(config)).unwrap()]);
+    let set = plugin_set([host().load("policy", &plugin("policy"), None, &settings(config)).unwrap()]);
     let backend = "backend b\n  mode http\n  server s 192.0.2.1:80 check inter 5s\n";
     let text = format!("global\n{}  stats socket /s\n", backend.repeat(20_000));
     let reports = set.validate_output(&files([("haproxy.cfg", text.as_str()), ("maps/a.map", "a b\n")]), NOW);
@@ -41,7 +41,7 @@ fn policy_locates_violation_in_a_large_configuration() {
 #[ignore = "make test, alone"]
 fn policy_checks_crt_lists() {
     let config = json!({ "minTlsVersion": "TLSv1.2" });
-    let set = set_of([host().load("policy", &plugin("policy"), None, &settings(config)).unwrap()]);
+    let set = plugin_set([host().load("policy", &plugin("policy"), None, &settings(config)).unwrap()]);
     let text = "frontend f\n  bind :443 ssl crt-list ssl/list.txt ssl-min-ver TLSv1.2\n";
     let list = "ssl/a.pem [ssl-min-ver TLSv1.0] a.example\n";
     let reports = set.validate_output(&files([("haproxy.cfg", text), ("ssl/list.txt", list)]), NOW);
@@ -70,7 +70,7 @@ fn spoe_file_is_checked_against_haproxy_cfg() {
 #[test]
 #[ignore = "make test, alone"]
 fn many_undeclared_spoe_names_fit_the_default_limits() {
-    let set = set_of([host().load("spoe", &plugin("spoe"), None, &default_settings(json!({}))).unwrap()]);
+    let set = plugin_set([host().load("spoe", &plugin("spoe"), None, &default_settings(json!({}))).unwrap()]);
     // The worst case for suggestions: the maximum name length and the maximum number of candidates.
     let declared: String = (0..200).map(|index| format!("spoe-message {index:040}\n  args ip=src\n")).collect();
     let listed: String = (0..20_000).map(|index| format!("  messages {index:a>40}\n")).collect();
@@ -100,7 +100,7 @@ fn map_validation_depends_on_the_converter() {
 #[ignore = "make test, alone"]
 fn a_large_map_fits_small_limits() {
     let config = json!({ "rules": [{ "files": ["**"], "match": "end" }] });
-    let set = set_of([host().load("maps", &plugin("maps"), None, &settings(config)).unwrap()]);
+    let set = plugin_set([host().load("maps", &plugin("maps"), None, &settings(config)).unwrap()]);
     let mut map: String = (0..100_000).map(|index| format!("host{index}.example backend{index}\n")).collect();
     map.push_str("host7.example other\n");
     let report = check_file(&set, "maps/a.map", &map);
@@ -144,7 +144,7 @@ fn filter_results_are_cached_per_session() {
 #[ignore = "make test, alone"]
 fn certificates_are_checked_with_their_keys_and_chains() {
     let set =
-        set_of([host().load("certificates", &plugin("certificates"), None, &default_settings(json!({}))).unwrap()]);
+        plugin_set([host().load("certificates", &plugin("certificates"), None, &default_settings(json!({}))).unwrap()]);
     let chain = case("certificates", "complete-chain", "ssl/shop.pem");
     let report = check_file(&set, "ssl/shop.pem", &chain);
     assert!(report.failure.is_none() && !report.is_blocking(), "{report:?}");
@@ -161,7 +161,7 @@ fn certificates_are_checked_with_their_keys_and_chains() {
 #[test]
 #[ignore = "make test, alone"]
 fn lua_is_checked_and_cannot_nest_too_deep() {
-    let set = set_of([host().load("lua", &plugin("lua"), None, &default_settings(json!({}))).unwrap()]);
+    let set = plugin_set([host().load("lua", &plugin("lua"), None, &default_settings(json!({}))).unwrap()]);
     let report = check_file(&set, "lua/shop.lua", &case("lua", "all-syntax", "lua/shop.lua"));
     assert!(report.failure.is_none() && !report.is_blocking(), "{report:?}");
     for (open, close) in [("(", ")"), ("{", "}"), ("function() return ", " end"), ("not ", ""), ("a..", "")] {
@@ -178,7 +178,7 @@ fn lua_is_checked_and_cannot_nest_too_deep() {
 #[test]
 #[ignore = "make test, alone"]
 fn every_hash_fits_the_limits_of_a_call() {
-    let set = filters_of([("password", json!({"allowWeak": true}))]);
+    let set = filter_set([("password", json!({"allowWeak": true}))]);
     let mut session = set.session();
     let mut call = |filter: &str, value: &str, positional: &[&str]| {
         let positional: Vec<String> = positional.iter().map(|value| (*value).to_owned()).collect();
@@ -196,7 +196,7 @@ fn every_hash_fits_the_limits_of_a_call() {
 #[test]
 #[ignore = "make test, alone"]
 fn pick_and_semver_filters_work() {
-    let set = filters_of([("pick", json!({})), ("semver", json!({}))]);
+    let set = filter_set([("pick", json!({})), ("semver", json!({}))]);
     let mut session = set.session();
     let mut call = |filter: &str, value: &str, argument: &str| {
         session.call(FilterCall { filter, value, positional: &[argument.to_owned()], named: &[] })
@@ -210,7 +210,7 @@ fn pick_and_semver_filters_work() {
 }
 
 /// Builds a set of filter-only plugins.
-fn filters_of<const N: usize>(plugins: [(&str, Value); N]) -> PluginSet {
+fn filter_set<const N: usize>(plugins: [(&str, Value); N]) -> PluginSet {
     let used = plugins.map(|(name, config)| {
         let plugin = host().load(name, &plugin(name), None, &default_settings(config)).unwrap();
         PluginUse { plugin, validators: Vec::new() }

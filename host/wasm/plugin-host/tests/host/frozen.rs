@@ -39,7 +39,7 @@ fn released_wit_is_unchanged() {
         assert_eq!(names(dir), TEXT.map(|(name, _)| name), "{dir}");
         for (name, released) in TEXT {
             let file = root().join(dir).join(name);
-            let found = Digest::of(&fs::read(&file).unwrap()).to_string();
+            let found = Digest::compute(&fs::read(&file).unwrap()).to_string();
             assert_eq!(
                 found,
                 released,

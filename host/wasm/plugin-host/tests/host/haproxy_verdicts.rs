@@ -71,7 +71,8 @@ fn recorded_verdicts_match_haproxy() {
 #[test]
 fn every_validator_finds_something_that_haproxy_accepts() {
     let (validators, verdict_cases) = cases();
-    let accepted = |case: &&VerdictCase| case.finds && VERSIONS.iter().all(|version| *case.verdict.accepts.of(version));
+    let accepted =
+        |case: &&VerdictCase| case.finds && VERSIONS.iter().all(|version| *case.verdict.accepts.for_version(version));
     let covered: BTreeSet<&str> = verdict_cases.iter().filter(accepted).map(|case| case.plugin.as_str()).collect();
     let missing: Vec<&String> = validators.iter().filter(|plugin| !covered.contains(plugin.as_str())).collect();
     assert!(missing.is_empty(), "{missing:?} have no case with a finding in files that HAProxy accepts");
@@ -144,9 +145,9 @@ impl VerdictCase {
         let stderr = String::from_utf8_lossy(&output.stderr);
         let accepts = output.status.success();
         let ExpectedVerdict { accepts: expected, says, silent } = &self.verdict;
-        let expected = *expected.of(version);
-        let expected_text = says.of(version);
-        let silent = *silent.of(version);
+        let expected = *expected.for_version(version);
+        let expected_text = says.for_version(version);
+        let silent = *silent.for_version(version);
         let is_silent = !["[ALERT]", "[WARNING]"].iter().any(|level| stderr.contains(level));
         let agrees = accepts == expected && stderr.contains(expected_text.as_str()) && (is_silent || !silent);
         (!agrees).then(|| {
@@ -168,7 +169,7 @@ impl<T: Default> Default for PerVersion<T> {
 }
 
 impl<T> PerVersion<T> {
-    fn of(&self, version: &str) -> &T {
+    fn for_version(&self, version: &str) -> &T {
         match self {
             Self::All(value) => value,
             Self::Each(values) => {

@@ -10,7 +10,7 @@ use haptic_plugin_host::{Limits, LoadErrorReason, LoadedPlugin, PluginSettings, 
 use serde_json::json;
 
 use crate::built::{
-    LIMITS, NOW, SHORT_TIMEOUT, SLACK, check_file, files, guest, host, load_fault, set_of, settings, shared_host,
+    LIMITS, NOW, SHORT_TIMEOUT, SLACK, check_file, files, guest, host, load_fault, plugin_set, settings, shared_host,
     short_timeout,
 };
 
@@ -23,14 +23,14 @@ fn load(fault: &str) -> Arc<LoadedPlugin> {
 fn run_fault(fault: &str) -> (PluginReport, Arc<LoadedPlugin>) {
     let plugin = load(fault);
     let started = thread_cpu_time();
-    let report = check_file(&set_of([Arc::clone(&plugin)]), "general/a", "one\ntwo\n");
+    let report = check_file(&plugin_set([Arc::clone(&plugin)]), "general/a", "one\ntwo\n");
     let elapsed = thread_cpu_time().saturating_sub(started);
     assert!(elapsed < LIMITS.timeout + SLACK, "{fault} took {elapsed:?}");
     (report, plugin)
 }
 
 fn failure(fault: &str) -> (PluginFailureKind, Arc<LoadedPlugin>) {
-    failure_of(fault, run_fault(fault))
+    expect_failure(fault, run_fault(fault))
 }
 
 /// Asserts that a non-terminating fault is stopped by the timeout.
@@ -38,16 +38,16 @@ fn assert_timeout(fault: &str) {
     let plugin = load_fault(fault, &short_timeout(json!({ "on_call": fault })));
     let started = Instant::now();
     let cpu_before = thread_cpu_time();
-    let report = check_file(&set_of([Arc::clone(&plugin)]), "general/a", "one\ntwo\n");
+    let report = check_file(&plugin_set([Arc::clone(&plugin)]), "general/a", "one\ntwo\n");
     let elapsed = started.elapsed();
     let cpu = thread_cpu_time().saturating_sub(cpu_before);
     assert!(elapsed >= SHORT_TIMEOUT.timeout && cpu < SHORT_TIMEOUT.timeout + SLACK, "{fault}: {elapsed:?}, {cpu:?}");
-    let (kind, plugin) = failure_of(fault, (report, plugin));
+    let (kind, plugin) = expect_failure(fault, (report, plugin));
     assert_eq!(kind, TIMEOUT, "{fault}");
     assert_eq!(plugin.counter().timeouts, 1);
 }
 
-fn failure_of(
+fn expect_failure(
     fault: &str,
     (report, plugin): (PluginReport, Arc<LoadedPlugin>),
 ) -> (PluginFailureKind, Arc<LoadedPlugin>) {
@@ -126,7 +126,7 @@ fn output_limit_stops_flood_of_findings() {
 /// Makes the guest return the given report for `one\ntwo\n`, and returns the host's result.
 fn report_with(response: serde_json::Value) -> PluginReport {
     let config = json!({ "on_call": "answer", "answer": response });
-    check_file(&set_of([load_fault("answer", &settings(config))]), "general/a", "one\ntwo\n")
+    check_file(&plugin_set([load_fault("answer", &settings(config))]), "general/a", "one\ntwo\n")
 }
 
 fn contract_failure(spec: serde_json::Value) -> String {
@@ -148,7 +148,7 @@ fn plugins_that_share_a_module_share_nothing_else() {
     let red = load("red");
     let blue = load("blue");
     assert_eq!(red.digest(), blue.digest());
-    let set = set_of([Arc::clone(&red), Arc::clone(&blue)]);
+    let set = plugin_set([Arc::clone(&red), Arc::clone(&blue)]);
     let request = files([("general/a", "one\n"), ("general/b", "two\n")]);
     for _ in 0..2 {
         let reports = set.validate_auxiliary(&request, NOW);
@@ -233,7 +233,7 @@ fn timeout_stops_waiting_for_the_frozen_clock() {
 fn input_limit_stops_endless_reads() {
     let plugin = load("read-forever");
     let content = "x".repeat(1 << 20);
-    let report = check_file(&set_of([plugin]), "general/a", &content);
+    let report = check_file(&plugin_set([plugin]), "general/a", &content);
     let kind = report.failure.unwrap().kind;
     // The fifth 1 MiB read exceeds the limit.
     assert_eq!(kind, PluginFailureKind::InputLimit { limit_bytes: 4 << 20, bytes: 5 << 20 });
@@ -262,7 +262,7 @@ fn plugin_error_is_reported_with_its_message() {
 
 #[test]
 fn the_rendered_output_contract_has_the_same_limits() {
-    let set = set_of([load_fault("loop", &short_timeout(json!({ "on_call": "loop" })))]);
+    let set = plugin_set([load_fault("loop", &short_timeout(json!({ "on_call": "loop" })))]);
     let reports = set.validate_output(&files([("haproxy.cfg", "global\n")]), NOW);
     assert_eq!(reports[0].failure.as_ref().unwrap().kind, TIMEOUT);
 }
@@ -276,7 +276,7 @@ fn hostile_guests_do_not_affect_other_plugins() {
         host.load(fault, &guest("fault"), None, &short_timeout(config)).unwrap()
     };
     let honest = host.load("honest", &guest("fault"), None, &settings(json!({}))).unwrap();
-    let set = set_of([load("loop"), load("memory-hog"), honest, load("panic")]);
+    let set = plugin_set([load("loop"), load("memory-hog"), honest, load("panic")]);
     let reports = set.validate_auxiliary(&files([("general/a", "one\n")]), NOW);
     let failed: Vec<_> = reports.iter().map(|report| (&*report.plugin, report.failure.is_some())).collect();
     assert_eq!(failed, [("loop", true), ("memory-hog", true), ("honest", false), ("panic", true)]);
@@ -316,7 +316,7 @@ fn filter_failure(fault: &str) -> PluginFailureKind {
 }
 
 fn filter_failure_under(fault: &str, settings: &PluginSettings) -> PluginFailureKind {
-    let set = set_of([load_fault(fault, settings)]);
+    let set = plugin_set([load_fault(fault, settings)]);
     let mut session = set.session();
     assert_eq!(echo(&mut *session, "1").unwrap(), "1");
     let started = thread_cpu_time();
@@ -347,7 +347,7 @@ fn session_continues_after_a_hostile_filter_is_stopped() {
 
 #[test]
 fn arguments_over_the_input_limit_never_reach_a_filter() {
-    let set = set_of([load("none")]);
+    let set = plugin_set([load("none")]);
     let value = format!("\"{}\"", "x".repeat(5 << 20));
     match echo(&mut *set.session(), &value).unwrap_err() {
         FilterError::Failed(failure) => {

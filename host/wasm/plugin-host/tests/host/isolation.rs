@@ -14,7 +14,7 @@ use haptic_model::traits::OutputValidators as _;
 use serde_json::json;
 
 use crate::{
-    built::{LIMITS, NOW, files, load_fault, set_of, settings, shared_host, short_timeout, unique},
+    built::{LIMITS, NOW, files, load_fault, plugin_set, settings, shared_host, short_timeout, unique},
     wat,
 };
 
@@ -38,7 +38,7 @@ fn honest_calls_succeed_and_memory_is_bounded_and_released() {
     hostile.extend(["handle-flood", "resource-flood", "table-bomb", "loop-in-post-return"].map(|name| {
         shared_host().load(&unique(name), &wat::component(name), None, &short_timeout(json!({}))).unwrap()
     }));
-    let honest = set_of([load_fault("honest", &settings(json!({})))]);
+    let honest = plugin_set([load_fault("honest", &settings(json!({})))]);
     let request = files([("general/a", "one\ntwo\n")]);
     let before = resident_bytes();
 
@@ -50,7 +50,7 @@ fn honest_calls_succeed_and_memory_is_bounded_and_released() {
             let done = &done;
             let stopped = &stopped;
             let request = &request;
-            let sets: Vec<_> = half.iter().map(|plugin| set_of([Arc::clone(plugin)])).collect();
+            let sets: Vec<_> = half.iter().map(|plugin| plugin_set([Arc::clone(plugin)])).collect();
             scope.spawn(move || {
                 for set in sets.iter().cycle().take_while(|_| !done.load(Ordering::Relaxed)) {
                     let reports = set.validate_auxiliary(request, NOW);

@@ -29,10 +29,10 @@ fn detects_contracts_from_the_component_type() {
 #[test]
 fn rejects_module_that_does_not_match_the_pin() {
     let bytes = plugin("network");
-    let pinned = Digest::of(b"another module");
+    let pinned = Digest::compute(b"another module");
     let error = host().load("p", &bytes, Some(pinned), &PluginSettings::default()).unwrap_err();
     assert!(matches!(error.reason, LoadErrorReason::Digest { expected, .. } if expected == pinned));
-    assert!(host().load("p", &bytes, Some(Digest::of(&bytes)), &PluginSettings::default()).is_ok());
+    assert!(host().load("p", &bytes, Some(Digest::compute(&bytes)), &PluginSettings::default()).is_ok());
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn inspect_describes_the_module() {
     let bytes = plugin("error-file");
     let inspected = inspect(&bytes).unwrap();
     assert_eq!(inspected.size, bytes.len() as u64);
-    assert_eq!(inspected.sha256, Digest::of(&bytes));
+    assert_eq!(inspected.sha256, Digest::compute(&bytes));
     assert_eq!(inspected.generation.as_deref(), Some("1.2.0"));
     assert_eq!(inspected.contracts, [Contract::AuxiliaryFile]);
     assert!(!inspected.pure && inspected.refused_imports.is_empty());

@@ -10,7 +10,7 @@ use haptic_plugin_host::{LoadErrorReason, LoadedPlugin, PluginSettings, thread_c
 use serde_json::Value;
 
 use crate::{
-    built::{LIMITS, NOW, SHORT_TIMEOUT, SLACK, check_file, set_of, settings, shared_host, short_timeout, unique},
+    built::{LIMITS, NOW, SHORT_TIMEOUT, SLACK, check_file, plugin_set, settings, shared_host, short_timeout, unique},
     wat,
 };
 
@@ -40,7 +40,7 @@ fn assert_timeout(guest: &str) {
 fn failure_under(guest: &str, settings: &PluginSettings) -> PluginFailureKind {
     let plugin = load_under(guest, settings);
     let started = thread_cpu_time();
-    let report = check_file(&set_of([Arc::clone(&plugin)]), "general/a", "one\n");
+    let report = check_file(&plugin_set([Arc::clone(&plugin)]), "general/a", "one\n");
     let elapsed = thread_cpu_time().saturating_sub(started);
     assert!(elapsed < settings.limits.timeout + SLACK, "{guest} took {elapsed:?}");
     let failure = report.failure.unwrap_or_else(|| panic!("{guest} did not fail"));
@@ -71,7 +71,7 @@ fn load_failure_under(guest: &str, settings: &PluginSettings) -> PluginFailureKi
 }
 
 fn filter_failure(guest: &str, settings: &PluginSettings) -> PluginFailureKind {
-    let set = set_of([load_under(guest, settings)]);
+    let set = plugin_set([load_under(guest, settings)]);
     let call = FilterCall { filter: "echo", value: "1", positional: &[], named: &[] };
     match set.session().call(call).unwrap_err() {
         FilterError::Failed(failure) => failure.kind,
@@ -97,7 +97,7 @@ fn assert_trap(guest: &str, expected_text: &str) {
 
 #[test]
 fn honest_guest_succeeds() {
-    let set = set_of([load("honest")]);
+    let set = plugin_set([load("honest")]);
     let report = check_file(&set, "general/a", "one\n");
     assert!(report.failure.is_none() && !report.is_blocking(), "{report:?}");
     let call = FilterCall { filter: "echo", value: "[1]", positional: &[], named: &[] };
@@ -142,7 +142,7 @@ fn memory_limit_stops_endless_table_growth() {
 #[test]
 fn guest_can_recover_from_a_denied_allocation() {
     let plugin = load("memory-bomb");
-    let report = check_file(&set_of([Arc::clone(&plugin)]), "general/a", "one\n");
+    let report = check_file(&plugin_set([Arc::clone(&plugin)]), "general/a", "one\n");
     assert_eq!(report.failure, None);
     let peak = plugin.counter().memory_peak_bytes;
     assert!((15 << 20..=LIMITS.memory_bytes).contains(&peak), "{peak}");
@@ -210,7 +210,7 @@ fn floods_of_handles_are_stopped_by_the_handle_limit() {
 
 #[test]
 fn dropped_handles_do_not_count_against_the_limit() {
-    let report = check_file(&set_of([load("handle-churn")]), "general/a", "one\n");
+    let report = check_file(&plugin_set([load("handle-churn")]), "general/a", "one\n");
     assert_eq!(report.failure, None);
 }
 
@@ -235,7 +235,7 @@ fn input_files_do_not_count_against_the_handle_limit() {
 
 #[test]
 fn leaked_handles_are_released_after_the_call() {
-    let set = set_of([load("keeps-its-files")]);
+    let set = plugin_set([load("keeps-its-files")]);
     let path = FilePath::new("general/a").unwrap();
     let file = File::new(path.clone(), FileKind::General, "one\n".repeat(1000));
     let files = haptic_model::FileSet::from_iter([(path.clone(), file)]);

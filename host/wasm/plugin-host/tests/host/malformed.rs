@@ -9,7 +9,7 @@ use std::{
 use haptic_plugin_host::{LoadError, LoadErrorReason, PluginSettings, TooCostly};
 
 use crate::{
-    built::{LIMITS, check_file, guest, set_of, shared_host},
+    built::{LIMITS, check_file, guest, plugin_set, shared_host},
     wat,
 };
 
@@ -20,7 +20,7 @@ fn load(bytes: &[u8]) -> Result<(), LoadError> {
     let plugin = shared_host().load("malformed", bytes, None, &settings)?;
     // If it loads, any result is acceptable.
     if plugin.contracts().contains(&haptic_model::traits::Contract::AuxiliaryFile) {
-        check_file(&set_of([plugin]), "general/a", "one\n");
+        check_file(&plugin_set([plugin]), "general/a", "one\n");
     }
     Ok(())
 }

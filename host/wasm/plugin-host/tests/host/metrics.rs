@@ -8,7 +8,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::{
-    built::{LIMITS, NOW, check_file, files, guest, host, set_of, settings, short_timeout},
+    built::{LIMITS, NOW, check_file, files, guest, host, plugin_set, settings, short_timeout},
     wat,
 };
 
@@ -40,7 +40,7 @@ fn exports_calls_failures_and_costs_per_plugin() {
         "judge",
         json!({ "on_call": "answer", "answer": { "verdict": "error", "errors": [[1, 1]] }, "filters": ["judge"] }),
     );
-    let set = set_of([hog, talker, reporter]);
+    let set = plugin_set([hog, talker, reporter]);
     check_all(&set);
     let mut session = set.session();
     for (filter, value) in [("talk", "1"), ("talk", "1"), ("talk", "2"), ("hog", "\"now\"")] {
@@ -110,7 +110,7 @@ fn counts_cache_loads_and_keeps_counters_across_reloads() {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(host.metrics()));
     for _ in 0..2 {
-        check_file(&set_of([load(&host)]), "general/a", "one\n");
+        check_file(&plugin_set([load(&host)]), "general/a", "one\n");
     }
     let scraped = scrape(&registry);
     assert_eq!(value::<u64>(&scraped, "haptic_plugin_loads_total{plugin=\"honest\",module=\"cache\"}"), 2);
@@ -123,7 +123,7 @@ fn rate_limits_log_messages_across_calls() {
     let host = host();
     let config = json!({ "on_call": "many-notes" });
     let plugin = host.load("talker", &guest("fault"), None, &settings(config)).unwrap();
-    let set = set_of([plugin.clone()]);
+    let set = plugin_set([plugin.clone()]);
     let calls: u64 = 40;
     let started = std::time::Instant::now();
     for _ in 0..calls {

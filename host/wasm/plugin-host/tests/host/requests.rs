@@ -282,7 +282,7 @@ fn start_reports_rejected_settings_and_failures() {
 
 #[test]
 fn compiles_only_request_handlers() {
-    assert_eq!(MODULE.digest(), Digest::of(&guest("request")));
+    assert_eq!(MODULE.digest(), Digest::compute(&guest("request")));
     let error = |bytes: &[u8]| ENGINE.compile(bytes).err().unwrap();
     assert!(matches!(error(b"text"), LoadErrorReason::NotAComponent(_)));
     assert!(matches!(error(b"\0asm\x01\0\0\0"), LoadErrorReason::CoreModule));

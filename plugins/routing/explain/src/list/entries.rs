@@ -31,10 +31,10 @@ pub(crate) fn rows<'a>(entries: &'a [Entry], listeners: &BTreeMap<&str, Listener
     let mut rows = Vec::new();
     for entry in entries.iter().filter(|entry| !is_implied(entry)) {
         if entry.map == ROUTES {
-            rows.extend(entry.value.split('^').filter_map(|candidate| of_listener(entry, candidate, listeners)));
+            rows.extend(entry.value.split('^').filter_map(|candidate| listener_row(entry, candidate, listeners)));
         } else if entry.value.split('|').next() != Some(MOVED_BACKEND) {
             // The route of a moved path has its row on the listener.
-            rows.extend(of_default_ports(entry, listeners));
+            rows.extend(default_port_row(entry, listeners));
         }
     }
     rows
@@ -79,7 +79,7 @@ fn pattern(key: &str) -> Option<(&str, Match)> {
     Some((host, Match { kind, path, ignore_case, tests: Vec::new() }))
 }
 
-fn of_default_ports<'a>(entry: &'a Entry, listeners: &BTreeMap<&str, Listener>) -> Option<(Row, RouteValue<'a>)> {
+fn default_port_row<'a>(entry: &'a Entry, listeners: &BTreeMap<&str, Listener>) -> Option<(Row, RouteValue<'a>)> {
     let split = |key: &'a str| key.split_at(key.find('/').unwrap_or(key.len()));
     let (host, path) = split(&entry.key);
     let mut value = RouteValue {
@@ -133,7 +133,7 @@ fn of_default_ports<'a>(entry: &'a Entry, listeners: &BTreeMap<&str, Listener>) 
     Some((row, value))
 }
 
-fn of_listener<'a>(
+fn listener_row<'a>(
     entry: &'a Entry,
     candidate: &'a str,
     listeners: &BTreeMap<&str, Listener>,

@@ -4,10 +4,10 @@ use route_model::{AccessControl, Block, Filters, Policy, Target};
 
 use crate::words::printable;
 
-pub(super) fn of(target: &Target) -> Vec<String> {
+pub(super) fn describe(target: &Target) -> Vec<String> {
     let own = AccessControl::from(target.policy.clone());
     let mut labels: Vec<_> =
-        target.policy.guards.iter().chain([&own]).flat_map(of_access_control).map(str::to_owned).collect();
+        target.policy.guards.iter().chain([&own]).flat_map(access_control_labels).map(str::to_owned).collect();
     labels.extend(target.checks.iter().map(|check| match check.name.as_str() {
         "jwt" => "JWT".to_owned(),
         "oidc" => "OIDC".to_owned(),
@@ -15,12 +15,12 @@ pub(super) fn of(target: &Target) -> Vec<String> {
         "rate-limit" => "shared rate limit".to_owned(),
         name => printable(&name.replacen(':', " ", 1)),
     }));
-    labels.extend(of_traffic(target).map(str::to_owned));
+    labels.extend(traffic_labels(target).map(str::to_owned));
     labels
 }
 
 /// Names what a target does besides access control. The patterns list every field, so that none is forgotten.
-fn of_traffic(target: &Target) -> impl Iterator<Item = &'static str> + use<> {
+fn traffic_labels(target: &Target) -> impl Iterator<Item = &'static str> + use<> {
     let Policy {
         guards: _,
         addresses: _,
@@ -121,7 +121,7 @@ pub(super) fn responds(target: &Target) -> bool {
     !policy.rules.is_empty() || [&policy.server, &policy.location].iter().any(|block| **block != Block::default())
 }
 
-fn of_access_control(access: &AccessControl) -> impl Iterator<Item = &'static str> + use<> {
+fn access_control_labels(access: &AccessControl) -> impl Iterator<Item = &'static str> + use<> {
     let AccessControl {
         addresses,
         certificate,

@@ -49,7 +49,7 @@ pub(super) fn complete(render: &mut Render<'_>, maps: SideMaps, mut row: Row, va
         if only_claims_host(&row, &target) {
             return None;
         }
-        row.policies.extend(labels::of(&target));
+        row.policies.extend(labels::describe(&target));
         for ((map, label), _) in POLICY_MAPS.iter().zip(maps.policies).filter(|(_, is_used)| *is_used) {
             let is_on = render.entry(map, &target.backend).is_some_and(|entry| entry.value != "false");
             row.policies.extend(is_on.then(|| (*label).to_owned()));
@@ -123,9 +123,9 @@ fn add_target(row: &mut Row, target: &route_model::Target, weight: Option<u64>, 
     }
     let canary = target.policy.canary.as_ref();
     let rest = canary.map(|canary| canary.total.saturating_sub(canary.weight));
-    row.targets.push(Target { weight: weight.or(rest), ..Target::of_backend(&target.backend) });
+    row.targets.push(Target { weight: weight.or(rest), ..Target::from_backend(&target.backend) });
     row.targets
-        .extend(canary.map(|canary| Target { weight: Some(canary.weight), ..Target::of_backend(&canary.backend) }));
+        .extend(canary.map(|canary| Target { weight: Some(canary.weight), ..Target::from_backend(&canary.backend) }));
 }
 
 /// Returns whether `routed/10-closed-paths` or `routed/10-closed-routes` denies all requests of the route.
@@ -153,7 +153,7 @@ fn is_closed_for(render: &mut Render<'_>, namespace: &str, listener: Option<&str
 }
 
 impl Target {
-    pub(super) fn of_backend(name: &str) -> Self {
+    pub(super) fn from_backend(name: &str) -> Self {
         Self { backend: Some(name.to_owned()), ..Self::default() }
     }
 }

@@ -32,7 +32,7 @@ impl TargetPolicy {
         let is_literal = !matching.ignore_case && matching.kind != MatchType::Regex;
         let path_start = if is_literal { &matching.path } else { "" };
         let mut fragment = |digest: &str| render.entry(ROUTES, &format!("@{digest}")).map(|entry| entry.value);
-        let protection = Protection::of(parameters, path_start, trusted_peers, &mut fragment);
+        let protection = Protection::from_parameters(parameters, path_start, trusted_peers, &mut fragment);
 
         let levels: Vec<_> = target.policy.guards.iter().cloned().chain([target.policy.clone().into()]).collect();
         let methods = login_methods(target, &levels);

@@ -147,7 +147,7 @@ impl Listeners<'_> {
             return Ok(false);
         };
         for candidate in &candidates[..own] {
-            if self.owner_of(translation, listener, candidate)?.is_some() {
+            if self.find_owner(translation, listener, candidate)?.is_some() {
                 return Ok(false);
             }
         }

@@ -115,7 +115,7 @@ impl Listeners<'_> {
             report.conflict = Some(Problem(Reason::ProtocolConflict, message));
         } else if let Some(verdict) = self.verdicts.iter().flatten().nth(index).filter(|verdict| !verdict.is_empty()) {
             report.conflict = Some(Problem::new(Reason::HostnameConflict, verdict));
-        } else if self.owner_of(translation, listener, host)?.as_ref() != Some(&self.owner) {
+        } else if self.find_owner(translation, listener, host)?.as_ref() != Some(&self.owner) {
             let message =
                 format!("an earlier listener of Gateway {id} has this port and host name; change one of them");
             report.conflict = Some(Problem(Reason::HostnameConflict, message));
@@ -128,7 +128,7 @@ impl Listeners<'_> {
         let narrower = Query::first("_gateway-wider-listeners", json!([self.id, listener.port, listener.hostname]));
         let mut overlaps = !translation.value(narrower).is_null();
         for wider in wider_hosts(&listener.hostname) {
-            overlaps |= self.owner_of(translation, listener, &wider)?.is_some();
+            overlaps |= self.find_owner(translation, listener, &wider)?.is_some();
         }
         Ok(overlaps)
     }

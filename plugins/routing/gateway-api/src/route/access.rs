@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use translation::{
     Finding, Query, Reason, Result, Translation, controller_key_name,
     policies::{CONVERTED_ANNOTATION, DEFAULTS_ANNOTATION, POLICY_ANNOTATION},
-    text_of,
+    to_text,
 };
 
 use super::{Route, parents::Attachment, problems::Problems};
@@ -43,7 +43,7 @@ fn restrictions(translation: &mut Translation, annotations: &Map<String, Value>)
 }
 
 /// Returns the name of an annotation of haptic or of another ingress controller.
-fn name_of(key: &str) -> Option<&str> {
+fn access_option_name(key: &str) -> Option<&str> {
     key.strip_prefix("haptic.rs/").or(controller_key_name(key)).filter(|name| !name.is_empty())
 }
 
@@ -56,7 +56,7 @@ impl Route<'_> {
     ) -> Result<Access> {
         let closes = self.settings.unenforced_access_control != "serve";
         let is_http = self.rule_kind() != RouteKind::Stream;
-        let is_exempt = self.metadata.annotation("haptic.rs/default-auth").map(text_of).unwrap_or_default();
+        let is_exempt = self.metadata.annotation("haptic.rs/default-auth").map(to_text).unwrap_or_default();
         let exempt = self.default_access(translation, false);
         let mut default = self.default_access(translation, !is_exempt.eq_ignore_ascii_case("false"))?;
         let mut exempt = exempt?.policy;
@@ -127,8 +127,8 @@ impl Route<'_> {
     fn restricting_keys(&self, translation: &mut Translation) -> Result<Vec<String>> {
         let mut given = Map::new();
         for (key, value) in self.metadata.annotations() {
-            let is_set =
-                name_of(key).is_some_and(|name| !OWN_ANNOTATIONS.contains(&name)) && !text_of(value).trim().is_empty();
+            let is_set = access_option_name(key).is_some_and(|name| !OWN_ANNOTATIONS.contains(&name))
+                && !to_text(value).trim().is_empty();
             if is_set && !translation.get::<Vec<String>>(Query::hook("handled-annotations"))?.contains(key) {
                 given.insert(key.clone(), value.clone());
             }
@@ -138,7 +138,10 @@ impl Route<'_> {
         for key in given.keys() {
             let misspelt = Query::filter(
                 "closest_name",
-                json!([name_of(key), ["allow-list", "deny-list", "auth-url", "basic-auth-secret", POLICY_ANNOTATION]]),
+                json!([
+                    access_option_name(key),
+                    ["allow-list", "deny-list", "auth-url", "basic-auth-secret", POLICY_ANNOTATION]
+                ]),
             );
             if restricting.contains(key) || !translation.value(misspelt).is_null() {
                 keys.push(key.clone());

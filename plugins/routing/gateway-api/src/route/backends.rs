@@ -2,7 +2,7 @@
 
 use route_model::text;
 use serde_json::{Value, json};
-use translation::{Query, Reason, Result, Translation, text_of};
+use translation::{Query, Reason, Result, Translation, to_text};
 
 use super::{Route, Scope};
 use crate::{
@@ -62,7 +62,7 @@ fn find_invalid_policy(translation: &mut Translation, namespace: &str, service: 
         .map(|section| translation.value(Query::first("gateway-policies", json!([namespace, service, section]))));
     let policy = policies.into_iter().find(|policy| !policy.is_null())?;
     let Problem(reason, message) = translation::parse(&policy["problem"]).ok()?;
-    Some(Problem(reason, format!("BackendTLSPolicy {namespace}/{} is invalid: {message}", text_of(&policy["name"]))))
+    Some(Problem(reason, format!("BackendTLSPolicy {namespace}/{} is invalid: {message}", to_text(&policy["name"]))))
 }
 
 impl Route<'_> {
@@ -102,7 +102,7 @@ impl Route<'_> {
             }
             None => {
                 let is_given = !reference.port.is_null() && reference.port != 0;
-                let port = if is_given { text_of(&reference.port) } else { "in the reference".to_owned() };
+                let port = if is_given { to_text(&reference.port) } else { "in the reference".to_owned() };
                 (Reason::BackendNotFound, format!("has no TCP port {port}; use one of its ports"))
             }
             Some(port) => {

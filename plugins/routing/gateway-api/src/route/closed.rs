@@ -33,7 +33,7 @@ pub(crate) fn close(translation: &mut Translation, input: GatewayInput) -> Resul
     let access = Access::default();
     let mut used = Used::default();
     let scope = Scope { name, kind, route: &route, group: &group, access: &access, used: &mut used };
-    let matches: Vec<_> = items(&route.spec["rules"]).iter().flat_map(|rule| rule::matches_of(rule, kind)).collect();
+    let matches: Vec<_> = items(&route.spec["rules"]).iter().flat_map(|rule| rule::parse_matches(rule, kind)).collect();
     let has_invalid_match = matches.contains(&None);
     let rules = scope.routes(translation, matches.into_iter().flatten().collect(), vec![Target::new(CLOSED_BACKEND)]);
     Ok(Some(ClosedRoute { rules, has_invalid_match }))

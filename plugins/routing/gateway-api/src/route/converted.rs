@@ -5,7 +5,7 @@ use serde_json::json;
 use translation::{
     Metadata, Query, Result, Translation,
     policies::{CONVERTED_ANNOTATION, DEFAULTS_ANNOTATION, MAX_POLICIES, attached},
-    text_of,
+    to_text,
 };
 
 use super::{RuleRoutes, Scope};
@@ -28,7 +28,7 @@ pub(super) struct Inheritance {
 // === impl Inheritance ===
 
 impl Inheritance {
-    pub(super) fn of(translation: &mut Translation, metadata: &Metadata) -> Result<Self> {
+    pub(super) fn read(translation: &mut Translation, metadata: &Metadata) -> Result<Self> {
         let mut inheritance =
             Self { defaults: annotation(translation, metadata, DEFAULTS_ANNOTATION)?, ..Self::default() };
         let originals = annotation(translation, metadata, CONVERTED_ANNOTATION)?.unwrap_or_default();
@@ -57,7 +57,7 @@ fn annotation(translation: &mut Translation, metadata: &Metadata, name: &str) ->
     let key = format!("haptic.rs/{name}");
     let Some(value) = metadata.annotation(&key) else { return Ok(None) };
     let claimed: Vec<String> = translation.get(Query::hook("handled-annotations"))?;
-    Ok(Some(text_of(value).trim().to_owned()).filter(|text| !text.is_empty() && !claimed.contains(&key)))
+    Ok(Some(to_text(value).trim().to_owned()).filter(|text| !text.is_empty() && !claimed.contains(&key)))
 }
 
 // === impl Scope ===

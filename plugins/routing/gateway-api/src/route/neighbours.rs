@@ -32,7 +32,7 @@ pub(crate) fn compare(translation: &mut Translation, input: GatewayInput) -> Res
 pub(crate) fn report(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let kind = input.item["kind"].as_str().unwrap_or_default();
-    for finding in findings(translation, key_of(kind, &metadata.namespace, &metadata.name))? {
+    for finding in findings(translation, neighbour_key(kind, &metadata.namespace, &metadata.name))? {
         translation.warn(&finding);
     }
     Ok(())
@@ -55,13 +55,13 @@ fn findings(translation: &mut Translation, route: Value) -> Result<Vec<Finding>>
     Ok(findings)
 }
 
-fn key_of(kind: &str, namespace: &str, name: &str) -> Value {
+fn neighbour_key(kind: &str, namespace: &str, name: &str) -> Value {
     json!([format!("{}s", kind.to_ascii_lowercase()), namespace, name])
 }
 
 impl Route<'_> {
     pub(super) fn request_comparison(&self, translation: &mut Translation, comparison: &Comparison) {
-        let key = key_of(self.kind, &self.metadata.namespace, &self.metadata.name);
+        let key = neighbour_key(self.kind, &self.metadata.namespace, &self.metadata.name);
         translation.emit(COMPARISONS, key, json!(comparison));
     }
 

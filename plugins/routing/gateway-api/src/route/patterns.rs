@@ -50,7 +50,7 @@ struct Limits {
 impl Scope<'_> {
     /// Emits the patterns of a rule, and its prefixes if it has access control or a limit.
     pub(super) fn publish_restrictions(&self, translation: &mut Translation, matches: &[Match], targets: &[Target]) {
-        let protection = Protection::of(targets);
+        let protection = Protection::from_targets(targets);
         let places = self.places();
         for matching in matches.iter().filter(|matching| matching.kind == PathType::Prefix) {
             let stem = matching.path.trim_end_matches('/');
@@ -124,13 +124,13 @@ impl Pattern {
 // === impl Protection ===
 
 impl Protection {
-    fn of(targets: &[Target]) -> Self {
+    fn from_targets(targets: &[Target]) -> Self {
         let mut restrictions: Vec<_> =
-            targets.iter().filter(|target| target.restricts_access()).map(Restrictions::of).collect();
+            targets.iter().filter(|target| target.restricts_access()).map(Restrictions::from_target).collect();
         restrictions.dedup();
         // A closed rule lets no request through, whatever its limits are.
         let served = targets.iter().filter(|target| target.backend != CLOSED_BACKEND);
-        Self { restrictions, limits: served.map(Limits::of).collect() }
+        Self { restrictions, limits: served.map(Limits::from_target).collect() }
     }
 
     fn is_empty(&self) -> bool {
@@ -141,7 +141,7 @@ impl Protection {
 // === impl Limits ===
 
 impl Limits {
-    fn of(Target { policy, checks, filters, .. }: &Target) -> Self {
+    fn from_target(Target { policy, checks, filters, .. }: &Target) -> Self {
         let local = policy.guards.iter().flat_map(|access| &access.limits).chain(&policy.limits);
         let local = local.map(|limits| text::digest(&json!(limits).to_string(), 16));
         let shared = checks.iter().filter(|check| check.name == "rate-limit").map(|check| check.id.clone());

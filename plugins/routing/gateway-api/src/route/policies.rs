@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use translation::{
     Query, Reason, Result, Translation,
     policies::{Attached, Effect, IngressDefaults, Level, PolicyRequest, Service, attached, exists},
-    text_of,
+    to_text,
 };
 
 use super::Scope;
@@ -156,6 +156,6 @@ fn keep_streams_open(translation: &mut Translation, effect: &mut Effect) {
 
 /// Parses a time as HAProxy writes it.
 fn milliseconds(setting: &Value) -> Option<u64> {
-    let text = text_of(setting);
+    let text = to_text(setting);
     Some(text.parse().ok().or(values::milliseconds(&text))?.min((1 << 31) - 1)).filter(|time| *time > 0)
 }

@@ -3,7 +3,7 @@
 use route_model::{Match, Operator, PathType, Subject, Test, can_match_path, text};
 use serde::Deserialize;
 use serde_json::Value;
-use translation::text_of;
+use translation::to_text;
 
 use super::{NamedValue, RouteKind, first_of_each};
 use crate::objects::or_default;
@@ -36,14 +36,14 @@ impl RuleMatch {
     pub(super) fn read(&self, kind: RouteKind) -> Result<Match, String> {
         let mut read = if kind == RouteKind::Grpc { self.grpc_method() } else { self.http_path() }?;
         if kind == RouteKind::Http && !self.method.is_null() && self.method != "" {
-            read.tests.push(test(Subject::Method, String::new(), "Exact", text_of(&self.method))?);
+            read.tests.push(test(Subject::Method, String::new(), "Exact", to_text(&self.method))?);
         }
         let headers = first_of_each(&self.headers, str::to_ascii_lowercase);
         for (subject, entries) in
             [(Subject::Header, headers), (Subject::Query, first_of_each(&self.query_params, str::to_owned))]
         {
             for (name, entry) in entries {
-                let value = if subject == Subject::Header { entry.header_value() } else { text_of(&entry.value) };
+                let value = if subject == Subject::Header { entry.header_value() } else { to_text(&entry.value) };
                 read.tests.push(test(subject, name, entry.kind.as_deref().unwrap_or_default(), value)?);
             }
         }
@@ -68,7 +68,7 @@ impl RuleMatch {
             return Err("a gRPC method must have the field service or method".to_owned());
         }
         let [service, method] =
-            ["service", "method"].map(|field| self.method.get(field).map(text_of).unwrap_or_default());
+            ["service", "method"].map(|field| self.method.get(field).map(to_text).unwrap_or_default());
         if self.method["type"] == REGEX {
             let segment = |pattern: &str| {
                 let inner = pattern.strip_prefix('^').unwrap_or(or_default(pattern, "[^/]+"));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use route_model::{Filters, regex};
 use serde::Deserialize;
 use serde_json::Value;
-use translation::text_of;
+use translation::to_text;
 
 const DEFAULT_RETRIES: u64 = 1;
 /// Before HAProxy 3.4, a request keeps its connection during the pause even if the client has left.
@@ -73,10 +73,10 @@ impl RuleSettings {
             return Ok(());
         };
         let status =
-            |code: &Value| text_of(code).parse().ok().filter(|status| Filters::RETRY_STATUSES.contains(status));
+            |code: &Value| to_text(code).parse().ok().filter(|status| Filters::RETRY_STATUSES.contains(status));
         let codes: BTreeSet<u16> = retry.codes.iter().filter_map(status).collect();
         let retries = wanted.min(Filters::MAX_RETRIES);
-        let invalid = retry.codes.iter().find(|code| status(code).is_none()).map(text_of);
+        let invalid = retry.codes.iter().find(|code| status(code).is_none()).map(to_text);
         let missing = [
             (wanted > retries).then(|| format!("more than {retries} retries")),
             (pause > backoff).then(|| "a backoff of more than 30s".to_owned()),
@@ -103,7 +103,7 @@ pub(super) fn milliseconds(duration: &Value) -> Result<Option<u64>, String> {
     if duration.is_null() {
         return Ok(None);
     }
-    let text = text_of(duration);
+    let text = to_text(duration);
     if !regex!("^(?:[0-9]{1,5}(?:h|m|s|ms)){1,4}$").is_match(&text) {
         return Err(format!("{text} is not a duration; write one like 30s or 1m30s"));
     }

@@ -33,11 +33,11 @@ impl Addresses {
         let usable = usable_addresses(requested);
         translation.wait()?;
         let (assigned, mut waiting) = if settings.sharing.includes(gateway) {
-            of_ingresses(translation, settings, usable)?
+            from_ingresses(translation, settings, usable)?
         } else if services.enabled {
-            of_service(translation, settings, &services, gateway, usable)?
+            from_service(translation, settings, &services, gateway, usable)?
         } else if usable.is_empty() {
-            (of_settings(translation, settings)?, None)
+            (from_settings(translation, settings)?, None)
         } else {
             (usable.to_vec(), None)
         };
@@ -53,13 +53,13 @@ impl Addresses {
     }
 }
 
-fn of_settings(translation: &mut Translation, settings: &GatewaySettings) -> Result<Vec<String>> {
+fn from_settings(translation: &mut Translation, settings: &GatewaySettings) -> Result<Vec<String>> {
     let listed: Vec<String> = translation.get(Query::setting("gateway_addresses"))?;
     let bound = settings.bind_address.iter().filter(|address| !["", "*", "::", "0.0.0.0"].contains(&address.as_str()));
     Ok(if listed.is_empty() { bound.cloned().collect() } else { listed })
 }
 
-fn of_service(
+fn from_service(
     translation: &mut Translation,
     settings: &GatewaySettings,
     services: &Services,
@@ -98,7 +98,7 @@ fn of_service(
 }
 
 /// Returns the addresses that the controller writes to the status of Ingresses.
-fn of_ingresses(translation: &mut Translation, settings: &GatewaySettings, requested: &[String]) -> Result<Found> {
+fn from_ingresses(translation: &mut Translation, settings: &GatewaySettings, requested: &[String]) -> Result<Found> {
     let status = &settings.sharing.ingress_status;
     let mut assigned = texts(items(&status["addresses"]));
     let mut waiting = None;
@@ -108,7 +108,7 @@ fn of_ingresses(translation: &mut Translation, settings: &GatewaySettings, reque
         let message = format!("Service {namespace}/{name} of the Ingresses has no address yet; see its Events");
         waiting = assigned.is_empty().then_some(Problem(Reason::AddressNotAssigned, message));
     } else if assigned.is_empty() {
-        assigned = of_settings(translation, settings)?;
+        assigned = from_settings(translation, settings)?;
     }
     assigned.sort();
     assigned.dedup();

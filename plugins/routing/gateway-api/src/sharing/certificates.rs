@@ -5,7 +5,7 @@ use translation::{Finding, Query, Reason, Result, Translation, distinct};
 
 use super::{
     claims::{INGRESS_CERTIFICATES, INGRESS_CLAIMS, ROUTE_CLAIMS},
-    holders::wildcard_of,
+    holders::parent_wildcard,
 };
 use crate::{
     listeners::{KeyPair, MAX_EXCLUSIONS, closest_certificates},
@@ -24,7 +24,7 @@ pub(crate) fn offer_certificates(translation: &mut Translation, gateway: &str, h
 
 /// Keeps the wildcard certificates of listeners from replacing that of a name which stays with the Ingresses.
 pub(super) fn keep_certificate(translation: &mut Translation, name: &str) {
-    if let Some(wildcard) = wildcard_of(name)
+    if let Some(wildcard) = parent_wildcard(name)
         && translation.value(Query::first(INGRESS_CERTIFICATES, json!([name]))) == true
     {
         translation.emit(KEPT, json!([wildcard]), json!(name));
@@ -33,7 +33,7 @@ pub(super) fn keep_certificate(translation: &mut Translation, name: &str) {
 
 /// Does the same for a name that a Gateway holds, because another listener can serve its wildcard.
 pub(super) fn keep_listener_certificate(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
-    let Some(wildcard) = wildcard_of(name) else { return Ok(()) };
+    let Some(wildcard) = parent_wildcard(name) else { return Ok(()) };
     for pair in closest_certificates(&offered(translation, gateway, name)?, name) {
         translation.emit(MOVED, json!([wildcard]), json!([name, pair.path]));
     }
@@ -71,7 +71,7 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
 
 /// Serves the listener's certificate for a name of the Ingresses, once none of them has a certificate for it.
 pub(super) fn replace_certificate(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
-    let names: Vec<_> = [name.to_owned()].into_iter().chain(wildcard_of(name)).collect();
+    let names: Vec<_> = [name.to_owned()].into_iter().chain(parent_wildcard(name)).collect();
     let has_own =
         names.iter().any(|covered| translation.value(Query::first(INGRESS_CERTIFICATES, json!([covered]))) == true);
     // A host with a client CA may borrow the default certificate.
@@ -101,8 +101,10 @@ fn exclusions(translation: &mut Translation, wildcard: &str, pairs: &[KeyPair]) 
     let kept: Vec<String> = translation.get(Query::collected(KEPT, json!([wildcard])))?;
     let moved: Vec<(String, String)> = translation.get(Query::collected(MOVED, json!([wildcard])))?;
     let moved = moved.iter().filter(|(_, path)| pairs.iter().all(|pair| pair.path != *path)).map(|(host, _)| host);
-    let own =
-        pairs.iter().flat_map(KeyPair::names).filter(|host| wildcard_of(host).is_some_and(|parent| parent == wildcard));
+    let own = pairs
+        .iter()
+        .flat_map(KeyPair::names)
+        .filter(|host| parent_wildcard(host).is_some_and(|parent| parent == wildcard));
     let hosts = with_ca
         .iter()
         .filter_map(|tls| tls["host"].as_str())

@@ -65,7 +65,7 @@ pub(crate) struct IngressInput {
 }
 
 /// Makes the hosts of a route take part in the division of names among namespaces, which Ingresses then obey too.
-pub(crate) fn of_tenant(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn claim_for_tenant(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let claim = json!({ "namespace": metadata.namespace, "age": metadata.age(), "has_default": false });
     for name in parent_names(translation, &input)?
@@ -73,7 +73,7 @@ pub(crate) fn of_tenant(translation: &mut Translation, input: GatewayInput) -> R
         .flat_map(|parent_name| &parent_name.names)
         .filter(|name| !name.is_empty())
     {
-        translation.emit("ingress-host-claims", json!([host_of(name)]), claim.clone());
+        translation.emit("ingress-host-claims", json!([claimed_host(name)]), claim.clone());
         if name.starts_with('*') {
             translation.emit("_ingress-domain-claims", json!([name, metadata.namespace]), claim.clone());
         }
@@ -81,7 +81,7 @@ pub(crate) fn of_tenant(translation: &mut Translation, input: GatewayInput) -> R
     Ok(())
 }
 
-pub(crate) fn of_route(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn claim_for_route(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let mut parents = parent_names(translation, &input)?;
     let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
@@ -115,7 +115,7 @@ pub(crate) fn of_route(translation: &mut Translation, input: GatewayInput) -> Re
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn of_ingress(translation: &mut Translation, input: IngressInput) -> Result<()> {
+pub(crate) fn claim_for_ingress(translation: &mut Translation, input: IngressInput) -> Result<()> {
     let IngressInput { metadata, spec, options, is_protected, untrusted_tenants } = input;
     let mut names = ingress_names(&spec, &options);
     names.retain(|name| foreign_owner(translation, untrusted_tenants, &metadata, name).is_none());
@@ -152,7 +152,7 @@ pub(super) fn foreign_owner(
     name: &str,
 ) -> Option<String> {
     let owner =
-        untrusted_tenants.then(|| translation.value(Query::first("ingress-host-owners", json!([host_of(name)]))));
+        untrusted_tenants.then(|| translation.value(Query::first("ingress-host-owners", json!([claimed_host(name)]))));
     owner?.as_str().filter(|owner| *owner != metadata.namespace).map(str::to_owned)
 }
 
@@ -188,8 +188,8 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
             let is_protected = has_access_control(translation, &parent, &reference, &own, listener)?;
             for host in listener.names(&hostnames) {
                 if !is_checked || tenants::competes(translation, &parent.gateway, listener, host, &own)? {
-                    names.extend(names_of(host, &challenges));
-                    protected.extend(names_of(host, &challenges).into_iter().filter(|_| is_protected));
+                    names.extend(claimed_names(host, &challenges));
+                    protected.extend(claimed_names(host, &challenges).into_iter().filter(|_| is_protected));
                 }
             }
         }
@@ -247,14 +247,16 @@ fn ingress_names(spec: &Value, options: &Value) -> BTreeSet<String> {
         let host = rule["host"].as_str().unwrap_or_default();
         let paths = items(&rule["http"]["paths"]).iter().map(|path| &path["path"]);
         let challenges = if spec["defaultBackend"].is_null() { challenge_paths(paths) } else { Vec::new() };
-        names.extend(names_of(host, &challenges));
+        names.extend(claimed_names(host, &challenges));
         if options["www-redirect"] == true && !host.is_empty() && challenges.is_empty() {
-            names
-                .extend(names_of(&host.strip_prefix("www.").map_or_else(|| format!("www.{host}"), str::to_owned), &[]));
+            names.extend(claimed_names(
+                &host.strip_prefix("www.").map_or_else(|| format!("www.{host}"), str::to_owned),
+                &[],
+            ));
         }
     }
     let others = ["host-aliases", "redirect-from"].into_iter().flat_map(|name| items(&options[name]));
-    names.extend(others.filter_map(Value::as_str).flat_map(|host| names_of(host, &[])));
+    names.extend(others.filter_map(Value::as_str).flat_map(|host| claimed_names(host, &[])));
     names
 }
 
@@ -278,7 +280,7 @@ fn challenge_paths<'a>(paths: impl Iterator<Item = &'a Value>) -> Vec<&'a str> {
     paths.map(|path| path.as_str().filter(|path| syntax.is_match(path))).collect::<Option<_>>().unwrap_or_default()
 }
 
-pub(super) fn names_of(host: &str, challenges: &[&str]) -> Vec<String> {
+pub(super) fn claimed_names(host: &str, challenges: &[&str]) -> Vec<String> {
     if host.len() > 253 || !regex!(r"^(?:(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)?$").is_match(host) {
         Vec::new()
     } else if challenges.is_empty() || host.is_empty() || host.starts_with('*') {
@@ -288,6 +290,6 @@ pub(super) fn names_of(host: &str, challenges: &[&str]) -> Vec<String> {
     }
 }
 
-fn host_of(name: &str) -> &str {
+fn claimed_host(name: &str) -> &str {
     name.split_once('/').map_or(name, |(host, _)| host)
 }

@@ -7,7 +7,7 @@ use translation::{Finding, Metadata, Phase, Query, Reason, Result, Translation, 
 use super::{
     certificates::{keep_certificate, keep_listener_certificate, serve_certificates},
     claims::{
-        Claim, INGRESS_CLAIMS, PROTECTED_CLAIMS, ParentNames, ROUTE_CLAIMS, TENANT_CLAIMS, foreign_owner, names_of,
+        Claim, INGRESS_CLAIMS, PROTECTED_CLAIMS, ParentNames, ROUTE_CLAIMS, TENANT_CLAIMS, claimed_names, foreign_owner,
     },
     moving::{self, Place},
 };
@@ -32,7 +32,7 @@ pub(crate) fn decide(translation: &mut Translation, input: GatewayInput) -> Resu
     let (name,): (String,) = parse(&input.item)?;
     let route: Option<Claim> = translation.get(Query::first(ROUTE_CLAIMS, json!([name])))?;
     let same = ingress(translation, &name, "any")?;
-    let wider = wildcard_of(&name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "protected"))?;
+    let wider = parent_wildcard(&name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "protected"))?;
     let Some(route) = route else { return Ok(()) };
     let protected = match ingress(translation, &name, &format!("protected/{}", route.namespace))? {
         Some(claim) if !affects_others(translation, &name, &claim)? => Some(claim),
@@ -59,7 +59,7 @@ fn affects_others(translation: &mut Translation, name: &str, ingress: &Claim) ->
 }
 
 /// Returns the entries for the names that stay with an Ingress, and reports the others.
-pub(crate) fn of_ingress(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HolderEntry>> {
+pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HolderEntry>> {
     let metadata = input.metadata()?;
     let mut names: Vec<String> = translation.get(Query::first("_gateway-ingress-names", json!([metadata.id()])))?;
     if input.settings.untrusted_tenants {
@@ -84,8 +84,10 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
     let claimed: Vec<String> =
         translation.get(Query::first("ingress-claimed-hosts", json!([metadata.namespace, metadata.name])))?;
     let mut exposed = Vec::new();
-    for name in
-        claimed.iter().filter(|host| !host.is_empty() && !served.contains(host)).flat_map(|host| names_of(host, &[]))
+    for name in claimed
+        .iter()
+        .filter(|host| !host.is_empty() && !served.contains(host))
+        .flat_map(|host| claimed_names(host, &[]))
     {
         let is_foreign = gateway_holders(translation, &name)?
             .first()
@@ -98,7 +100,7 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
 }
 
 /// Returns the entries for the names that a route's Gateway holds, and reports the others.
-pub(crate) fn of_route(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HolderEntry>> {
+pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HolderEntry>> {
     let metadata = input.metadata()?;
     let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
     let parents: Vec<ParentNames> = translation.get(Query::first("_gateway-shared-routes", json!([object])))?;
@@ -170,7 +172,7 @@ fn conflict(
 
 /// Reports the Ingresses that have wider or narrower names than one that a Gateway holds.
 fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
-    let wider = wildcard_of(name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "any"))?;
+    let wider = parent_wildcard(name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "any"))?;
     for (claim, rules) in
         [(wider, "the wildcard"), (ingress(translation, "", "protected")?, "the rules without a host")]
     {
@@ -207,7 +209,7 @@ fn holder(translation: &mut Translation, name: &str) -> Result<Option<Claim>> {
     let Some(route) = routes.into_iter().min_by(|one, other| one.created.cmp(&other.created)) else {
         return Ok(holder);
     };
-    let wider = wildcard_of(name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "any"))?;
+    let wider = parent_wildcard(name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "any"))?;
     let oldest = ingress(translation, name, "any")?.into_iter().chain(wider).map(|claim| claim.created).min();
     Ok(if oldest.is_some_and(|oldest| route.created < oldest) { Some(route) } else { holder })
 }
@@ -228,7 +230,7 @@ fn ingress(translation: &mut Translation, name: &str, which: &str) -> Result<Opt
 }
 
 /// Returns the wildcard with which an Ingress covers a host.
-pub(super) fn wildcard_of(name: &str) -> Option<String> {
+pub(super) fn parent_wildcard(name: &str) -> Option<String> {
     name.split_once('.').filter(|_| !name.contains(['*', '/'])).map(|(_, domain)| format!("*.{domain}"))
 }
 

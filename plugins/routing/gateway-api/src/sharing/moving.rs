@@ -13,11 +13,11 @@ use translation::{Metadata, Query, Result, Translation};
 use super::{
     certificates::replace_certificate,
     claims::{Claim, INGRESS_CLAIMS, TENANT_CLAIMS},
-    holders::wildcard_of,
+    holders::parent_wildcard,
 };
 use crate::{
     objects::{GatewayInput, items},
-    rule::{RouteKind, matches_of},
+    rule::{RouteKind, parse_matches},
 };
 
 /// The rules of each route on a shared Gateway.
@@ -100,7 +100,7 @@ pub(super) fn offer(translation: &mut Translation, input: &GatewayInput, held: V
         let Place { name, gateway } = place;
         let has_ingress = place.has_ingress(translation, &metadata.namespace);
         for MovedPath { matching, unconditional, .. } in paths.iter().filter(|path| path.is_guarded) {
-            translation.emit(GUARDED_MATCHES, json!([name, gateway, key_of(matching)]), true.into());
+            translation.emit(GUARDED_MATCHES, json!([name, gateway, match_key(matching)]), true.into());
             if has_ingress && *unconditional == Some(RuleAccess::Own) {
                 let key = json!([name, gateway, literal_start(&matching.path)]);
                 translation.emit(PROTECTED_ROUTE_PATHS, key, json!(matching));
@@ -131,7 +131,7 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
                 continue;
             }
             // Only the oldest route with this match gets the entry, so it has the flag for all of them.
-            let key = json!([place.name, place.gateway, key_of(matching)]);
+            let key = json!([place.name, place.gateway, match_key(matching)]);
             let target = json!({ "backend": MOVED_BACKEND, "guard": has(translation, GUARDED_MATCHES, key) });
             let mut claimed = matching.lookup().claims();
             claimed.retain(|claim| !claims.insert(claim.clone()));
@@ -152,14 +152,14 @@ fn paths(translation: &mut Translation, input: &GatewayInput, metadata: &Metadat
     let mut rules: Vec<SharedRule> = translation.get(Query::collected(RULES, route_key(input, metadata)))?;
     if rules.is_empty() {
         let kind = if input.kind.as_deref() == Some("GRPCRoute") { RouteKind::Grpc } else { RouteKind::Http };
-        let matches = items(&input.item["spec"]["rules"]).iter().flat_map(|rule| matches_of(rule, kind));
+        let matches = items(&input.item["spec"]["rules"]).iter().flat_map(|rule| parse_matches(rule, kind));
         rules.push(SharedRule { matches: matches.flatten().collect(), access: RuleAccess::Own });
     }
     let mut paths = BTreeMap::new();
     for SharedRule { matches, access } in rules {
         for given in matches {
             let matching = for_ingresses(&given);
-            let path = paths.entry(key_of(&matching));
+            let path = paths.entry(match_key(&matching));
             let path = path.or_insert(MovedPath { matching, is_guarded: false, unconditional: None });
             path.is_guarded |= access != RuleAccess::Open;
             if given.tests.iter().all(|test| test.0 == Subject::Path) {
@@ -215,7 +215,7 @@ fn covers(route: &Match, ingress: &Match) -> bool {
     rest.is_some_and(|rest| ["", ".*"].contains(&rest) || rest == "(/.*)?$" && ingress.kind == PathType::Prefix)
 }
 
-fn key_of(matching: &Match) -> String {
+fn match_key(matching: &Match) -> String {
     let path = if matching.kind == PathType::Prefix { matching.path.trim_end_matches('/') } else { &matching.path };
     format!("{:?}:{}:{path}", matching.kind, matching.ignore_case)
 }
@@ -279,7 +279,7 @@ impl Place {
     /// Returns the name by which the Ingresses hold this place: its own, or its wildcard.
     fn held_name(&self, translation: &mut Translation) -> String {
         let is_named = has(translation, INGRESS_CLAIMS, json!([self.name, "any"]));
-        wildcard_of(&self.name).filter(|_| !is_named).unwrap_or_else(|| self.name.clone())
+        parent_wildcard(&self.name).filter(|_| !is_named).unwrap_or_else(|| self.name.clone())
     }
 
     fn has_ingress(&self, translation: &mut Translation, namespace: &str) -> bool {
@@ -292,7 +292,7 @@ impl Place {
         // Without an early return, one attempt requests all lookups.
         let own = literal_start(&matching.path);
         let mut is_ended = false;
-        for name in [self.name.clone()].into_iter().chain(wildcard_of(&self.name)) {
+        for name in [self.name.clone()].into_iter().chain(parent_wildcard(&self.name)) {
             // A pattern can win over a longer path, and every path of a host wins over those of its wildcard.
             let takes_longer = matching.has_pattern() || name != self.name;
             let paths: Vec<Vec<Match>> = translation.get(Query::collected(PROTECTED_INGRESS_PATHS, json!([name])))?;

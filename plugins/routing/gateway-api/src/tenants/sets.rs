@@ -30,18 +30,19 @@ pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Resul
     let (gateway, owner) = if input.kind.as_deref() == Some("ListenerSet") {
         let gateway = parent(translation, &metadata, &spec).filter(|gateway| !is_tenant(gateway, &metadata.namespace));
         let Some(gateway) = gateway else { return Ok(()) };
-        (gateway, Owner::of_set(&metadata))
+        (gateway, Owner::from_set(&metadata))
     } else {
         let allowed = spec.allowed_listeners.namespaces("None");
         if allowed["from"] == "None" && !input.settings.sharing.includes(&metadata.id()) {
             return Ok(());
         }
         translation.emit(GATEWAYS, json!([metadata.id()]), allowed);
-        (metadata.id(), Owner::of_gateway(&metadata))
+        (metadata.id(), Owner::from_gateway(&metadata))
     };
-    let listeners: Vec<_> = spec.listeners.iter().filter(|listener| has_hosts(listener)).map(Section::of).collect();
+    let listeners: Vec<_> =
+        spec.listeners.iter().filter(|listener| has_hosts(listener)).map(Section::from_listener).collect();
     for listener in &listeners {
-        Round::EARLY.of(&gateway).add_listener(translation, &metadata.namespace, listener);
+        Round::EARLY.gateway_names(&gateway).add_listener(translation, &metadata.namespace, listener);
         if let Some(wildcard) = wider(&listener.host).next().filter(|_| !listener.host.starts_with('*')) {
             translation.emit(OWN_HOSTS, json!([gateway, listener.port.to_string(), wildcard]), json!(listener.host));
         }
@@ -60,7 +61,7 @@ pub(crate) fn claim(translation: &mut Translation, input: GatewayInput) -> Resul
     let spec = input.spec::<GatewaySpec>().unwrap_or_default();
     let gateway = parent(translation, &metadata, &spec).filter(|gateway| is_tenant(gateway, &metadata.namespace));
     let Some(gateway) = gateway else { return Ok(()) };
-    let names = Round::EARLY.of(&gateway);
+    let names = Round::EARLY.gateway_names(&gateway);
     for Listener { hostname, port, .. } in
         spec.listeners.iter().filter(|listener| has_hosts(listener) && !listener.hostname.is_empty())
     {
@@ -68,7 +69,7 @@ pub(crate) fn claim(translation: &mut Translation, input: GatewayInput) -> Resul
             continue;
         }
         if hostname.starts_with('*') {
-            let claim = names.claim_of(translation, &metadata, hostname)?;
+            let claim = names.new_claim(translation, &metadata, hostname)?;
             translation.emit(WILDCARDS, json!([gateway, hostname, metadata.namespace]), json!(claim));
             translation.emit(Round::EARLY.names, json!([gateway, hostname]), true.into());
         } else {
@@ -81,7 +82,7 @@ pub(crate) fn claim(translation: &mut Translation, input: GatewayInput) -> Resul
 /// Rejects the wildcards of ListenerSets that would take a name from its namespace.
 pub(crate) fn defend(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (gateway, name): (String, String) = parse(&input.item)?;
-    let names = Round::EARLY.of(&gateway);
+    let names = Round::EARLY.gateway_names(&gateway);
     let mut rivals = Vec::new();
     for wildcard in wider(&name) {
         rivals
@@ -94,7 +95,7 @@ pub(crate) fn defend(translation: &mut Translation, input: GatewayInput) -> Resu
     if name.starts_with('*') {
         claims.extend(wildcard_claims(translation, names, &name)?);
     }
-    let Some(holder) = names.best_of(translation, &name, claims)? else { return Ok(()) };
+    let Some(holder) = names.best_claim(translation, &name, claims)? else { return Ok(()) };
     for (wildcard, Claim { namespace, .. }) in rivals.iter().filter(|(_, rival)| rival.namespace != holder.namespace) {
         // A listener for the name itself may prefer the holder. It also keeps the requests, so it does not count here.
         let oldest = rivals.iter().map(|(_, rival)| rival).filter(|rival| rival.namespace == *namespace).min();
@@ -115,7 +116,7 @@ pub(crate) fn verdicts(
     if translation.value(Query::first(GATEWAYS, json!([gateway]))).is_null() {
         return Ok(None);
     }
-    let names = Round::EARLY.of(gateway);
+    let names = Round::EARLY.gateway_names(gateway);
     let verdict = |listener: &Listener| {
         if has_hosts(listener) { verdict(translation, names, namespace, &listener.hostname) } else { Ok(String::new()) }
     };
@@ -148,7 +149,7 @@ fn verdict(translation: &mut Translation, names: Names<'_>, namespace: &str, hos
             }
         }
     }
-    Ok(match names.best_of(translation, host, claims)? {
+    Ok(match names.best_claim(translation, host, claims)? {
         Some(best) if best.namespace == namespace => String::new(),
         Some(best) => format!("the namespace {} has the name {host}; {NEXT_STEP}", best.namespace),
         None => format!("an earlier listener of Gateway {} has this port and host name; change it", names.gateway),

@@ -34,7 +34,7 @@ pub(crate) fn isolate(translation: &mut Translation, input: GatewayInput) -> Res
     let mut seen = BTreeSet::new();
     let mut candidates = Vec::new();
     for wildcard in wider(&name).chain((!name.is_empty()).then(String::new)) {
-        if Round::FINAL.of(&gateway).first(translation, &wildcard)?.is_none() {
+        if Round::FINAL.gateway_names(&gateway).first(translation, &wildcard)?.is_none() {
             continue;
         }
         for is_shared in
@@ -64,7 +64,7 @@ pub(super) fn review(
     name: &str,
     namespace: &str,
 ) -> Result<bool> {
-    if !is_wide(name) || !Round::FINAL.of(gateway).reaches(translation, listener, name)? {
+    if !is_wide(name) || !Round::FINAL.gateway_names(gateway).reaches(translation, listener, name)? {
         return Ok(true);
     }
     // If the unit that claims the route's names has failed, nothing keeps the hosts of others from the route.

@@ -28,7 +28,7 @@ fn read_policy(option: &str, value: &Value, mut world: Value) -> Translated {
     });
     let row = json!({ "form": if value.is_array() { "networks" } else { "config-map" }, "access": true });
     world[format!("tables  {option}")] = json!([{ "rank": 0, "prefixes": ["haptic.rs/"], "keys": { option: row } }]);
-    let field = &crate::annotations::fields::path_of(option)["spec.".len()..];
+    let field = &crate::annotations::fields::option_path(option)["spec.".len()..];
     let input =
         json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { field: value }, "settings": settings });
     translate::<Routes>("haptic_policy_options", &input, &world)

@@ -1,7 +1,7 @@
 //! Finds the uses of `satisfy: any` that do more than to offer a choice between ways that one author has listed.
 
 use route_model::regex;
-use translation::{Translation, text_of};
+use translation::{Translation, to_text};
 
 use super::{Notation, warn};
 use crate::options::{OptionMap, Options, Satisfy};
@@ -27,7 +27,7 @@ pub(crate) fn report(translation: &mut Translation, options: &Options, notation:
     if options.satisfy != Some(Satisfy::Any) {
         return;
     }
-    let ways = Way::all_of(options);
+    let ways = Way::from_options(options);
     let Some(credential) = ways.iter().find(|way| **way != Way::Address).map(|way| way.name()) else { return };
     let has_deny_list = options.deny_list.is_some() || options.deny_list_config_map.is_some();
     let everyone = options.allow_list.iter().flatten().find(|network| network.ends_with("/0"));
@@ -54,7 +54,11 @@ pub(crate) fn report_ingress(translation: &mut Translation, own: &Options, merge
     }
     // The configuration has the findings of the defaults alone.
     let has_deny_list = own.deny_list.is_some() || own.deny_list_config_map.is_some();
-    if own.satisfy.is_some() || own.client_address_header.is_some() || has_deny_list || !Way::all_of(own).is_empty() {
+    if own.satisfy.is_some()
+        || own.client_address_header.is_some()
+        || has_deny_list
+        || !Way::from_options(own).is_empty()
+    {
         report(translation, merged, Notation::Annotations);
     }
     if own.satisfy.is_none() {
@@ -85,15 +89,15 @@ pub(crate) fn report_merge(translation: &mut Translation, sources: &[Contributio
 
 impl Contribution {
     pub(crate) fn new(source: String, options: &Options) -> Self {
-        Self { source, satisfy: options.satisfy, ways: Way::all_of(options) }
+        Self { source, satisfy: options.satisfy, ways: Way::from_options(options) }
     }
 
     /// Estimates the annotations of an Ingress by their names, because policies are merged into them before they are read.
-    pub(crate) fn of_annotations(annotations: &OptionMap) -> Self {
+    pub(crate) fn from_annotations(annotations: &OptionMap) -> Self {
         let mut found = Self { source: "the Ingress".to_owned(), satisfy: None, ways: Vec::new() };
         for (key, value) in annotations {
             match key.rsplit('/').next().unwrap_or_default() {
-                "satisfy" if text_of(value).trim().eq_ignore_ascii_case("any") => found.satisfy = Some(Satisfy::Any),
+                "satisfy" if to_text(value).trim().eq_ignore_ascii_case("any") => found.satisfy = Some(Satisfy::Any),
                 "basic-auth-secret" | "auth-secret" => found.ways.push(Way::Password),
                 "api-key-secret" => found.ways.push(Way::ApiKey),
                 "auth-url" | "oauth" => found.ways.push(Way::Service),
@@ -110,7 +114,7 @@ impl Contribution {
 // === impl Way ===
 
 impl Way {
-    fn all_of(options: &Options) -> Vec<Self> {
+    fn from_options(options: &Options) -> Vec<Self> {
         let all = [
             (Self::Address, options.allow_list.is_some() || options.allow_list_config_map.is_some()),
             (Self::Password, options.basic_auth_secret.is_some()),

@@ -19,7 +19,7 @@ fn warnings(translated: &Translated) -> usize {
 }
 
 /// Counts the findings of the setting `default_annotations` with these options.
-fn warnings_of(options: &Value) -> usize {
+fn count_warnings(options: &Value) -> usize {
     let world = json!({ "first annotation-defaults": options });
     warnings(&translate::<Routes>("haptic_default_checks", &json!({ "namespace": "haptic" }), &world))
 }
@@ -48,7 +48,7 @@ fn a_token_or_a_login_that_requires_less_than_the_other_is_reported() {
                 "oidc-issuer": "https://id.example", "oidc-required-claims": login,
                 "jwt-issuer": "https://id.example", "jwt-required-claims": token,
             });
-            assert_eq!(warnings_of(&options), expected, "{options}");
+            assert_eq!(count_warnings(&options), expected, "{options}");
         }
     }
 }
@@ -60,7 +60,7 @@ fn a_login_with_a_rule_for_users_needs_no_scope() {
             "oidc-issuer": "https://id.example", "oidc-required-claims": login,
             "jwt-issuer": "https://id.example", "jwt-required-claims": [["groups", "staff"], ["scope", "orders"]],
         });
-        assert_eq!(warnings_of(&options), expected, "{options}");
+        assert_eq!(count_warnings(&options), expected, "{options}");
     }
 }
 
@@ -78,7 +78,7 @@ fn a_token_of_a_tenant_that_cannot_log_in_is_reported() {
             "oidc-issuer": "https://id.example/organizations/v2.0", "oidc-tenants": ["a"], "oidc-required-claims": role,
             "jwt-issuer": issuers, "jwt-required-claims": claims,
         });
-        assert_eq!(warnings_of(&options), expected, "{options}");
+        assert_eq!(count_warnings(&options), expected, "{options}");
     }
 }
 
@@ -96,7 +96,7 @@ fn satisfy_any_is_reported_only_if_it_voids_a_restriction() {
     ] {
         for credential in ["basic-auth-secret", "api-key-secret", "auth-url"] {
             let options = merged(json!({ "satisfy": "any", credential: "a" }), &lists);
-            assert_eq!(warnings_of(&options), expected, "{options}");
+            assert_eq!(count_warnings(&options), expected, "{options}");
         }
     }
 }

@@ -48,7 +48,7 @@ pub(crate) fn report(translation: &mut Translation, options: &Options, notation:
     let is_listed =
         |issuer: &str| issuer.split('/').any(|part| tenants.iter().any(|tenant| tenant.eq_ignore_ascii_case(part)));
     // The administrator of another tenant can grant any role or scope.
-    let has_tenants = |issuer: &str| [host_of(login_issuer), Some(ENTRA_V1_HOST)].contains(&host_of(issuer));
+    let has_tenants = |issuer: &str| [issuer_host(login_issuer), Some(ENTRA_V1_HOST)].contains(&issuer_host(issuer));
     let skips_tenants = |issuer: &&str| {
         *issuer != login_issuer && !is_listed(issuer) && (has_tenants(issuer) || !token.selects_other_clients(&login))
     };
@@ -64,12 +64,12 @@ pub(crate) fn report(translation: &mut Translation, options: &Options, notation:
     }
 }
 
-fn host_of(issuer: &str) -> Option<&str> {
+fn issuer_host(issuer: &str) -> Option<&str> {
     issuer.split_once("://")?.1.split('/').next()
 }
 
 /// Returns the values of which a claim must have one, or `None` if any value is enough.
-fn values_of((_, values): &RequiredClaim) -> Option<&[String]> {
+fn required_values((_, values): &RequiredClaim) -> Option<&[String]> {
     Some(match values.as_ref()? {
         // `email_verified` and `email_verified=true` mean the same.
         ClaimValues::One(value) if value == "true" => return None,
@@ -81,8 +81,8 @@ fn values_of((_, values): &RequiredClaim) -> Option<&[String]> {
 /// Returns whether every client that meets `given` also meets `wanted`.
 fn implies(given: &RequiredClaim, wanted: &RequiredClaim) -> bool {
     let is_among =
-        |allowed: &[String]| values_of(given).is_some_and(|all| all.iter().all(|value| allowed.contains(value)));
-    given.0 == wanted.0 && values_of(wanted).is_none_or(is_among)
+        |allowed: &[String]| required_values(given).is_some_and(|all| all.iter().all(|value| allowed.contains(value)));
+    given.0 == wanted.0 && required_values(wanted).is_none_or(is_among)
 }
 
 /// Returns whether a requirement describes the token, and excludes no user.
@@ -90,7 +90,7 @@ fn is_formal(required: &RequiredClaim) -> bool {
     let has_common_scope = |scopes: &[String]| scopes.iter().any(|scope| COMMON_SCOPES.contains(&scope.as_str()));
     match required.0.as_str() {
         ISSUER_CLAIM | "aud" | "token_use" | "typ" | "ver" => true,
-        "scope" | "scp" => values_of(required).is_none_or(has_common_scope),
+        "scope" | "scp" => required_values(required).is_none_or(has_common_scope),
         "sub" => required.1.is_none(),
         _ => false,
     }

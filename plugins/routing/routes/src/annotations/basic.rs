@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use route_model::text;
 use serde::Serialize;
-use translation::{FIX_ANNOTATION, Finding, Reason, text_of};
+use translation::{FIX_ANNOTATION, Finding, Reason, to_text};
 
 use super::{
     reader::{excerpt, matches_ascii},
@@ -60,16 +60,16 @@ pub(crate) fn is_basic(key: &str) -> bool {
 }
 
 /// Returns the option for a field of `state.policy`.
-pub(crate) fn option_of(field: &str) -> Option<&'static str> {
+pub(crate) fn field_option(field: &str) -> Option<&'static str> {
     POLICY.iter().find(|(known, ..)| *known == field).map(|(_, option, _)| *option)
 }
 
 pub(crate) fn read(annotations: OptionMap) -> Basic {
-    of(&annotations)
+    parse(&annotations)
 }
 
-pub(crate) fn of(annotations: &OptionMap) -> Basic {
-    let written = |name: &str| annotations.get(&[PREFIX, name].concat()).filter(|value| !value.is_null()).map(text_of);
+pub(crate) fn parse(annotations: &OptionMap) -> Basic {
+    let written = |name: &str| annotations.get(&[PREFIX, name].concat()).filter(|value| !value.is_null()).map(to_text);
     let given = |name: &str| written(name).map(|text| spellings::plain(name, &text));
     let mut basic = Basic { balance: DEFAULT_BALANCE.to_owned(), hint: FIX_ANNOTATION, ..Basic::default() };
     for (field, name, pattern) in POLICY {

@@ -14,7 +14,7 @@ use crate::{
     },
     checks::Family,
     ingress::{access, references::References},
-    options::{OptionMap, Options, Role, role_of},
+    options::{OptionMap, Options, Role, option_role},
 };
 
 #[derive(Deserialize)]
@@ -61,9 +61,9 @@ pub(crate) fn access(
 ) -> Result<()> {
     let mut given: Options = translation.get(Query::first("annotation-defaults", json!([])))?;
     let has_client_ca = given.client_ca().is_some();
-    let has_checks = !Family::all_of(&given).is_empty();
+    let has_checks = !Family::from_options(&given).is_empty();
     given.retain(|name| {
-        matches!(role_of(name), Some(Role::Restriction | Role::Parameter))
+        matches!(option_role(name), Some(Role::Restriction | Role::Parameter))
             && (default_auth || !OptionGroup::ExternalAuth.contains(name))
     });
     let mut options = Options { client_ca_secret: None, client_subject_pattern: None, ..given };
@@ -74,7 +74,9 @@ pub(crate) fn access(
     let policy = if !has_lists || (options.auth_url.is_some() && resolved.auth.is_none()) {
         Policy { addresses: vec![(Access::Deny, "all".to_owned())], ..Policy::default() }
     } else {
-        Some(access::of(&options, resolved.auth.as_ref())?).filter(Policy::restricts_access).unwrap_or_default()
+        Some(access::build_policy(&options, resolved.auth.as_ref())?)
+            .filter(Policy::restricts_access)
+            .unwrap_or_default()
     };
     let needs_host = resolved.auth.is_some_and(|auth| auth.name.as_deref() == Some("$host"));
     let closed = resolved.is_closed || has_client_ca || !has_lists;

@@ -20,7 +20,7 @@ pub(crate) struct Converted {
 }
 
 /// Returns the path of the field for an option, such as `spec.allowList`.
-pub(crate) fn path_of(option: &str) -> String {
+pub(crate) fn option_path(option: &str) -> String {
     format!("spec.{}", field_name(option.trim_start_matches(PREFIX)))
 }
 
@@ -33,18 +33,19 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
     for ((field, value), name) in fields.iter().zip(names) {
         let path = format!("spec.{field}");
         let Some(key) =
-            converted.tables.iter().find_map(|table| table.keys.get(&name)).filter(|_| path_of(&name) == path)
+            converted.tables.iter().find_map(|table| table.keys.get(&name)).filter(|_| option_path(&name) == path)
         else {
             let known: Vec<String> =
                 translation.get(Query::setting_keys("annotation_vocabularies").field(&["haptic", "keys"]))?;
-            let known: Vec<_> = known.iter().map(|name| path_of(name)).chain(["spec.targetRefs".to_owned()]).collect();
+            let known: Vec<_> =
+                known.iter().map(|name| option_path(name)).chain(["spec.targetRefs".to_owned()]).collect();
             let meant = translation.value(Query::filter("closest_name", serde_json::json!([path, known])));
             let guess = meant.as_str().map(|meant| format!("; did you mean {meant}?")).unwrap_or_default();
             translation.warn(&Finding::invalid(format!("unknown field {path}{guess}"), FIX_FIELD));
             converted.is_closed = true;
             continue;
         };
-        match text_of(key, value) {
+        match value_to_text(key, value) {
             Ok(text) => converted.annotations.extend([(format!("{PREFIX}{name}"), text.into())]),
             // An empty restriction is more likely a failed substitution than a wish for none.
             Err(_) if value.is_null() && !key.access => {}
@@ -58,7 +59,7 @@ pub(crate) fn convert(translation: &mut Translation, fields: &OptionMap) -> Resu
 }
 
 /// Returns the annotation's text, or the type that the field must have.
-fn text_of(key: &Key, value: &Value) -> std::result::Result<String, &'static str> {
+fn value_to_text(key: &Key, value: &Value) -> std::result::Result<String, &'static str> {
     let are_all =
         |test: fn(&str) -> bool| key.values.as_ref().is_some_and(|values| values.keys().all(|text| test(text)));
     let form = match key.form.native() {
@@ -119,8 +120,8 @@ fn text_of(key: &Key, value: &Value) -> std::result::Result<String, &'static str
 }
 
 /// Returns `None` if an item is invalid, or would be read as several.
-fn joined(list: &Value, separator: &str, text_of: impl Fn(&Value) -> Option<String>) -> Option<String> {
-    let texts = list.as_array()?.iter().map(|item| text_of(item).filter(|text| !text.contains(separator)));
+fn joined(list: &Value, separator: &str, value_to_text: impl Fn(&Value) -> Option<String>) -> Option<String> {
+    let texts = list.as_array()?.iter().map(|item| value_to_text(item).filter(|text| !text.contains(separator)));
     Some(texts.collect::<Option<Vec<_>>>()?.join(separator))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use route_model::{Replacement, pattern, regex};
-use translation::{FIX_ANNOTATION, Finding, Reason, pair, text_of};
+use translation::{FIX_ANNOTATION, Finding, Reason, pair, to_text};
 
 use super::{Origin, forms, nginx_snippets, reader::TableReader};
 use crate::{
@@ -136,7 +136,7 @@ fn https_redirect(reader: &TableReader<'_>, effective: &Parameters) -> Option<Ht
 
 /// Returns the one timeout that HAProxy has for reading and sending, unless it is the setting `server_timeout`.
 fn timeout(reader: &TableReader<'_>, effective: &Parameters) -> Option<u64> {
-    let global = forms::milliseconds(&text_of(&reader.input.settings.server_timeout)).or(Some(60_000));
+    let global = forms::milliseconds(&to_text(&reader.input.settings.server_timeout)).or(Some(60_000));
     match effective.read_timeout {
         None => effective.send_timeout.filter(|send| Some(*send) > global),
         read => read.max(effective.send_timeout),

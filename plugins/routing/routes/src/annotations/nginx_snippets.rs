@@ -61,7 +61,7 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
             options.backend_server_header = applies("proxy_pass_header");
         }
         let label = match (&reader.input.origin, reader.table.is_native()) {
-            (Origin::Policy, _) => fields::path_of(&format!("nginx-{context}-snippet")),
+            (Origin::Policy, _) => fields::option_path(&format!("nginx-{context}-snippet")),
             (_, true) => format!("annotation {}nginx-{context}-snippet", fields::PREFIX),
             (_, false) => format!("annotation {}{name}", reader.table.prefix()),
         };

@@ -60,7 +60,7 @@ impl Pending {
             // Only a Service of the own namespace may decide about logins.
             let others: Vec<Value> =
                 translation.get(Query::objects("ingresses", &[&input.namespace]).field(&["spec"]))?;
-            let in_others = || others.iter().find_map(|spec| service_at(&Spec::of(spec)?, path));
+            let in_others = || others.iter().find_map(|spec| service_at(&Spec::parse(spec)?, path));
             resolved.oauth_service = service_at(&input.spec, path).or_else(in_others);
         }
         // A snippet may use the variables of the others.
@@ -81,5 +81,5 @@ impl Pending {
 
 fn service_at(spec: &Spec, wanted: &str) -> Option<ServiceRef> {
     let is_wanted = |path: &&Path| path.written().unwrap_or_default().trim_end_matches('/') == wanted;
-    spec.paths().filter(is_wanted).find_map(|path| ServiceRef::of(&path.backend))
+    spec.paths().filter(is_wanted).find_map(|path| ServiceRef::parse(&path.backend))
 }

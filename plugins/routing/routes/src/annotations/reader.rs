@@ -99,7 +99,7 @@ impl<'a> TableReader<'a> {
         let is_reported = self.input.origin == Origin::Ingress || is_policy || service.is_some();
         let owner = service.map(|name| format!(" of Service {}/{name}", self.input.namespace)).unwrap_or_default();
         let (label, hint) = if is_policy {
-            (fields::path_of(annotation.name), fields::FIX_FIELD)
+            (fields::option_path(annotation.name), fields::FIX_FIELD)
         } else {
             (format!("annotation {}{owner}", annotation.key), FIX_ANNOTATION)
         };

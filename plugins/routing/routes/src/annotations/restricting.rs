@@ -7,7 +7,7 @@ use serde_json::Value;
 use translation::{
     Result, Translation, controller_key_name,
     policies::{names_a_check, names_a_policy},
-    text_of,
+    to_text,
 };
 
 use super::{Table, basic, fields::PREFIX};
@@ -42,7 +42,7 @@ pub(crate) fn unenforced(
         rows.any(|row| {
             let is_marked =
                 row.access || row.option.as_deref().or(native).is_some_and(|option| restricts(option, value));
-            row.class == Class::NoEffect && is_marked && !row.harmless.contains(&text_of(value).trim().to_lowercase())
+            row.class == Class::NoEffect && is_marked && !row.harmless.contains(&to_text(value).trim().to_lowercase())
         })
     };
     Ok(annotations.iter().filter(|(key, value)| is_unenforced(key, value)).map(|(key, _)| key.clone()).collect())
@@ -51,7 +51,7 @@ pub(crate) fn unenforced(
 /// Returns whether the name or the text of an annotation suggests that it restricts access.
 pub(crate) fn suggests_restriction(key: &str, value: &Value) -> bool {
     let native = key.strip_prefix(PREFIX);
-    let written = text_of(value);
+    let written = to_text(value);
     if written.trim().is_empty() {
         return native.is_some_and(names_a_policy);
     }

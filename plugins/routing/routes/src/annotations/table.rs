@@ -60,7 +60,7 @@ pub(super) fn candidates<'a>(
         {
             shadowed.insert(key.clone(), twin);
         } else {
-            let text = translation::text_of(value);
+            let text = translation::to_text(value);
             found.push(Annotation { key, prefix, name, text });
         }
     }

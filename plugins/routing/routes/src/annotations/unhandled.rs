@@ -6,7 +6,7 @@ use serde_json::json;
 use translation::{
     Finding, Query, Reason, Result, Translation, controller_key_name, non_empty,
     policies::{POLICY_ANNOTATION, names_a_check, names_a_policy},
-    text_of,
+    to_text,
 };
 
 use super::{basic, restricting::restricts_in_go_haptic};
@@ -51,7 +51,7 @@ struct Unhandled {
 pub(crate) fn report(translation: &mut Translation, input: UnhandledInput) -> Result<bool> {
     let mut found = Unhandled::default();
     for key in &input.keys {
-        let text = input.annotations.get(key).map(text_of).unwrap_or_default();
+        let text = input.annotations.get(key).map(to_text).unwrap_or_default();
         if let Some(name) = controller_key_name(key) {
             found.add_foreign(translation, key, name, text.trim(), &input.annotations)?;
         } else if let Some(name) = key.strip_prefix("haptic.rs/").filter(|_| !basic::is_basic(key)) {

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Query, Reason, Result, Translation, decode, text_of};
+use translation::{Finding, Query, Reason, Result, Translation, decode, to_text};
 
 use super::{BackendInput, BackendKind, Outage, ResolvedBackend, ServiceSpec, rules::Version, shortened};
 use crate::{
@@ -82,8 +82,8 @@ fn endpoints(slices: &[Slice]) -> impl Iterator<Item = &Endpoint> {
     slices.iter().flat_map(|slice| &slice.endpoints).flatten()
 }
 
-fn name_of(port: &Value) -> String {
-    if port.is_null() { String::new() } else { text_of(port) }
+fn port_to_text(port: &Value) -> String {
+    if port.is_null() { String::new() } else { to_text(port) }
 }
 
 /// Returns each slice that has the port, with its number there.
@@ -91,7 +91,7 @@ fn with_port<'a>(slices: &'a [Slice], name: &'a str) -> impl Iterator<Item = (&'
     let is_wanted = move |slice_port: &&SlicePort| {
         !slice_port.port.is_null()
             && matches!(slice_port.protocol.as_deref(), None | Some("" | "TCP"))
-            && name_of(&slice_port.name) == name
+            && port_to_text(&slice_port.name) == name
     };
     let slices = slices.iter().filter(|slice| matches!(slice.address_type.as_deref(), Some("IPv4" | "IPv6")));
     slices.flat_map(move |slice| {
@@ -108,7 +108,7 @@ fn servers(slices: &[Slice], port_name: &str) -> Vec<Server> {
             let address = endpoint.addresses.iter().flatten().next();
             let Some(address) = address.filter(|_| endpoint.is_ready() || terminating == Some(true)) else { continue };
             let pod = endpoint.target_ref.as_ref().and_then(|pod| pod.name.clone()).filter(|name| !name.is_empty());
-            let name = pod.unwrap_or_else(|| format!("{address}-{}", text_of(port)));
+            let name = pod.unwrap_or_else(|| format!("{address}-{}", to_text(port)));
             // A terminating endpoint is drained, unless it still serves and no other is ready.
             let is_disabled = !endpoint.is_ready() && (serving == Some(false) || has_ready);
             servers.push(Server(shortened(name), address.clone(), port.clone(), is_disabled, None));
@@ -151,7 +151,7 @@ impl BackendInput {
         resolved: &mut ResolvedBackend,
     ) -> Result<Option<Outage>> {
         let backend = &self.backend;
-        let port_name = name_of(port_name);
+        let port_name = port_to_text(port_name);
         resolved.servers = servers(&self.slices, &port_name);
         if let Some(Server(_, address, ..)) = resolved.servers.iter().find(|server| server.1.parse::<IpAddr>().is_err())
         {
@@ -180,7 +180,7 @@ impl BackendInput {
     fn report_missing_port(&self, translation: &mut Translation, wanted: &str) -> Result<()> {
         let ports = self.slices.iter().flat_map(|slice| &slice.ports).flatten();
         let others: Vec<_> = ports
-            .map(|port| name_of(&port.name))
+            .map(|port| port_to_text(&port.name))
             .filter(|port_name| !port_name.is_empty() && port_name != wanted)
             .collect();
         let meant: Option<String> = translation.get(Query::filter("closest_name", json!([wanted, others])))?;

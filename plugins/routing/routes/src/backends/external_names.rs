@@ -1,7 +1,7 @@
 //! The names of ExternalName Services. HAProxy's resolver has no search domains.
 
 use route_model::text;
-use translation::{Finding, Query, Reason, Result, Stop, Translation, text_of};
+use translation::{Finding, Query, Reason, Result, Stop, Translation, to_text};
 
 use super::{Backend, Outage, ServiceSpec};
 
@@ -17,7 +17,7 @@ pub(super) fn complete(
     if is_absolute || !is_valid(&host) {
         return host;
     }
-    let domain = text_of(&translation.value(Query::setting("external_names"))["cluster_domain"]);
+    let domain = to_text(&translation.value(Query::setting("external_names"))["cluster_domain"]);
     if host.rsplit_once('.').is_some_and(|(_, last)| last == "svc") {
         return format!("{host}.{domain}");
     }
@@ -42,7 +42,7 @@ pub(super) fn complete(
 pub(super) fn check(translation: &mut Translation, backend: &Backend, host: &str) -> Result<Option<Outage>> {
     let settings = translation.value(Query::setting("external_names"));
     let has_own_dns = translation.value(Query::setting("dns_servers")).get(0).is_some();
-    let inside = |kind| host.strip_suffix(&format!(".{kind}.{}", text_of(&settings["cluster_domain"])));
+    let inside = |kind| host.strip_suffix(&format!(".{kind}.{}", to_text(&settings["cluster_domain"])));
     let owner = inside("svc").or(inside("pod")).and_then(|labels| labels.rsplit('.').next());
     if owner.is_some_and(|owner| owner != backend.namespace) && settings["cross_namespace"] != true && !has_own_dns {
         let message = format!("{} is an ExternalName for another namespace: {host}", backend.label());

@@ -1,7 +1,7 @@
 //! The server keywords for the protocol of a backend. Lookups declare its CAs and client certificates.
 
 use serde_json::{Value, json};
-use translation::{Finding, Query, Reason, Result, Translation, text_of};
+use translation::{Finding, Query, Reason, Result, Translation, to_text};
 
 use super::{Backend, BackendInput, BackendKind, GatewayUse, Outage, ServicePort, into_map};
 use crate::{
@@ -36,16 +36,21 @@ pub(super) fn keywords(
         has_health_check: backend.keywords.get("check").is_some_and(|check| check == true),
     };
     match &backend.gateway {
-        Some(gateway) => connection().of_gateway(translation, gateway),
+        Some(gateway) => connection().gateway_keywords(translation, gateway),
         None if backend.kind == BackendKind::Tcp || (backend.policy.is_empty() && app_protocol.is_none()) => {
             Ok(Ok(OptionMap::new()))
         }
-        None => Ok(connection().of_policy(translation, backend.policy.clone(), app_protocol)),
+        None => Ok(connection().policy_keywords(translation, backend.policy.clone(), app_protocol)),
     }
 }
 
 impl Connection<'_> {
-    fn of_policy(&self, translation: &mut Translation, policy: OptionMap, app_protocol: Option<String>) -> Keywords {
+    fn policy_keywords(
+        &self,
+        translation: &mut Translation,
+        policy: OptionMap,
+        app_protocol: Option<String>,
+    ) -> Keywords {
         let protocol = backend::protocol(ProtocolInput {
             policy,
             app_protocol,
@@ -76,11 +81,11 @@ impl Connection<'_> {
         outage.map_or(Ok(keywords), Err)
     }
 
-    fn of_gateway(&self, translation: &mut Translation, gateway: &GatewayUse) -> Result<Keywords> {
+    fn gateway_keywords(&self, translation: &mut Translation, gateway: &GatewayUse) -> Result<Keywords> {
         let Backend { namespace, policy: given, kind, .. } = self.backend;
         let policy = self.tls_policy(translation, gateway)?;
         if let Some(problem) = policy["problem"][1].as_str() {
-            let message = format!("BackendTLSPolicy {namespace}/{} is invalid: {problem}", text_of(&policy["name"]));
+            let message = format!("BackendTLSPolicy {namespace}/{} is invalid: {problem}", to_text(&policy["name"]));
             return Ok(Err(Outage("InvalidBackendTLSPolicy", message)));
         }
         let named = given.get("protocol").and_then(Value::as_str);
@@ -99,7 +104,7 @@ impl Connection<'_> {
         let mut own = given.clone();
         own.retain(|field, _| policy.is_null() || field.starts_with("client"));
         own.insert("protocol".to_owned(), protocol.into());
-        let mut keywords = match self.of_policy(translation, own, None) {
+        let mut keywords = match self.policy_keywords(translation, own, None) {
             Ok(keywords) => keywords,
             outage => return Ok(outage),
         };
@@ -132,13 +137,13 @@ impl Connection<'_> {
     }
 
     fn verification(&self, translation: &mut Translation, policy: &Value) -> OptionMap {
-        let file = format!("gateway_{}_{}_ca.pem", self.backend.namespace, text_of(&policy["name"]));
+        let file = format!("gateway_{}_{}_ca.pem", self.backend.namespace, to_text(&policy["name"]));
         let authorities = if policy["uses_system_authorities"] == true {
             "@system-ca".into()
         } else {
             translation.value(Query::new("ca-bundle", &file, policy["authorities"].clone()))
         };
-        let name = text_of(&policy["hostname"]);
+        let name = to_text(&policy["hostname"]);
         into_map(json!({
             "sni": format!("str({name})"), "check_sni": self.has_health_check.then_some(&name),
             "verify": "required", "verifyhost": name, "ca_file": authorities,

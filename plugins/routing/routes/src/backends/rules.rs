@@ -67,7 +67,7 @@ struct RetryOn {
 }
 
 impl Rules {
-    pub(crate) fn of(backend: &Backend, haproxy: Version) -> Self {
+    pub(crate) fn for_backend(backend: &Backend, haproxy: Version) -> Self {
         let mut rules = Self {
             is_misdirected: backend.kind == BackendKind::Misdirected,
             route_retry: backend

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use translation::{Finding, Reason, Result, Translation, text_of};
+use translation::{Finding, Reason, Result, Translation, to_text};
 
 use super::{
     Backend, BackendInput, BackendKind, ServicePort, ServiceSpec,
@@ -84,8 +84,8 @@ fn find_port(translation: &mut Translation, label: &str, service: &ServiceSpec, 
     if service.external_host().is_some() || ports.iter().any(|port| wanted.is_string() && port.name == wanted) {
         return Some(wanted);
     }
-    let wanted = text_of(&wanted);
-    if let Some(port) = ports.iter().find(|port| text_of(&port.port) == wanted) {
+    let wanted = to_text(&wanted);
+    if let Some(port) = ports.iter().find(|port| to_text(&port.port) == wanted) {
         return Some(port.port.clone());
     }
     let choices: Vec<_> = ports.into_iter().map(describe).collect();
@@ -100,12 +100,12 @@ fn find_port(translation: &mut Translation, label: &str, service: &ServiceSpec, 
 }
 
 fn describe(port: &ServicePort) -> String {
-    let mut text = text_of(&port.port);
+    let mut text = to_text(&port.port);
     if let Some(name) = port.name.as_str().filter(|name| !name.is_empty()) {
         text += &format!(" or \"{name}\"");
     }
     if !port.target_port.is_null() && port.target_port != port.port {
-        text += &format!(" (target port {})", text_of(&port.target_port));
+        text += &format!(" (target port {})", to_text(&port.target_port));
     }
     text
 }

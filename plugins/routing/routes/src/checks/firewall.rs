@@ -1,7 +1,7 @@
 //! The option `firewall`. An external agent decides, so it needs no declaration for the request host.
 
 use route_model::Check;
-use translation::{Finding, Query, Reason, Result, Translation, text_of};
+use translation::{Finding, Query, Reason, Result, Translation, to_text};
 
 use super::{Declared, Stage};
 use crate::options::OptionMap;
@@ -11,7 +11,7 @@ pub(super) fn resolve(translation: &mut Translation, application: &str) -> Resul
     let application = application.to_owned();
     let agents = translation.get::<OptionMap>(Query::setting("firewall_agents"))?;
     let lists = agents.values().filter_map(|agent| agent["applications"].as_array());
-    let known: Vec<_> = lists.flatten().map(text_of).collect();
+    let known: Vec<_> = lists.flatten().map(to_text).collect();
     let hint = if translation.is_overridden("filters/69-firewall", r"param\(firewall\)")? {
         "load a current version of the library route-policies".to_owned()
     } else if known.is_empty() {

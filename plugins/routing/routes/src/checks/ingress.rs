@@ -13,7 +13,7 @@ use translation::{
 use super::{Declared, Family, Owner};
 use crate::{
     alternatives::{Notation, tokens},
-    ingress::{target::TargetSettings, wildcard_of},
+    ingress::{parent_wildcard, target::TargetSettings},
     options::Options,
     policies::{self, filters::ReservedHeaders, outer},
 };
@@ -50,9 +50,9 @@ impl IngressChecks {
             let applies = |name: &str| name.ends_with("response-headers");
             let settings = TargetSettings { https_redirect: false, public_https_port: 443, hsts: String::new() };
             default_filters = outer::filters(&outer::default_options(translation)?, applies, &settings)?;
-            defaults = super::of_defaults(translation)?;
+            defaults = super::declare_default_checks(translation)?;
         }
-        if !Family::all_of(options).is_empty() {
+        if !Family::from_options(options).is_empty() {
             of_policies = policies::ingress::checks(translation, namespace, name, named_policies)?;
             translation.wait()?;
         }
@@ -127,7 +127,7 @@ impl IngressChecks {
                 *longest = match_length([*matching], path).max(*longest);
             }
             let covers = |host: &str| lengths.get(host).is_some_and(Option::is_some);
-            if lengths.keys().any(|host| ![*host, &wildcard_of(host), ""].into_iter().any(covers)) {
+            if lengths.keys().any(|host| ![*host, &parent_wildcard(host), ""].into_iter().any(covers)) {
                 translation.warn(&callbacks::uncovered(path));
             }
             for (host, length) in lengths.into_iter().filter_map(|(host, length)| Some((host, length?))) {

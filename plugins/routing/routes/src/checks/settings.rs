@@ -61,13 +61,13 @@ pub(super) struct Secret {
 }
 
 /// Returns why the options of one object are incomplete or contradictory. `label` returns an option's name for users.
-pub(crate) fn problem_of(own: &Options, defaults: &Options, label: impl Fn(&str) -> String) -> Option<String> {
+pub(crate) fn find_problem(own: &Options, defaults: &Options, label: impl Fn(&str) -> String) -> Option<String> {
     let names = own.names();
     let has = |option: &str| names.iter().any(|name| name == option);
     if let Some([first, second]) = EXCLUSIVE.iter().find(|pair| pair.iter().all(|option| has(option))) {
         return Some(format!("{} and {} exclude each other", label(first), label(second)));
     }
-    let of_issuer = names.iter().find(|option| option.starts_with("issuer-") && Family::of(option).is_some());
+    let of_issuer = names.iter().find(|option| option.starts_with("issuer-") && Family::for_option(option).is_some());
     if let Some(given) = of_issuer.filter(|_| !has("jwt-issuer") && !has("oidc-issuer")) {
         return Some(format!("{} needs {} or {}", label(given), label("jwt-issuer"), label("oidc-issuer")));
     }

@@ -33,7 +33,7 @@ struct Arguments {
     overflow: Value,
 }
 
-pub(super) fn of(route: RouteEntries, yields: bool) -> Vec<Group> {
+pub(super) fn group_entries(route: RouteEntries, yields: bool) -> Vec<Group> {
     let RouteEntries { value: common, backends, guard, order, entries, candidates, fragments } = route;
     let with_targets =
         |value| Arguments { value, order: order.clone(), backends: backends.clone(), ..Arguments::default() };

@@ -16,7 +16,7 @@ pub(super) const CERTIFICATE_HEADERS: [(&str, &str); 4] = [
     ("ssl-client-cert", "$ssl_client_escaped_cert"),
 ];
 
-pub(crate) fn of(options: &Options, destination: Option<&Destination>) -> Result<Policy, String> {
+pub(crate) fn build_policy(options: &Options, destination: Option<&Destination>) -> Result<Policy, String> {
     let destination =
         options.auth_url.as_ref().map(|_| destination.ok_or("auth-url has no destination")).transpose()?;
     Ok(Policy {

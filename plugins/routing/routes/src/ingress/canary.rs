@@ -38,7 +38,7 @@ pub(super) struct Offer {
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
 pub(crate) fn offer(translation: &mut Translation, CanaryInput { metadata, spec, summary }: CanaryInput) -> Result<()> {
     for (host, path) in spec.iter().flat_map(Spec::host_paths) {
-        let Some(service) = ServiceRef::of(&path.backend) else { continue };
+        let Some(service) = ServiceRef::parse(&path.backend) else { continue };
         if summary.services.get(&service.name).is_some_and(|service| service.restricts) {
             let message =
                 format!("the canary gets no requests, because Service {} has its own access control", service.name);
@@ -123,7 +123,7 @@ fn main_paths(translation: &mut Translation, namespace: &str, canary: &Spec) -> 
     let specs: Vec<Value> = translation.get(all.field(&["spec"]))?;
     let mut paths = BTreeMap::<_, Vec<_>>::new();
     let wanted: BTreeSet<_> = canary.host_paths().map(|(host, path)| [host, &path.text()].concat()).collect();
-    for (name, spec) in names.iter().zip(specs).filter_map(|(name, spec)| Some((name, Spec::of(&spec)?))) {
+    for (name, spec) in names.iter().zip(specs).filter_map(|(name, spec)| Some((name, Spec::parse(&spec)?))) {
         for path in
             spec.host_paths().map(|(host, path)| [host, &path.text()].concat()).filter(|key| wanted.contains(key))
         {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Certificate, Finding, Metadata, Query, Reason, Result, Translation, distinct, pair};
 
-use super::{Spec, facts::Hosts, wildcard_of};
+use super::{Spec, facts::Hosts, parent_wildcard};
 
 /// The number of names that one entry excludes.
 const MAX_EXCLUSIONS: usize = 100;
@@ -48,11 +48,11 @@ pub(crate) fn entries(
     translation: &mut Translation,
     CertificateInput { metadata, mut names, subjects, spec, extra_hosts }: CertificateInput,
 ) -> Result<Vec<CrtListEntry>> {
-    let hosts = Hosts::of_namespace(&metadata.namespace);
+    let hosts = Hosts::for_namespace(&metadata.namespace);
     let covered: Vec<_> = spec
         .iter()
         .flat_map(Spec::hosts)
-        .filter(|host| !host.is_empty() && names.contains(&wildcard_of(host)))
+        .filter(|host| !host.is_empty() && names.contains(&parent_wildcard(host)))
         .collect();
     for host in covered {
         if hosts.facts(translation, host)?.client_ca().is_some() {
@@ -77,7 +77,7 @@ pub(crate) fn entries(
     }
     let extras: Vec<_> = extra_hosts
         .into_iter()
-        .filter(|(_, host)| names.contains(host) || names.contains(&wildcard_of(host)))
+        .filter(|(_, host)| names.contains(host) || names.contains(&parent_wildcard(host)))
         .collect();
     names.extend(extras.into_iter().map(|(extra, _)| extra));
     let mut entries = Vec::new();
@@ -124,7 +124,7 @@ fn leave_to_default(
 }
 
 fn is_valid_for(subjects: &[String], host: &str) -> bool {
-    subjects.iter().any(|name| name == host || *name == wildcard_of(host))
+    subjects.iter().any(|name| name == host || *name == parent_wildcard(host))
 }
 
 /// Returns the namespace and the name in the setting `default_certificate`.
@@ -149,7 +149,7 @@ pub(super) fn borrow(
         return Ok(borrowed);
     }
     let others: Vec<Value> = translation.get(Query::objects("ingresses", &[namespace]).field(&["spec"]))?;
-    let others: Vec<_> = others.iter().filter_map(Spec::of).collect();
+    let others: Vec<_> = others.iter().filter_map(Spec::parse).collect();
     let default = translation.value(Query::setting("default_certificate"));
     let default = default_secret(&default);
     for host in lacking {
@@ -168,7 +168,7 @@ pub(super) fn borrow(
 }
 
 fn secret_for<'a>(spec: &'a Spec, host: &str) -> Option<&'a str> {
-    let wildcard = wildcard_of(host);
+    let wildcard = parent_wildcard(host);
     let covering = spec.certificates().filter(|(_, names)| names.contains(&host) || names.contains(&&*wildcard));
     covering.filter_map(|(tls, _)| tls.secret_name.as_str()).find(|name| !name.is_empty())
 }

@@ -77,14 +77,14 @@ pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) 
     };
     let own =
         input.needs_outline.then(|| admitted.context.as_mut().map(plan::Context::keep_options).unwrap_or_default());
-    let mut plan = plan::of(translation, metadata, spec, hosts, admitted.context.take(), !untrusted_tenants)?;
+    let mut plan = plan::build(translation, metadata, spec, hosts, admitted.context.take(), !untrusted_tenants)?;
     translation.wait()?;
     if admitted.is_closed && plan.annotated.is_none() {
         closer.close(translation, Condition::Now)?;
         translation.warn(&closed_routes());
     }
     let certificates = tls::certificates(&closer, &admitted, plan.annotated.as_ref());
-    let outline = own.map(|own| outline::of(translation, &plan, &admitted, &own, &certificates)).transpose()?;
+    let outline = own.map(|own| outline::build(translation, &plan, &admitted, &own, &certificates)).transpose()?;
     let extra_hosts =
         plan.annotated.as_mut().map(|annotated| std::mem::take(&mut annotated.extra_hosts)).unwrap_or_default();
     let is_compared = !untrusted_tenants && !admitted.is_canary;
@@ -100,7 +100,7 @@ pub(crate) fn translate(translation: &mut Translation, input: DeclarationInput) 
     } else if tls_passthrough && !admitted.is_canary {
         tls::claim_connections(translation, spec);
     }
-    let rules = Rules::of(&admitted.backend, admitted.haproxy);
+    let rules = Rules::for_backend(&admitted.backend, admitted.haproxy);
     let Router { backends, parts, .. } = router;
     Ok(Declarations { rules, backends, parts, certificates, extra_hosts, host_keys, outline })
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Metadata, Query, Result, Translation};
 
-use super::{Spec, canary::Offer, references::References, wildcard_of};
+use super::{Spec, canary::Offer, parent_wildcard, references::References};
 use crate::options::Options;
 
 /// A value of the collection `ingress-hosts`.
@@ -60,7 +60,7 @@ pub(super) fn publish(
         Fact::Ca(secret.to_owned()).emit(translation, namespace, host);
         if text::is_lower_word(host, 1..=253, ".-") && !host.starts_with(['.', '-']) {
             let owner = json!({ "host": host, "namespace": namespace, "created": metadata.created() });
-            translation.emit("ingress-ca-hosts", json!([wildcard_of(host)]), owner);
+            translation.emit("ingress-ca-hosts", json!([parent_wildcard(host)]), owner);
         }
     }
     Ok(())
@@ -106,7 +106,7 @@ impl<'a> Hosts<'a> {
         Self { namespace, known: spec.hosts().zip(of_rules).collect() }
     }
 
-    pub(super) fn of_namespace(namespace: &'a str) -> Self {
+    pub(super) fn for_namespace(namespace: &'a str) -> Self {
         Self { namespace, known: BTreeMap::new() }
     }
 
@@ -123,7 +123,7 @@ impl<'a> Hosts<'a> {
 
     /// Returns whether an Ingress of the namespace has a certificate for the host.
     pub(super) fn has_tls(&self, translation: &mut Translation, host: &str) -> Result<bool> {
-        Ok(self.is_named(translation, host, "tls")? || self.is_named(translation, &wildcard_of(host), "tls")?)
+        Ok(self.is_named(translation, host, "tls")? || self.is_named(translation, &parent_wildcard(host), "tls")?)
     }
 
     /// Returns whether no rule of the namespace has the name, and no other namespace owns it.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 
-use super::{Spec, wildcard_of};
+use super::{Spec, parent_wildcard};
 use crate::options::{OptionMap, Options, is_on};
 
 const COLLECTION: &str = "ingress-host-marks";
@@ -63,7 +63,7 @@ impl Marks {
 
     /// Returns whether an Ingress with a rule for the host or its wildcard has `spec.tls`.
     pub(super) fn has_tls(&self, host: &str) -> bool {
-        self.find(host, Mark::Tls).or_else(|| self.find(&wildcard_of(host), Mark::Tls)).is_some()
+        self.find(host, Mark::Tls).or_else(|| self.find(&parent_wildcard(host), Mark::Tls)).is_some()
     }
 
     /// Returns the options with the host's server snippet and `app-root`, or `None` if the host has neither.

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use translation::{Finding, Metadata, Query, Reason, Result, Translation, non_empty};
 
-use super::{Spec, Tls, redirects::counterpart, wildcard_of};
+use super::{Spec, Tls, parent_wildcard, redirects::counterpart};
 use crate::options::{OptionMap, Options, is_on};
 
 #[derive(Deserialize)]
@@ -58,7 +58,7 @@ pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, 
 
 /// Decides a name. The oldest claim of it or of a wildcard that covers it wins.
 pub(crate) fn decide(translation: &mut Translation, host: String) -> Result<()> {
-    let wildcard = if host.is_empty() || host.starts_with('.') { host.clone() } else { wildcard_of(&host) };
+    let wildcard = if host.is_empty() || host.starts_with('.') { host.clone() } else { parent_wildcard(&host) };
     let wider: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([wildcard])))?;
     let widest: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([""])))?;
     let claims: Vec<Claim> = translation.get(Query::collected("ingress-host-claims", json!([host])))?;

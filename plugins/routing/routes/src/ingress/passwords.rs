@@ -24,7 +24,7 @@ pub(super) fn declare(
         data.iter().map(|(name, hash)| (name.as_str(), hash.clone())).collect()
     } else {
         let lines = data.get("auth").into_iter().flat_map(|file| file.lines()).map(values::file_content);
-        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(user_of).collect()
+        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(split_user).collect()
     };
     let mut has_users = false;
     let mut seen = BTreeSet::new();
@@ -33,7 +33,7 @@ pub(super) fn declare(
     for (name, hash) in users.iter().take(MAX_USERS).filter(|(name, _)| seen.insert(*name)) {
         let hash = values::file_content(hash);
         let is_name = (1..=256).contains(&name.chars().count());
-        let Some(cost) = cost_of(hash).filter(|cost| is_name && total + cost <= MAX_COST) else {
+        let Some(cost) = hash_cost(hash).filter(|cost| is_name && total + cost <= MAX_COST) else {
             skipped += 1;
             continue;
         };
@@ -66,7 +66,7 @@ pub(super) fn declare(
 }
 
 /// Parses `NAME:HASH[:COMMENT]` or `NAME::PASSWORD`.
-fn user_of(line: &str) -> (&str, String) {
+fn split_user(line: &str) -> (&str, String) {
     let (name, rest) = line.split_once(':').unwrap_or((line, ""));
     match rest.split_once(':') {
         Some(("", password)) => (name, format!("{{PLAIN}}{password}")),
@@ -75,7 +75,7 @@ fn user_of(line: &str) -> (&str, String) {
 }
 
 /// Returns the cost of a supported hash. It is 0 for those that Lua verifies.
-fn cost_of(hash: &str) -> Option<u64> {
+fn hash_cost(hash: &str) -> Option<u64> {
     let is_crypt = |text, length| text::is_word(text, length, "./");
     if let Some(password) = hash.strip_prefix("{PLAIN}") {
         return ((1..=256).contains(&password.chars().count()) && !password.contains('\n')).then_some(0);

@@ -124,7 +124,7 @@ pub(crate) fn translate(translation: &mut Translation, input: PlanInput) -> Resu
     let spec = spec.unwrap_or_default();
     let hosts = Hosts::new(&metadata.namespace, &spec, facts.unwrap_or_default());
     let is_canary = context.as_ref().is_some_and(|context| context.is_canary(&hosts));
-    let plan = of(translation, &metadata, &spec, &hosts, context, shares_hosts)?;
+    let plan = build(translation, &metadata, &spec, &hosts, context, shares_hosts)?;
     if shares_hosts && !is_canary {
         sharing::publish(
             translation,
@@ -136,7 +136,7 @@ pub(crate) fn translate(translation: &mut Translation, input: PlanInput) -> Resu
     Ok(plan)
 }
 
-pub(super) fn of(
+pub(super) fn build(
     translation: &mut Translation,
     metadata: &Metadata,
     spec: &Spec,

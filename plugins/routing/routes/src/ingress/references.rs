@@ -6,7 +6,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use route_model::{Destination, regex};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Authority, Finding, Query, Reason, Result, Revocations, Translation, text_of};
+use translation::{Authority, Finding, Query, Reason, Result, Revocations, Translation, to_text};
 
 use super::{api_keys, facts::Hosts, passwords, url};
 use crate::{
@@ -164,7 +164,7 @@ impl References<'_> {
         let mut verifies = true;
         let hint = "use one CA for each host";
         for host in hosts {
-            let facts = Hosts::of_namespace(self.namespace).facts(translation, host)?;
+            let facts = Hosts::for_namespace(self.namespace).facts(translation, host)?;
             translation.warn(&match facts.client_ca() {
                 Some(used) if used == secret => continue,
                 Some(used) => Finding::error(
@@ -227,7 +227,7 @@ impl References<'_> {
         }
         // The replacement is neither a hash nor a key.
         let decoded = encoded.into_iter().map(|(key, value)| (key, decode(&value).unwrap_or("\u{fffd}".to_owned())));
-        Ok(Some(decoded.chain(plain.into_iter().map(|(key, value)| (key, text_of(&value)))).collect()))
+        Ok(Some(decoded.chain(plain.into_iter().map(|(key, value)| (key, to_text(&value)))).collect()))
     }
 
     fn locate_auth(
@@ -328,7 +328,7 @@ impl References<'_> {
 fn share_port(translation: &mut Translation, service: &str, wanted: &str, protocol: &str) -> Option<String> {
     let spec = service_spec(translation, service);
     let (namespace, name) = service.split_once('/')?;
-    let is_wanted = |port: &&Value| wanted.is_empty() || text_of(&port["port"]) == wanted || port["name"] == wanted;
+    let is_wanted = |port: &&Value| wanted.is_empty() || to_text(&port["port"]) == wanted || port["name"] == wanted;
     let ports = spec["ports"].as_array().into_iter().flatten();
     let Some(port) = ports.filter(|port| port["protocol"].is_null() || port["protocol"] == "TCP").find(is_wanted)
     else {

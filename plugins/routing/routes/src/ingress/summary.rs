@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use route_model::regex;
 use serde::{Deserialize, Serialize};
-use translation::{Finding, Metadata, Query, Reason, Result, Translation, distinct, text_of};
+use translation::{Finding, Metadata, Query, Reason, Result, Translation, distinct, to_text};
 
 use super::{Spec, facts, guards, marks};
 use crate::{
@@ -109,7 +109,7 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
         satisfy::report_ingress(translation, &summary.own, options);
     }
     summary.read_services(translation, &mut reader, services)?;
-    let snippet = all.get("haptic.rs/backend-snippet").map(text_of);
+    let snippet = all.get("haptic.rs/backend-snippet").map(to_text);
     if snippet.is_some_and(|text| regex!(r"\b(?:deny|reject|tarpit|silent-drop|auth)\b").is_match(&text)) {
         summary.protected = true;
         summary.options.get_or_insert_with(|| summary.own.clone());
@@ -117,7 +117,7 @@ pub(crate) fn read(translation: &mut Translation, input: SummaryInput) -> Result
     summary.read_passthrough(translation, &reader.settings);
     summary.guarded = summary.protected || summary.closed || guards::has_restriction(&all, &input.default_annotations);
     if all.keys().any(|key| basic::is_basic(key)) {
-        let basic = basic::of(&all);
+        let basic = basic::parse(&all);
         let policy = basic.policy.into_iter().map(|(field, text)| (field.to_owned(), text.into())).collect();
         summary.basic = Some(BasicSummary { balance: basic.balance, policy });
     }

@@ -63,7 +63,7 @@ pub(crate) struct TargetSettings {
 }
 
 /// Returns a target without the names of its backends, which the templates choose, and its findings.
-pub(crate) fn of_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Finding>), String> {
+pub(crate) fn build_for_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Finding>), String> {
     let options = input.options;
     let lookup = input.path.matching.lookup();
     let mut target = Target { filters: input.filters(), policy: input.policy(&lookup)?, ..Target::default() };
@@ -102,7 +102,7 @@ pub(crate) fn of_path(input: &TargetInput<'_>) -> Result<(Target, Vec<Finding>),
         let has_blocks = [&policy.server, &policy.location] != [&Block::default(); 2];
         policy.path =
             has_blocks.then(|| lookup.pattern.as_ref().map_or(input.path.text, |pattern| &pattern.prefix).to_owned());
-        let texts = PolicyTexts::of(&*policy);
+        let texts = PolicyTexts::from_policy(&*policy);
         policy.variables = input.service_variables();
         policy.variables.retain(|[name, _]| texts.may_use_variable(name));
     }
@@ -155,7 +155,7 @@ impl TargetInput<'_> {
             canary: self.canary.map(canary),
             hash: options.hash_by.clone().or(canary_hash),
             affinity: affinity(options, cookie_path),
-            ..access::of(options, self.references.auth.as_ref())?
+            ..access::build_policy(options, self.references.auth.as_ref())?
         })
     }
 

@@ -12,7 +12,7 @@ pub(crate) struct PolicyTexts(Vec<String>);
 // === impl PolicyTexts ===
 
 impl PolicyTexts {
-    pub(crate) fn of(policy: &impl Serialize) -> Self {
+    pub(crate) fn from_policy(policy: &impl Serialize) -> Self {
         let mut texts = Self(Vec::new());
         texts.collect(json!(policy));
         texts
@@ -51,7 +51,7 @@ mod tests {
         let texts_of = |text: &str| {
             let inner = Block { rules: vec![Rule::Return { status: 200, text: text.to_owned() }], ..Block::default() };
             let rule = Rule::If { condition: Default::default(), block: Box::new(inner) };
-            PolicyTexts::of(&Policy { rules: vec![rule], ..Policy::default() })
+            PolicyTexts::from_policy(&Policy { rules: vec![rule], ..Policy::default() })
         };
         assert!(texts_of("from $Service_Name").may_use_variable("service_name"));
         assert!(!texts_of("from $service_name").may_use_variable("service_port"));

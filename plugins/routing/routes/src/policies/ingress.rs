@@ -6,7 +6,7 @@ use serde_json::json;
 use translation::{
     FIX_ANNOTATION, Finding, Query, Reason, Result, Translation, distinct,
     policies::{self, Level, MAX_POLICIES, POLICY_ANNOTATION},
-    text_of,
+    to_text,
 };
 
 use super::{
@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     alternatives::satisfy::{self, Contribution},
-    annotations::fields::{PREFIX, path_of},
+    annotations::fields::{PREFIX, option_path},
     checks::{Declared, Family},
     options::{OptionMap, Options},
 };
@@ -46,7 +46,7 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
     let key = [PREFIX, POLICY_ANNOTATION].concat();
     let given = if claimed.contains(&key) { None } else { annotations.remove(&key) };
     let mut problem = None;
-    let named = given.map_or(Some(Vec::new()), |value| parse_names(&text_of(&value))).unwrap_or_else(|| {
+    let named = given.map_or(Some(Vec::new()), |value| parse_names(&to_text(&value))).unwrap_or_else(|| {
         let expected = format!("the names of 1 to {MAX_POLICIES} RoutePolicies in its namespace, separated by commas");
         findings.push(Finding::invalid(format!("annotation {key} must have {expected}"), FIX_ANNOTATION));
         problem = Some(format!("annotation {key} is not valid"));
@@ -57,15 +57,15 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
         problem = Some(format!("RoutePolicy {namespace}/{policy} does not exist; create it or fix annotation {key}"));
     }
     findings.extend(conflicts(translation, &namespace, &named)?);
-    let level = level_of(translation, namespace, &name, &named)?;
-    let Merged { mut reading, invalid, mut contributions, .. } = Merged::of(translation, &level)?;
+    let level = read_level(translation, namespace, &name, &named)?;
+    let Merged { mut reading, invalid, mut contributions, .. } = Merged::from_level(translation, &level)?;
     if reports && !contributions.is_empty() {
-        contributions.insert(0, Contribution::of_annotations(&annotations));
+        contributions.insert(0, Contribution::from_annotations(&annotations));
         satisfy::report_merge(translation, &contributions);
     }
     lists::expand(translation, &level.namespace, &mut reading.annotations);
     let mut invalid = problem.or(invalid);
-    let replaced: Vec<_> = reading.annotations.keys().filter_map(|key| Family::of(key)).collect();
+    let replaced: Vec<_> = reading.annotations.keys().filter_map(|key| Family::for_option(key)).collect();
     annotations.retain(|key, _| {
         let is_lost =
             key.starts_with(PREFIX) && Family::includes(&replaced, key) && !reading.annotations.contains_key(key);
@@ -81,10 +81,11 @@ pub(crate) fn apply(translation: &mut Translation, input: IngressPolicyInput) ->
         }
         match annotations.get(&key).filter(|own| **own != text) {
             Some(own) if key.ends_with(CUMULATIVE) => {
-                text = [own, &text].map(text_of).join(",").into();
+                text = [own, &text].map(to_text).join(",").into();
             }
             Some(_) => {
-                let message = format!("annotation {key} has no effect, because a RoutePolicy sets {}", path_of(&key));
+                let message =
+                    format!("annotation {key} has no effect, because a RoutePolicy sets {}", option_path(&key));
                 findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "remove one of the two"));
             }
             None => {}
@@ -132,13 +133,13 @@ pub(crate) fn checks(
     name: &str,
     named: &[String],
 ) -> Result<std::result::Result<Vec<Declared>, String>> {
-    let level = level_of(translation, namespace.to_owned(), name, named)?;
-    let Merged { reading, invalid, unresolved, .. } = Merged::of(translation, &level)?;
+    let level = read_level(translation, namespace.to_owned(), name, named)?;
+    let Merged { reading, invalid, unresolved, .. } = Merged::from_level(translation, &level)?;
     Ok(invalid.or(unresolved).map_or(Ok(reading.resolved.checks), Err))
 }
 
 /// Returns the policies that target an Ingress, and as the narrower scope those that it names.
-fn level_of(translation: &mut Translation, namespace: String, name: &str, named: &[String]) -> Result<Level> {
+fn read_level(translation: &mut Translation, namespace: String, name: &str, named: &[String]) -> Result<Level> {
     let targeting = policies::attached(translation, &namespace, "Ingress", name)?.into_iter().map(|policy| policy.name);
     let scopes = vec![targeting.filter(|policy| !named.contains(policy)).collect(), named.to_vec()];
     Ok(Level { namespace, scopes, misplaced: Vec::new() })

@@ -2,7 +2,7 @@
 
 use route_model::ListReference;
 use serde_json::json;
-use translation::{Query, Result, Translation, text_of};
+use translation::{Query, Result, Translation, to_text};
 
 use super::Reading;
 use crate::{address_lists, annotations::fields::PREFIX, options::OptionMap};
@@ -39,7 +39,7 @@ pub(super) fn expand(translation: &mut Translation, namespace: &str, annotations
     };
     for option in OPTIONS {
         if let Some(list) = annotations.get_mut(&format!("{PREFIX}{option}")) {
-            let items: Vec<_> = text_of(list).split(',').map(&mut expand_item).collect();
+            let items: Vec<_> = to_text(list).split(',').map(&mut expand_item).collect();
             *list = items.join(",").into();
         }
     }

@@ -8,9 +8,9 @@ use translation::{
 use super::Reading;
 use crate::{
     alternatives::satisfy::Contribution,
-    annotations::fields::{PREFIX, path_of},
+    annotations::fields::{PREFIX, option_path},
     checks::Family,
-    options::{HttpsRedirect, Options, extend_list, is_on, positive, role_of},
+    options::{HttpsRedirect, Options, extend_list, is_on, option_role, positive},
 };
 
 /// The option that every policy of an object adds to.
@@ -40,7 +40,7 @@ impl Reading {
 // === impl Merged ===
 
 impl Merged {
-    pub(super) fn of(translation: &mut Translation, level: &Level) -> Result<Self> {
+    pub(super) fn from_level(translation: &mut Translation, level: &Level) -> Result<Self> {
         let Level { namespace, scopes, misplaced } = level;
         let mut merged = Self::default();
         if scopes.iter().any(|names| names.len() > MAX_POLICIES) || misplaced.len() > MAX_POLICIES {
@@ -81,7 +81,7 @@ impl Merged {
             later.options.basic_auth_format = None;
             later.annotations.remove(&format);
         }
-        let replaced = Family::all_of(&later.options);
+        let replaced = Family::from_options(&later.options);
         own.options.retain(|name| !Family::includes(&replaced, name));
         own.annotations.retain(|name, _| !Family::includes(&replaced, name));
         own.resolved.checks.retain(|check| !replaced.contains(&check.stage.family()));
@@ -95,25 +95,25 @@ impl Merged {
 
 /// Returns the fields of a policy that have no effect beside a policy that wins over it.
 pub(super) fn lost_fields(options: &Options, winner: &Options) -> Vec<String> {
-    let families = Family::all_of(winner);
+    let families = Family::from_options(winner);
     let conflicts = options.conflicts(winner);
     let is_lost =
         |option: &&String| (conflicts.contains(option) && *option != CUMULATIVE) || Family::includes(&families, option);
-    options.differences(winner).iter().filter(is_lost).map(|option| path_of(option)).collect()
+    options.differences(winner).iter().filter(is_lost).map(|option| option_path(option)).collect()
 }
 
 /// Applies the options of a parent's policies, apart from its access control. Returns those that `inner` has lost.
 pub(super) fn inherit(inner: &mut Reading, outer: &Reading) -> Vec<String> {
     let mut defaults = outer.clone();
-    defaults.options.retain(|name| role_of(name).is_none());
+    defaults.options.retain(|name| option_role(name).is_none());
     let directives = [&outer.resolved.directives, &inner.resolved.directives].map(Option::as_deref);
     let directives = directives.into_iter().flatten().collect::<Vec<_>>().join("\n");
     let own = &mut inner.options;
     let parent = &defaults.options;
     let mut lost = own.conflicts(parent);
     lost.retain(|name| match name.as_str() {
-        "max-body-size" => limit_of(parent.max_body_size) < limit_of(own.max_body_size),
-        "bandwidth-limit" => limit_of(parent.bandwidth_limit) < limit_of(own.bandwidth_limit),
+        "max-body-size" => size_limit(parent.max_body_size) < size_limit(own.max_body_size),
+        "bandwidth-limit" => size_limit(parent.bandwidth_limit) < size_limit(own.bandwidth_limit),
         "access-log" => is_on(parent.access_log),
         "hsts" => parent.hsts.as_deref() != Some("false"),
         "https-redirect" | "https-redirect-code" | "https-redirect-port" => {
@@ -144,7 +144,7 @@ fn add_edits<T: Clone + PartialEq>(own: Option<&mut Vec<T>>, parent: Option<&Vec
 }
 
 /// Returns a size, of which 0 is unlimited.
-fn limit_of(size: Option<u64>) -> u64 {
+fn size_limit(size: Option<u64>) -> u64 {
     positive(size).unwrap_or(u64::MAX)
 }
 

@@ -24,7 +24,7 @@ pub(super) fn is_early(option: &str) -> bool {
 
 /// Returns the filters for the options that apply.
 pub(crate) fn filters(given: &Options, applies: impl Fn(&str) -> bool, settings: &TargetSettings) -> Result<Filters> {
-    let (target, _) = target::of_path(&target::TargetInput {
+    let (target, _) = target::build_for_path(&target::TargetInput {
         options: &given.only(applies),
         references: &Resolved::default(),
         path: target::Path { text: "/", matching: &Match::default(), is_prefix: true },
@@ -48,13 +48,13 @@ pub(crate) fn share_transport(default: &mut Filters, inner: &Filters) {
 /// Gives a level the CORS of `source`. It answers preflights only before a login, and otherwise leaves them to the route.
 pub(crate) fn set_cors(level: &mut OuterPolicy, source: &Filters) {
     let Filters { body, hsts, https, https_port, response_add, response_remove, .. } = level.filters.clone();
-    level.filters = Filters { body, hsts, https, https_port, response_add, response_remove, ..cors_of(source) };
+    level.filters = Filters { body, hsts, https, https_port, response_add, response_remove, ..only_cors(source) };
     if !level.has_login() && level.filters.cors.is_some() {
         level.filters.cors_mode = Some("pass".to_owned());
     }
 }
 
-fn cors_of(filters: &Filters) -> Filters {
+fn only_cors(filters: &Filters) -> Filters {
     Filters {
         cors: filters.cors.clone(),
         cors_pattern: filters.cors_pattern.clone(),
@@ -74,7 +74,7 @@ pub(super) fn late_filters(levels: &[OuterPolicy], route: &Filters) -> Vec<Strin
     let redirects = |filters: &Filters| filters.https.is_some_and(|status| status > 0);
     let late = [
         (
-            route.cors.is_some() && cors_of(route) != cors_of(&login.filters),
+            route.cors.is_some() && only_cors(route) != only_cors(&login.filters),
             "its CORS for preflight requests, because an outer login comes first; set cors beside that login",
         ),
         (

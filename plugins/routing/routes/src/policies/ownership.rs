@@ -1,7 +1,7 @@
 //! Whether an object that a policy targets belongs to this installation, even if it is not served.
 
 use serde_json::{Value, json};
-use translation::{Query, Translation, text_of};
+use translation::{Query, Translation, to_text};
 
 /// The number of parents that are looked up for one route.
 const MAX_PARENTS: usize = 32;
@@ -14,7 +14,7 @@ pub(super) fn is_own(translation: &mut Translation, resource: &str, namespace: &
             return !translation.value(read).is_null();
         }
         "gateways" => {
-            let class = text_of(&spec("gatewayClassName"));
+            let class = to_text(&spec("gatewayClassName"));
             let owner =
                 translation.value(Query::object("gatewayclasses", &[&class]).field(&["spec", "controllerName"]));
             return !owner.is_null() && owner == translation.value(Query::setting("gateway_controller"));

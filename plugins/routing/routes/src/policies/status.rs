@@ -99,7 +99,7 @@ impl Reporter<'_> {
         let sections = if ["Gateway", "ListenerSet"].contains(&kind.as_str()) {
             let parent = Query::first("gateway-listeners", json!([kind, self.namespace, name])).field(&["listeners"]);
             let listeners: Option<Vec<Value>> = translation.get(parent)?;
-            listeners.map(|all| all.iter().map(|listener| translation::text_of(&listener["name"])).collect())
+            listeners.map(|all| all.iter().map(|listener| translation::to_text(&listener["name"])).collect())
         } else {
             let key = json!([self.namespace, self.name, kind, name]);
             translation.get::<Option<Vec<String>>>(Query::first("_route-policy-users", key))?

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     alternatives::satisfy,
-    annotations::{basic, fields::path_of},
+    annotations::{basic, fields::option_path},
     checks::{self, Declared},
     ingress::{
         ServiceRef, access,
@@ -54,14 +54,15 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
     let settings = TargetSettings { https_redirect: false, public_https_port: 443, hsts };
     let has_defaults = request.has_default_checks || !request.defaults[0].is_empty();
     let default_options = if has_defaults { outer::default_options(translation)? } else { Options::default() };
-    let levels = request.outer.iter().chain([&request.own]).map(|level| Merged::of(translation, level));
+    let levels = request.outer.iter().chain([&request.own]).map(|level| Merged::from_level(translation, level));
     let levels: Vec<Merged> = levels.collect::<Result<_>>()?;
-    let default_checks = if request.has_default_checks { checks::of_defaults(translation)? } else { Ok(Vec::new()) };
+    let default_checks =
+        if request.has_default_checks { checks::declare_default_checks(translation)? } else { Ok(Vec::new()) };
     let table = request.ingress_defaults.as_ref().map(|defaults| defaults.table.clone());
     let of_ingress = table.as_ref().map(|table| ingress_defaults::find(translation, table)).transpose()?.flatten();
     translation.wait()?;
     let is_restricted = levels.last().is_some_and(|own| own.reading.restricts() || own.invalid.is_some());
-    let closed = levels.iter().find_map(|level| problem_of(level, &request)).or(default_checks.clone().err());
+    let closed = levels.iter().find_map(|level| find_problem(level, &request)).or(default_checks.clone().err());
     let closed = closed.or_else(|| problem_of_snippets(&levels, &request));
     if closed.is_some() {
         return Ok(Effect { closed, is_restricted, ..Effect::default() });
@@ -71,7 +72,8 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
         let is_limit = |name: &str| name.ends_with("-limit") || name == "backend-snippet";
         let all = levels.iter().rev().map(|level| level.reading.options.names()).enumerate();
         let skipped = all.flat_map(|(depth, names)| names.into_iter().filter(move |name| depth == 0 || is_limit(name)));
-        let limited = skipped.map(|name| format!("{} of a RoutePolicy, which needs HTTP", path_of(&name))).collect();
+        let limited =
+            skipped.map(|name| format!("{} of a RoutePolicy, which needs HTTP", option_path(&name))).collect();
         return Ok(Effect { limited, ..Effect::default() });
     }
     for level in &levels {
@@ -106,7 +108,7 @@ pub(crate) fn apply(translation: &mut Translation, mut request: PolicyRequest) -
 }
 
 /// Returns why a restriction of one object's policies cannot be enforced.
-fn problem_of(Merged { reading, invalid, unresolved, .. }: &Merged, request: &PolicyRequest) -> Option<String> {
+fn find_problem(Merged { reading, invalid, unresolved, .. }: &Merged, request: &PolicyRequest) -> Option<String> {
     let options = &reading.options;
     let resolved = &reading.resolved;
     let has_variable_host =
@@ -203,9 +205,9 @@ fn remove_conflicts(
             has_outer_auth = true;
         } else {
             let unused = take_unused_auth(options, default).into_iter().filter(|_| has_outer_auth);
-            effect
-                .limited
-                .extend(unused.map(|option| format!("{} of a RoutePolicy, which has no authUrl", path_of(&option))));
+            effect.limited.extend(
+                unused.map(|option| format!("{} of a RoutePolicy, which has no authUrl", option_path(&option))),
+            );
         }
         copies.push(copied_by(default));
         edits.extend(of_default.remove_from_options(options));
@@ -251,7 +253,8 @@ fn remove_conflicts(
 fn policy_of_parent(parents: &[Reading], request: &PolicyRequest, settings: &TargetSettings) -> Result<OuterPolicy> {
     let Some((parent, further)) = parents.split_last() else { return Ok(OuterPolicy::default()) };
     let options = &parent.options;
-    let policy = Policy { limits: target::limits(options), ..access::of(options, parent.resolved.auth.as_ref())? };
+    let policy =
+        Policy { limits: target::limits(options), ..access::build_policy(options, parent.resolved.auth.as_ref())? };
     let mut policy = OuterPolicy {
         access: AccessControl::from(policy),
         checks: checks::without_details(&parent.resolved.checks),
@@ -318,7 +321,7 @@ impl Layers {
         for outer in readings.iter().rev() {
             identity.extend(access::certificate_headers(&outer.options));
             for name in merge::inherit(&mut own, outer) {
-                effect.limited.push(format!("{} of its RoutePolicy, because its parent's wins", path_of(&name)));
+                effect.limited.push(format!("{} of its RoutePolicy, because its parent's wins", option_path(&name)));
             }
         }
         if let Some(of_ingress) = defaults.of_ingress {
@@ -330,7 +333,7 @@ impl Layers {
         }
         own.options.retain(|name| {
             let Some(Scope::Ingress(field)) = OptionName::find(name).map(OptionName::scope) else { return true };
-            effect.limited.push(format!("{} of a RoutePolicy, which is for Ingresses; use {field}", path_of(name)));
+            effect.limited.push(format!("{} of a RoutePolicy, which is for Ingresses; use {field}", option_path(name)));
             false
         });
         filters::remove_overridden(&mut own.options, &request.filters);
@@ -419,7 +422,7 @@ impl Layers {
         let has_tls = request.ingress_defaults.as_ref().is_none_or(|defaults| defaults.has_certificate);
         for matching in request.matches.iter().map(as_path) {
             let is_prefix = matching.kind == PathType::Prefix;
-            let (mut target, findings): (Target, _) = target::of_path(&target::TargetInput {
+            let (mut target, findings): (Target, _) = target::build_for_path(&target::TargetInput {
                 options,
                 references,
                 path: target::Path { text: &matching.path, matching: &matching, is_prefix },
@@ -438,7 +441,7 @@ impl Layers {
                 policy.location = default.location.clone();
             }
             // The pattern is matched again on the decoded path, which may differ, so only groups are worth that.
-            if policy.pattern.is_some() && !PolicyTexts::of(&*policy).may_use_group() {
+            if policy.pattern.is_some() && !PolicyTexts::from_policy(&*policy).may_use_group() {
                 policy.pattern = None;
             }
             self.effect.limited.extend(outer::late_filters(&self.outer, &target.filters));
@@ -450,7 +453,7 @@ impl Layers {
             }
             target.enclose(&outer);
             if let Some(service) = &service {
-                let texts = PolicyTexts::of(&(&target.policy, &target.levels));
+                let texts = PolicyTexts::from_policy(&(&target.policy, &target.levels));
                 let variables = [pair("service_name", &service.name), pair("service_port", &service.port())];
                 target.policy.variables =
                     variables.into_iter().filter(|[name, _]| texts.may_use_variable(name)).collect();

@@ -57,7 +57,7 @@ fn an_item_of_a_list_stays_one_item() {
             "headers" => "request-headers",
             _ => "max-body-size",
         };
-        let field = &crate::annotations::fields::path_of(name)["spec.".len()..];
+        let field = &crate::annotations::fields::option_path(name)["spec.".len()..];
         let reading = |value| read(name, &row, field, value).emitted("_route-policies")[0].clone();
         assert_eq!([&reading(&valid)["options"][name], &reading(&valid)["is_closed"]], [&option, &json!(false)]);
         for value in &invalid {
@@ -78,7 +78,7 @@ fn the_line_break_of_a_block_scalar_is_not_part_of_a_value() {
         ("response-headers", "headers", &header, ["A", "b c"]),
         ("replace-location", "replacements", &json!({ "pattern": "^/a\n", "replacement": "/b\n" }), ["^/a", "/b"]),
     ] {
-        let field = &crate::annotations::fields::path_of(option)["spec.".len()..];
+        let field = &crate::annotations::fields::option_path(option)["spec.".len()..];
         let read = read(option, &json!({ "form": form }), field, &json!([item, item]));
         assert_eq!(read.emitted("_route-policies")[0]["options"][option], json!([expected, expected]));
     }

@@ -61,7 +61,7 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
     assert!(report.contains(&format!("status codes: {REQUESTS} 2xx")), "{report}");
     assert!(statuses.contains(&503) && statuses.iter().all(|status| [202, 503].contains(status)), "{statuses:?}");
 
-    let metrics = Scrape::of(env.tunnel(&pod, AGENT_METRICS).await?.address()).await?;
+    let metrics = Scrape::fetch(env.tunnel(&pod, AGENT_METRICS).await?.address()).await?;
     assert!(metrics.sum("haptic_request_host_sandboxed", &[]) > 0.0);
     // The agent, HAProxy's master and worker, and the request host.
     check_container(env, &pod, 512 << 20, 4).await?;

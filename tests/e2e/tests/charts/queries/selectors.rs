@@ -27,7 +27,7 @@ enum Node<'a> {
 use Node::{Braces, Parentheses, Token};
 
 /// Returns the selectors of a query whose result must have the labels `displayed`.
-pub(super) fn of(query: &str, displayed: &Labels) -> Result<BTreeSet<Selector>> {
+pub(super) fn parse(query: &str, displayed: &Labels) -> Result<BTreeSet<Selector>> {
     let pattern = Regex::new(TOKEN)?;
     // A range changes neither the metric nor the labels.
     let mut tokens = pattern.find_iter(query).map(|found| found.as_str()).filter(|token| !token.starts_with('['));

@@ -87,6 +87,6 @@ impl Shell {
         let mut command = Command::new("timeout");
         // The slowest command is the first build of a plugin.
         command.args(["15m", "bash", "-c", &format!("{PRELUDE}\n{script}")]);
-        CommandOutput::of(command.current_dir(&self.directory).stdin(Stdio::null()))
+        CommandOutput::capture(command.current_dir(&self.directory).stdin(Stdio::null()))
     }
 }

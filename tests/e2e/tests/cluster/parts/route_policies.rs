@@ -90,7 +90,7 @@ async fn migrate_finds_policies_by_their_definition() -> Result<()> {
 
     let mut command = Command::new(binary());
     command.args(["migrate", "--output=json", "--class", env.ingress_class(), "--kubeconfig"]);
-    let output = block_in_place(|| CommandOutput::of(command.arg(env.cluster().kubeconfig())))?;
+    let output = block_in_place(|| CommandOutput::capture(command.arg(env.cluster().kubeconfig())))?;
     let report: Value = serde_json::from_str(&output.out).context(output.err)?;
     assert_eq!((output.code, &report["ingresses"][0]["verdict"]), (1, &json!("unsupported")), "{report:#}");
     assert_eq!(report["findings"][0]["reason"], "IgnoredPolicy", "{report:#}");

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{Connection, HaproxyBuild, eventually, get, on_haproxy, stop_processes_of};
+use haptic_e2e::{Connection, HaproxyBuild, eventually, get, on_haproxy, stop_directory_processes};
 use rustix::{
     fs::{OFlags, fcntl_setfl},
     process::Signal,
@@ -171,7 +171,7 @@ async fn adopts_log_file(haproxy: HaproxyBuild) -> Result<()> {
     let mut pod = Pod::start_with(haproxy, &[]).await?;
     pod.reload(&config(&pod, "")).await?;
     pod.kill_agent().await?;
-    stop_processes_of(pod.directory());
+    stop_directory_processes(pod.directory());
     // Start HAProxy as the first release does, with a log that has grown.
     let run = pod.path("data/run");
     fs::remove_dir_all(&run)?;

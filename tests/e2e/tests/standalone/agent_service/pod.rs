@@ -20,7 +20,7 @@ use haptic_agent_api::{
 };
 use haptic_e2e::{
     Authority, HaproxyBuild, HttpResponse, Network, Scrape, SecretVolume, Subject, binary, builds, eventually, get,
-    stop_processes_of, within,
+    stop_directory_processes, within,
 };
 use haptic_model::{Digest, FileKind, FilePath, PlanId};
 use rustix::process::{Pid, Signal, kill_process};
@@ -185,7 +185,7 @@ impl Pod {
     pub(crate) fn manifest(&mut self, config: &str, epoch: u64) -> (ApplyManifest, Vec<Bytes>) {
         self.seq += 1;
         let content = Bytes::from(config.to_owned());
-        let digest = Digest::of(&content);
+        let digest = Digest::compute(&content);
         let path = FilePath::new("haproxy.cfg").expect("valid path");
         let file = ManifestFile {
             sensitive: false,
@@ -237,7 +237,7 @@ impl Pod {
 
     /// Sums the series of a counter or gauge that have these labels.
     pub(crate) async fn metric(&self, name: &str, labels: &[(&str, &str)]) -> Option<u32> {
-        Scrape::of(self.probes()).await.ok()?.sum(name, labels).abs().to_string().parse().ok()
+        Scrape::fetch(self.probes()).await.ok()?.sum(name, labels).abs().to_string().parse().ok()
     }
 
     pub(crate) async fn wait_for_metric(&self, name: &str, labels: &[(&str, &str)], expected: u32) {
@@ -264,7 +264,7 @@ impl Drop for Pod {
             let _ = child.kill();
             let _ = child.wait();
         }
-        stop_processes_of(self.directory.path());
+        stop_directory_processes(self.directory.path());
     }
 }
 

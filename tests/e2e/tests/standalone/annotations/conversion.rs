@@ -58,7 +58,7 @@ impl Conversion {
         let has_note = |converted: &Value| {
             source.case.conversion_note.as_ref().is_some_and(|note| converted["notes"].to_string().contains(note))
         };
-        self.of_case(source).any(|converted| has_remark(converted) || has_note(converted))
+        self.converted_for_case(source).any(|converted| has_remark(converted) || has_note(converted))
     }
 
     /// Replaces the Ingresses among the objects of a case. Returns the hosts that have left the shared Gateway for one
@@ -72,7 +72,8 @@ impl Conversion {
         objects.retain(|object| object["kind"] != "Ingress" || !self.replaces(object));
         let first = objects.len();
         objects.extend(
-            self.of_case(source).flat_map(|converted| self.objects(converted["source"].as_str().unwrap_or_default())),
+            self.converted_for_case(source)
+                .flat_map(|converted| self.objects(converted["source"].as_str().unwrap_or_default())),
         );
         let parent = |object: &Value| {
             object["spec"].get("parentRef").unwrap_or(&object["spec"]["parentRefs"][0])["name"].clone()
@@ -107,7 +108,7 @@ impl Conversion {
         converted.flat_map(|converted| converted["objects"].as_array().cloned().unwrap_or_default())
     }
 
-    fn of_case(&self, source: &Source) -> impl Iterator<Item = &Value> {
+    fn converted_for_case(&self, source: &Source) -> impl Iterator<Item = &Value> {
         let mut namespaces = vec![source.namespace.clone(), source.other_namespace()];
         namespaces.extend(source.case.ingresses.iter().filter_map(|ingress| ingress.namespace.clone()));
         self.0.iter().filter(move |converted| {

@@ -11,7 +11,7 @@ use super::{
     client::{Call, Client},
     expect::Expectation,
     findings::{Finding, check_findings},
-    groups_of, manifests, matrix, selection,
+    group_sources, manifests, matrix, selection,
     stage::Stage,
 };
 use crate::offline::{OfflineRender, render};
@@ -37,7 +37,7 @@ struct Tracer<'a> {
 async fn findings_and_decisions_match_the_cases() -> Result<()> {
     let check =
         |group: Vec<Source>| tokio::spawn(async move { check_group(&group).await.context(group[0].label.clone()) });
-    let groups = groups_of(case::load(ANNOTATION_CASES, &selection())?);
+    let groups = group_sources(case::load(ANNOTATION_CASES, &selection())?);
     let mut reports = stream::iter(groups).map(check).buffer_unordered(PARALLEL_GROUPS);
     let mut decided = 0;
     let mut failures = Vec::new();
@@ -70,7 +70,7 @@ async fn check_group(sources: &[Source]) -> Result<Report> {
     };
     let mut report = Report::default();
     for (source, case) in sources.iter().zip(&cases).filter(|(_, case)| case.needs_haproxy.is_none()) {
-        let problems = check_findings(case, &findings_of(source, &rendered.findings));
+        let problems = check_findings(case, &case_findings(source, &rendered.findings));
         report.failures.extend(problems.iter().map(|problem| format!("{}: {problem}", source.label)));
         if !UNDECIDABLE.iter().any(|text| source.mentions(text)) {
             tracer.check_requests(source, case, &mut report)?;
@@ -79,7 +79,7 @@ async fn check_group(sources: &[Source]) -> Result<Report> {
     Ok(report)
 }
 
-fn findings_of(source: &Source, findings: &[haptic_model::Finding]) -> Vec<Finding> {
+fn case_findings(source: &Source, findings: &[haptic_model::Finding]) -> Vec<Finding> {
     let namespaces = [source.namespace.clone(), source.other_namespace()];
     let convert = |finding: &haptic_model::Finding| {
         let object =

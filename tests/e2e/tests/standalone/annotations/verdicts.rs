@@ -79,7 +79,8 @@ fn migrate(objects: &[Value]) -> Result<Value> {
     let list = json!({ "apiVersion": "v1", "kind": "List", "items": objects });
     fs::write(directory.path().join("dump.json"), list.to_string())?;
     let mut command = Command::new(binary());
-    let output = CommandOutput::of(command.args(["migrate", "--output", "json", "--resources"]).arg(directory.path()))?;
+    let output =
+        CommandOutput::capture(command.args(["migrate", "--output", "json", "--resources"]).arg(directory.path()))?;
     serde_json::from_str(&output.out).with_context(|| format!("parse the report: {}", output.err))
 }
 

@@ -105,7 +105,7 @@ fn serve(stream: impl Read + Write, state: &Mutex<State>) -> Result<()> {
     };
     let bytes = match reply {
         Reply::Text(text) => {
-            let tag = format!("\"{}\"", haptic_model::Digest::of(text.as_bytes()));
+            let tag = format!("\"{}\"", haptic_model::Digest::compute(text.as_bytes()));
             if head.contains(&tag) { response(304, "", "") } else { response(200, &format!("etag: {tag}\r\n"), &text) }
                 .into_bytes()
         }

@@ -90,7 +90,7 @@ async fn expect_result(shop: &Shop, host: &str, expected: &str) {
     eventually(&format!("{expected} for {host}"), is_served).await;
 }
 
-async fn certificate_of(shop: &Shop, host: &str) -> Result<Vec<u8>> {
+async fn served_certificate(shop: &Shop, host: &str) -> Result<Vec<u8>> {
     Ok(tls::get(shop.https(), Sni::Name(host), host).await?.1.to_vec())
 }
 
@@ -118,11 +118,11 @@ async fn hosts_move(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!(result(&shop, "b.wild.test", "/").await?, "web-1");
     for _ in 0..2 {
         expect_result(&shop, "moving.test", "web-1").await;
-        assert_eq!(certificate_of(&shop, "moving.test").await?, *own.der);
+        assert_eq!(served_certificate(&shop, "moving.test").await?, *own.der);
         load.wait_for_requests(50).await;
         shop.remove("common/moving.yaml")?;
         expect_result(&shop, "moving.test", "new-1").await;
-        let has_moved = async || certificate_of(&shop, "moving.test").await.ok().filter(|der| *der == *wide.der);
+        let has_moved = async || served_certificate(&shop, "moving.test").await.ok().filter(|der| *der == *wide.der);
         eventually("the listener's certificate", has_moved).await;
         load.wait_for_requests(50).await;
         shop.apply("moving", &[&moving])?;
@@ -132,12 +132,12 @@ async fn hosts_move(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!(response.served_by(), Some("new-1"), "a connection for another host gets no 421");
     shop.remove("common/under.yaml")?;
     expect_result(&shop, "a.under.test", "new-1").await;
-    let rsa = certificate_of(&shop, "rsa.wide.test").await?;
+    let rsa = served_certificate(&shop, "rsa.wide.test").await?;
     shop.apply("route", &[newer(shared_route("moved", &["*.under.test", "*.wide.test"]))])?;
     expect_result(&shop, "a.wild.test", "web-1").await;
-    let is_wide = async |host| certificate_of(&shop, host).await.ok().filter(|der| *der == *wide.der);
+    let is_wide = async |host| served_certificate(&shop, host).await.ok().filter(|der| *der == *wide.der);
     eventually("the wildcard's certificate", async || is_wide("a.wide.test").await).await;
-    assert_eq!(certificate_of(&shop, "rsa.wide.test").await?, rsa);
+    assert_eq!(served_certificate(&shop, "rsa.wide.test").await?, rsa);
     shop.remove("common/rsa.yaml")?;
     eventually("the wildcard's certificate for the moved host", async || is_wide("rsa.wide.test").await).await;
     load.finish().await.assert_clean();
@@ -204,8 +204,8 @@ async fn routes_take_no_host_by_accident() -> Result<()> {
     ] {
         assert_eq!(result(&shop, host, path).await?, expected, "{host}{path}");
     }
-    assert_eq!(certificate_of(&shop, "a.wide.test").await?, *wide.der);
-    assert_ne!(certificate_of(&shop, "partial.test").await?, *wide.der);
+    assert_eq!(served_certificate(&shop, "a.wide.test").await?, *wide.der);
+    assert_ne!(served_certificate(&shop, "partial.test").await?, *wide.der);
     let forged = shop.curl("any.test", "/").header("ssl-client-verify: SUCCESS").reflect().await?;
     assert_eq!(forged.header("ssl-client-verify"), None);
 
@@ -265,7 +265,7 @@ async fn untrusted_tenants_keep_their_hosts_across_both_kinds(haproxy: HaproxyBu
     for (host, expected) in [("api", "404"), ("served", "404"), ("certified", "404"), ("free", "500")] {
         assert_eq!(result(&shop, &format!("{host}.open.test"), "/login").await?, expected, "{host}");
     }
-    assert_eq!(certificate_of(&shop, "moved.test").await?, *wide.der);
+    assert_eq!(served_certificate(&shop, "moved.test").await?, *wide.der);
     expect_condition(&haptic, "httproutes/other/below", "/parents/0", "Programmed=False/HostnameConflict").await;
     haptic.wait_for_message(0, &["Ingress other/guarded", "RouteConflict"]).await;
     Ok(())
@@ -438,7 +438,7 @@ async fn half_moved_hosts_keep_their_protection(haproxy: HaproxyBuild) -> Result
             assert_eq!(result(&shop, &host, path).await?, "403", "{host}{path}");
         }
     }
-    assert_eq!(certificate_of(&shop, "s1.wide.test").await?, *wide.der);
+    assert_eq!(served_certificate(&shop, "s1.wide.test").await?, *wide.der);
     Ok(())
 }
 

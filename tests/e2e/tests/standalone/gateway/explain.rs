@@ -65,7 +65,7 @@ async fn compare(shop: &Shop, (method, url, header, client, status): Case) -> Re
     let mut explain = Command::new(binary());
     explain
         .args(["explain", "--host", &url, "--method", method, "--header", header, "--client", &client, "-o", "json"]);
-    let output = CommandOutput::of(explain.arg("--haproxy").arg(&builds(&["3.4"])[0].path).arg(shop.manifests()))?;
+    let output = CommandOutput::capture(explain.arg("--haproxy").arg(&builds(&["3.4"])[0].path).arg(shop.manifests()))?;
     let trace: Value = serde_json::from_str(&output.out)?;
     let pointer = if is_gateway { "/listeners/0/decision" } else { "/decision" };
     let decision = trace.pointer(pointer).unwrap_or(&Value::Null);

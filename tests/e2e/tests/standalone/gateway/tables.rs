@@ -12,7 +12,7 @@ async fn get(shop: &Shop, host: &str, path: &str, headers: &str) -> Result<HttpR
 }
 
 /// Returns the label of the rule that serves a request, or else the status.
-async fn rule_of(shop: &Shop, host: &str, path: &str, headers: &str) -> Result<String> {
+async fn matched_rule(shop: &Shop, host: &str, path: &str, headers: &str) -> Result<String> {
     let response = get(shop, host, path, headers).await?;
     Ok(response.header("x-rule").map_or_else(|| response.status.to_string(), str::to_owned))
 }
@@ -122,7 +122,7 @@ async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> 
         ("oversized", "/admin", "", "500"),
         ("oversized", "/", "", "rest"),
     ] {
-        assert_eq!(rule_of(&shop, host, path, headers).await?, expected, "{host}{path}");
+        assert_eq!(matched_rule(&shop, host, path, headers).await?, expected, "{host}{path}");
     }
     assert_eq!(get(&shop, "large-7", "/v2/15/0", "").await?.header("x-3"), Some(&*"r".repeat(4000)));
     let expect = async |name: &str, condition| {
@@ -208,7 +208,7 @@ async fn patterns_rank_with_their_prefix_and_keep_guards() -> Result<()> {
         ("403", &["/admin/x", "/admin/open/x", "/admin/a.css", "/api/7/..%2F..%2Fadmin/x", "/x/..%2Fweighted"]),
     ] {
         for path in paths {
-            assert_eq!(rule_of(&shop, "site", path, "").await?, expected, "{path}");
+            assert_eq!(matched_rule(&shop, "site", path, "").await?, expected, "{path}");
         }
     }
     for (path, status) in [("/admin/x", 403), ("/shop/admin/x", 403), ("/app/admin/x", 403), ("/shop/x", 200)] {

@@ -82,7 +82,7 @@ async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
     expect_certificate(port, "named.test", &named, "web-2").await;
     assert_eq!(haptic.processes()?, processes, "certificate rotation needs no reload");
 
-    let broken = Certificate::issue("named.test")?.with_key_of(&first);
+    let broken = Certificate::issue("named.test")?.with_key_from(&first);
     shop.write("common/generated/named.yaml", &broken.manifest("named"))?;
     expect_condition(&haptic, "gateways/shop/edge", "/listeners/2", "ResolvedRefs=False/InvalidCertificateRef").await;
     expect_certificate(port, "named.test", &named, "web-2").await;

@@ -15,7 +15,9 @@ use sha2::{Digest as _, Sha256};
 use super::{ingress, items, object, on_own_host, service};
 
 fn run(path: &Path, arguments: &[&str]) -> Result<CommandOutput> {
-    CommandOutput::of(Command::new(binary()).args(["migrate", "convert"]).arg(path).args(arguments).env("PATH", ""))
+    CommandOutput::capture(
+        Command::new(binary()).args(["migrate", "convert"]).arg(path).args(arguments).env("PATH", ""),
+    )
 }
 
 fn convert(objects: &[Value], arguments: &[&str]) -> Result<CommandOutput> {

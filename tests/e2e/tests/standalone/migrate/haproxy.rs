@@ -25,7 +25,7 @@ fn controller(image: &str) -> Value {
     object
 }
 
-fn of_class(class: &str, name: &str, annotations: Annotations<'_>) -> Value {
+fn ingress_with_class(class: &str, name: &str, annotations: Annotations<'_>) -> Value {
     let mut object = on_own_host(name, annotations);
     object["spec"]["ingressClassName"] = class.into();
     object
@@ -56,7 +56,7 @@ async fn the_printed_values_enforce_a_global_allow_list() -> Result<()> {
         } else {
             haproxytech(json!({ "allow-list": insider, "timeout-client": "10s" }))
         };
-        objects.push(of_class("haproxy", "web", &[]));
+        objects.push(ingress_with_class("haproxy", "web", &[]));
         let report = report(&objects, &[], 0)?;
         let library = report["values"]["libraries"][3].as_str().unwrap_or_default();
         assert_eq!(library, if is_parameter { "haproxy-ingress" } else { "haproxytech" });
@@ -80,7 +80,7 @@ fn reports_global_protection_that_the_values_lack() -> Result<()> {
         ("auth-secret", "users"),
     ] {
         let data = json!({ key: text, "deny-list": OFFICE, "global-config-snippet": "# no deny\ntune.bufsize 32768" });
-        let report = report(&[haproxytech(data), vec![of_class("haproxy", "web", &[])]].concat(), &[], 1)?;
+        let report = report(&[haproxytech(data), vec![ingress_with_class("haproxy", "web", &[])]].concat(), &[], 1)?;
         assert_eq!(reasons(&report, "web"), "LessProtected", "{report:#}");
         assert_eq!(find(&report["settings"], "key", key)["class"], "unsupported");
         assert_eq!(*defaults(&report), json!({ "haproxy.org/deny-list": OFFICE }));
@@ -91,7 +91,8 @@ fn reports_global_protection_that_the_values_lack() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy"]
 fn an_invalid_global_list_stays_in_the_values() -> Result<()> {
-    let objects = [haproxytech(json!({ "allow-list": "patterns/office" })), vec![of_class("haproxy", "web", &[])]];
+    let objects =
+        [haproxytech(json!({ "allow-list": "patterns/office" })), vec![ingress_with_class("haproxy", "web", &[])]];
     let report = report(&objects.concat(), &[], 1)?;
     assert_eq!(*defaults(&report), json!({ "haproxy.org/allow-list": "patterns/office" }));
     Ok(())
@@ -101,13 +102,13 @@ fn an_invalid_global_list_stays_in_the_values() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn reports_an_own_list_that_replaces_the_global_one() -> Result<()> {
     let mut objects = haproxytech(json!({ "allow-list": OFFICE }));
-    let mut unprefixed = of_class("haproxy", "unprefixed", &[]);
+    let mut unprefixed = ingress_with_class("haproxy", "unprefixed", &[]);
     unprefixed["metadata"]["annotations"] = json!({ "allow-list": "0.0.0.0/0" });
     objects.extend([
         unprefixed,
-        of_class("haproxy", "older-name", &[("haproxy.com/whitelist", "0.0.0.0/0")]),
-        of_class("haproxy", "same", &[("haproxy.org/allow-list", OFFICE)]),
-        of_class("haproxy", "plain", &[]),
+        ingress_with_class("haproxy", "older-name", &[("haproxy.com/whitelist", "0.0.0.0/0")]),
+        ingress_with_class("haproxy", "same", &[("haproxy.org/allow-list", OFFICE)]),
+        ingress_with_class("haproxy", "plain", &[]),
     ]);
     let report = report(&objects, &[], 1)?;
     let found = ["unprefixed", "older-name", "same", "plain"].map(|name| reasons(&report, name));
@@ -119,7 +120,7 @@ fn reports_an_own_list_that_replaces_the_global_one() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy"]
 fn a_restriction_without_a_prefix_loads_its_library() -> Result<()> {
-    let mut web = of_class("unknown", "web", &[]);
+    let mut web = ingress_with_class("unknown", "web", &[]);
     web["metadata"]["annotations"] = json!({ "allow-list": "office", "owner": "shop" });
     let report = report(&[web], &[], 1)?;
     assert_eq!(report["values"]["libraries"][3], "haproxytech");
@@ -138,9 +139,9 @@ fn reports_classes_whose_parameters_differ_from_the_values() -> Result<()> {
         config_map("edge", "settings", json!({ "denylist-source-range": "198.51.100.7" })),
         config_map("edge", "internal", json!({ "allowlist-source-range": OFFICE })),
         config_map("shop", "internal", json!({ "allowlist-source-range": "0.0.0.0/0" })),
-        of_class("public", "web", &[]),
-        of_class("public", "api", &[]),
-        of_class("internal", "admin", &[]),
+        ingress_with_class("public", "web", &[]),
+        ingress_with_class("public", "api", &[]),
+        ingress_with_class("internal", "admin", &[]),
     ];
     let all = report(&objects, &[], 1)?;
     assert_eq!(["web", "admin"].map(|name| reasons(&all, name)), ["", "LessProtected"]);
@@ -159,7 +160,7 @@ fn reports_classes_whose_parameters_differ_from_the_values() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy"]
 fn reports_parameters_that_were_not_read() -> Result<()> {
-    let objects = [class("haproxy", HAPROXY_INGRESS, Some("internal")), of_class("haproxy", "web", &[])];
+    let objects = [class("haproxy", HAPROXY_INGRESS, Some("internal")), ingress_with_class("haproxy", "web", &[])];
     let report = report(&objects, &[], 1)?;
     assert_eq!(reasons(&report, "web"), "LessProtected");
     assert!(items(&report["notes"]).any(|note| note.to_string().contains("--configmap")), "{report:#}");
@@ -172,7 +173,7 @@ fn the_flag_selects_a_config_map_that_nothing_names() -> Result<()> {
     let objects = [
         class("haproxy", HAPROXYTECH, None),
         config_map("edge", "custom", json!({ "allow-list": OFFICE })),
-        of_class("haproxy", "web", &[]),
+        ingress_with_class("haproxy", "web", &[]),
     ];
     let report = report(&objects, &["--configmap", "edge/custom"], 0)?;
     assert_eq!(report["values"]["libraries"], json!(["base", "ssl", "ingress", "haproxytech"]));
@@ -202,8 +203,8 @@ fn carries_every_translatable_key_and_reports_the_others() -> Result<()> {
         "ssl-redirect-code": "301", "response-set-header": "X-Edge a", "scale-server-slots": "10", "syslog-server": "stdout",
         "global-config-snippet": "tune.bufsize 32768", "tpyo": "1",
     });
-    let own = of_class("haproxy", "own", &[("haproxy.org/response-set-header", "X-Own b")]);
-    let report = report(&[haproxytech(data), vec![of_class("haproxy", "web", &[]), own]].concat(), &[], 1)?;
+    let own = ingress_with_class("haproxy", "own", &[("haproxy.org/response-set-header", "X-Own b")]);
+    let report = report(&[haproxytech(data), vec![ingress_with_class("haproxy", "web", &[]), own]].concat(), &[], 1)?;
     let expected = json!({
         "client_timeout": "10s", "server_timeout": "90000ms", "max_connections": 5000,
         "proxy_protocol_sources": ["10.0.0.0/8", "192.0.2.1"],
@@ -222,7 +223,7 @@ fn carries_every_translatable_key_and_reports_the_others() -> Result<()> {
 fn the_controller_selects_the_library_whatever_the_keys() -> Result<()> {
     let objects = [
         class("haproxy", HAPROXYTECH, None),
-        of_class("haproxy", "leftover", &[("ssl-redirect", "false")]),
+        ingress_with_class("haproxy", "leftover", &[("ssl-redirect", "false")]),
         config_map("other", "ingress-nginx-controller", json!({ "proxy-body-size": "8m" })),
     ];
     let report = report(&objects, &[], 0)?;
@@ -234,12 +235,12 @@ fn the_controller_selects_the_library_whatever_the_keys() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy"]
 fn reports_a_key_that_applied_to_the_whole_backend() -> Result<()> {
-    let mut other_service = of_class("haproxy", "other-service", &[]);
+    let mut other_service = ingress_with_class("haproxy", "other-service", &[]);
     other_service["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["name"] = "other".into();
     let objects = [
         class("haproxy", HAPROXY_INGRESS, None),
-        of_class("haproxy", "tls", &[("haproxy-ingress.github.io/backend-protocol", "h1-ssl")]),
-        of_class("haproxy", "plain", &[]),
+        ingress_with_class("haproxy", "tls", &[("haproxy-ingress.github.io/backend-protocol", "h1-ssl")]),
+        ingress_with_class("haproxy", "plain", &[]),
         other_service,
     ];
     let report = report(&objects, &[], 0)?;

@@ -51,7 +51,7 @@ pub(crate) async fn converge(run: &mut Run) -> Result<()> {
             }
         };
         let fresh = FreshHaproxy::start(run, &files).await.context("load the deployed files into a fresh HAProxy")?;
-        let differences = view.differences(&View::of(&fresh.instance, &probes).await?);
+        let differences = view.differences(&View::observe(&fresh.instance, &probes).await?);
         ensure!(differences.is_empty(), "plan {} is reported as deployed, but: {differences:#?}", deployment.plan);
         run.comparisons += 1;
         missing = run.world.differences(&run.shop, &view);
@@ -85,7 +85,7 @@ async fn snapshot(run: &Run, probes: &Probes, compared: Option<&Deployment>) -> 
     let workers = processes.lines().filter(|line| line.split_whitespace().nth(1) == Some("worker")).count();
     ensure!(workers == 1, "an old worker can still take requests:\n{processes}");
     let files = run.haptic().file_set()?;
-    let view = View::of(&live_instance(&run.shop), probes).await?;
+    let view = View::observe(&live_instance(&run.shop), probes).await?;
     ensure!(deployment(run).await? == before, "another apply ran during the snapshot");
     Ok((before, files, view))
 }

@@ -45,7 +45,7 @@ pub(crate) struct View(BTreeMap<String, String>);
 // === impl View ===
 
 impl View {
-    pub(crate) async fn of(instance: &Instance, probes: &Probes) -> Result<Self> {
+    pub(crate) async fn observe(instance: &Instance, probes: &Probes) -> Result<Self> {
         let mut view = Self::default();
         let gateway = SocketAddr::new(instance.http.ip(), GATEWAY_PORT);
         let requests = probes.requests.iter().map(|request| (instance.http, request));

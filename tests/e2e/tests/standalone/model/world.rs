@@ -268,7 +268,7 @@ impl World {
         let certificate = Certificate::issue("tenant.test")?;
         let (manifest, secret) = match random.u8(..8) {
             0..2 => (String::new(), Secret::Absent),
-            2 => (certificate.with_key_of(&Certificate::issue("other.test")?).manifest(&name), Secret::WrongKey),
+            2 => (certificate.with_key_from(&Certificate::issue("other.test")?).manifest(&name), Secret::WrongKey),
             _ => (certificate.manifest(&name), Secret::Valid(certificate)),
         };
         self.secrets[number] = secret;

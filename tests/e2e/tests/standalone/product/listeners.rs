@@ -106,11 +106,11 @@ impl Listeners {
     }
 
     pub(crate) async fn controller_metrics(&self) -> Result<Scrape> {
-        Scrape::of(self.address(CONTROLLER_METRICS)).await
+        Scrape::fetch(self.address(CONTROLLER_METRICS)).await
     }
 
     pub(crate) async fn agent_metrics(&self) -> Result<Scrape> {
-        Scrape::of(self.address(AGENT_PROBES)).await
+        Scrape::fetch(self.address(AGENT_PROBES)).await
     }
 
     fn address(&self, port: u16) -> SocketAddr {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{binary, stop_processes_of};
+use haptic_e2e::{binary, stop_directory_processes};
 use tempfile::TempDir;
 
 use crate::product::{haproxy, haptic, list};
@@ -85,7 +85,7 @@ impl Drop for Workspace {
             let _ = child.kill();
             let _ = child.wait();
         }
-        stop_processes_of(self.directory.path());
+        stop_directory_processes(self.directory.path());
     }
 }
 

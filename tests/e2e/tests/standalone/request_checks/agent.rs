@@ -60,7 +60,7 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     // Checks that cannot be loaded fail alone, and a change needs no reload.
     checked.checks.insert("a", checked.responding(202));
     checked.checks.insert("invalid", r#"{"tenant": "shop", "owner": "Ingress/invalid", "secret": "hush"}"#.to_owned());
-    checked.checks.insert("no-module", check(Digest::of(b"unknown"), &json!({})));
+    checked.checks.insert("no-module", check(Digest::compute(b"unknown"), &json!({})));
     checked.checks.insert("rejected", check(checked.module, &json!({ "on_configure": "trap" })));
     let changed = checked.apply(ApplyMode::Auto, "").await?;
     let failed: Vec<_> = changed.failed_checks.iter().map(|check| check.id.as_str()).collect();
@@ -116,7 +116,7 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
 #[ignore = "make test-proxy"]
 async fn host_keeps_an_installed_module_and_tries_a_rejected_one_again() -> Result<()> {
     let mut checked = CheckedPod::start().await?;
-    let broken = Digest::of(b"broken");
+    let broken = Digest::compute(b"broken");
     Arc::make_mut(&mut checked.modules).insert(broken, ModuleCode::uncompiled("broken"));
     checked.checks.insert("a", checked.responding(201));
     checked.apply(ApplyMode::Reload, "").await?;
@@ -161,7 +161,7 @@ async fn status_shows_the_decisions_of_checks_and_those_that_are_not_deployed() 
     // A new host cannot load the damaged module, so the controller sends it again.
     let module = shop.state().join("agent/modules").join(plugin.spec["sha256"].as_str().context("no digest")?);
     fs::write(&module, "damaged")?;
-    signal(host_of(haptic.pid()).context("no host runs")?, Signal::KILL)?;
+    signal(find_request_host(haptic.pid()).context("no host runs")?, Signal::KILL)?;
     eventually("the module to be replaced", async || fs::read(&module).ok().filter(|bytes| bytes != b"damaged")).await;
     shop.curl("checked.localhost", "/").until(418).await;
 
@@ -169,14 +169,14 @@ async fn status_shows_the_decisions_of_checks_and_those_that_are_not_deployed() 
     let compilations = || haptic.lines_with(0, &["compiling a request plugin"]).len();
     assert_eq!(compilations(), 0);
     fs::write(module.with_extension("image"), [0; 64])?;
-    signal(host_of(haptic.pid()).context("no host runs")?, Signal::KILL)?;
+    signal(find_request_host(haptic.pid()).context("no host runs")?, Signal::KILL)?;
     within(SLOW, "a compilation", async || (compilations() == 1).then_some(())).await;
     shop.curl("checked.localhost", "/").until(418).await;
 
     // While no host can start, the check is reported, and other changes are deployed.
     let socket = shop.state().join("run/checks.next");
     fs::create_dir(&socket)?;
-    signal(host_of(haptic.pid()).context("no host runs")?, Signal::KILL)?;
+    signal(find_request_host(haptic.pid()).context("no host runs")?, Signal::KILL)?;
     shop.apply("checked", &[checked_ingress(&plugin, 419), ingress("plain", "plain.localhost", "/", &[], "web")])?;
     shop.curl("plain.localhost", "/").until(200).await;
     let is_reported = async || {
@@ -217,7 +217,8 @@ async fn request_assertions_run_checks_without_a_network() -> Result<()> {
 
     let mut validate = Command::new(binary());
     validate.args(["validate", "--requests", "always", "--test", "checks", "--output", "json", "--standalone"]);
-    let output = CommandOutput::of(validate.arg(shop.manifests()).arg("--haproxy").arg(&builds(&["3.4"])[0].path))?;
+    let output =
+        CommandOutput::capture(validate.arg(shop.manifests()).arg("--haproxy").arg(&builds(&["3.4"])[0].path))?;
     let report: Value = serde_json::from_str(&output.out).context(output.err)?;
     let assertions = &report["tests"][0]["assertions"];
     assert_eq!(assertions[0]["passed"], true, "{report:#}");
@@ -243,7 +244,7 @@ fn check(module: Digest, settings: &Value) -> String {
 }
 
 /// Finds the request host among the children of a process.
-pub(super) fn host_of(parent: i32) -> Option<i32> {
+pub(super) fn find_request_host(parent: i32) -> Option<i32> {
     let mut pids = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     pids.find(|pid| {
         let read = |name| fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default();
@@ -257,7 +258,7 @@ impl CheckedPod {
     async fn start() -> Result<Self> {
         let plugin = RequestPlugin::new("guest")?;
         let bytes = fs::read(plugin.spec["module"]["file"]["path"].as_str().context("the guest has no path")?)?;
-        let module = Digest::of(&bytes);
+        let module = Digest::compute(&bytes);
         let pod = Pod::start_with(builds(&["3.4"]).remove(0), &[]).await?;
         Ok(Self {
             pod,
@@ -272,7 +273,7 @@ impl CheckedPod {
     }
 
     fn host(&self) -> Option<i32> {
-        host_of(self.pod.pid())
+        find_request_host(self.pod.pid())
     }
 
     async fn status(&self, id: &str) -> Option<u16> {
@@ -298,7 +299,7 @@ impl CheckedPod {
         let checks = self.checks.iter().map(|(id, text)| (format!("general/request-checks/{id}.json"), text.clone()));
         for (path, text) in checks.chain([("general/checks.conf".to_owned(), MESSAGES.to_owned())]) {
             let path = FilePath::new(&path)?;
-            let digest = Digest::of(text.as_bytes());
+            let digest = Digest::compute(text.as_bytes());
             let size = text.len() as u64;
             manifest.parts.push(path.clone());
             manifest.files.push(ManifestFile {
@@ -313,7 +314,7 @@ impl CheckedPod {
             parts.push(text.into());
         }
         let serving = self.pod.client().serving().await?;
-        let plan_id = PlanId(Digest::of(&parts.concat()));
+        let plan_id = PlanId(Digest::compute(&parts.concat()));
         let expected_plan = serving.applied_plan;
         let expected_worker = serving.worker;
         let manifest = ApplyManifest { plan_id, expected_plan, expected_worker, mode, ..manifest };

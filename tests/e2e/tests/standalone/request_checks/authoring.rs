@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{CommandOutput, Echo, Guide, Network, binary, builds, stop_processes_of};
+use haptic_e2e::{CommandOutput, Echo, Guide, Network, binary, builds, stop_directory_processes};
 use haptic_test_support::{scratch_path, tools};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -154,7 +154,7 @@ impl Author {
         }
         symlink(fs::canonicalize(plugin_cache)?, self.at("state/plugin-cache"))?;
         let result = self.run_blocks(PROJECT, &text, version);
-        stop_processes_of(self.directory.path());
+        stop_directory_processes(self.directory.path());
         let log = fs::read_to_string(self.at("haptic.log")).unwrap_or_default();
         result.with_context(|| format!("HAProxy {version}, with this log:\n{log}"))?;
         ensure!(log.contains(&format!("{version}.")), "HAProxy {version} did not run:\n{log}");
@@ -164,7 +164,7 @@ impl Author {
     fn run_plugin(&self, arguments: &[&str]) -> Result<CommandOutput> {
         let mut command = Command::new(binary());
         command.args(["plugin", "run", PROJECT, "--limits", "timeout=30s"]).args(arguments).current_dir(self.at(""));
-        CommandOutput::of(self.configure(&mut command))
+        CommandOutput::capture(self.configure(&mut command))
     }
 
     fn check_run_command(&self) -> Result<()> {

@@ -21,7 +21,7 @@ use tokio::{
 };
 
 use super::{
-    agent::host_of,
+    agent::find_request_host,
     jwt::{ISSUER, key_set, token},
 };
 use crate::agent_service::pod::signal;
@@ -169,7 +169,7 @@ async fn first_and_last(haproxy: HaproxyBuild) -> Result<()> {
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     shop.curl("limited.test", "/").until(429).await;
     let before = haptic.processes()?;
-    assert_eq!(host_of(haptic.pid()), None);
+    assert_eq!(find_request_host(haptic.pid()), None);
 
     for (options, status) in [(&[("haptic.rs/shared-rate-limit", "1/1h")][..], 429), (&[][..], 200)] {
         annotate(options)?;

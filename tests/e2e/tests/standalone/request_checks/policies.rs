@@ -293,7 +293,7 @@ fn explain(shop: &Shop, url: &str) -> Result<String> {
     for directory in ["common", "standalone"] {
         command.arg("--standalone").arg(shop.manifests().join(directory));
     }
-    let output = CommandOutput::of(&mut command)?;
+    let output = CommandOutput::capture(&mut command)?;
     ensure!(output.code == 0, "{}{}", output.out, output.err);
     Ok(output.out)
 }

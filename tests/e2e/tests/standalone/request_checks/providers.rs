@@ -93,7 +93,7 @@ async fn a_self_signed_provider_is_trusted_only_by_the_policies_that_name_it() -
         let mut command = Command::new(binary());
         command.args(["doctor", "--policy", &format!("shop/{name}"), "--haproxy"]).arg(&haproxy.path);
         command.arg("--providers").args(paths).envs(environment.clone());
-        let output = tokio::task::block_in_place(|| CommandOutput::of(&mut command))?;
+        let output = tokio::task::block_in_place(|| CommandOutput::capture(&mut command))?;
         assert!(output.code == code && output.out.contains(expected), "{}{}", output.out, output.err);
     }
     Ok(())

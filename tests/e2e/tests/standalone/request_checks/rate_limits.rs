@@ -155,7 +155,7 @@ impl Pod {
     }
 
     async fn metrics(&self) -> Result<Scrape> {
-        Scrape::of(metrics_address(&self.shop)).await
+        Scrape::fetch(metrics_address(&self.shop)).await
     }
 }
 

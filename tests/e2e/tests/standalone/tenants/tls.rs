@@ -32,7 +32,7 @@ async fn bad_secrets(haproxy: HaproxyBuild) -> Result<()> {
     for number in 0..200 {
         let name = format!("bad{number}");
         let host = format!("bad{number}.test");
-        mismatched.push(Certificate::issue(&host)?.with_key_of(&good).manifest(&name));
+        mismatched.push(Certificate::issue(&host)?.with_key_from(&good).manifest(&name));
         objects.push(tls_site(&name, &host));
     }
     shop.write("common/mismatched.yaml", &mismatched.join("---\n"))?;
@@ -53,7 +53,7 @@ async fn bad_secrets(haproxy: HaproxyBuild) -> Result<()> {
     // An invalid renewal changes nothing, so it causes no reload.
     let processes = haptic.processes()?;
     for (name, file) in [("good", "good"), ("default-tls", "default-tls")] {
-        let broken = Certificate::issue("a.test")?.with_key_of(&by_rule);
+        let broken = Certificate::issue("a.test")?.with_key_from(&by_rule);
         shop.write(&format!("common/generated/{file}.yaml"), &broken.manifest(name))?;
     }
     wait_for_finding(&haptic, "ssl/default.pem").await;

@@ -75,7 +75,7 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
     for (frontend, _) in MAX_RULES {
         let is_rule =
             |line: &&str| ["http-", "tcp-", "acl ", "use_backend "].iter().any(|start| line.starts_with(start));
-        let count = lines_of(&config, frontend)?.filter(is_rule).count();
+        let count = frontend_lines(&config, frontend)?.filter(is_rule).count();
         assert!(count <= MAX_FRONTEND_LINES, "{frontend} has {count} rules and ACLs");
     }
     let mut scripts = haptic.file_set()?;
@@ -129,20 +129,20 @@ on_haproxy!(plain_route:
     passes_few_rules_and_one_call_on_3_4 = "3.4",
 );
 
-fn lines_of<'a>(config: &'a str, frontend: &str) -> Result<impl Iterator<Item = &'a str>> {
+fn frontend_lines<'a>(config: &'a str, frontend: &str) -> Result<impl Iterator<Item = &'a str>> {
     let (_, rest) = config.split_once(&format!("\nfrontend {frontend} ")).context("the frontend is missing")?;
     Ok(rest.lines().skip(1).take_while(|line| !line.starts_with(char::is_alphabetic)).map(str::trim))
 }
 
 fn filters<'a>(config: &'a str, frontend: &str) -> Result<Vec<&'a str>> {
-    Ok(lines_of(config, frontend)?.filter(|line| line.starts_with("filter ")).collect())
+    Ok(frontend_lines(config, frontend)?.filter(|line| line.starts_with("filter ")).collect())
 }
 
 /// Returns a frontend's rules of each kind up to the first `allow`.
 fn passed_rules<'a>(config: &'a str, frontend: &str) -> Result<Vec<&'a str>> {
     let mut rules = Vec::new();
     let mut kinds = vec!["http-request", "http-response", "http-after-response", "use_backend"];
-    for line in lines_of(config, frontend)? {
+    for line in frontend_lines(config, frontend)? {
         let (kind, action) = line.split_once(' ').unwrap_or_default();
         if kinds.contains(&kind) {
             rules.push(line);

@@ -65,7 +65,7 @@ fn go_request_handler_uses_the_whole_contract() -> Result<()> {
     author.run_ok(&["build"])?;
     author.run_ok(&["test", "--quick"])?;
     if is_long_run() {
-        let native = CommandOutput::of(author.configure(Command::new(NATIVE_TEST[0]).args(&NATIVE_TEST[1..])))?;
+        let native = CommandOutput::capture(author.configure(Command::new(NATIVE_TEST[0]).args(&NATIVE_TEST[1..])))?;
         ensure!(native.code == 0, "{}{}", native.out, native.err);
     }
 

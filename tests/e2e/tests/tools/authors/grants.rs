@@ -49,7 +49,7 @@ fn uses_every_grant(language: &str, path: &str, source: &str, native_test: &str)
     {
         fs::write(author.at(path), content)?;
     }
-    let native = CommandOutput::of(Command::new("sh").args(["-ec", native_test]).current_dir(author.at("")))?;
+    let native = CommandOutput::capture(Command::new("sh").args(["-ec", native_test]).current_dir(author.at("")))?;
     ensure!(native.code == 0, "{}{}", native.out, native.err);
     author.run_ok(&["build"])?;
     author.run_ok(&["test", "--quick"])?;

@@ -75,7 +75,7 @@ impl Plugin {
         let author = Author::new()?;
         author.run_ok(&["new", "ordinary", "--language", language, "--contract", "filters", "."])?;
         fs::write(author.at(path), source)?;
-        let installed = CommandOutput::of(author.configure(Command::new("sh").args(["-ec", setup])))?;
+        let installed = CommandOutput::capture(author.configure(Command::new("sh").args(["-ec", setup])))?;
         ensure!(installed.code == 0, "{installed:?}");
         author.run_ok(&["build", "--pure"])?;
         // This fills the compilation cache. `run` compiles under a CPU limit, which a debug binary can exceed.

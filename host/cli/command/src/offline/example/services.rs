@@ -87,7 +87,11 @@ impl References {
 
     fn add_backend(&mut self, reference: &Value, namespace: &str) {
         if matches!(text(&reference["kind"]), "" | "Service") {
-            self.add(gateway_api::namespace_of(reference, namespace), text(&reference["name"]), &reference["port"]);
+            self.add(
+                gateway_api::referenced_namespace(reference, namespace),
+                text(&reference["name"]),
+                &reference["port"],
+            );
         }
     }
 

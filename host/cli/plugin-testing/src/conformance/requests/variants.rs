@@ -23,7 +23,7 @@ struct Variants<'a, T> {
 }
 
 pub(super) fn targets(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
-    let mut variants = Variants::of(request);
+    let mut variants = Variants::new(request);
     for method in ["HEAD", "OPTIONS", "PROPFIND"] {
         variants.add(format!("with the method {method}"), |variant| method.clone_into(&mut variant.method));
     }
@@ -56,7 +56,7 @@ pub(super) fn headers(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
         ("a negative number", b"-1"),
         ("very long", &[b'9'; LONG_BYTES]),
     ];
-    let mut variants = Variants::of(request);
+    let mut variants = Variants::new(request);
     // The first header is `host`.
     for (index, (name, value)) in request.headers.iter().enumerate().skip(1) {
         variants.add(format!("without `{name}`"), |variant| drop(variant.headers.remove(index)));
@@ -81,7 +81,7 @@ pub(super) fn headers(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
 }
 
 pub(super) fn bodies(request: &CheckRequest, limit: usize) -> Vec<(String, CheckRequest)> {
-    let mut variants = Variants::of(request);
+    let mut variants = Variants::new(request);
     let bodies = [
         ("an empty body", Vec::new()),
         ("its body cut in half", request.body[..request.body.len() / 2].to_vec()),
@@ -101,7 +101,7 @@ pub(super) fn bodies(request: &CheckRequest, limit: usize) -> Vec<(String, Check
 }
 
 pub(super) fn claims(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
-    let mut variants = Variants::of(request);
+    let mut variants = Variants::new(request);
     variants.add("without claims", |variant| variant.claims = None);
     variants.add("with empty claims", |variant| variant.claims = Some(Arc::default()));
     let claims = request.claims.as_deref().cloned().unwrap_or_else(|| Map::from_iter([("sub".to_owned(), json!("a"))]));
@@ -118,7 +118,7 @@ pub(super) fn claims(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
 }
 
 pub(super) fn responses(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
-    let mut variants = Variants::of(request);
+    let mut variants = Variants::new(request);
     let usual =
         request.response.clone().unwrap_or(ResponseHead { status: 200, headers: Vec::new(), context: Vec::new() });
     let mut add =
@@ -142,7 +142,7 @@ pub(super) fn responses(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
 }
 
 pub(super) fn environments(environment: &Environment) -> Vec<(String, Environment)> {
-    let mut variants = Variants::of(environment);
+    let mut variants = Variants::new(environment);
     for name in environment.secrets.keys() {
         variants.add(format!("without the Secret `{name}`"), |variant| drop(variant.secrets.remove(name)));
         variants.add(format!("with the Secret `{name}` empty"), |variant| {
@@ -181,7 +181,7 @@ pub(super) fn environments(environment: &Environment) -> Vec<(String, Environmen
 // === impl Variants ===
 
 impl<'a, T: Clone> Variants<'a, T> {
-    fn of(original: &'a T) -> Self {
+    fn new(original: &'a T) -> Self {
         Self { original, list: Vec::new() }
     }
 

@@ -57,7 +57,7 @@ pub struct FindingEntry {
 
 impl Objects {
     /// Groups findings by object and removes duplicates.
-    pub(super) fn of<'a>(findings: impl Iterator<Item = &'a Finding>) -> Self {
+    pub(super) fn from_findings<'a>(findings: impl Iterator<Item = &'a Finding>) -> Self {
         let mut grouped: BTreeMap<String, Vec<&Finding>> = BTreeMap::new();
         for finding in findings {
             let name = match (&finding.object, &finding.location) {
@@ -85,7 +85,11 @@ impl Objects {
                 name: truncate(&name, MAX_TEXT_BYTES),
                 severity: if is_error(&findings) { Severity::Error } else { Severity::Warning },
                 total: findings.len(),
-                findings: findings.iter().take(MAX_FINDINGS).map(|finding| FindingEntry::of(finding)).collect(),
+                findings: findings
+                    .iter()
+                    .take(MAX_FINDINGS)
+                    .map(|finding| FindingEntry::from_finding(finding))
+                    .collect(),
             }
         });
         Self { errors, warnings, closed, shown: shown.collect() }
@@ -95,7 +99,7 @@ impl Objects {
 // === impl FindingEntry ===
 
 impl FindingEntry {
-    fn of(finding: &Finding) -> Self {
+    fn from_finding(finding: &Finding) -> Self {
         Self {
             severity: finding.severity,
             code: finding.code,
@@ -109,7 +113,7 @@ impl FindingEntry {
 }
 
 pub(in crate::overview) fn entries(findings: &[Finding]) -> Vec<FindingEntry> {
-    findings.iter().take(MAX_FINDINGS).map(FindingEntry::of).collect()
+    findings.iter().take(MAX_FINDINGS).map(FindingEntry::from_finding).collect()
 }
 
 pub(super) fn listed(findings: &[Finding]) -> TruncatedList<FindingEntry> {

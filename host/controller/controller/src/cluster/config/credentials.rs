@@ -143,8 +143,8 @@ impl AgentCredentials {
         let certificate = certificate?;
         let key = key?;
         let ca = ca?;
-        let digests = [&certificate, &key, &ca].map(|part| Digest::of(part).to_string());
-        let digest = Digest::of(digests.concat().as_bytes());
+        let digests = [&certificate, &key, &ca].map(|part| Digest::compute(part).to_string());
+        let digest = Digest::compute(digests.concat().as_bytes());
         if self.digest_in_use == Some(digest) {
             return Ok(None);
         }

@@ -94,7 +94,7 @@ impl ConfigLoader {
         let credentials = self.credentials(&observed).map_err(invalid)?;
         let config =
             validate(&self.bus, &self.gate, candidate, &CancellationToken::new(), cancelled.cancellation()).await?;
-        let resolution = match Resolution::of(&self.api, &config.validated.resources, self.missing).await {
+        let resolution = match Resolution::resolve(&self.api, &config.validated.resources, self.missing).await {
             Ok(resolution) => resolution,
             Err(ResolveError::NotServed(findings)) => {
                 return Err(LoadError::Rejected { findings, awaits_dependencies: true });

@@ -210,7 +210,7 @@ impl ConfigWatch {
         let objects_of_group = ConfigObjects::select(wanted.into_iter().cloned());
         let config = objects_of_group.configs.first();
         let secret = |key| CredentialsSecret { object: objects().find(|object| object.key() == key).cloned(), key };
-        let credentials = config.and_then(|config| credentials_of(config)).map(secret);
+        let credentials = config.and_then(|config| credentials_secret_key(config)).map(secret);
         let credentials_in_use = self.in_use.borrow().clone().map(secret);
         let value = config.map(|config| config.value()).unwrap_or_default();
         let owner = config.map(|config| ConfigOwner {
@@ -249,7 +249,7 @@ impl ConfigWatch {
         for object in self.objects.values().flat_map(BTreeMap::values) {
             match &*object.kind {
                 "HAProxyPlugin" if referenced.plugins.contains(&*object.name) => wanted.extend(references(object)),
-                "HAProxyTemplateConfig" => wanted.extend(credentials_of(object)),
+                "HAProxyTemplateConfig" => wanted.extend(credentials_secret_key(object)),
                 _ => {}
             }
         }
@@ -359,7 +359,7 @@ fn is_same_generation(known: &RawObject, newer: &RawObject) -> bool {
     known.group() == haptic_api::GROUP && known.uid() == newer.uid() && known.generation() == newer.generation()
 }
 
-pub(crate) fn credentials_of(config: &RawObject) -> Option<RawKey> {
+pub(crate) fn credentials_secret_key(config: &RawObject) -> Option<RawKey> {
     let value = config.value();
     let text = |pointer: &str| value.pointer(pointer).and_then(Value::as_str);
     let name = text("/spec/credentialsSecretRef/name")?;

@@ -46,12 +46,12 @@ pub(super) struct Container {
 impl Candidate {
     /// Returns `None` if the pod has no IP or has terminated, or its agent container is not running.
     /// Readiness is ignored, because a pod only becomes Ready after a deployment.
-    pub(super) fn of(pod: &RawObject, agent_port: u16) -> Option<Self> {
+    pub(super) fn from_pod(pod: &RawObject, agent_port: u16) -> Option<Self> {
         let name = pod.name.clone();
         let pod = decode_pod(&pod.value())?;
         let agent = agent_address(&pod, agent_port)?;
         let uid = pod.metadata.uid.as_deref().unwrap_or_default().into();
-        let mut containers: Vec<_> = statuses(&pod).map(Container::of).collect();
+        let mut containers: Vec<_> = statuses(&pod).map(Container::from_status).collect();
         containers.sort();
         let identity = Identity { uid, agent };
         let lifecycle =
@@ -68,7 +68,7 @@ pub(in crate::cluster) fn decode_pod(object: &Value) -> Option<Pod> {
     Pod::deserialize(object).inspect_err(warn).ok()
 }
 
-/// Returns the address of the pod's agent, under the conditions of [`Candidate::of`].
+/// Returns the address of the pod's agent, under the conditions of [`Candidate::from_pod`].
 pub(in crate::cluster) fn agent_address(pod: &Pod, agent_port: u16) -> Option<SocketAddr> {
     let status = pod.status.as_ref()?;
     if matches!(status.phase.as_deref(), Some("Failed" | "Succeeded")) || !agent_runs(pod, agent_port) {
@@ -81,7 +81,7 @@ pub(in crate::cluster) fn agent_address(pod: &Pod, agent_port: u16) -> Option<So
 // === impl Container ===
 
 impl Container {
-    fn of(status: &ContainerStatus) -> Self {
+    fn from_status(status: &ContainerStatus) -> Self {
         let id = status.container_id.clone().unwrap_or_default();
         Self { name: status.name.clone(), id, restarts: status.restart_count }
     }

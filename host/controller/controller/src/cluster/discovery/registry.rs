@@ -249,7 +249,7 @@ impl PodRegistry {
     }
 
     fn upsert(&mut self, pod: &RawObject) {
-        let Some(candidate) = Candidate::of(pod, self.agent_port) else {
+        let Some(candidate) = Candidate::from_pod(pod, self.agent_port) else {
             self.remove(&pod.name);
             return;
         };
@@ -317,7 +317,7 @@ impl PodEntry {
     /// Admits or rejects the pod. Returns the rejection if it is new.
     fn admit_or_reject(&mut self, info: &AgentInfo) -> Option<Rejection> {
         let name = &self.candidate.name;
-        match Rejection::of(info) {
+        match Rejection::from_info(info) {
             Some(rejection) => {
                 if matches!(&self.state, PodState::Rejected(entry) if *entry == rejection) {
                     return None;
@@ -373,7 +373,7 @@ impl PodEntry {
 // === impl Rejection ===
 
 impl Rejection {
-    fn of(info: &AgentInfo) -> Option<Self> {
+    fn from_info(info: &AgentInfo) -> Option<Self> {
         if info.api_version != API_VERSION {
             return Some(Self::OtherApi(info.api_version));
         }

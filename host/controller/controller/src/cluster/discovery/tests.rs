@@ -170,7 +170,7 @@ fn haproxy(minor: MinorVersion) -> HaproxyState {
 }
 
 fn is_candidate(pod: &Value) -> bool {
-    candidate::Candidate::of(&raw(pod) as &RawObject, PORT).is_some()
+    candidate::Candidate::from_pod(&raw(pod) as &RawObject, PORT).is_some()
 }
 
 #[tokio::test]

@@ -41,7 +41,7 @@ pub(crate) struct Writers {
 // === impl Writers ===
 
 impl Writers {
-    pub(crate) fn of(
+    pub(crate) fn new(
         shared: &ProcessContext,
         states: watch::Receiver<States>,
         term_settings: Arc<TermSettings>,

@@ -31,7 +31,7 @@ fn config(spec: Value) -> std::sync::Arc<RawObject> {
 }
 
 fn access(objects: impl IntoIterator<Item = std::sync::Arc<RawObject>>, names: AccessNames) -> Access {
-    Access::of(&ConfigObjects::select(objects), names).unwrap()
+    Access::from_objects(&ConfigObjects::select(objects), names).unwrap()
 }
 
 fn compare(file: &str, found: &str) {
@@ -193,9 +193,9 @@ fn ingress_status_is_granted_only_when_enabled() {
 #[test]
 fn invalid_configuration_yields_findings_and_no_permissions() {
     let incomplete = config(json!({ "libraryRefs": [{ "name": "gone" }] }));
-    let findings = Access::of(&ConfigObjects::select([incomplete]), names()).unwrap_err();
+    let findings = Access::from_objects(&ConfigObjects::select([incomplete]), names()).unwrap_err();
     assert!(findings[0].message.contains("the library `gone` is missing"), "{findings:?}");
-    assert!(Access::of(&ConfigObjects::default(), names()).is_err());
+    assert!(Access::from_objects(&ConfigObjects::default(), names()).is_err());
 }
 
 #[test]
@@ -255,6 +255,6 @@ fn events_for_cluster_scoped_kinds_are_granted_in_the_default_namespace() {
 fn malformed_module_of_an_unused_plugin_is_reported() {
     let plugin =
         object("HAProxyPlugin", "broken", json!({ "module": { "oci": { "image": "r/p:1", "pullSecret": 7 } } }));
-    let findings = Access::of(&ConfigObjects::select([config(json!({})), plugin]), names()).unwrap_err();
+    let findings = Access::from_objects(&ConfigObjects::select([config(json!({})), plugin]), names()).unwrap_err();
     assert!(findings.iter().any(|finding| finding.to_string().contains("pullSecret")), "{findings:?}");
 }

@@ -34,7 +34,7 @@ pub(crate) enum MissingResources {
 
 impl Resolution {
     /// Resolves the resources through API discovery.
-    pub(crate) async fn of(
+    pub(crate) async fn resolve(
         api: &Api,
         resources: &[WatchedResource],
         on_missing: MissingResources,

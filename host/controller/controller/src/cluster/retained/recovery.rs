@@ -267,7 +267,7 @@ async fn read_archive(
     let damaged = |index| Unavailable::Damaged(part_name(&owner.name, index));
     let mut archive = Vec::new();
     for (index, digest) in (first..).zip(parts) {
-        let part = secrets.part(index).await?.filter(|content| Digest::of(content) == *digest);
+        let part = secrets.part(index).await?.filter(|content| Digest::compute(content) == *digest);
         archive.extend(part.ok_or_else(|| damaged(index))?);
     }
     let files = spawn_blocking(move || decode(&archive)).await;

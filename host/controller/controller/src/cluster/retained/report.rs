@@ -39,7 +39,7 @@ impl Reports {
 
         // The name is the same on every replica, so they do not report one outcome twice.
         let prefix = owner.name[..owner.name.floor_char_boundary(200)].trim_end_matches(['.', '-']);
-        let name = format!("{prefix}.haptic-{}", Digest::of(format!("{} {note}", owner.uid).as_bytes()).short());
+        let name = format!("{prefix}.haptic-{}", Digest::compute(format!("{} {note}", owner.uid).as_bytes()).short());
         let reporter = Reporter::new(&shared.identity);
         let warning = Warning {
             name: &name,

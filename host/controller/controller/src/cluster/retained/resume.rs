@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::{
     accepted::{Restored, restore},
     cluster::{
-        config::watch::{ObservedConfig, credentials_of},
+        config::watch::{ObservedConfig, credentials_secret_key},
         context::ProcessContext,
         retained::head::{AcceptedSecrets, Secrets},
     },
@@ -27,7 +27,7 @@ pub(crate) async fn last_accepted(shared: &ProcessContext) -> (Option<Arc<Observ
     let inheritance = Inheritance { last_good, was_active: false, losses };
     let config = objects.as_ref().and_then(|objects| objects.configs.first().cloned());
     let Some((objects, config)) = objects.zip(config) else { return (None, inheritance) };
-    let Some(key) = credentials_of(&config) else { return (None, inheritance) };
+    let Some(key) = credentials_secret_key(&config) else { return (None, inheritance) };
     // The live configuration may name another Secret.
     shared.credentials_in_use.send_replace(Some(key.clone()));
     let secret =

@@ -109,7 +109,8 @@ fn checked(render: &Arc<Render>, verdict: GateVerdict) -> Event {
 
 /// Returns a render with a certificate of `bytes` bytes that do not compress.
 fn with_certificate(seq: u64, text: &str, bytes: usize) -> Arc<Render> {
-    let content: Vec<u8> = (0..bytes / 32).flat_map(|block| *Digest::of(&block.to_le_bytes()).as_bytes()).collect();
+    let content: Vec<u8> =
+        (0..bytes / 32).flat_map(|block| *Digest::compute(&block.to_le_bytes()).as_bytes()).collect();
     let mut render = (*render(seq, text)).clone();
     let path = FilePath::new("ssl/site.pem").unwrap();
     Arc::make_mut(&mut render.output.rendered.files).insert(path.clone(), File::new(path, FileKind::Cert, content));
@@ -131,8 +132,8 @@ fn archive_round_trips_and_truncation_is_an_error() {
 #[tokio::test]
 async fn retains_the_modules_that_checks_use() {
     let server = FakeApi::start().await;
-    let used = Digest::of(b"used");
-    let unused = Digest::of(b"unused");
+    let used = Digest::compute(b"used");
+    let unused = Digest::compute(b"unused");
     let plugin = json!({
         "name": "gate", "module": used, "config": "{}", "memory_bytes": 1, "body_bytes": 0,
         "grants": { "clock": false, "random": false, "urls": [] }, "accepts_partial_body": false,

@@ -224,7 +224,7 @@ impl Writer {
         while parts.len() < MAX_PARTS
             && let Some(content) = secrets.part(parts.len()).await?
         {
-            parts.push(Digest::of(&content));
+            parts.push(Digest::compute(&content));
         }
         Ok(Cache { owner, resync_count: state.resync_count, stored, parts, fenced, accepted: Parts::Unverified })
     }
@@ -259,7 +259,7 @@ impl Writer {
         }
         let all: Vec<_> = parts.iter().chain(&module_parts).collect();
         // Parts beyond the end are emptied, so that they keep no old private keys.
-        let empty = Digest::of(&[]);
+        let empty = Digest::compute(&[]);
         let count = all.len().max(cache.parts.len());
         cache.parts.resize(count, empty);
         for index in 0..count {

@@ -82,7 +82,7 @@ impl WebhookConfiguration {
     ///
     /// # Errors
     /// Returns findings, each with file and line, if the objects are not a valid configuration.
-    pub fn of(objects: &ConfigObjects, names: WebhookNames) -> Result<Self, Vec<Finding>> {
+    pub fn from_objects(objects: &ConfigObjects, names: WebhookNames) -> Result<Self, Vec<Finding>> {
         let candidate = objects.candidate()?;
         let watched = candidate.resources().map_err(|findings| candidate.sources.all_in_manifests(findings))?;
         let own = objects.configs.first().map(|config| config.namespace.to_string());
@@ -215,7 +215,8 @@ fn rules(watched: &[WatchedResource]) -> BTreeMap<WebhookScope, BTreeSet<Rule>> 
     }
     let mut rules: BTreeMap<WebhookScope, BTreeSet<Rule>> = BTreeMap::new();
     for ((group, resources), (versions, namespaces)) in kinds {
-        let mut enabled = watched.iter().filter(|resource| resource.admission && resource.is_of(&group, &resources));
+        let mut enabled =
+            watched.iter().filter(|resource| resource.admission && resource.matches_resource(&group, &resources));
         let is_lenient = enabled.all(|resource| resource.lenient_admission.is_some());
         let scope = WebhookScope { is_lenient, namespaces: namespaces.unwrap_or_default() };
         rules.entry(scope).or_default().insert((group, resources, versions));

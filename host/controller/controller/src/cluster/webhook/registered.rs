@@ -43,7 +43,7 @@ impl RegisteredResources {
 
     /// Returns the metric label for the request's kind, or `None` if admission is not enabled for it.
     pub(super) fn label(&self, request: &AdmissionRequest) -> Option<String> {
-        let enabled = self.of(request).find(|pinned| pinned.resource.admission)?;
+        let enabled = self.matching(request).find(|pinned| pinned.resource.admission)?;
         let version = &enabled.api_version;
         let kind = &request.kind.kind;
         // The kind comes from the request, so accept only the resource's own kind, to bound label cardinality.
@@ -64,7 +64,8 @@ impl RegisteredResources {
                 namespace: object.namespace.clone(),
                 name: object.name.clone(),
             };
-            let changes = self.of(request).map(|pinned| (pinned.resource.name.clone(), RawChange::Delete(key.clone())));
+            let changes =
+                self.matching(request).map(|pinned| (pinned.resource.name.clone(), RawChange::Delete(key.clone())));
             let proposal = Proposal { object, changes: changes.collect(), lenient: self.lenient(request) };
             return Ok(Proposed { proposal, other_version: false });
         }
@@ -73,10 +74,10 @@ impl RegisteredResources {
             return Err(ProposalError::NoIdentity);
         }
         name(&mut value, request);
-        let written = version_of(request);
+        let written = requested_version(request);
         let mut changes = Vec::new();
         let mut other_version = false;
-        for pinned in self.of(request) {
+        for pinned in self.matching(request) {
             other_version |= *pinned.api_version != *written;
             value["apiVersion"] = Value::from(&*pinned.api_version);
             let object = raw(&value, namespace)?;
@@ -89,15 +90,15 @@ impl RegisteredResources {
     /// Returns the `lenientAdmission` of the request's kind, if every resource that enables admission has one.
     fn lenient(&self, request: &AdmissionRequest) -> Option<LenientAdmission> {
         let mut warn_reasons = Vec::new();
-        for pinned in self.of(request).filter(|pinned| pinned.resource.admission) {
+        for pinned in self.matching(request).filter(|pinned| pinned.resource.admission) {
             warn_reasons.extend_from_slice(&pinned.resource.lenient_admission.as_ref()?.warn_reasons);
         }
         Some(LenientAdmission { warn_reasons })
     }
 
-    fn of<'a>(&'a self, request: &'a AdmissionRequest) -> impl Iterator<Item = &'a ResolvedResource> {
+    fn matching<'a>(&'a self, request: &'a AdmissionRequest) -> impl Iterator<Item = &'a ResolvedResource> {
         let wanted = &request.resource;
-        self.0.iter().filter(|pinned| pinned.resource.is_of(&wanted.group, &wanted.resource))
+        self.0.iter().filter(|pinned| pinned.resource.matches_resource(&wanted.group, &wanted.resource))
     }
 }
 
@@ -107,7 +108,7 @@ fn raw(value: &Value, namespace: &str) -> Result<Arc<RawObject>, ProposalError> 
 }
 
 /// Returns the `apiVersion` of the submitted object.
-fn version_of(request: &AdmissionRequest) -> String {
+fn requested_version(request: &AdmissionRequest) -> String {
     let kind = &request.kind;
     if kind.group.is_empty() { kind.version.clone() } else { format!("{}/{}", kind.group, kind.version) }
 }

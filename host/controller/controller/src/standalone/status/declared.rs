@@ -120,7 +120,7 @@ fn segment(name: &str) -> String {
         }
     }
     if segment.len() > MAX_SEGMENT_BYTES {
-        segment.replace_range(MAX_SEGMENT_BYTES / 2.., &format!("%{}", Digest::of(name.as_bytes())));
+        segment.replace_range(MAX_SEGMENT_BYTES / 2.., &format!("%{}", Digest::compute(name.as_bytes())));
     }
     segment
 }

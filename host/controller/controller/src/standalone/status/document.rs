@@ -266,7 +266,7 @@ impl LastReconciliation {
 // === impl ObjectsStatus ===
 
 impl ObjectsStatus {
-    pub(super) fn of<'a>(findings: impl Iterator<Item = &'a Finding>) -> Self {
+    pub(super) fn from_findings<'a>(findings: impl Iterator<Item = &'a Finding>) -> Self {
         let mut objects = Self::default();
         for finding in findings {
             let key = match (&finding.object, &finding.location) {

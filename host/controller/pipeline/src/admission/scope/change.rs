@@ -21,7 +21,7 @@ pub fn check_change(
     renderer: &Renderer,
     check: impl Fn(&FileSet) -> ConfigCheckResult,
 ) -> Option<ConfigCheckResult> {
-    let scope = Scope::of_change(before, after)?;
+    let scope = Scope::from_change(before, after)?;
     let result = scope.translate(check(&scope.files));
     let messages = match &result {
         ConfigCheckResult::Passed { .. } => return Some(result),

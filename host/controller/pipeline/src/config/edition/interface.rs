@@ -8,7 +8,7 @@ use haptic_haproxy::engine::{INTERFACE, NEWEST_INTERFACE, interface_of_script};
 
 use super::{
     engine::script_name,
-    guard, has_current_templates, is_edited, original_of,
+    find_original, guard, has_current_templates, is_edited,
     own::{Need, OwnLayer, entries, loaded, path},
     replace,
     v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, remedy_for},
@@ -58,7 +58,8 @@ fn replaceable(library: &Library) -> Option<&'static BundledLibrary> {
     let has_settings = |original: &&BundledLibrary| {
         annotated_interface(library).is_some() || ["routing", "route-policies"].contains(&original.name)
     };
-    let original = original_of(library).filter(has_settings).filter(|_| is_bundled(library) || !is_edited(library))?;
+    let original =
+        find_original(library).filter(has_settings).filter(|_| is_bundled(library) || !is_edited(library))?;
     Some(original.in_edition(LibraryEdition::CURRENT))
 }
 

@@ -25,7 +25,7 @@ pub(super) struct Need<'a> {
 
 /// Returns an edition's version of the bundled libraries that are loaded, or of which a copy is.
 pub(super) fn loaded(libraries: &[Library], edition: LibraryEdition) -> Vec<&'static BundledLibrary> {
-    let originals: Vec<_> = libraries.iter().map(|library| (library, super::original_of(library))).collect();
+    let originals: Vec<_> = libraries.iter().map(|library| (library, super::find_original(library))).collect();
     let is_loaded = |bundled: &&BundledLibrary| {
         originals.iter().any(|(library, original)| {
             original.map_or_else(|| bundled.is_original_of(library), |original| original.name == bundled.name)
@@ -50,12 +50,12 @@ pub(super) fn path(fields: &[&str]) -> Vec<Step> {
 // === impl OwnLayer ===
 
 impl<'a> OwnLayer<'a> {
-    pub(super) fn of_config(raw: &'a RawObject) -> Self {
+    pub(super) fn from_config(raw: &'a RawObject) -> Self {
         Self { raw, library: None, spec: raw.value()["spec"].take() }
     }
 
-    pub(super) fn of_library(library: &'a Library) -> Self {
-        Self { library: Some(library), ..Self::of_config(&library.0) }
+    pub(super) fn from_library(library: &'a Library) -> Self {
+        Self { library: Some(library), ..Self::from_config(&library.0) }
     }
 
     /// Returns the bundled library of which this layer is a copy.
@@ -83,7 +83,7 @@ impl<'a> OwnLayer<'a> {
     /// Returns the names that the templates include, import or render, each with the template's place. If one of them
     /// computes a name, any string may be one, and so may its literal start followed by any string.
     pub(super) fn references(&self) -> Vec<(Vec<Step>, String)> {
-        let usages: Vec<_> = self.templates().map(|(path, text)| (path, Usage::of(text))).collect();
+        let usages: Vec<_> = self.templates().map(|(path, text)| (path, Usage::scan(text))).collect();
         let starts: Vec<_> = usages.iter().flat_map(|(_, usage)| &usage.computed_snippets).collect();
         let mut references = Vec::new();
         for (path, usage) in &usages {

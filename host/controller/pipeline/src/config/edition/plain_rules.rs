@@ -9,7 +9,7 @@ use haptic_api::LibraryEdition;
 use haptic_render::{FileTemplate, Template};
 
 use super::guard;
-use crate::bundled::{BundledLibrary, libraries_of};
+use crate::bundled::{BundledLibrary, edition_libraries};
 
 const PLAIN_SNIPPETS: [&str; 5] =
     ["filters/00-early-policy", "filters/00-native", "filters/64-native", "routed/00-native-weights", "_own-pattern"];
@@ -25,7 +25,7 @@ pub(in crate::config) fn remove_plain_rules(
     if edition == LibraryEdition::CURRENT {
         return;
     }
-    let bundled = libraries_of(edition);
+    let bundled = edition_libraries(edition);
     let is_bundled = |name: &str, template: &Template| {
         bundled.iter().any(|library| library.snippet(name) == Some(&*template.source))
     };

@@ -118,7 +118,7 @@ fn has_templates(spec: &HAProxyTemplateLibrarySpec, snippets: &[(&str, &str)], t
 }
 
 /// Returns the bundled library of which this one has the released snippets. The object's name may have a prefix.
-pub(super) fn original_of((raw, library): &Library) -> Option<&'static BundledLibrary> {
+pub(super) fn find_original((raw, library): &Library) -> Option<&'static BundledLibrary> {
     let named = BUNDLED_LIBRARIES.iter().filter(|bundled| raw.name.ends_with(bundled.name));
     let named = named.max_by_key(|bundled| bundled.name.len())?;
     let snippets = joined_snippets(&library.spec);
@@ -138,6 +138,6 @@ pub(super) fn has_text(template: &str) -> bool {
 }
 
 fn has_digest(digests: &[(&str, &str)], text: &str) -> bool {
-    let digest = Digest::of(text.as_bytes()).to_string();
+    let digest = Digest::compute(text.as_bytes()).to_string();
     digests.iter().any(|(_, start)| digest.starts_with(start))
 }

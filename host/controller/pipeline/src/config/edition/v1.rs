@@ -9,7 +9,7 @@ use haptic_api::{LibraryEdition, yaml::Step};
 
 pub(in crate::config) use self::tables::limit_tables;
 use super::{
-    original_of,
+    find_original,
     own::{Need, OwnLayer, entries, loaded, path},
     v2,
 };
@@ -44,7 +44,7 @@ pub(super) fn needs<'a>(
 ) -> Vec<Need<'a>> {
     let declares_routes = |library: &BundledLibrary| !WITHOUT_ROUTES.contains(&library.name);
     let is_replaceable = |library: &Library| {
-        original_of(library).is_some_and(declares_routes) || super::is_current(library) && super::is_edited(library)
+        find_original(library).is_some_and(declares_routes) || super::is_current(library) && super::is_edited(library)
     };
     // Copies of one release work together as they are.
     if named != Some(LibraryEdition::V1) && !libraries.iter().any(is_replaceable) {
@@ -52,7 +52,7 @@ pub(super) fn needs<'a>(
     }
     let loaded = Libraries(loaded(libraries, LibraryEdition::V1));
     let mut needs = Vec::new();
-    for layer in layers.iter().filter(|layer| layer.library.and_then(original_of).is_none()) {
+    for layer in layers.iter().filter(|layer| layer.library.and_then(find_original).is_none()) {
         let mut uses = [loaded.retired_uses(layer), loaded.older_uses(layer)].concat();
         let mut places = Vec::new();
         uses.truncate(if layer.original().is_some() { 1 } else { uses.len() });
@@ -130,7 +130,7 @@ impl Libraries {
                     };
                     INTERFACES.iter().any(lacks).then_some(name)
                 }
-                None => Usage::of(text).snippets.into_iter().find(has_changed),
+                None => Usage::scan(text).snippets.into_iter().find(has_changed),
             };
             Some((path(&["templateSnippets", name]), changed?.to_owned()))
         });

@@ -6,9 +6,9 @@ use serde_json::{Map, Value};
 use super::{
     interface::Interfaces,
     own::{Need, OwnLayer, entries, loaded, path},
-    v1::tables::{TABLES, option_of, options_of},
+    v1::tables::{TABLES, row_option, table_options},
 };
-use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library, libraries_of};
+use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library, edition_libraries};
 use crate::config::usage::Usage;
 
 /// The snippets of the current edition that a configuration may replace or include.
@@ -109,7 +109,7 @@ pub(super) fn needs<'a>(
         }
         let has_checks = loaded.iter().any(|library| library.name == "route-access");
         for (path, text) in layer.templates().filter(|(path, _)| !replaced.contains(path)) {
-            let usage = Usage::of(text);
+            let usage = Usage::scan(text);
             if usage.snippets.contains("route-declarations") && text.contains("encode_route") {
                 add(path, "the macro `encode_route` is used".to_owned(), "use declare_route".to_owned());
             } else if let Some([cause, remedy]) = spoe_conflict(&path, text, &usage, layers).filter(|_| has_checks) {
@@ -129,7 +129,7 @@ pub(super) fn newer_override<'a>(layers: &'a [OwnLayer<'_>], current: &[&Library
             && layers.iter().flat_map(OwnLayer::references).all(|(_, used)| used != *name)
     };
     let calls_hook =
-        || layers.iter().flat_map(OwnLayer::templates).any(|(_, text)| Usage::of(text).hooks.contains(NEWER_HOOK));
+        || layers.iter().flat_map(OwnLayer::templates).any(|(_, text)| Usage::scan(text).hooks.contains(NEWER_HOOK));
     let is_in_newer_hook =
         |name: &str| name.split_once('/').is_some_and(|(hook, _)| hook == NEWER_HOOK) && !calls_hook();
     layers
@@ -191,10 +191,10 @@ pub(in crate::config) fn mark_newer_keys(edition: LibraryEdition, settings: &mut
     if edition != LibraryEdition::V2 {
         return;
     }
-    let newer = &options_of(BUNDLED_LIBRARIES.iter()) - &options_of(libraries_of(LibraryEdition::V2).iter());
+    let newer = &table_options(BUNDLED_LIBRARIES.iter()) - &table_options(edition_libraries(LibraryEdition::V2).iter());
     let tables = settings.get_mut(TABLES).and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut);
     for (key, row) in tables.filter_map(|table| table.get_mut("keys")?.as_object_mut()).flatten() {
-        if option_of(key, row).is_some_and(|option| newer.contains(option)) {
+        if row_option(key, row).is_some_and(|option| newer.contains(option)) {
             // A route works without a backend's option, also if it is a default during an upgrade.
             row["class"] = if row["reload"] == true { "no-effect" } else { "unsupported" }.into();
             row["text"] = "use edition v3 of the libraries; see `haptic docs editions`".into();

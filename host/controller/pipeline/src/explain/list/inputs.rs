@@ -17,13 +17,13 @@ pub(super) struct Inputs {
 }
 
 impl Inputs {
-    pub(super) fn of(rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> Self {
+    pub(super) fn new(rendered: &Rendered, snapshot: &Snapshot, findings: &[Finding]) -> Self {
         let files = || rendered.plan.files.iter();
         let read = files().filter(|(_, file)| matches!(file.kind, FileKind::Map | FileKind::CrtList | FileKind::Cert));
         let maps = files().filter(|(_, file)| file.kind == FileKind::Map);
         let mut named: BTreeSet<_> = findings.iter().filter_map(|finding| finding.object.as_ref()).collect();
         let kinds: BTreeSet<_> = named.iter().map(|object| object.kind.clone()).collect();
-        let objects = kinds.iter().flat_map(|kind| snapshot.of_kind(kind));
+        let objects = kinds.iter().flat_map(|kind| snapshot.objects_by_kind(kind));
         Self {
             files: read.map(|(path, file)| (path.clone(), file.digest)).collect(),
             origins: maps.filter_map(|(path, _)| rendered.sources.files.get(path).cloned()).collect(),

@@ -93,7 +93,7 @@ impl<'a> Reader<'a> {
         let rendered = self.rendered;
         let mut entries = Vec::new();
         for map in maps {
-            let lines = (1..).zip(Map::of(rendered, map).into_iter().flat_map(|rendered_map| rendered_map.entries));
+            let lines = (1..).zip(Map::find(rendered, map).into_iter().flat_map(|rendered_map| rendered_map.entries));
             for (line, MapEntry { key, value, .. }) in lines.filter(|(_, entry)| !MapEntry::is_fragment(&entry.key)) {
                 let parts = rendered.owners.as_ref().map(|owners| owners.entry_parts(map, key)).unwrap_or_default();
                 let number = entries.len();

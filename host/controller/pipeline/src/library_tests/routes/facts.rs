@@ -40,7 +40,7 @@ fn a_certificate_is_pending_own_or_for_another_host() {
     foreign["spec"]["rules"][0]["host"] = "other.test".into();
     foreign["spec"]["tls"][0]["hosts"][0] = "other.test".into();
     installation.apply([with_tls(ingress("own", "/own", &[])), ingress("plain", "/plain", &[]), foreign]);
-    let tls = |name: &str| installation.routes_of(name).remove(0)["tls"].clone();
+    let tls = |name: &str| installation.listed_routes(name).remove(0)["tls"].clone();
     assert_eq!([&tls("own")["pending"], &tls("plain")["pending"]], [&json!(true), &Value::Null]);
     installation.apply([tls_secret()]);
     assert_eq!([&tls("own")["certificate"], &tls("own")["pending"]], [&json!("own"), &Value::Null]);
@@ -52,15 +52,15 @@ fn a_route_has_its_class_and_its_rewrites() {
     let installation = Installation::new(Rule::LOGIN);
     let rewriting = ingress("rewriting", "/a", &[("nginx.ingress.kubernetes.io/rewrite-target", "/")]);
     installation.apply([rewriting, gateway(8000), http_route("plain", "GET", None)]);
-    assert_eq!(installation.routes_of("rewriting")[0]["rewrites"], json!(["path"]));
+    assert_eq!(installation.listed_routes("rewriting")[0]["rewrites"], json!(["path"]));
     let mut challenge = http_route("challenge", "PUT", None);
     let rewrite =
         json!({ "hostname": "other.test", "path": { "type": "ReplacePrefixMatch", "replacePrefixMatch": "/" } });
     challenge["spec"]["rules"][0]["matches"][0]["path"] = json!({ "value": "/.well-known/acme-challenge" });
     challenge["spec"]["rules"][0]["filters"] = json!([{ "type": "URLRewrite", "urlRewrite": rewrite }]);
     installation.apply([challenge]);
-    assert_eq!(installation.routes_of("challenge")[0]["rewrites"], json!(["path", "host"]));
-    let plain = installation.routes_of("plain").remove(0);
+    assert_eq!(installation.listed_routes("challenge")[0]["rewrites"], json!(["path", "host"]));
+    let plain = installation.listed_routes("plain").remove(0);
     assert_eq!([&plain["class"], &plain["rewrites"]], [&json!("haptic"), &Value::Null]);
 }
 
@@ -70,9 +70,9 @@ fn peers_that_can_name_any_client_are_among_the_networks() {
         for (peers, expected) in [("192.0.2.0/24", json!(["10.0.0.0/8", "192.0.2.0/24"])), ("0.0.0.0/0", Value::Null)] {
             let libraries = ["ssl", "annotations"].map(|name| json!({ "name": name, "bundled": true }));
             let fixture = Fixture(json!({ "libraryRefs": libraries, "extraContext": { setting: [peers] } }));
-            let installation = Installation::of(&fixture, Rule::LOGIN);
+            let installation = Installation::with_rule(&fixture, Rule::LOGIN);
             installation.apply([ingress("office", "/", &[("haptic.rs/allow-list", "10.0.0.0/8")])]);
-            assert_eq!(installation.routes_of("office")[0]["access"]["networks"], expected, "{setting}: {peers}");
+            assert_eq!(installation.listed_routes("office")[0]["access"]["networks"], expected, "{setting}: {peers}");
         }
     }
 }

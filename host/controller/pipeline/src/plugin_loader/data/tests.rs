@@ -34,7 +34,7 @@ fn candidate(data: &Value, kind: &str, content: &Value) -> Candidate {
 /// Returns a candidate with the files `a` and `b`.
 fn with_files(a: &str, b: &str) -> Candidate {
     let file = |name: &str, content: &str| {
-        let sha256 = Digest::of(content.as_bytes()).to_string();
+        let sha256 = Digest::compute(content.as_bytes()).to_string();
         json!({ "name": name, "sha256": sha256, "configMap": { "name": "files", "key": name } })
     };
     candidate(&json!([file("a", a), file("b", b)]), "ConfigMap", &json!({ "a": a, "b": b }))

@@ -75,7 +75,7 @@ struct Lines {
 
 pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, merged: &mut SharedFiles) {
     let claimants = units.iter().filter(|unit| !unit.claims.crt_list_entries.is_empty());
-    let mut claimants: Vec<_> = claimants.map(|unit| (&**unit, Rank::of(Some(unit)))).collect();
+    let mut claimants: Vec<_> = claimants.map(|unit| (&**unit, Rank::from_unit(Some(unit)))).collect();
     // The first claim wins, so the configuration itself comes first and then the objects by age.
     claimants.sort_by(|a, b| a.0.precedence.cmp(&b.0.precedence));
     let outside = Rank::default();

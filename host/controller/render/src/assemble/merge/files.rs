@@ -25,7 +25,7 @@ pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, m
     let mut holders: HashMap<&FilePath, &Arc<UnitOutput>> = HashMap::new();
     for unit in units {
         for file in &unit.claims.files {
-            let rank = Rank::of(Some(unit));
+            let rank = Rank::from_unit(Some(unit));
             merged.file_claims.insert((file.path.clone(), rank.clone()), file.clone());
             let holder = holders.get(&file.path).copied();
             if merged.files.get(&file.path).is_some_and(|existing| existing.digest != file.digest) {
@@ -36,7 +36,8 @@ pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, m
                 if !newcomer_wins {
                     continue;
                 }
-            } else if merged.files.contains_key(&file.path) && holder.is_none_or(|holder| Rank::of(Some(holder)) < rank)
+            } else if merged.files.contains_key(&file.path)
+                && holder.is_none_or(|holder| Rank::from_unit(Some(holder)) < rank)
             {
                 // An equal declaration does not take the file from an older unit or from the configuration itself.
                 continue;
@@ -47,14 +48,14 @@ pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, m
     }
 }
 
-fn claims_of<'a>(claims: &'a FileClaims, path: &'a FilePath) -> impl Iterator<Item = (&'a Rank, &'a File)> {
+fn file_claims<'a>(claims: &'a FileClaims, path: &'a FilePath) -> impl Iterator<Item = (&'a Rank, &'a File)> {
     let claims = claims.range((path.clone(), Rank::default())..);
     claims.take_while(move |((claimed, _), _)| claimed == path).map(|((_, rank), file)| (rank, file))
 }
 
 /// Returns whether the declarations of a path agree. Sensitive ones do not count, because they also affect findings.
 fn is_uncontested(claims: &FileClaims, path: &FilePath) -> bool {
-    let mut files = claims_of(claims, path).map(|(_, file)| file).peekable();
+    let mut files = file_claims(claims, path).map(|(_, file)| file).peekable();
     let digest = files.peek().map(|first| first.digest);
     files.all(|file| Some(file.digest) == digest && !file.sensitive)
 }
@@ -75,7 +76,7 @@ impl SharedFiles {
         {
             return None;
         }
-        let oldest = claims_of(&self.file_claims, path).next().map(|(rank, file)| (rank.clone(), file.clone()));
+        let oldest = file_claims(&self.file_claims, path).next().map(|(rank, file)| (rank.clone(), file.clone()));
         match oldest {
             Some((rank, file)) => self.add_claimed(&file, &rank),
             None => self.remove(path),

@@ -56,7 +56,7 @@ impl JoinedLine {
             let Some(first) = taken.first() else { break };
             let value = join(taken);
             // With the line's key in the digest, no other line has this fragment.
-            let digest = Digest::of(format!("{key} {} {value}", fragments.len()).as_bytes()).to_string();
+            let digest = Digest::compute(format!("{key} {} {value}", fragments.len()).as_bytes()).to_string();
             let key = format!("@{}", &digest[..MapEntry::FRAGMENT_DIGITS]).into();
             fragments.push(Fragment { key, value: value.into(), origin: Arc::clone(&first.origin) });
             count += taken.len();

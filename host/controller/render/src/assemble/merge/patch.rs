@@ -83,7 +83,7 @@ impl SharedFiles {
             if std::ptr::eq(withdrawn, added) {
                 continue;
             }
-            let rank = Rank::of(now.or(before));
+            let rank = Rank::from_unit(now.or(before));
             if withdrawn.files != added.files {
                 for file in &withdrawn.files {
                     self.file_claims.remove(&(file.path.clone(), rank.clone()));

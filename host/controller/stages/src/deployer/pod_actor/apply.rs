@@ -82,7 +82,7 @@ impl PodActor {
                 validated,
                 missing: &missing,
             };
-            let promotion = Promotion::of(validated, baseline);
+            let promotion = Promotion::between(validated, baseline);
             let (manifest, parts) = request::apply(&inputs, decision, baseline);
             let started = Instant::now();
             let response = if has_checks {

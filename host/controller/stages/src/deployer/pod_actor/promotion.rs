@@ -26,7 +26,7 @@ impl PodActor {
     /// Returns the promotion that the agent has not received yet.
     fn due_promotion(&self) -> Option<Promotion> {
         let (baseline, _) = self.baseline.as_ref().zip(self.state.last())?;
-        let promotion = Promotion::of(validated_plan(self.state.validated(), baseline), baseline)?;
+        let promotion = Promotion::between(validated_plan(self.state.validated(), baseline), baseline)?;
         let was_run = promotion.is_applied || self.state.ran_validated();
         let is_new = baseline.last_known_good != Some(promotion.plan) && self.sent_promotion != Some(promotion);
         (was_run && is_new && !baseline.reload_pending).then_some(promotion)
@@ -67,7 +67,7 @@ impl PodActor {
 // === impl Promotion ===
 
 impl Promotion {
-    pub(super) fn of(validated: Option<PlanId>, baseline: &PodBaseline) -> Option<Self> {
+    pub(super) fn between(validated: Option<PlanId>, baseline: &PodBaseline) -> Option<Self> {
         Some(Self { plan: validated?, is_applied: baseline.applied == validated })
     }
 }

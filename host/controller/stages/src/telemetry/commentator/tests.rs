@@ -8,13 +8,13 @@ use crate::{
     events::{Cause, Trigger},
     pod::{PodOutcome, PodReport},
     telemetry::commentator::line,
-    testing::{change, pod_report, render_of},
+    testing::{change, pod_report, test_render},
 };
 
 #[tokio::test]
 async fn summarizes_change_and_timing_in_one_line() {
     let change = change("services", "web");
-    let mut render = render_of(1, "a", Trigger::new(Cause::Resource(change), tokio::time::Instant::now()));
+    let mut render = test_render(1, "a", Trigger::new(Cause::Resource(change), tokio::time::Instant::now()));
     render.output.timing.render = Duration::from_micros(1_200);
     let report = report(&render, Mode::Runtime, 2);
     let text = line(Duration::from_micros(6_100), &render, &[report]);
@@ -26,7 +26,7 @@ async fn summarizes_change_and_timing_in_one_line() {
 
 #[tokio::test]
 async fn summary_includes_reload_reason_and_pod_error() {
-    let render = render_of(1, "a", crate::testing::trigger());
+    let render = test_render(1, "a", crate::testing::trigger());
     let mut reload = report(&render, Mode::Reload, 0);
     reload.reasons.push(Reason::new(ReasonCode::ProfileAdded, "profile `p1` is new"));
     let text = line(Duration::from_millis(40), &render, &[reload.clone()]);

@@ -118,7 +118,7 @@ impl MetricsObserver {
             }
             Event::ConfigInvalid { findings, .. } => {
                 metrics.configs.get_or_create(&ResultLabel { result: "rejected" }).inc();
-                let reason = ConfigReason::of_rejection(findings).to_string();
+                let reason = ConfigReason::from_rejection(findings).to_string();
                 metrics.rejected_configs.get_or_create(&RejectionLabel { reason }).inc();
             }
             _ => {}

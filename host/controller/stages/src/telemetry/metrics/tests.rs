@@ -14,7 +14,7 @@ use crate::{
     events::{Event, Render},
     pod::{Endpoint, Pod, PodOutcome, PodReport},
     telemetry::metrics::{Metrics, MetricsObserver},
-    testing::{pod_report, render_of, trigger},
+    testing::{pod_report, test_render, trigger},
 };
 
 struct Fixture {
@@ -87,7 +87,7 @@ fn assert_line(text: &str, line: &str) {
 #[tokio::test]
 async fn fleet_converges_when_all_pods_run_latest_render() {
     let fixture = Fixture::new();
-    let render = Arc::new(render_of(1, "a", trigger()));
+    let render = Arc::new(test_render(1, "a", trigger()));
     let serving = |pod| report(&render, pod, PodOutcome::Serving, Mode::Runtime);
     let text = fixture
         .after([
@@ -116,7 +116,7 @@ async fn fleet_converges_when_all_pods_run_latest_render() {
 #[tokio::test]
 async fn removes_series_of_deleted_pods() {
     let fixture = Fixture::new();
-    let render = Arc::new(render_of(1, "a", trigger()));
+    let render = Arc::new(test_render(1, "a", trigger()));
     let failed = report(&render, "two", PodOutcome::Failed, Mode::Rejected);
     let text = fixture
         .after([pods(&["one", "two"]), rendered(&render), deployed(&render, vec![failed]), pods(&["one"])])
@@ -128,7 +128,7 @@ async fn removes_series_of_deleted_pods() {
 #[tokio::test]
 async fn counts_reload_by_cause_and_ignores_notes() {
     let fixture = Fixture::new();
-    let render = Arc::new(render_of(1, "a", trigger()));
+    let render = Arc::new(test_render(1, "a", trigger()));
     let text = fixture
         .after([pods(&["one"]), deployed(&render, vec![report(&render, "one", PodOutcome::Serving, Mode::Reload)])])
         .await;
@@ -140,7 +140,7 @@ async fn counts_reload_by_cause_and_ignores_notes() {
 #[tokio::test]
 async fn counts_object_with_two_errors_once() {
     let fixture = Fixture::new();
-    let mut render = render_of(1, "a", trigger());
+    let mut render = test_render(1, "a", trigger());
     let object = ObjectRef { kind: "Ingress".into(), namespace: "shop".into(), name: "web".into() };
     let error = |message: &str| Finding::error(FindingCode::InvalidValue, message).about(Some(object.clone()));
     render.output.findings = vec![error("one"), error("two"), Finding::warning(FindingCode::RouteConflict, "three")];

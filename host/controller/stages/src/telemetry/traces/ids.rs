@@ -17,6 +17,6 @@ pub(super) fn span_id(trace: TraceId, name: &str, pod: &str, attempt: u64) -> Sp
 
 fn digest<const N: usize>(text: &str) -> [u8; N] {
     let mut result = [0; N];
-    result.copy_from_slice(&Digest::of(text.as_bytes()).as_bytes()[..N]);
+    result.copy_from_slice(&Digest::compute(text.as_bytes()).as_bytes()[..N]);
     result
 }

@@ -23,7 +23,7 @@ use crate::{
     events::{Event, GateOutcome, GateVerdict, Render},
     pod::{ApplyTiming, PodOutcome, PodReport},
     telemetry::traces::{QUEUE_CAPACITY, Traces, register},
-    testing::{pod_report, render_of, trigger},
+    testing::{pod_report, test_render, trigger},
 };
 
 fn receiver(registry: &mut Registry) -> (Traces, mpsc::Receiver<Vec<Span>>) {
@@ -32,7 +32,7 @@ fn receiver(registry: &mut Registry) -> (Traces, mpsc::Receiver<Vec<Span>>) {
 }
 
 /// Publishes these events and returns the resulting spans.
-async fn spans_of(events: impl IntoIterator<Item = Event>) -> Vec<Span> {
+async fn collect_spans(events: impl IntoIterator<Item = Event>) -> Vec<Span> {
     let (traces, mut receiver) = receiver(&mut Registry::default());
     let bus = EventBus::new();
     let observer = traces.observe(&bus, 3, WallClock::fixed(1_800_000_000)).unwrap();
@@ -77,7 +77,7 @@ fn report(render: &Render, timing: ApplyTiming) -> PodReport {
 async fn change_is_one_trace_from_cause_to_acknowledgement() {
     let since = Instant::now();
     advance(Duration::from_millis(100)).await;
-    let mut render = render_of(7, "a", trigger());
+    let mut render = test_render(7, "a", trigger());
     render.trigger.since = since;
     render.started = Instant::now();
     render.output.timing.render = Duration::from_millis(2);
@@ -101,7 +101,7 @@ async fn change_is_one_trace_from_cause_to_acknowledgement() {
         duration: Duration::from_millis(1),
         quarantined: 0,
     };
-    let spans = spans_of([
+    let spans = collect_spans([
         Event::TemplateRendered { correlation, render: render.clone() },
         Event::RenderGateCompleted { correlation, outcome: Arc::new(outcome), render: render.clone() },
         Event::DeploymentCompleted { correlation, render: render.clone(), reports: reports.into() },
@@ -145,10 +145,10 @@ async fn traces_superseded_and_failed_changes() {
         findings: vec![Finding::error(FindingCode::RefusedByValidator, "no TLS 1.0")],
     };
     let [first, second, failing] = [1, 2, 3].map(crate::events::Correlation);
-    let of = |seq, correlation| Arc::new(Render { correlation, ..render_of(seq, "a", trigger()) });
-    let older = of(1, first);
-    let newer = of(2, second);
-    let spans = spans_of([
+    let correlated = |seq, correlation| Arc::new(Render { correlation, ..test_render(seq, "a", trigger()) });
+    let older = correlated(1, first);
+    let newer = correlated(2, second);
+    let spans = collect_spans([
         Event::TemplateRendered { correlation: first, render: older },
         Event::TemplateRendered { correlation: second, render: newer.clone() },
         Event::ReconciliationCompleted { correlation: second, duration: Duration::ZERO, render: newer },
@@ -174,7 +174,7 @@ async fn full_queue_drops_and_counts_spans() {
     for _ in 0..=QUEUE_CAPACITY {
         traces.send(Vec::new());
     }
-    let render = Arc::new(render_of(1, "a", trigger()));
+    let render = Arc::new(test_render(1, "a", trigger()));
     let bus = EventBus::new();
     let observer = traces.observe(&bus, 1, WallClock::new(|| UNIX_EPOCH)).unwrap();
     bus.start();

@@ -9,7 +9,7 @@ use haptic_pipeline::{
     quarantine::Exclusions,
     testing::{compile_candidate, raw},
 };
-use haptic_stages::testing::{render_of, trigger};
+use haptic_stages::testing::{test_render, trigger};
 use serde_json::{Value, json};
 
 use super::*;
@@ -124,7 +124,7 @@ fn settled(compiled: &CompiledConfig, ingresses: &[Value]) -> StatusInputs {
     let owner = ConfigOwner { namespace: "shop".into(), name: "main".into(), uid: "uid-1".into() };
     let mut inputs = StatusInputs::default();
     inputs.config_state = Arc::new(ConfigState { owner: Some(owner), ..ConfigState::default() });
-    inputs.settled = Some(Arc::new(Render { output, snapshot, ..render_of(1, "", trigger()) }));
+    inputs.settled = Some(Arc::new(Render { output, snapshot, ..test_render(1, "", trigger()) }));
     inputs
 }
 

@@ -63,7 +63,7 @@ fn each_kind_of_rejection_has_its_own_reason() {
     for (code, reason) in cases {
         let warning = Finding::warning(FindingCode::TemplateWarning, "not this one");
         let findings = [warning, Finding::error(code, "this one")];
-        assert_eq!(Reason::of_rejection(&findings).to_string(), reason);
+        assert_eq!(Reason::from_rejection(&findings).to_string(), reason);
     }
 }
 

@@ -51,7 +51,7 @@ pub(in crate::applier) async fn report_abandoned(
 fn search(snapshot: &Snapshot, watch: &WatchedResource, owner: &ConfigOwner) -> Option<Finding> {
     let resources = &watch.resources;
     let label = label(&watch.resources, owner);
-    let mut abandoned = snapshot.of_resource(&watch.name).filter(|object| {
+    let mut abandoned = snapshot.objects_by_resource(&watch.name).filter(|object| {
         object.at(&["metadata", "labels", OWNER_LABEL]).is_some_and(|value| value.as_str() == Some(&label))
     });
     let first = abandoned.next()?.reference();

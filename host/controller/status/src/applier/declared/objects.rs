@@ -91,7 +91,7 @@ impl ObjectWriter {
     /// Returns the render whose objects should exist, if it is newer than the current one.
     fn next_render<'a>(&mut self, inputs: &'a StatusInputs, newest: &'a Arc<Render>) -> Option<&'a Arc<Render>> {
         let is_overdue = self.waiting_since.is_some_and(|since| since.elapsed() >= DEPLOYMENT_WAIT);
-        let has_no_pods = inputs.rollout.state_of(newest.plan()) == RolloutState::NoPods;
+        let has_no_pods = inputs.rollout.plan_state(newest.plan()) == RolloutState::NoPods;
         let render = if is_overdue || has_no_pods { Some(newest) } else { inputs.settled.as_ref() };
         let render = render.filter(|render| self.seq < Some(render.seq));
         if let Some(render) = render {
@@ -164,7 +164,7 @@ impl ObjectWriter {
     /// Returns the manifest to apply.
     fn manifest(&self, kind: &OwnedKind, owner: &ConfigOwner, declared: &DeclaredObject) -> Value {
         let mut manifest = annotated_manifest(declared);
-        let digest = Digest::of(manifest.to_string().as_bytes());
+        let digest = Digest::compute(manifest.to_string().as_bytes());
         let metadata = &mut manifest["metadata"];
         metadata["annotations"][DIGEST_ANNOTATION] = digest.to_string().into();
         metadata["labels"][OWNER_LABEL] = label(&kind.resource.resources, owner).into();

@@ -20,7 +20,7 @@ pub(in crate::applier) struct Watches(Arc<[WatchedResource]>);
 // === impl Watches ===
 
 impl Watches {
-    pub(in crate::applier) fn of(compiled: &CompiledConfig) -> Self {
+    pub(in crate::applier) fn from_compiled(compiled: &CompiledConfig) -> Self {
         Self(compiled.store.lock().resources().cloned().collect())
     }
 
@@ -56,7 +56,7 @@ pub(super) fn is_current(snapshot: &Snapshot, watch: &WatchedResource, object: &
     if let Some(annotations) = live.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
         annotations.remove(LAST_APPLIED);
     }
-    snapshot.of_kind(&object.kind).any(|stored| stored.reference() == object && is_same_version(stored, &live))
+    snapshot.objects_by_kind(&object.kind).any(|stored| stored.reference() == object && is_same_version(stored, &live))
 }
 
 fn is_same_version(stored: &Arc<Object>, live: &Value) -> bool {

@@ -62,7 +62,7 @@ async fn no_render_settles_while_a_pod_is_rejected() {
 async fn findings_contain_only_current_problems() {
     let mut inputs = StatusInputs::default();
     let broken = Arc::new({
-        let mut render = haptic_stages::testing::render_of(1, "a", haptic_stages::testing::trigger());
+        let mut render = haptic_stages::testing::test_render(1, "a", haptic_stages::testing::trigger());
         render.output.findings = vec![Finding::error(FindingCode::InvalidValue, "no such port")];
         render
     });

@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use haptic_model::FileSet;
-use haptic_stages::testing::{render_of, trigger};
+use haptic_stages::testing::{test_render, trigger};
 use serde_json::json;
 
 use super::*;
@@ -13,7 +13,7 @@ fn owner(name: &str) -> ConfigOwner {
 }
 
 fn render(files: &[(&str, FileKind, &[u8])]) -> Render {
-    let mut render = render_of(1, "global\n", trigger());
+    let mut render = test_render(1, "global\n", trigger());
     let mut set: FileSet = (*render.output.rendered.files).clone();
     for (path, kind, content) in files {
         let path = FilePath::new(path).unwrap();
@@ -30,9 +30,10 @@ fn names(output: &Output) -> Vec<(&'static str, String)> {
 #[test]
 fn only_a_changed_file_gets_a_new_name() {
     let mut kinds = KindCache::default();
-    let of = |files, kinds: &mut KindCache| Output::of(&render(files), &owner("shop"), kinds);
-    let first = of(&[("maps/a.map", FileKind::Map, b"a 1\n"), ("maps/b.map", FileKind::Map, b"a 1\n")], &mut kinds);
-    let second = of(&[("maps/a.map", FileKind::Map, b"a 2\n"), ("maps/b.map", FileKind::Map, b"a 1\n")], &mut kinds);
+    let output = |files, kinds: &mut KindCache| Output::from_render(&render(files), &owner("shop"), kinds);
+    let first = output(&[("maps/a.map", FileKind::Map, b"a 1\n"), ("maps/b.map", FileKind::Map, b"a 1\n")], &mut kinds);
+    let second =
+        output(&[("maps/a.map", FileKind::Map, b"a 2\n"), ("maps/b.map", FileKind::Map, b"a 1\n")], &mut kinds);
     let first = names(&first);
     let second = names(&second);
     assert_eq!((first[0] == second[0], first[1] == second[1]), (false, true));
@@ -52,7 +53,7 @@ fn private_keys_are_withheld_in_every_kind_of_file() {
         ("maps/a.map", FileKind::Map, key),
     ]);
     let mut cache = KindCache::default();
-    let output = Output::of(&render, &owner("shop"), &mut cache);
+    let output = Output::from_render(&render, &owner("shop"), &mut cache);
     assert!(!cache.0.contains_key("certs/a.pem"), "certificates take no memory in the cache");
     let kinds: Vec<_> = output.files.iter().map(|file| (file.key.kind.name, &*file.path)).collect();
     assert_eq!(kinds, [("HAProxyGeneralFile", "general/ca.pem"), ("HAProxyCRTListFile", "lists/a.list")]);
@@ -65,7 +66,7 @@ fn private_keys_are_withheld_in_every_kind_of_file() {
     ];
     assert_eq!(withheld, expected);
     let config = File::new(FilePath::new(CONFIG_PATH).unwrap(), FileKind::Config, KEY.to_owned());
-    assert_eq!(RedactedText::of(&config).err(), Some(WithheldReason::PrivateKey));
+    assert_eq!(RedactedText::from_file(&config).err(), Some(WithheldReason::PrivateKey));
 }
 
 #[test]
@@ -77,7 +78,7 @@ fn part_names_derive_from_the_first_part() {
 #[test]
 fn objects_are_owned_by_the_configuration_and_describe_their_content() {
     let long = format!("{}.x", "a".repeat(230));
-    let output = Output::of(&render(&[]), &owner(&long), &mut KindCache::default());
+    let output = Output::from_render(&render(&[]), &owner(&long), &mut KindCache::default());
     let whole = RedactedText::new("global\n".to_owned());
     let encoded = Encoded { compressed: true, parts: vec!["AA".to_owned(), "BB".to_owned()] };
     let object = output.config.object(&owner(&long), &output.plan, &whole, &encoded, 1);
@@ -85,7 +86,7 @@ fn objects_are_owned_by_the_configuration_and_describe_their_content() {
     assert_eq!(object["metadata"]["ownerReferences"][0]["uid"], "uid-1");
     assert_eq!(object["metadata"]["labels"], json!({ OWNER_LABEL: "uid-1" }), "the name is too long for a label");
     let spec = json!({
-        "path": CONFIG_PATH, "checksum": Digest::of(b"global\n"), "plan": output.plan, "content": "BB",
+        "path": CONFIG_PATH, "checksum": Digest::compute(b"global\n"), "plan": output.plan, "content": "BB",
         "compressed": true, "part": 2, "parts": 2,
     });
     assert_eq!(object["spec"], spec);

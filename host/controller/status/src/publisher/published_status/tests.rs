@@ -90,12 +90,14 @@ fn counts_thousands_of_certificates_without_listing_them_all() {
 
 #[test]
 fn uses_the_most_recent_status_of_a_previous_leader() {
-    let of = |created: &str, plan: &str| PublishedSet {
+    let published = |created: &str, plan: &str| PublishedSet {
         created: Some(created.parse().unwrap()),
         status: HAProxyCfgStatus { deployed_to_pods: vec![entry("a", plan)], ..HAProxyCfgStatus::default() },
         ..PublishedSet::default()
     };
-    let known = previous_pod_statuses([of("2026-02-01T00:00:00Z", "new"), of("2026-01-01T00:00:00Z", "old")].iter());
+    let known = previous_pod_statuses(
+        [published("2026-02-01T00:00:00Z", "new"), published("2026-01-01T00:00:00Z", "old")].iter(),
+    );
     assert_eq!(known["a"].applied_plan.as_deref(), Some("new"));
 }
 
@@ -117,7 +119,7 @@ fn superseded_status_loses_whatever_its_creation_time() {
 
 #[test]
 fn malformed_status_field_does_not_hide_the_referenced_files() {
-    let set = PublishedSet::of(&json!({
+    let set = PublishedSet::from_object(&json!({
         "metadata": { "name": "shop-cfg-1" },
         "spec": { "path": "haproxy.cfg", "plan": "old", "content": "", "checksum": "" },
         "status": {

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::json;
-use translation::{FIX_ANNOTATION, Finding, Query, Result, Stop, Translation, text_of};
+use translation::{FIX_ANNOTATION, Finding, Query, Result, Stop, Translation, to_text};
 
 use crate::{
     annotations::{basic, unhandled},
@@ -147,7 +147,7 @@ fn read_or_close(
             Ok(None)
         }
         Ok(backend) => {
-            let rules = Rules::of(&backend, Version::default());
+            let rules = Rules::for_backend(&backend, Version::default());
             let is_printable =
                 is_default(&rules) || translation.value(Query::new("rules", FIELD, json!([rules]))) == true;
             translation.wait()?;
@@ -164,7 +164,7 @@ fn read_basic(
     if !annotations.keys().any(|key| basic::is_basic(key)) {
         return Ok(Backend::default());
     }
-    let read = basic::of(annotations);
+    let read = basic::parse(annotations);
     read.warnings.iter().for_each(|finding| translation.warn(finding));
     let given =
         |name: &str| annotations.get(&format!("haptic.rs/{name}")).filter(|value| !value.is_null() && *value != "");
@@ -181,8 +181,8 @@ fn read_basic(
     let rules = Options {
         timeout_server: timeout("server"),
         timeout_connect: timeout("connect"),
-        request_header: given("request-header").map(|value| text_of(value).trim().to_owned()),
-        backend_snippet: given("backend-snippet").map(text_of),
+        request_header: given("request-header").map(|value| to_text(value).trim().to_owned()),
+        backend_snippet: given("backend-snippet").map(to_text),
         ..Options::default()
     };
     Ok(Backend {

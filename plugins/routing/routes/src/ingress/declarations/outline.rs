@@ -6,12 +6,12 @@ use translation::{Query, Result, Translation};
 use super::{admission::Admitted, tls::Certificate};
 use crate::{
     ingress::plan::Plan,
-    options::{Options, role_of},
+    options::{Options, option_role},
     policies::ingress_defaults,
 };
 
 /// `own` has the options of an Ingress whose paths have none of their own.
-pub(super) fn of(
+pub(super) fn build(
     translation: &mut Translation,
     plan: &Plan,
     admitted: &Admitted,
@@ -21,7 +21,7 @@ pub(super) fn of(
     let defaults: Options = translation.get(Query::first("annotation-defaults", json!([])))?;
     let route_defaults = ingress_defaults::all(translation)?;
     let used = plan.paths.iter().filter_map(|path| path.target.as_ref()?.options.as_ref()).chain([own]);
-    let roles = used.flat_map(Options::names).filter_map(|name| Some((role_of(&name)?, name)));
+    let roles = used.flat_map(Options::names).filter_map(|name| Some((option_role(&name)?, name)));
     Ok(json!({
         "plan": plan,
         "plain": own,

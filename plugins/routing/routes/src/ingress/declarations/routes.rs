@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use route_model::{CLOSED_BACKEND, Route, TableFormat, Target, text};
 use serde::Serialize;
 use serde_json::{Value, json};
-use translation::{Finding, Metadata, Result, Stop, Translation, text_of};
+use translation::{Finding, Metadata, Result, Stop, Translation, to_text};
 
 use super::admission::Admitted;
 use crate::{
@@ -98,7 +98,7 @@ impl<'a> Router<'a> {
         };
         for route in annotated.routes {
             let entries = self.encoder.groups_or_closed(translation, &route.to_string())?;
-            let field = format!("the implicit route for {}", text_of(&route["hosts"][0]));
+            let field = format!("the implicit route for {}", to_text(&route["hosts"][0]));
             self.parts.push(Part { field, entries, ..Part::default() });
         }
         Ok(())
@@ -108,7 +108,7 @@ impl<'a> Router<'a> {
     pub(super) fn add_passthrough(&mut self, spec: &Spec, settings: &Backend) {
         for (index, rule) in spec.rules().enumerate() {
             let service = match rule.paths().collect::<Vec<_>>()[..] {
-                [path] if !rule.host().is_empty() && path.text() == "/" => ServiceRef::of(&path.backend),
+                [path] if !rule.host().is_empty() && path.text() == "/" => ServiceRef::parse(&path.backend),
                 _ => None,
             };
             let routed = service.map(|service| {
@@ -139,7 +139,7 @@ impl<'a> Router<'a> {
     fn add_part(&mut self, field: String, routed: Routed, closing: Option<Closing>) {
         let part = match routed {
             Ok((backends, entries)) => {
-                let backends = backends.into_iter().map(|backend| self.position_of(backend, &field)).collect();
+                let backends = backends.into_iter().map(|backend| self.backend_position(backend, &field)).collect();
                 Part { backends, entries, ..Part::default() }
             }
             Err(problem) => Part { problem: Some(problem), ..Part::default() },
@@ -147,7 +147,7 @@ impl<'a> Router<'a> {
         self.parts.push(Part { field, closing, ..part });
     }
 
-    fn position_of(&mut self, backend: Backend, field: &str) -> usize {
+    fn backend_position(&mut self, backend: Backend, field: &str) -> usize {
         let position = *self.positions.entry(backend.name.clone()).or_insert(self.backends.len());
         match self.backends.get_mut(position) {
             None => self.backends.push(UsedBackend { backend, field: field.to_owned(), is_shared: false }),
@@ -181,7 +181,7 @@ impl<'a> Router<'a> {
             None if !self.admitted.is_closed => None,
             _ => return Ok((Target::new(CLOSED_BACKEND), Vec::new())),
         };
-        let service = ServiceRef::of(&path.backend)
+        let service = ServiceRef::parse(&path.backend)
             .ok_or_else(|| Finding::invalid("a backend of an Ingress must be a Service", "set backend.service"))?;
         let Some((own, annotated, index)) = planned else {
             let misdirected = self
@@ -219,7 +219,7 @@ impl<'a> Router<'a> {
         let balance = Some(balance);
         let policy = into_map(policy);
         let mut backend = Backend { kind, balance, policy, directives, is_upstream, ..backend };
-        let rules = Rules::of(&backend, self.admitted.haproxy);
+        let rules = Rules::for_backend(&backend, self.admitted.haproxy);
         let settings = json!([backend.balance, rules, backend.keywords, backend.policy, is_upstream]);
         backend.name.extend([":", &text::digest(&settings.to_string(), 4)[..3]]);
         backend
@@ -229,7 +229,7 @@ impl<'a> Router<'a> {
         let Metadata { namespace, name: ingress, .. } = self.metadata;
         let port =
             service.port.get("name").filter(|name| !name.is_null() && *name != "").unwrap_or(&service.port["number"]);
-        let name_with = |ingress: &str| [namespace, ingress, &service.name, &text_of(port)].join("_");
+        let name_with = |ingress: &str| [namespace, ingress, &service.name, &to_text(port)].join("_");
         let mut name = name_with(ingress);
         if name.len() > MAX_NAME {
             // Logs and metrics split the name, so only the Ingress's part is shortened.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use route_model::{regex, text};
 use serde::Serialize;
 use serde_json::Value;
-use translation::{Finding, Reason, Translation, non_empty, pair, text_of};
+use translation::{Finding, Reason, Translation, non_empty, pair, to_text};
 
 use super::admission::Admitted;
 use crate::{
@@ -55,7 +55,7 @@ pub(super) fn certificates(
     let own = listed.enumerate().filter(|(_, tls)| has_secret(tls)).map(|(index, tls)| {
         let named = match &tls.hosts {
             Value::Null => None,
-            Value::Array(hosts) => non_empty(hosts.iter().map(text_of).collect()),
+            Value::Array(hosts) => non_empty(hosts.iter().map(to_text).collect()),
             other => Some(vec![other.to_string()]),
         };
         let of_rules = || ingress.spec.hosts().filter(|host| !host.is_empty()).map(str::to_owned).collect();
@@ -63,7 +63,7 @@ pub(super) fn certificates(
             named.unwrap_or_else(of_rules).into_iter().partition(|host| text::is_host(host));
         let has_wildcard = ingress.has_facts && hosts.iter().any(|host| host.starts_with("*."));
         let entries = if annotated.is_some() || has_wildcard { Entries::Annotated } else { Entries::Plain };
-        let secret = pair(ingress.hosts.namespace, &text_of(&tls.secret_name));
+        let secret = pair(ingress.hosts.namespace, &to_text(&tls.secret_name));
         Certificate { field: format!("spec.tls[{index}]"), secret, hosts, invalid_hosts, entries }
     });
     borrowed.chain(own).collect()

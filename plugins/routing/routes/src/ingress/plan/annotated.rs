@@ -117,7 +117,7 @@ pub(super) fn translate(
     planner.add_roots(translation, &main, &listed)?;
     planner.add_redirects(translation, &main, &listed)?;
     let plan_path = |path: IngressPath<'_>| {
-        let scope = ServiceRef::of(path.backend).and_then(|service| services.get(&service.name));
+        let scope = ServiceRef::parse(path.backend).and_then(|service| services.get(&service.name));
         planner.plan(translation, path, scope.unwrap_or(&main))
     };
     let paths: Vec<_> = listed.into_iter().map(plan_path).collect::<Result<_>>()?;
@@ -138,7 +138,7 @@ fn overridden_options(policy: &OptionMap, summary: &Summary) -> OptionMap {
     };
     let option = |(field, value): (&String, &Value)| {
         let value = if field == "redirect" { json!(value == "true" || value == true) } else { value.clone() };
-        Some((basic::option_of(field)?.to_owned(), value))
+        Some((basic::field_option(field)?.to_owned(), value))
     };
     policy.iter().filter(is_changed).filter_map(option).collect()
 }
@@ -184,7 +184,7 @@ impl Planner<'_> {
         let mut target = PathTarget::default();
         let mut names = Vec::new();
         if let Some(host) = path.host.clone() {
-            names = self.names_of(translation, &host, scope)?;
+            names = self.served_names(translation, &host, scope)?;
             if let Some(resolved) = scope.resolved.as_ref().filter(|_| path.problem.is_none()) {
                 target = self.target(translation, &host, &path, scope, resolved)?;
             }
@@ -213,7 +213,7 @@ impl Planner<'_> {
         resolved: &Resolved,
     ) -> Result<PathTarget> {
         let namespace = self.hosts.namespace;
-        let service = ServiceRef::of(path.backend);
+        let service = ServiceRef::parse(path.backend);
         let facts = self.hosts.facts(translation, host)?;
         let of_host = self.marks.apply(translation, host, &scope.options)?;
         let options = of_host.as_ref().unwrap_or(&scope.options);
@@ -231,7 +231,7 @@ impl Planner<'_> {
             canary = Some(Options { canary_affinity: Some(false), ..Options::default() });
         }
         let fallback = resolved.fallback.clone().filter(|_| service.as_ref().is_some_and(is_down));
-        let (mut target, findings) = target::of_path(&target::TargetInput {
+        let (mut target, findings) = target::build_for_path(&target::TargetInput {
             options,
             references: resolved,
             path: target::Path { text: &path.text, matching: &path.matching, is_prefix: path.path_type == "Prefix" },
@@ -252,7 +252,7 @@ impl Planner<'_> {
             && route_model::text::is_host(host)
             && !host.starts_with('*')
             && !policy.is_empty()
-            && PolicyTexts::of(&*policy).may_use_variable("server_name")
+            && PolicyTexts::from_policy(&*policy).may_use_variable("server_name")
         {
             policy.variables.push(translation::pair("server_name", host));
         }

@@ -16,7 +16,7 @@ use super::{PARALLEL_CASES, Prepared, Run, Step, prepare, write_manifests};
 use crate::annotations::{
     case::{self, ANNOTATION_CASES, GATEWAY_CASES, OneOrMore, Source},
     client::{Call, Client, Exchange},
-    groups_of, matrix,
+    group_sources, matrix,
     message::Message,
     mock::{ID_HEADER, Role, Seen},
     selection,
@@ -106,7 +106,7 @@ async fn compare_cases(hooks: Hooks) -> Result<()> {
     let mut count = 0;
     let mut differences = Vec::new();
     for directory in [ANNOTATION_CASES, GATEWAY_CASES] {
-        for group in groups_of(load(directory)?) {
+        for group in group_sources(load(directory)?) {
             count += group.len();
             let compared = Box::pin(compare(&haproxy, &group, &keys, hooks)).await;
             differences.extend(compared.unwrap_or_else(|error| vec![format!("{}: {error:#}", group[0].label)]));

@@ -16,7 +16,7 @@ fn document(objects: &[Value], arguments: &[&str]) -> Result<Value> {
     Ok(serde_json::from_str(&output.out)?)
 }
 
-fn objects_of(document: &Value) -> Vec<Value> {
+fn converted_objects(document: &Value) -> Vec<Value> {
     items(&document["converted"]).flat_map(|converted| items(&converted["objects"])).cloned().collect()
 }
 
@@ -27,7 +27,7 @@ fn sources(document: &Value) -> Vec<&str> {
         .collect()
 }
 
-fn of_class(name: &str, class: &str) -> Value {
+fn ingress_with_class(name: &str, class: &str) -> Value {
     let mut ingress = on_own_host(name, &[]);
     ingress["spec"]["ingressClassName"] = json!(class);
     ingress
@@ -36,10 +36,14 @@ fn of_class(name: &str, class: &str) -> Value {
 #[test]
 #[ignore = "make test-proxy"]
 fn the_ingresses_of_another_class_are_converted_only_on_request() -> Result<()> {
-    let objects = [of_class("web", "nginx"), of_class("payroll", "internal"), of_class("wiki", "internal")];
+    let objects = [
+        ingress_with_class("web", "nginx"),
+        ingress_with_class("payroll", "internal"),
+        ingress_with_class("wiki", "internal"),
+    ];
     assert_eq!(sources(&document(&objects, &[])?), ["Ingress shop/web"]);
     assert_eq!(sources(&document(&objects, &["--class", "internal"])?), ["Ingress shop/payroll", "Ingress shop/wiki"]);
-    let ambiguous = convert(&[of_class("web", "public"), of_class("payroll", "internal")], &[])?;
+    let ambiguous = convert(&[ingress_with_class("web", "public"), ingress_with_class("payroll", "internal")], &[])?;
     assert!(ambiguous.code == 2 && ambiguous.err.contains("--class"), "{ambiguous:?}");
     Ok(())
 }
@@ -70,7 +74,7 @@ fn partial_input_is_not_called_exact() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy"]
 fn a_policy_that_the_converter_has_not_seen_protects_the_route() -> Result<()> {
-    let mut objects = objects_of(&document(&[on_own_host("web", &[])], &[])?);
+    let mut objects = converted_objects(&document(&[on_own_host("web", &[])], &[])?);
     let request = [("http://web.example".to_owned(), "/", None)];
     assert_eq!(Installation::new()?.forwards(&objects, &request)?, [true]);
     objects.push(json!({
@@ -84,7 +88,7 @@ fn a_policy_that_the_converter_has_not_seen_protects_the_route() -> Result<()> {
 #[test]
 #[ignore = "make test-proxy"]
 fn a_second_run_updates_its_own_objects_and_yields_to_others() -> Result<()> {
-    let mut objects = objects_of(&document(&[on_own_host("web", &[])], &[])?);
+    let mut objects = converted_objects(&document(&[on_own_host("web", &[])], &[])?);
     objects.push(on_own_host("web", &[OFFICE]));
     let result = result_for("web", &objects, 0)?;
     assert_eq!(written(&result, "HTTPRoute")["metadata"]["name"], "web");
@@ -99,7 +103,7 @@ fn a_second_run_updates_its_own_objects_and_yields_to_others() -> Result<()> {
 fn namespaces_with_one_wildcard_certificate_move_one_after_the_other() -> Result<()> {
     let mut blog = with_tls(ingress("web", "blog.corp.example", "/", &[]), "*.corp.example");
     blog["metadata"]["namespace"] = json!("blog");
-    let mut objects = objects_of(&document(&[blog], &[])?);
+    let mut objects = converted_objects(&document(&[blog], &[])?);
     objects.push(with_tls(ingress("web", "shop.corp.example", "/", &[]), "*.corp.example"));
     let result = result_for("web", &objects, 0)?;
     assert_eq!(written(&result, "ListenerSet")["spec"]["listeners"][0]["hostname"], "shop.corp.example");
@@ -116,7 +120,7 @@ fn the_header_of_a_canary_does_not_win_over_a_protected_pattern() -> Result<()> 
         ingress("admin", "shop.example", "/api/(admin.*)", &[rewrite, OFFICE]),
     ];
     let request = |path| ("http://shop.example".to_owned(), path, Some("x-canary: always"));
-    let routes = objects_of(&document(&objects, &[])?);
+    let routes = converted_objects(&document(&objects, &[])?);
     assert_eq!(Installation::new()?.forwards(&routes, &[request("/api/a"), request("/api/admin/a")])?, [true, false]);
     Ok(())
 }

@@ -11,7 +11,7 @@ use tokio::{
     sync::watch,
 };
 
-use super::{CheckedPod, host_of};
+use super::{CheckedPod, find_request_host};
 use crate::{
     agent_service::pod::signal,
     request_checks::jwt::{ISSUER, key_set, token},
@@ -56,9 +56,9 @@ async fn keys_outlast_restarts_during_an_outage_and_a_check_without_keys_is_repo
     eventually("the keys to be stored without a request", async || stored.read_dir().ok()?.next()).await?;
 
     provider.state.send_replace(State::Down);
-    let host = host_of(haptic.pid()).context("no host runs")?;
+    let host = find_request_host(haptic.pid()).context("no host runs")?;
     signal(host, Signal::KILL)?;
-    eventually("a new host", async || host_of(haptic.pid()).filter(|new| *new != host)).await;
+    eventually("a new host", async || find_request_host(haptic.pid()).filter(|new| *new != host)).await;
     curl("first").until(200).await;
     assert!(haptic.stop().await.success());
     let haptic = Haptic::serve(&shop, &haproxy).await?;

@@ -66,8 +66,9 @@ async fn run(has_store: bool) -> Result<()> {
         shop.curl_tls(HOST, "/").until(401).await;
         instances.push(haptic);
     }
-    let report =
-        CommandOutput::of(std::process::Command::new(binary()).args(["doctor", "--providers"]).arg(shops[0].state()))?;
+    let report = CommandOutput::capture(
+        std::process::Command::new(binary()).args(["doctor", "--providers"]).arg(shops[0].state()),
+    )?;
     let redirect_uri = format!("register the redirect URI https://{HOST}/oauth2/callback");
     assert!(report.out.contains(&redirect_uri) && report.out.contains("warnings: 0, failed: 0"), "{}", report.out);
 
@@ -103,7 +104,7 @@ async fn run(has_store: bool) -> Result<()> {
     let send = async |shop: &Shop| shop.curl_tls(HOST, "/").header(&cookie).reflect().await;
     for _ in 0..if has_store { 3 } else { 0 } {
         // After an idle period, both pods need a refresh at the same moment.
-        let expiry = expiry_of(send(&shops[0]).await?.header("authorization").context("no token")?)?;
+        let expiry = token_expiry(send(&shops[0]).await?.header("authorization").context("no token")?)?;
         eventually("the token's expiry", async || (now() > expiry + 1).then_some(())).await;
         let (first, second) = tokio::try_join!(send(&shops[0]), send(&shops[1]))?;
         assert!(
@@ -148,7 +149,7 @@ fn group(number: usize) -> String {
     format!("team-of-the-department-{number:05}")
 }
 
-fn expiry_of(token: &str) -> Result<u64> {
+fn token_expiry(token: &str) -> Result<u64> {
     let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1).context("no JWT")?)?)?;
     claims["exp"].as_u64().context("the token has no expiry")
 }

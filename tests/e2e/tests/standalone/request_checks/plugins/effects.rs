@@ -99,7 +99,7 @@ async fn plugins_have_effects(haproxy: HaproxyBuild) -> Result<()> {
         assert_eq!(result("reports", &format!("/?{label}")).await.as_deref(), Some("ok|ok"));
     }
     haptic.wait_for_message(0, &["reports.test", r#""plugin_note":"a \"b\"&d""#]).await;
-    let counted = async || Scrape::of(site.metrics()).await.ok().filter(|scrape| scrape.sum(EVENTS, &[]) >= 5.0);
+    let counted = async || Scrape::fetch(site.metrics()).await.ok().filter(|scrape| scrape.sum(EVENTS, &[]) >= 5.0);
     let metrics = eventually("the counters", counted).await;
     let sums =
         [("label", "a"), ("label", "b"), ("event", "(other)")].map(|label| metrics.sum(EVENTS, &[label]).to_string());

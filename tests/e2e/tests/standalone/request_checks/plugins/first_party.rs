@@ -165,7 +165,10 @@ async fn pods_share_state_through_the_store() -> Result<()> {
         pods.push(site.serve(&builds(&["3.4"])[0], vec![("HAPTIC_RATE_LIMIT_STORE", url)]).await?);
         site.ingress("ban", "/").until(200).await;
         let is_up = async || {
-            Scrape::of(site.metrics()).await.ok().filter(|scrape| scrape.sum("haptic_rate_limit_store_up", &[]) > 0.0)
+            Scrape::fetch(site.metrics())
+                .await
+                .ok()
+                .filter(|scrape| scrape.sum("haptic_rate_limit_store_up", &[]) > 0.0)
         };
         eventually("the store", is_up).await;
     }

@@ -24,7 +24,7 @@ fn configuration(watched: &Value, names: WebhookNames) -> WebhookConfiguration {
         "metadata": { "namespace": "edge", "name": "main" },
         "spec": { "watchedResources": watched, "haproxyConfig": { "template": "global" } },
     }));
-    WebhookConfiguration::of(&ConfigObjects::select([config]), names).unwrap()
+    WebhookConfiguration::from_objects(&ConfigObjects::select([config]), names).unwrap()
 }
 
 fn compare(file: &str, found: &str) {

@@ -49,7 +49,7 @@ fn request(change: Value) -> AdmissionRequest {
     serde_json::from_value(request).unwrap()
 }
 
-fn of_version(version: &str) -> AdmissionRequest {
+fn request_with_version(version: &str) -> AdmissionRequest {
     request(json!({
         "kind": { "group": "example.com", "version": version, "kind": "Widget" },
         "object": {
@@ -62,7 +62,7 @@ fn of_version(version: &str) -> AdmissionRequest {
 #[test]
 fn every_alias_of_the_kind_gets_the_proposal_in_its_own_version() {
     for (version, other) in [("v1", false), ("v1beta1", true), ("v2", true)] {
-        let proposed = widgets().propose(&of_version(version)).unwrap();
+        let proposed = widgets().propose(&request_with_version(version)).unwrap();
         assert_eq!(proposed.other_version, other, "{version}");
         let resources: Vec<_> = proposed.proposal.changes.iter().map(|(name, _)| &**name).collect();
         assert_eq!(resources, ["all", "red"]);
@@ -81,7 +81,7 @@ fn metric_labels_come_from_a_fixed_set() {
     let label = |request: &AdmissionRequest| widgets().label(request);
     assert_eq!(label(&request(json!({}))).as_deref(), Some("example.com/v1/Widget"));
     assert_eq!(
-        label(&of_version("v9")).as_deref(),
+        label(&request_with_version("v9")).as_deref(),
         Some("example.com/v1/Widget"),
         "the label ignores the request's version"
     );
@@ -97,7 +97,7 @@ fn deletion_removes_the_object_from_every_alias() {
     let deleted = widgets().propose(&request(json!({ "operation": "DELETE", "object": null }))).unwrap();
     assert_eq!(deleted.proposal.object, ObjectRef::new("Widget", "shop", "w"));
     let mut store = Store::new(widgets().0.iter().map(|pinned| pinned.resource.clone()).collect());
-    let created = widgets().propose(&of_version("v1")).unwrap();
+    let created = widgets().propose(&request_with_version("v1")).unwrap();
     for (name, change) in &created.proposal.changes {
         store.apply(name, std::slice::from_ref(change)).unwrap();
     }

@@ -10,7 +10,7 @@ use haptic_render::Template;
 use serde_json::{Map, Value};
 
 use super::{BUNDLED_LIBRARIES, BundledLibrary, FORMS, entries};
-use crate::bundled::libraries_of;
+use crate::bundled::edition_libraries;
 
 pub(in crate::config::edition) const TABLES: &str = "annotation_vocabularies";
 /// The snippet that reads the tables in the first edition.
@@ -22,13 +22,13 @@ pub(in crate::config) fn limit_tables(snippets: &BTreeMap<String, Template>, set
     if !snippets.contains_key(READER) {
         return;
     }
-    let first = libraries_of(LibraryEdition::V1);
-    let newer = &options_of(BUNDLED_LIBRARIES.iter()) - &options_of(first.iter());
+    let first = edition_libraries(LibraryEdition::V1);
+    let newer = &table_options(BUNDLED_LIBRARIES.iter()) - &table_options(first.iter());
     let is_too_new = |key: &str, row: &Value| {
         let lacks_form = row["form"].as_str().is_some_and(|form| !snippets.contains_key(&format!("{FORMS}{form}")));
         // The first edition has these options, but translates them only for the keys of ingress-nginx.
         let is_native_snippet = key.starts_with("nginx-") && key.ends_with("-snippet");
-        option_of(key, row).is_some_and(|option| lacks_form || is_native_snippet || newer.contains(option))
+        row_option(key, row).is_some_and(|option| lacks_form || is_native_snippet || newer.contains(option))
     };
     for (name, table) in settings.get_mut(TABLES).and_then(Value::as_object_mut).into_iter().flatten() {
         let older = first.iter().find_map(|library| library.spec().extra_context.get(TABLES)?.get(name));
@@ -44,15 +44,15 @@ pub(in crate::config) fn limit_tables(snippets: &BTreeMap<String, Template>, set
     }
 }
 
-pub(in crate::config::edition) fn options_of(
+pub(in crate::config::edition) fn table_options(
     libraries: impl Iterator<Item = &'static BundledLibrary>,
 ) -> BTreeSet<&'static str> {
     let tables = libraries.filter_map(|library| library.spec().extra_context.get(TABLES)).flat_map(entries);
-    tables.flat_map(|(_, table)| entries(&table["keys"])).filter_map(|(key, row)| option_of(key, row)).collect()
+    tables.flat_map(|(_, table)| entries(&table["keys"])).filter_map(|(key, row)| row_option(key, row)).collect()
 }
 
 /// Returns the option that a row sets, unless its class says that it sets none.
-pub(in crate::config::edition) fn option_of<'a>(key: &'a str, row: &'a Value) -> Option<&'a str> {
+pub(in crate::config::edition) fn row_option<'a>(key: &'a str, row: &'a Value) -> Option<&'a str> {
     let is_read = row.is_object() && !matches!(row["class"].as_str(), Some("no-effect" | "unsupported"));
     is_read.then(|| row["option"].as_str().unwrap_or(key))
 }

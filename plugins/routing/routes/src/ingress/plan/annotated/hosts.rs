@@ -6,13 +6,18 @@ use translation::{Query, Result, Translation};
 
 use super::{Planner, Scope};
 use crate::{
-    ingress::{certificates, guards, paths::IngressPath, plan::implicit, redirects, wildcard_of},
+    ingress::{certificates, guards, parent_wildcard, paths::IngressPath, plan::implicit, redirects},
     options::{HttpsRedirect, Options, is_on},
 };
 
 impl Planner<'_> {
     /// Returns a host with its aliases.
-    pub(super) fn names_of(&self, translation: &mut Translation, host: &String, scope: &Scope) -> Result<Vec<String>> {
+    pub(super) fn served_names(
+        &self,
+        translation: &mut Translation,
+        host: &String,
+        scope: &Scope,
+    ) -> Result<Vec<String>> {
         let mut names = vec![host.clone()];
         if self.first_host() == Some(host) {
             names.extend(self.aliases.iter().cloned());
@@ -29,7 +34,7 @@ impl Planner<'_> {
 
     /// Returns whether a host counts as having a certificate for the HTTPS redirect.
     pub(super) fn has_tls(&self, translation: &mut Translation, host: &str, options: &Options) -> Result<bool> {
-        let covers = |(_, hosts): (_, Vec<&str>)| hosts.contains(&host) || hosts.contains(&&*wildcard_of(host));
+        let covers = |(_, hosts): (_, Vec<&str>)| hosts.contains(&host) || hosts.contains(&&*parent_wildcard(host));
         Ok(match options {
             _ if options.https_redirect != Some(HttpsRedirect::WithTls) => false,
             _ if is_on(options.redirect_by_own_tls) => self.spec.has_tls(),
@@ -64,7 +69,7 @@ impl Planner<'_> {
                 let backend = resolved.fallback.clone().filter(is_default).unwrap_or(target.backend);
                 target = Target { backend, ..self.annotated.targets[index].clone() };
             }
-            let names = self.names_of(translation, &host, main)?;
+            let names = self.served_names(translation, &host, main)?;
             self.annotated.routes.push(implicit::root(&self.metadata.id(), &names, &target));
         }
         Ok(())
