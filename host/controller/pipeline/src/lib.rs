@@ -20,7 +20,6 @@ pub mod declared;
 pub mod deferral;
 pub mod execute;
 pub mod explain;
-mod gzip;
 pub mod http;
 #[cfg(test)]
 mod library_tests;

@@ -1,13 +1,19 @@
 //! Reads and decodes response bodies within the limit of their source and the limit for all of them.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use std::{
+    io::Read as _,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
+use flate2::bufread::MultiGzDecoder;
 use reqwest::header;
 
-use crate::{gzip, http::client::transport_error};
+use crate::http::client::transport_error;
+
+const CHUNK_BYTES: usize = 32 << 10;
 
 /// A limit on the bytes of all responses that are being read or validated. Clones share it.
 #[derive(Clone, Debug)]
@@ -50,7 +56,7 @@ pub(super) async fn read(
         let encoded = body.bytes;
         let mut decoded = buffer();
         drop(body.reservation);
-        let decode = move || gzip::decode(&encoded, |chunk| decoded.push(chunk)).map(|()| decoded);
+        let decode = move || decoded.push_gzip(&encoded).map(|()| decoded);
         body = tokio::task::spawn_blocking(decode).await.map_err(|error| format!("decoding failed: {error}"))??;
     }
     let text = String::from_utf8(body.bytes).map_err(|_| match encoding {
@@ -79,6 +85,19 @@ impl Budget {
 // === impl Buffer ===
 
 impl Buffer {
+    /// Decodes in chunks, so that the limits stop a small input that expands to a large one.
+    fn push_gzip(&mut self, encoded: &[u8]) -> Result<(), String> {
+        let mut decoder = MultiGzDecoder::new(encoded);
+        let mut chunk = vec![0; CHUNK_BYTES];
+        loop {
+            match decoder.read(&mut chunk) {
+                Ok(0) => return Ok(()),
+                Ok(length) => self.push(&chunk[..length])?,
+                Err(_) => return Err("the response is not valid gzip data".to_owned()),
+            }
+        }
+    }
+
     fn push(&mut self, chunk: &[u8]) -> Result<(), String> {
         let Reservation { budget, bytes } = &mut self.reservation;
         let length = chunk.len() as u64;

@@ -6,9 +6,10 @@ use std::{
 };
 
 use bytes::Bytes;
+use flate2::bufread::MultiGzDecoder;
 use haptic_api::{ArchiveFormat, PluginReason};
 
-use crate::{gzip, plugin_loader::PluginError};
+use crate::plugin_loader::PluginError;
 
 /// How many of an archive's files an error lists.
 const MAX_LISTED: usize = 8;
@@ -25,23 +26,13 @@ pub(super) fn unpack(packed: &[u8], format: ArchiveFormat, entry: &str, limit: u
 
 fn decompress(packed: &[u8], limit: u64) -> Result<Vec<u8>, PluginError> {
     let mut content = Vec::new();
-    let mut is_too_large = false;
-    let decoded = gzip::decode(packed, |chunk| {
-        is_too_large = (content.len() + chunk.len()) as u64 > limit;
-        if is_too_large {
-            return Err(String::new());
-        }
-        content.extend_from_slice(chunk);
-        Ok(())
-    });
-    match decoded {
-        Ok(()) => Ok(content),
-        Err(_) if is_too_large => {
-            let message = format!("it unpacks to more than {limit} bytes");
-            Err(PluginError::new(PluginReason::TooLarge, message, "use a smaller data file"))
-        }
-        Err(_) => Err(wrong_format("it is not valid gzip data")),
+    let mut decoder = MultiGzDecoder::new(packed).take(limit.saturating_add(1));
+    decoder.read_to_end(&mut content).map_err(|_| wrong_format("it is not valid gzip data"))?;
+    if content.len() as u64 > limit {
+        let message = format!("it unpacks to more than {limit} bytes");
+        return Err(PluginError::new(PluginReason::TooLarge, message, "use a smaller data file"));
     }
+    Ok(content)
 }
 
 fn extract(archive: &[u8], wanted: &str) -> Result<Vec<u8>, PluginError> {
@@ -93,10 +84,8 @@ mod tests {
     use super::*;
 
     fn compressed(content: &[u8]) -> Vec<u8> {
-        let mut packed = vec![0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3];
-        packed.extend(miniz_oxide::deflate::compress_to_vec(content, 1));
-        packed.extend(crc32fast::hash(content).to_le_bytes());
-        packed.extend(u32::try_from(content.len()).unwrap().to_le_bytes());
+        let mut packed = Vec::new();
+        flate2::bufread::GzEncoder::new(content, flate2::Compression::fast()).read_to_end(&mut packed).unwrap();
         packed
     }
 
