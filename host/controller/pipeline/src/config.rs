@@ -11,9 +11,7 @@ mod own_keys;
 mod pod;
 mod requirements;
 mod settings;
-mod tokens;
 mod unused;
-mod usage;
 mod write_access;
 
 use std::{

@@ -45,12 +45,14 @@ mod server;
 mod session;
 mod sink;
 mod snippet;
+mod tags;
 mod tls;
 mod trace;
 mod translate;
 mod unit;
 mod unit_list;
 mod url_path;
+pub mod usage;
 mod values;
 mod write_access;
 

@@ -7,7 +7,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::{FieldError, ValidationTest, settings};
 use haptic_model::{Finding, Severity};
-use haptic_render::Template;
+use haptic_render::{
+    Template,
+    usage::{ALL_SETTINGS, Usage},
+};
 use serde_json::{Map, Value};
 
 use super::{
@@ -15,7 +18,6 @@ use super::{
     layers::{Layers, setting_path},
     merge::located,
     merge_values,
-    usage::{ALL_SETTINGS, Usage},
 };
 
 const ALIAS_SUFFIX: &str = "__own";

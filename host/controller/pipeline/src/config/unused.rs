@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use haptic_api::{FieldError, WatchedResource, nearest};
 use haptic_model::{Finding, Severity};
-use haptic_render::Template;
+use haptic_render::{Template, usage::Usage};
 use haptic_store::RawObject;
 use serde_json::Value;
 
@@ -12,7 +12,6 @@ use super::{
     BUNDLED_LIBRARIES, TemplateSources,
     layers::{Layers, setting_path, value_at},
     merge::located,
-    usage::Usage,
 };
 
 /// The settings that the Helm chart sets, whichever libraries are loaded.

@@ -1,11 +1,11 @@
 //! The user's templates, and their reasons for an older edition.
 
 use haptic_api::{FieldError, LibraryEdition, yaml::Step};
+use haptic_render::usage::Usage;
 use haptic_store::RawObject;
 use serde_json::Value;
 
 use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
-use crate::config::usage::Usage;
 
 /// The configuration, or a library that is not a current one.
 pub(super) struct OwnLayer<'a> {

@@ -6,6 +6,7 @@
 pub(super) mod tables;
 
 use haptic_api::{LibraryEdition, yaml::Step};
+use haptic_render::usage::Usage;
 
 pub(in crate::config) use self::tables::limit_tables;
 use super::{
@@ -14,7 +15,6 @@ use super::{
     v2,
 };
 use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
-use crate::config::usage::Usage;
 
 /// The first edition includes these snippets by a computed name, so users could add their own.
 const FORMS: &str = "annotation-form/";

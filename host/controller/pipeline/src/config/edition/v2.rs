@@ -1,6 +1,7 @@
 //! Finds the templates that need the second edition, in which nearly every snippet and script is public.
 
 use haptic_api::{HAProxyTemplateLibrarySpec, LibraryEdition, yaml::Step};
+use haptic_render::usage::Usage;
 use serde_json::{Map, Value};
 
 use super::{
@@ -9,7 +10,6 @@ use super::{
     v1::tables::{TABLES, row_option, table_options},
 };
 use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library, edition_libraries};
-use crate::config::usage::Usage;
 
 /// The snippets of the current edition that a configuration may replace or include.
 pub const REPLACEABLE_SNIPPETS: [&str; 8] = [

@@ -2,32 +2,32 @@
 
 use std::collections::BTreeSet;
 
-use super::tokens::{Tag, TokenKind, tags};
+use crate::tags::{Tag, TokenKind, tags};
 
 /// The variable that holds all settings.
-pub(super) const ALL_SETTINGS: &str = "extraContext";
+pub const ALL_SETTINGS: &str = "extraContext";
 
 const KEYWORDS: [&str; 15] =
     ["and", "as", "else", "false", "if", "import", "in", "is", "item", "loop", "none", "not", "or", "true", "with"];
 
 #[derive(Default)]
-pub(super) struct Usage<'a> {
+pub struct Usage<'a> {
     /// The globals that the template reads, and the keys that it reads from `extraContext`.
-    pub(super) settings: BTreeSet<&'a str>,
+    pub settings: BTreeSet<&'a str>,
     /// Whether the template iterates over `extraContext`, or reads a key that it computes.
-    pub(super) reads_any_setting: bool,
-    pub(super) strings: BTreeSet<&'a str>,
-    pub(super) attributes: BTreeSet<&'a str>,
+    pub reads_any_setting: bool,
+    pub strings: BTreeSet<&'a str>,
+    pub attributes: BTreeSet<&'a str>,
     /// The hooks that the template renders by a literal name.
-    pub(super) hooks: BTreeSet<&'a str>,
+    pub hooks: BTreeSet<&'a str>,
     /// Whether the template renders a hook by another expression, which may be any of its strings.
-    pub(super) computes_hook: bool,
+    pub computes_hook: bool,
     /// The literal start of each name of a snippet or hook that the template computes. It may be empty.
-    pub(super) computed_names: BTreeSet<&'a str>,
+    pub computed_names: BTreeSet<&'a str>,
     /// The snippets that the template includes, imports or renders by a literal name.
-    pub(super) snippets: BTreeSet<&'a str>,
+    pub snippets: BTreeSet<&'a str>,
     /// Those of `computed_names` that are not for a hook.
-    pub(super) computed_snippets: BTreeSet<&'a str>,
+    pub computed_snippets: BTreeSet<&'a str>,
     /// The name and end offset of each variable, except the parameters of macros and imported names.
     variables: Vec<(&'a str, usize)>,
 }
@@ -46,7 +46,7 @@ type Scopes<'a> = Vec<Vec<(&'a str, Binding)>>;
 // === impl Usage ===
 
 impl<'a> Usage<'a> {
-    pub(super) fn scan(source: &'a str) -> Self {
+    pub fn scan(source: &'a str) -> Self {
         let mut usage = Self::default();
         let mut scopes: Scopes<'a> = vec![Vec::new()];
         for tag in tags(source) {
@@ -66,12 +66,12 @@ impl<'a> Usage<'a> {
         usage
     }
 
-    pub(super) fn reads(&self, setting: &str) -> bool {
+    pub fn reads(&self, setting: &str) -> bool {
         self.reads_any_setting || self.settings.contains(setting)
     }
 
     /// Returns `source`, which this usage describes, with `suffix` appended to each variable that is one of `names`.
-    pub(super) fn rename(&self, source: &str, names: &[&str], suffix: &str) -> String {
+    pub fn rename(&self, source: &str, names: &[&str], suffix: &str) -> String {
         let mut renamed = source.to_owned();
         for (_, end) in self.variables.iter().rev().filter(|(name, _)| names.contains(name)) {
             renamed.insert_str(*end, suffix);

@@ -1,26 +1,26 @@
 //! Splits a template into its tags and their tokens. The engine reports syntax errors, so any text is accepted.
 
 /// The content of a `{{ … }}` or a `{% … %}`.
-pub(super) struct Tag<'a> {
+pub(crate) struct Tag<'a> {
     /// The first word of a statement, such as `for`. Empty for an expression.
-    pub(super) keyword: &'a str,
+    pub(crate) keyword: &'a str,
     /// The tokens after the keyword.
-    pub(super) tokens: Vec<Token<'a>>,
+    pub(crate) tokens: Vec<Token<'a>>,
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Token<'a> {
-    pub(super) kind: TokenKind,
+pub(crate) struct Token<'a> {
+    pub(crate) kind: TokenKind,
     /// The token's text. A string has no quotes, and its escapes are not resolved.
-    pub(super) text: &'a str,
+    pub(crate) text: &'a str,
     /// The offset in the template after the token's last byte.
-    pub(super) end: usize,
+    pub(crate) end: usize,
     /// The number of brackets that are open before the token.
-    pub(super) depth: usize,
+    pub(crate) depth: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum TokenKind {
+pub(crate) enum TokenKind {
     Name,
     String,
     /// An operator, a bracket or a number.
@@ -28,7 +28,7 @@ pub(super) enum TokenKind {
 }
 
 /// Returns the tags of a template, without those in comments and `raw` blocks.
-pub(super) fn tags(source: &str) -> Vec<Tag<'_>> {
+pub(crate) fn tags(source: &str) -> Vec<Tag<'_>> {
     let find = |from: usize, text: &str| source[from..].find(text).map(|found| from + found + text.len());
     let mut tags = Vec::new();
     let mut offset = 0;
@@ -99,17 +99,17 @@ fn closing_quote(bytes: &[u8], opening: usize) -> usize {
 
 impl<'a> Tag<'a> {
     /// Returns the text of the token at `index`, or an empty text if it is a string or does not exist.
-    pub(super) fn code(&self, index: usize) -> &'a str {
+    pub(crate) fn code(&self, index: usize) -> &'a str {
         self.tokens.get(index).filter(|token| token.kind != TokenKind::String).map_or("", |token| token.text)
     }
 
     /// Returns the token at `index` if it is a string.
-    pub(super) fn string(&self, index: usize) -> Option<&'a str> {
+    pub(crate) fn string(&self, index: usize) -> Option<&'a str> {
         self.tokens.get(index).filter(|token| token.kind == TokenKind::String).map(|token| token.text)
     }
 
     /// Returns the index of the first token with this code outside of brackets, or else the number of tokens.
-    pub(super) fn position(&self, code: &str) -> usize {
+    pub(crate) fn position(&self, code: &str) -> usize {
         let is_match = |index: &usize| self.tokens[*index].depth == 0 && self.code(*index) == code;
         (0..self.tokens.len()).find(is_match).unwrap_or(self.tokens.len())
     }
