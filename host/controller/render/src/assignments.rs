@@ -3,7 +3,7 @@
 //! Only an attribute of a `namespace()` outlives an iteration of a loop, so only its assignment can build a cycle or a
 //! value of any depth. The engine has no hook there, so each assigned expression is wrapped when it is compiled.
 
-use std::{borrow::Cow, collections::VecDeque, sync::LazyLock};
+use std::{borrow::Cow, collections::VecDeque, ops::Range, sync::LazyLock};
 
 use haptic_model::FindingCode;
 use minijinja::{
@@ -13,7 +13,10 @@ use minijinja::{
 };
 use regex::Regex;
 
-use crate::{failure::Cause, nesting};
+use crate::{
+    failure::Cause,
+    tags::{Token, tags},
+};
 
 const MAX_DEPTH: usize = 64;
 const MAX_ELEMENTS: u64 = 1_000_000;
@@ -61,38 +64,45 @@ pub(crate) fn register(env: &mut Environment<'static>) {
 
 /// Wraps the values that a template assigns to attributes. The lines keep their numbers.
 pub(crate) fn mark(source: &str) -> Cow<'_, str> {
-    static ASSIGNMENT: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r"(?s)^set\b\s*([\w\s,()]*\.[\w\s,().]*?)\s*=\s*(\S.*?)\s*[-+]?%$").expect("the pattern is valid")
-    });
     static ATTRIBUTE: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"(\w[\w.]*)\s*\.\s*\w+").expect("the pattern is valid"));
     let mut marked = String::new();
     let mut copied = 0;
-    for tag in nesting::tags(source).filter(|tag| tag.is_statement) {
-        let Some(found) = ASSIGNMENT.captures(tag.content) else { continue };
-        let target = &found[1];
-        let expression = found.get(2).expect("the group is not optional");
-        let value = appended(target, expression.as_str()).unwrap_or(expression.as_str());
-        let namespaces: String = ATTRIBUTE.captures_iter(target).map(|found| format!("{},", &found[1])).collect();
-        let end = tag.start + expression.end();
-        marked += &format!("{}({value})|_assigned({namespaces})", &source[copied..end - value.len()]);
+    for tag in tags(source).iter().filter(|tag| tag.keyword == "set") {
+        let (target, rest) = tag.tokens.split_at(tag.position("="));
+        let expression = rest.get(1..).unwrap_or_default();
+        let value = appended(source, target, expression).unwrap_or(expression);
+        if value.is_empty() || !target.iter().any(|token| token.code() == ".") {
+            continue;
+        }
+        let attributes = ATTRIBUTE.captures_iter(&source[span(target)]);
+        let namespaces: String = attributes.map(|found| format!("{},", &found[1])).collect();
+        let Range { start, end } = span(value);
+        marked += &format!("{}({})|_assigned({namespaces})", &source[copied..start], &source[start..end]);
         copied = end;
     }
     if marked.is_empty() { source.into() } else { (marked + &source[copied..]).into() }
 }
 
+/// Returns the bytes of the template from the first token to the last.
+fn span(tokens: &[Token<'_>]) -> Range<usize> {
+    tokens.first().zip(tokens.last()).map_or(0..0, |(first, last)| first.start..last.end)
+}
+
 /// Returns the operand of `TARGET + operand`. Traversing the whole sum would make a loop that collects items quadratic.
-fn appended<'a>(target: &str, expression: &'a str) -> Option<&'a str> {
+fn appended<'a>(source: &str, target: &[Token<'_>], expression: &'a [Token<'a>]) -> Option<&'a [Token<'a>]> {
     static OPERAND: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"^[\w.]*(?:\s*\|\s*\w+)*$").expect("the pattern is valid"));
-    let operand = expression.strip_prefix(target)?.trim_start().strip_prefix('+')?.trim_start();
-    let mut outside_brackets = String::new();
-    let mut rest = operand;
-    while let Some((before, inside)) = rest.split_once(['(', '[', '{']) {
-        outside_brackets += before;
-        rest = inside.get(nesting::longest_chain(inside).0 + 1..)?;
+        LazyLock::new(|| Regex::new(r"^\s*[\w.]*(?:\s*\|\s*\w+)*$").expect("the pattern is valid"));
+    let (start, rest) = expression.split_at_checked(target.len())?;
+    let (operator, operand) = rest.split_first()?;
+    if source[span(start)] != source[span(target)] || operator.code() != "+" {
+        return None;
     }
-    outside_brackets += rest;
+    let mut outside_brackets = String::new();
+    for (previous, token) in rest.iter().zip(operand).filter(|(_, token)| token.depth == 0) {
+        let is_bracket = matches!(token.code(), "(" | "[" | "{");
+        outside_brackets += &source[previous.end..if is_bracket { token.start } else { token.end }];
+    }
     (!operand.is_empty() && OPERAND.is_match(&outside_brackets)).then_some(operand)
 }
 

@@ -1,33 +1,17 @@
 //! Bounds the depth of a template's syntax tree. MiniJinja limits nested blocks and brackets, but it also recurses on
 //! chains of `elif` and of operators.
 
-use std::sync::LazyLock;
-
 use haptic_model::{Finding, FindingCode};
-use regex::Regex;
 
-use crate::Template;
+use crate::{
+    Template,
+    tags::{Tag, TokenKind, tags},
+};
 
 const MAX_DEPTH: usize = 10_000;
 /// A depth for which the stack of any thread suffices.
 const SHALLOW: usize = 500;
 const STACK_PER_LEVEL: usize = 16 << 10;
-
-/// Matches a comment, a raw block, or in the first group the start of a tag.
-static TAGS: LazyLock<Regex> = LazyLock::new(|| {
-    let raw = r"\{%[-+]?\s*raw\s*[-+]?%\}.*?\{%[-+]?\s*endraw\s*[-+]?%\}";
-    Regex::new(&format!(r"(?s)\{{#.*?#\}}|{raw}|(\{{[{{%][-+]?\s*)")).expect("the pattern is a constant")
-});
-
-/// A statement or an expression in a template's source.
-pub(crate) struct Tag<'a> {
-    /// The position of `content` in the source.
-    pub(crate) start: usize,
-    /// The text from the first token to the closing brace, without that brace.
-    pub(crate) content: &'a str,
-    pub(crate) is_statement: bool,
-    longest_chain: usize,
-}
 
 /// Runs `compile` with a stack that suffices for the templates, or rejects the first one that is too deep.
 pub(crate) fn with_stack<'a, T: Send>(
@@ -58,13 +42,13 @@ fn depth(Template { name, source }: &Template) -> Result<usize, Vec<Finding>> {
     // The value of `branches` at each open `if`.
     let mut outer = Vec::new();
     for tag in tags(source) {
-        match tag.content.split(|c: char| !c.is_ascii_alphabetic()).next().filter(|_| tag.is_statement) {
-            Some("if") => outer.push(branches),
-            Some("elif") => branches += 1,
-            Some("endif") => branches = outer.pop().unwrap_or_default(),
+        match tag.keyword {
+            "if" => outer.push(branches),
+            "elif" => branches += 1,
+            "endif" => branches = outer.pop().unwrap_or_default(),
             _ => {}
         }
-        deepest = deepest.max(branches + tag.longest_chain);
+        deepest = deepest.max(branches + longest_chain(&tag));
         if deepest > MAX_DEPTH {
             let line = u32::try_from(source[..tag.start].lines().count()).unwrap_or(0);
             let message = format!("a chain of `elif` branches or operators has more than {MAX_DEPTH} parts");
@@ -75,58 +59,29 @@ fn depth(Template { name, source }: &Template) -> Result<usize, Vec<Finding>> {
     Ok(deepest)
 }
 
-/// Returns the tags outside of comments and raw blocks.
-pub(crate) fn tags(source: &str) -> impl Iterator<Item = Tag<'_>> {
-    let mut position = 0;
-    std::iter::from_fn(move || {
-        loop {
-            let found = TAGS.captures_at(source, position)?;
-            position = found.get_match().end();
-            let Some(opening) = found.get(1) else { continue };
-            let start = position;
-            let (length, tokens) = longest_chain(&source[start..]);
-            position += length;
-            let is_statement = opening.as_str().contains('%');
-            return Some(Tag { start, content: &source[start..position], is_statement, longest_chain: tokens });
-        }
-    })
-}
-
-/// Reads the content of a tag. Returns its length, and the most tokens that follow each other without a comma.
-pub(crate) fn longest_chain(content: &str) -> (usize, usize) {
-    let mut tokens = 0;
+/// Returns the most tokens that follow each other without a comma. A string adds no depth, so it does not count.
+fn longest_chain(tag: &Tag<'_>) -> usize {
+    let mut chain = 0;
     let mut longest = 0;
-    let mut quote = None;
-    let mut in_word = false;
-    // For each open bracket, the values of `tokens` and `longest` before it.
+    // For each open bracket, the values of `chain` and `longest` before it.
     let mut brackets = Vec::new();
-    let mut bytes = content.bytes().enumerate();
-    let mut length = content.len();
-    while let Some((offset, byte)) = bytes.next() {
-        let is_word = byte.is_ascii_alphanumeric() || byte == b'_';
-        match (byte, quote) {
-            (b'\\', Some(_)) => _ = bytes.next(),
-            (_, Some(end)) => quote = quote.filter(|_| byte != end),
-            (b'"' | b'\'', _) => quote = Some(byte),
-            (b'(' | b'[' | b'{', _) => {
-                tokens += 1;
-                brackets.push((tokens, std::mem::take(&mut longest)));
+    for token in tag.tokens.iter().filter(|token| token.kind != TokenKind::String) {
+        match token.text {
+            "(" | "[" | "{" => {
+                chain += 1;
+                brackets.push((chain, std::mem::take(&mut longest)));
             }
-            (b')' | b']' | b'}', _) => {
-                let Some((_, before)) = brackets.pop() else {
-                    length = offset;
-                    break;
-                };
+            ")" | "]" | "}" => {
+                // The engine's parser stops at a bracket that was never opened.
+                let Some((_, before)) = brackets.pop() else { break };
                 // The operators that follow are above the deepest item in the tree.
-                tokens = longest;
+                chain = longest;
                 longest = before;
             }
-            (b',', _) => tokens = brackets.last().map_or(0, |(start, _)| *start),
-            _ if byte.is_ascii_whitespace() || (is_word && in_word) => {}
-            _ => tokens += 1,
+            "," => chain = brackets.last().map_or(0, |(start, _)| *start),
+            _ => chain += 1,
         }
-        in_word = is_word;
-        longest = longest.max(tokens);
+        longest = longest.max(chain);
     }
-    (length, brackets.iter().fold(longest, |longest, (_, before)| longest.max(*before)))
+    brackets.iter().fold(longest, |longest, (_, before)| longest.max(*before))
 }

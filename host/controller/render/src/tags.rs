@@ -1,7 +1,16 @@
 //! Splits a template into its tags and their tokens. The engine reports syntax errors, so any text is accepted.
 
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+static END_OF_RAW: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"\{%[-+]?\s*endraw\s*[-+]?%\}").expect("the pattern is a constant"));
+
 /// The content of a `{{ … }}` or a `{% … %}`.
 pub(crate) struct Tag<'a> {
+    /// The offset in the template after the opening delimiter.
+    pub(crate) start: usize,
     /// The first word of a statement, such as `for`. Empty for an expression.
     pub(crate) keyword: &'a str,
     /// The tokens after the keyword.
@@ -13,6 +22,8 @@ pub(crate) struct Token<'a> {
     pub(crate) kind: TokenKind,
     /// The token's text. A string has no quotes, and its escapes are not resolved.
     pub(crate) text: &'a str,
+    /// The offset in the template of the token's first byte, or of a string's opening quote.
+    pub(crate) start: usize,
     /// The offset in the template after the token's last byte.
     pub(crate) end: usize,
     /// The number of brackets that are open before the token.
@@ -37,14 +48,18 @@ pub(crate) fn tags(source: &str) -> Vec<Tag<'_>> {
             Some(b'#') => find(brace + 1, "#}").unwrap_or(source.len()),
             Some(b'{') => {
                 let (tokens, end) = tokens(source, brace + 1, b"}}");
-                tags.push(Tag { keyword: "", tokens });
+                tags.push(Tag { start: brace + 1, keyword: "", tokens });
                 end
             }
             Some(b'%') => {
                 let (mut tokens, end) = tokens(source, brace + 1, b"%}");
                 let keyword = if tokens.is_empty() { "" } else { tokens.remove(0).text };
-                tags.push(Tag { keyword, tokens });
-                if keyword == "raw" { find(end, "endraw").unwrap_or(source.len()) } else { end }
+                tags.push(Tag { start: brace + 1, keyword, tokens });
+                if keyword == "raw" {
+                    END_OF_RAW.find_at(source, end).map_or(source.len(), |found| found.end())
+                } else {
+                    end
+                }
             }
             _ => brace,
         };
@@ -74,9 +89,10 @@ fn tokens<'a>(source: &'a str, start: usize, close: &[u8]) -> (Vec<Token<'a>>, u
             b'=' | b'!' | b'<' | b'>' if bytes.get(offset + 1) == Some(&b'=') => (TokenKind::Other, offset..offset + 2),
             _ => (TokenKind::Other, offset..offset + 1),
         };
-        offset = range.end + usize::from(kind == TokenKind::String);
+        let token_start = offset;
+        offset = (range.end + usize::from(kind == TokenKind::String)).min(source.len());
         if !byte.is_ascii_whitespace() {
-            tokens.push(Token { kind, text: &source[range], end: offset, depth });
+            tokens.push(Token { kind, text: &source[range], start: token_start, end: offset, depth });
         }
         match byte {
             b'(' | b'[' | b'{' => depth += 1,
@@ -95,12 +111,21 @@ fn closing_quote(bytes: &[u8], opening: usize) -> usize {
     offset.min(bytes.len())
 }
 
+// === impl Token ===
+
+impl<'a> Token<'a> {
+    /// Returns the token's text, or an empty text if it is a string.
+    pub(crate) fn code(&self) -> &'a str {
+        if self.kind == TokenKind::String { "" } else { self.text }
+    }
+}
+
 // === impl Tag ===
 
 impl<'a> Tag<'a> {
-    /// Returns the text of the token at `index`, or an empty text if it is a string or does not exist.
+    /// Returns the code of the token at `index`, which is empty if there is none.
     pub(crate) fn code(&self, index: usize) -> &'a str {
-        self.tokens.get(index).filter(|token| token.kind != TokenKind::String).map_or("", |token| token.text)
+        self.tokens.get(index).map_or("", Token::code)
     }
 
     /// Returns the token at `index` if it is a string.
@@ -112,5 +137,23 @@ impl<'a> Tag<'a> {
     pub(crate) fn position(&self, code: &str) -> usize {
         let is_match = |index: &usize| self.tokens[*index].depth == 0 && self.code(*index) == code;
         (0..self.tokens.len()).find(is_match).unwrap_or(self.tokens.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_endraw_tag_ends_a_raw_block() {
+        let source = "{% raw %} endraw {{ a }} {# {%- endraw +%} {% set b = 1 %} #}";
+        assert_eq!(tags(source).iter().map(|tag| tag.keyword).collect::<Vec<_>>(), ["raw", "set"]);
+    }
+
+    #[test]
+    fn offsets_stay_within_an_unfinished_template() {
+        let source = "{% raw 'é\\";
+        let string = tags(source)[0].tokens[0];
+        assert_eq!(&source[string.start..string.end], "'é\\");
     }
 }
