@@ -3,6 +3,8 @@
 //! It handles quotes, escapes, comments and all whitespace that HAProxy recognizes. It does not expand `${VARIABLES}`,
 //! because plugins have no environment.
 
+pub use haproxy_lexer::is_blank;
+use haproxy_lexer::{Token, TokenKind, tokens};
 use haptic_plugin_sdk::{File, Position};
 
 /// The words of one line, with quotes and escapes resolved and the comment removed. Reuse it across lines to avoid
@@ -36,18 +38,10 @@ pub enum First<'a> {
 
 /// Returns the first word of a line, without scanning past it.
 pub fn first(text: &[u8]) -> First<'_> {
-    let Some(start) = text.iter().position(|byte| !is_blank(*byte)) else { return First::Nothing };
-    let rest = &text[start..];
-    for (index, byte) in rest.iter().enumerate() {
-        match byte {
-            b'\\' | b'"' | b'\'' => return First::Quoted,
-            _ if ends_word(*byte) => {
-                return if index == 0 { First::Nothing } else { First::Plain(&rest[..index]) };
-            }
-            _ => {}
-        }
-    }
-    First::Plain(rest)
+    let mut word = tokens(text).skip_while(|token| token.kind == TokenKind::Blank);
+    let Some(Token { kind, span }) = word.next() else { return First::Nothing };
+    let is_plain = kind == TokenKind::Text && word.next().is_none_or(|next| next.kind == TokenKind::Blank);
+    if is_plain { First::Plain(&text[span]) } else { First::Quoted }
 }
 
 // === impl Words ===
@@ -59,52 +53,42 @@ impl Words {
         self.line = number;
         self.bytes.clear();
         self.words.clear();
-        let mut index = 0;
-        while let Some(skip) = text[index..].iter().position(|byte| !is_blank(*byte)) {
-            index += skip;
-            if text[index] == b'#' {
+        let mut tokens = tokens(text).skip_while(|token| token.kind == TokenKind::Blank);
+        while let Some(first) = tokens.next() {
+            let column = u32::try_from(first.span.start + 1).unwrap_or(u32::MAX);
+            let start = self.bytes.len();
+            let mut end_in_line = first.span.end;
+            let mut nul = None;
+            for token in std::iter::once(first).chain(tokens.by_ref().take_while(|next| next.kind != TokenKind::Blank))
+            {
+                if token.kind == TokenKind::Escape(0) {
+                    nul.get_or_insert(self.bytes.len());
+                }
+                end_in_line = token.span.end;
+                self.push_decoded(token, text);
+            }
+            // HAProxy stores words as C strings, so a NUL ends the word.
+            let end = nul.unwrap_or(self.bytes.len());
+            if start == end {
                 return;
             }
-            index = self.word(text, index);
-            if self.words.pop_if(|word| word.start == word.end).is_some() || text.get(index) == Some(&b'\r') {
+            self.words.push(Word { column, start, end });
+            if text.get(end_in_line) == Some(&b'\r') {
                 return;
             }
         }
     }
 
-    /// Reads one word and returns its end offset.
-    fn word(&mut self, text: &[u8], first: usize) -> usize {
-        let start = self.bytes.len();
-        let mut quote = None;
-        let mut nul = None;
-        let mut index = first;
-        while let Some(&byte) = text.get(index) {
-            match (byte, quote) {
-                (byte, None) if ends_word(byte) => break,
-                (b'\'' | b'"', None) => quote = Some(byte),
-                (byte, Some(open)) if byte == open => quote = None,
-                (b'\\', None | Some(b'"')) => {
-                    let (decoded, length) = escape(&text[index..], quote.is_some());
-                    if decoded == 0 {
-                        nul.get_or_insert(self.bytes.len());
-                    }
-                    self.bytes.push(decoded);
-                    index += length;
-                    continue;
-                }
-                _ => {
-                    let plain = plain_bytes(&text[index..], quote.is_some());
-                    self.bytes.extend_from_slice(&text[index..index + plain]);
-                    index += plain;
-                    continue;
-                }
-            }
-            index += 1;
+    fn push_decoded(&mut self, Token { kind, span }: Token, line: &[u8]) {
+        match kind {
+            TokenKind::Blank | TokenKind::Quote => {}
+            TokenKind::Escape(byte) => self.bytes.push(byte),
+            // Dropping it is stricter than HAProxy, which keeps it and then fails to recognize the keyword. HAProxy rejects
+            // `\x` without two hexadecimal digits.
+            TokenKind::Backslash
+                if line.get(span.end).is_some_and(|next| next.is_ascii_alphanumeric() && *next != b'x') => {}
+            TokenKind::Backslash | TokenKind::Text | TokenKind::Variable => self.bytes.extend_from_slice(&line[span]),
         }
-        let column = u32::try_from(first + 1).unwrap_or(u32::MAX);
-        // HAProxy stores words as C strings, so a NUL ends the word.
-        self.words.push(Word { column, start, end: nul.unwrap_or(self.bytes.len()) });
-        index
     }
 
     /// Returns the word at the 0-based `index`.
@@ -152,45 +136,6 @@ impl Words {
     pub fn position(&self, index: usize, file: &File) -> Position {
         Position::at(file.path(), self.line, self.column(index))
     }
-}
-
-/// Decodes the escape at the start of `text`, and returns the byte and the length of the escape.
-///
-/// A backslash that starts no escape is literal, although HAProxy rejects `\x` without two hexadecimal digits. A
-/// backslash before any other letter or digit is dropped. That is stricter than HAProxy, which keeps it and then fails
-/// to recognize the keyword.
-fn escape(text: &[u8], quoted: bool) -> (u8, usize) {
-    match text.get(1) {
-        Some(byte @ (b' ' | b'\\' | b'#' | b'\'' | b'"')) => (*byte, 2),
-        Some(b'$') if quoted => (b'$', 2),
-        Some(b't') => (b'\t', 2),
-        Some(b'n') => (b'\n', 2),
-        Some(b'r') => (b'\r', 2),
-        Some(b'x') => hexadecimal(text).map_or((b'\\', 1), |byte| (byte, 4)),
-        Some(byte) if byte.is_ascii_alphanumeric() => (*byte, 2),
-        _ => (b'\\', 1),
-    }
-}
-
-fn hexadecimal(escape: &[u8]) -> Option<u8> {
-    let digits = escape.get(2..4).filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))?;
-    u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
-}
-
-/// Returns the length of the leading run of literal bytes, which is at least 1.
-fn plain_bytes(text: &[u8], quoted: bool) -> usize {
-    let special = |byte: &u8| matches!(byte, b'\'' | b'"' | b'\\') || (!quoted && ends_word(*byte));
-    text.iter().skip(1).position(special).map_or(text.len(), |plain| plain + 1)
-}
-
-/// Returns whether `byte` ends an unquoted word.
-fn ends_word(byte: u8) -> bool {
-    is_blank(byte) || byte == b'#'
-}
-
-/// Returns whether HAProxy treats `byte` as whitespace: C's `isspace`, except for LF, which cannot occur in a line.
-pub fn is_blank(byte: u8) -> bool {
-    matches!(byte, b' ' | b'\t' | 0x0b | 0x0c | b'\r')
 }
 
 #[cfg(test)]

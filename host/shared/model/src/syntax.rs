@@ -1,11 +1,11 @@
 //! The lexical structure of HAProxy's configuration: sections, words and addresses.
 
 use std::{
-    iter::Peekable,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
     ops::{Range, RangeInclusive},
-    str::CharIndices,
 };
+
+use haproxy_lexer::{Token, TokenKind, tokens};
 
 /// A word of a line, without its quotes and with its variables expanded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -82,24 +82,19 @@ pub fn texts(words: &[Word]) -> Vec<&str> {
 pub fn expanded_words(line: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Vec<Word> {
     let mut words = Vec::new();
     let mut word = Word::default();
-    let mut quote = None;
-    let mut characters = line.char_indices().peekable();
-    while let Some((offset, character)) = characters.next() {
-        match (character, quote) {
-            ('#', None) => break,
-            (' ' | '\t' | '\r' | '\n', None) => {
+    for Token { kind, span } in tokens(line.as_bytes()) {
+        let written = &line[span.clone()];
+        match kind {
+            TokenKind::Blank => {
                 words.push(std::mem::take(&mut word));
-                word.span.start = offset + 1;
+                word.span.start = span.end;
             }
-            ('"' | '\'', None) => quote = Some(character),
-            _ if quote == Some(character) => quote = None,
-            ('\\', None | Some('"')) => {
-                // Any other sequence keeps its backslash, and so is not mistaken for a plain word.
-                let escaped = characters.next_if(|(_, next)| " #\\\"'$".contains(*next));
-                word.text.push(escaped.map_or('\\', |(_, next)| next));
-            }
-            ('$', Some('"')) => {
-                let (value, is_list) = expand(&mut characters, lookup);
+            TokenKind::Quote => {}
+            TokenKind::Escape(byte) if written.as_bytes() == [b'\\', byte] => word.text.push(byte.into()),
+            // Any other sequence keeps its backslash, and so is not mistaken for a plain word.
+            TokenKind::Escape(_) | TokenKind::Backslash | TokenKind::Text => word.text.push_str(written),
+            TokenKind::Variable => {
+                let (value, is_list) = expand(written, lookup);
                 for character in value.chars() {
                     if is_list && character.is_ascii_whitespace() {
                         words.push(Word { text: std::mem::take(&mut word.text), span: word.span.clone() });
@@ -108,24 +103,18 @@ pub fn expanded_words(line: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Ve
                     }
                 }
             }
-            _ => word.text.push(character),
         }
-        word.span.end = characters.peek().map_or(line.len(), |(next, _)| *next);
+        word.span.end = span.end;
     }
     words.push(word);
     words.retain(|word| !word.text.is_empty());
     words
 }
 
-/// Reads `NAME`, `{NAME}`, `{NAME-default}` or `{NAME[*]}`. Returns the value, and whether it is split into words.
-fn expand(characters: &mut Peekable<CharIndices<'_>>, lookup: &dyn Fn(&str) -> Option<String>) -> (String, bool) {
-    let reference: String = if characters.next_if(|(_, next)| *next == '{').is_some() {
-        characters.map(|(_, next)| next).take_while(|next| *next != '}').collect()
-    } else {
-        let name = std::iter::from_fn(|| characters.next_if(|(_, next)| next.is_ascii_alphanumeric() || *next == '_'));
-        name.map(|(_, next)| next).collect()
-    };
-    let (name, default) = reference.split_once('-').unwrap_or((&reference, ""));
+/// Returns the value of `$NAME`, `${NAME}`, `${NAME-default}` or `${NAME[*]}`, and whether it is split into words.
+fn expand(variable: &str, lookup: &dyn Fn(&str) -> Option<String>) -> (String, bool) {
+    let reference = variable.strip_prefix("${").map_or(&variable[1..], |braced| braced.trim_end_matches('}'));
+    let (name, default) = reference.split_once('-').unwrap_or((reference, ""));
     let list = name.strip_suffix("[*]");
     (lookup(list.unwrap_or(name)).unwrap_or_else(|| default.to_owned()), list.is_some())
 }
