@@ -3,9 +3,8 @@
 mod groups;
 mod position;
 
-use haptic_plugin_sdk::FilterError;
 use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, TableFormat, text};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Map, Value, json, value::RawValue};
 use translation::{Finding, Query, Reason, Stop, Translation, decode};
 
@@ -26,31 +25,20 @@ pub(crate) struct RouteInput {
 #[derive(Clone, Copy, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Encoder {
-    normalize_paths: bool,
-    support: Support,
-    format: TableFormat,
+    pub(crate) normalize_paths: bool,
+    pub(crate) support: Support,
+    pub(crate) format: TableFormat,
 }
-
-/// The input of the second edition: a route, and the fields of an [`Encoder`].
-#[derive(Deserialize)]
-struct Declaration(Box<RawValue>, bool, Support, #[serde(default)] TableFormat);
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Support {
+pub(crate) enum Support {
     /// The library `base` looks up only the name of a backend.
     Backends,
     /// The library `routing` applies filters, tests and weights.
     Filters,
     /// The library `annotations` applies policies and regex paths.
     Policies,
-}
-
-#[derive(Serialize)]
-pub(crate) struct Declared {
-    /// The entries of the route, or after a problem those that close it. `None` if its requests are unknown.
-    route: Option<RouteEntries>,
-    problem: Option<String>,
 }
 
 /// Returns the map entries of a route, or those that close it.
@@ -68,16 +56,7 @@ pub(crate) fn declare(translation: &mut Translation, input: RouteInput) -> trans
     }
 }
 
-pub(crate) fn declare_route(declaration: &str) -> Result<Declared, FilterError> {
-    let Declaration(route, normalize_paths, support, format) = decode(declaration)?;
-    let encode = |mut route| Encoder { normalize_paths, support, format }.entries(&mut route);
-    Ok(match parse(route.get()).and_then(encode) {
-        Ok(entries) => Declared { route: Some(entries), problem: None },
-        Err(problem) => Declared { route: closed(route.get()).and_then(encode).ok(), problem: Some(problem) },
-    })
-}
-
-fn parse(route: &str) -> Result<Route, String> {
+pub(crate) fn parse(route: &str) -> Result<Route, String> {
     serde_json::from_str(route).map_err(|error| {
         let message = error.to_string();
         let message = message.rsplit_once(" at line ").map_or(&*message, |(start, _)| start);
@@ -89,7 +68,7 @@ fn parse(route: &str) -> Result<Route, String> {
 }
 
 /// Returns the route that responds with 403 in the place of an invalid one.
-fn closed(route: &str) -> Result<Route, String> {
+pub(crate) fn closed(route: &str) -> Result<Route, String> {
     let mut closed: Map<String, Value> = decode(route).map_err(|error| error.to_string())?;
     closed.retain(|field, _| ["name", "hosts", "listener", "match", "claimed", "yields"].contains(&field.as_str()));
     closed.insert("targets".to_owned(), json!([{ "backend": CLOSED_BACKEND }]));
@@ -161,7 +140,7 @@ impl Encoder {
         Ok(declared.unwrap_or(Err("it has no result".to_owned())))
     }
 
-    fn entries(self, route: &mut Route) -> Result<RouteEntries, String> {
+    pub(crate) fn entries(self, route: &mut Route) -> Result<RouteEntries, String> {
         route.format = self.format;
         route.apply_checks()?;
         if self.support != Support::Policies && (route.needs_policy_rules() || route.matching.has_pattern()) {

@@ -6,7 +6,7 @@ pub(crate) mod backend;
 pub(crate) mod canary;
 pub(crate) mod certificates;
 pub(crate) mod declarations;
-mod facts;
+pub(crate) mod facts;
 pub(crate) mod guards;
 mod headers;
 mod marks;

@@ -10,6 +10,7 @@ mod finding;
 mod lookups;
 mod objects;
 pub mod policies;
+mod second_edition;
 pub mod testing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,11 +32,11 @@ pub struct Translation {
     calls: Vec<calls::Call>,
     /// The findings so far.
     findings: Vec<Finding>,
-    /// Whether the caller is the macro of the second edition, whose private templates users may replace.
-    has_overrides: bool,
+    /// Whether the second edition of the libraries has called the filter.
+    is_second_edition: bool,
 }
 
-/// The value of a translating filter. The second edition passes it as a list.
+/// The value of a translating filter, as a map or as a list.
 #[derive(Deserialize)]
 struct TranslationRequest<I> {
     input: I,
@@ -76,7 +77,8 @@ pub fn translating<I: DeserializeOwned, O: Serialize>(
     text: &str,
 ) -> std::result::Result<String, FilterError> {
     let TranslationRequest { input, found } = decode(text)?;
-    let mut translation = Translation { has_overrides: text.starts_with('['), ..Translation::with_results(found) };
+    let mut translation =
+        Translation { is_second_edition: second_edition::is_caller(text), ..Translation::with_results(found) };
     let result = function(&mut translation, input);
     if !translation.missing.is_empty() {
         return encode(&Response::<O>::Incomplete { lookups: translation.missing.into_values().collect() });

@@ -166,15 +166,6 @@ impl Translation {
         }
     }
 
-    /// Returns whether an override lacks a feature, because no template whose name starts with `name` matches.
-    pub fn is_overridden(&mut self, name: &str, pattern: &str) -> Result<bool> {
-        if !self.has_overrides {
-            return Ok(false);
-        }
-        let matching: Vec<String> = self.get(Query::new("templates", pattern, json!([])))?;
-        Ok(!matching.iter().any(|template| template.starts_with(name)))
-    }
-
     /// Stops the attempt if a lookup is missing, because the next steps must not run on a guess.
     pub fn wait(&self) -> Result<()> {
         if self.missing.is_empty() { Ok(()) } else { Err(Stop::Waiting) }

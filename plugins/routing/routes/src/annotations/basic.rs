@@ -44,8 +44,6 @@ pub(crate) struct Basic {
     pub(crate) timeouts: Vec<(&'static str, String)>,
     pub(crate) has_check: bool,
     pub(crate) warnings: Vec<Finding>,
-    /// Always null. The second edition reads it.
-    error: (),
     /// The hint for the error.
     pub(crate) hint: &'static str,
 }
@@ -62,10 +60,6 @@ pub(crate) fn is_basic(key: &str) -> bool {
 /// Returns the option for a field of `state.policy`.
 pub(crate) fn field_option(field: &str) -> Option<&'static str> {
     POLICY.iter().find(|(known, ..)| *known == field).map(|(_, option, _)| *option)
-}
-
-pub(crate) fn read(annotations: OptionMap) -> Basic {
-    parse(&annotations)
 }
 
 pub(crate) fn parse(annotations: &OptionMap) -> Basic {

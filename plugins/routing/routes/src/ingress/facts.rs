@@ -23,10 +23,10 @@ pub(super) enum Fact {
 
 /// The facts about one host, the oldest first.
 #[derive(Clone, Default, Deserialize)]
-pub(super) struct HostFacts(Vec<Fact>);
+pub(crate) struct HostFacts(Vec<Fact>);
 
 /// The hosts of one namespace.
-pub(super) struct Hosts<'a> {
+pub(crate) struct Hosts<'a> {
     pub(super) namespace: &'a str,
     /// The facts that the template has passed with the input.
     known: BTreeMap<&'a str, HostFacts>,
@@ -102,7 +102,7 @@ impl HostFacts {
 
 impl<'a> Hosts<'a> {
     /// Creates the view. `of_rules` has the facts for each rule of `spec`, or nothing.
-    pub(super) fn new(namespace: &'a str, spec: &'a Spec, of_rules: Vec<HostFacts>) -> Self {
+    pub(crate) fn new(namespace: &'a str, spec: &'a Spec, of_rules: Vec<HostFacts>) -> Self {
         Self { namespace, known: spec.hosts().zip(of_rules).collect() }
     }
 

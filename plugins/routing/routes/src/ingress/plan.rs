@@ -15,10 +15,9 @@ use super::{
     backend::Variant,
     canary,
     certificates::Borrowed,
-    facts::{HostFacts, Hosts},
+    facts::Hosts,
     marks::Marks,
     paths::{self, IngressPath},
-    sharing,
     summary::Summary,
     target::TargetSettings,
 };
@@ -26,20 +25,7 @@ use crate::options::{OptionMap, Options};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct PlanInput {
-    metadata: Metadata,
-    spec: Option<Spec>,
-    /// The facts about the host of each rule.
-    facts: Option<Vec<HostFacts>>,
-    /// Whether other namespaces may have the same hosts.
-    shares_hosts: bool,
-    /// What only an Ingress with options needs.
-    context: Option<Context>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Context {
+pub(crate) struct Context {
     pub(super) summary: Option<Summary>,
     /// The results of the basic annotations. In the second edition, they may come from overrides.
     pub(super) is_closed: bool,
@@ -57,18 +43,18 @@ pub(super) struct Context {
 pub(crate) struct Plan {
     pub(super) paths: Vec<PlannedPath>,
     /// `None` for a plain Ingress.
-    pub(super) annotated: Option<Annotated>,
+    pub(crate) annotated: Option<Annotated>,
 }
 
 /// What the paths of an Ingress with options refer to, and its other routes.
 #[derive(Default, Serialize)]
-pub(super) struct Annotated {
+pub(crate) struct Annotated {
     pub(super) targets: Vec<Target>,
     pub(super) variants: Vec<Variant>,
     /// The complete arguments of `declare_route`.
     pub(super) routes: Vec<Value>,
     /// The aliases and redirecting names, each with the host whose certificate it needs.
-    pub(super) extra_hosts: BTreeMap<String, String>,
+    pub(crate) extra_hosts: BTreeMap<String, String>,
     pub(super) borrowed_certificates: Vec<Borrowed>,
 }
 
@@ -119,24 +105,7 @@ pub(super) struct PathTarget {
     pub(super) options: Option<Options>,
 }
 
-pub(crate) fn translate(translation: &mut Translation, input: PlanInput) -> Result<Plan> {
-    let PlanInput { metadata, spec, facts, shares_hosts, context } = input;
-    let spec = spec.unwrap_or_default();
-    let hosts = Hosts::new(&metadata.namespace, &spec, facts.unwrap_or_default());
-    let is_canary = context.as_ref().is_some_and(|context| context.is_canary(&hosts));
-    let plan = build(translation, &metadata, &spec, &hosts, context, shares_hosts)?;
-    if shares_hosts && !is_canary {
-        sharing::publish(
-            translation,
-            &metadata,
-            &spec,
-            plan.annotated.iter().flat_map(|annotated| annotated.extra_hosts.keys()),
-        );
-    }
-    Ok(plan)
-}
-
-pub(super) fn build(
+pub(crate) fn build(
     translation: &mut Translation,
     metadata: &Metadata,
     spec: &Spec,
@@ -168,7 +137,7 @@ impl Context {
             .unwrap_or_default()
     }
 
-    fn is_canary(&self, hosts: &Hosts<'_>) -> bool {
+    pub(crate) fn is_canary(&self, hosts: &Hosts<'_>) -> bool {
         self.has_options(hosts) && self.summary.as_ref().is_some_and(Summary::is_canary)
     }
 

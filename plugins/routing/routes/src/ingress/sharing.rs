@@ -51,7 +51,7 @@ pub(crate) fn offer(
 
 /// Emits each path under the key `DOMAIN, LABEL, SEGMENT…, /`, and the keys above and below the Ingress's paths. An
 /// Ingress then reads only those, so that a host can have many tenants.
-pub(super) fn publish<'a>(
+pub(crate) fn publish<'a>(
     translation: &mut Translation,
     metadata: &Metadata,
     spec: &'a Spec,
