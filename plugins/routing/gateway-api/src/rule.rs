@@ -172,7 +172,7 @@ impl Translator<'_, '_> {
                 Some(0) => {}
                 weight @ Some(..=Target::MAX_WEIGHT) => {
                     for target in &mut targets {
-                        target.backend = backend.clone();
+                        target.backend.clone_from(&backend);
                         target.weight = weight;
                     }
                     by_backend.push(targets);

@@ -41,8 +41,8 @@ pub(crate) fn filters(given: &Options, applies: impl Fn(&str) -> bool, settings:
 /// Gives `default_annotations` the HTTPS redirect of a Gateway or Ingress, so that its login never uses plain HTTP there.
 pub(crate) fn share_transport(default: &mut Filters, inner: &Filters) {
     default.https = inner.https;
-    default.https_port = inner.https_port.clone();
-    default.hsts = inner.hsts.clone();
+    default.https_port.clone_from(&inner.https_port);
+    default.hsts.clone_from(&inner.hsts);
 }
 
 /// Gives a level the CORS of `source`. It answers preflights only before a login, and otherwise leaves them to the route.

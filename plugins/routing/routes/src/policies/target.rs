@@ -226,7 +226,7 @@ fn remove_conflicts(
                 .limited
                 .extend(header.into_iter().chain(trust).map(|field| format!("spec.{field} of a RoutePolicy, {cause}")));
         } else {
-            address_header = options.client_address_header.clone();
+            address_header.clone_from(&options.client_address_header);
             proxies = own_proxies;
         }
         if index < parents {

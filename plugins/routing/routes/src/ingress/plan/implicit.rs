@@ -31,8 +31,8 @@ pub(super) fn slash_redirect(name: &str, hosts: &[String], stem: &str, of_path: 
     let text = format!("{}/$is_args$args", stem.replace('$', "$$"));
     let policy = Policy { rules: vec![Rule::Return { status: 301, text }], ..Policy::default() };
     let mut target = Target { policy, guard: of_path.restricts_access(), ..Target::new(NO_BACKEND) };
-    target.filters.hsts = of_path.filters.hsts.clone();
-    target.filters.nginx = of_path.filters.nginx.clone();
+    target.filters.hsts.clone_from(&of_path.filters.hsts);
+    target.filters.nginx.clone_from(&of_path.filters.nginx);
     // An exact path would win over the prefixes of other Ingresses. This is a prefix without the paths below it.
     let below = [text::normalize_path(stem), stem.to_owned()].map(|stem| format!("path-prefix.map{stem}/"));
     json!({ "name": name, "hosts": hosts, "match": { "path": stem }, "claimed": below, "targets": [target], "yields": true })
