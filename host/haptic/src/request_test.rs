@@ -21,7 +21,8 @@ use clap::Subcommand;
 use haptic_haproxy::config_check::{ConfigCheckSeverity, ConfigChecker, Sandbox, SandboxSpec};
 use haptic_model::Rendered;
 use haptic_pipeline::{
-    config_check::{Cancellation, ConfigCheckBudget},
+    config::ConfigCheckBudget,
+    config_check::Cancellation,
     validation_tests::request::{Exchange, RequestRunner, RunError, Scenario},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};

@@ -23,8 +23,8 @@ use haptic_haproxy::{
 };
 use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity, traits::Now};
 use haptic_pipeline::{
-    config::{self, Candidate, ConfigObjects},
-    config_check::{Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckers},
+    config::{self, Candidate, ConfigCheckBudget, ConfigObjects},
+    config_check::{Cancellation, ConfigCheck, ConfigCheckers},
     execute::Pipeline,
     http::{ContentReview, HttpSources},
     plugin_loader::PluginLoader,

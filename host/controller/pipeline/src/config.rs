@@ -3,6 +3,7 @@
 //! missing or has the wrong revision, there is no candidate and the last good configuration stays active.
 
 mod basic;
+mod check_budget;
 mod edition;
 mod layers;
 mod locate;
@@ -19,6 +20,7 @@ use std::{
     sync::Arc,
 };
 
+pub use check_budget::ConfigCheckBudget;
 pub use edition::{EngineUse, INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override};
 use haptic_api::{
     HAProxyPlugin, HAProxyTemplateConfig, HAProxyTemplateLibrary, LeaderElection, ValidationTest, Validator,

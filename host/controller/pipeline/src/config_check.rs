@@ -13,6 +13,8 @@ use haptic_haproxy::{
 };
 use haptic_model::{FileSet, MinorVersion, Reason, ReasonCode};
 
+use crate::config::ConfigCheckBudget;
+
 /// A guard that cancels the running configuration check when dropped.
 #[derive(Default)]
 pub struct CancelOnDrop(Cancellation);
@@ -35,16 +37,6 @@ pub struct ConfigCheckRequest {
     /// The major and minor version of HAProxy to run.
     pub haproxy: MinorVersion,
     pub budget: ConfigCheckBudget,
-}
-
-/// The resource limits of one configuration check, from `spec.renderGate`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ConfigCheckBudget {
-    /// Limit on both elapsed time, excluding time spent waiting for a CPU, and CPU time in whole seconds. Default: 10
-    /// s, plus 1 ms per certificate.
-    pub time: Duration,
-    /// Address space limit in bytes. Default: 2 GiB.
-    pub memory: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,20 +113,6 @@ impl ConfigCheck for ConfigCheckers {
             Some(EngineFailure::new(EnginePart::Module, reason))
         };
         self.engine_failure.get_or_init(|| self.by_version.values().find_map(probe)).clone()
-    }
-}
-
-// === impl ConfigCheckBudget ===
-
-impl ConfigCheckBudget {
-    pub fn limits(self) -> ConfigCheckLimits {
-        ConfigCheckLimits { wall: self.time, cpu: self.time, memory_bytes: self.memory, ..ConfigCheckLimits::STANDARD }
-    }
-}
-
-impl Default for ConfigCheckBudget {
-    fn default() -> Self {
-        Self { time: ConfigCheckLimits::STANDARD.wall, memory: ConfigCheckLimits::STANDARD.memory_bytes }
     }
 }
 

@@ -23,7 +23,8 @@ use crate::{
         traps::{Suspects, causes_of_failure},
         validators::ValidatedOutput,
     },
-    config_check::{Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult},
+    config::ConfigCheckBudget,
+    config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult},
     quarantine::{Exclusions, RejectedUnit},
     routes::{self, ExcludedRoutes, RouteFile, RouteLine, RouteLister},
 };

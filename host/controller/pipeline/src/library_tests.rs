@@ -21,17 +21,8 @@ use serde_json::{Value, json};
 use crate::{
     config::{Candidate, ConfigObjects},
     plugin_loader::PluginLoader,
-    testing::{passing_gate, raw},
+    testing::{LOADER, raw},
 };
-
-/// A loader with the built-in plugins.
-pub(crate) static LOADER: LazyLock<PluginLoader> = LazyLock::new(|| {
-    let plugins = modules::builtin_plugins();
-    let modules = plugins.iter().map(|plugin| (plugin.name.to_owned(), plugin.module.into()));
-    let images = plugins.iter().map(|plugin| EmbeddedModule { module: plugin.module, image: plugin.image });
-    let host = PluginHost::new(None).unwrap().with_embedded(images.collect());
-    PluginLoader::new(Arc::new(host), modules.collect(), passing_gate().loader.modules().clone())
-});
 
 /// The `spec` of a configuration.
 struct Fixture(Value);

@@ -9,6 +9,7 @@ mod unpack;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
+pub use builtin::ROUTES_PLUGIN;
 use bytes::Bytes;
 pub use data::DataState;
 use haptic_api as api;

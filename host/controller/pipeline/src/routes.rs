@@ -33,10 +33,8 @@ pub(crate) use self::{
 use crate::{
     builtin::{BuiltinError, BuiltinPlugin},
     lookups::Lookups,
+    plugin_loader::{PluginLoader, ROUTES_PLUGIN},
 };
-
-/// The built-in plugin that reads the maps.
-pub(crate) const PLUGIN: &str = "explain";
 
 /// Builds the route lists of a sequence of renders.
 pub struct RouteLister {
@@ -49,7 +47,12 @@ pub struct RouteLister {
 }
 
 impl RouteLister {
-    pub(crate) fn new(plugin: BuiltinPlugin, options: RouteListOptions) -> Self {
+    /// Creates a lister whose plugin is compiled on its first use.
+    pub fn new(loader: &PluginLoader, options: RouteListOptions) -> Self {
+        Self::with_plugin(loader.builtin(ROUTES_PLUGIN), options)
+    }
+
+    fn with_plugin(plugin: BuiltinPlugin, options: RouteListOptions) -> Self {
         Self {
             plugin,
             options,
@@ -62,7 +65,7 @@ impl RouteLister {
     /// Returns a lister if one of the validators reads the list.
     pub(crate) fn for_validators(validators: &dyn OutputValidators) -> Option<Self> {
         let filters = validators.route_filters()?;
-        Some(Self::new(BuiltinPlugin::lazy(PLUGIN, || Ok(filters)), validators.route_options()))
+        Some(Self::with_plugin(BuiltinPlugin::lazy(ROUTES_PLUGIN, || Ok(filters)), validators.route_options()))
     }
 
     /// Lists the routes of a render of `snapshot`. This blocks.

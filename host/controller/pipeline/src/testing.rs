@@ -3,7 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
@@ -12,9 +12,10 @@ use haptic_model::{
     Rendered, SectionKind, SectionRecord, SourceLocation, SourceMap,
 };
 use haptic_plugin_fetch::{FetchBackoff, Fetcher, Limits, Modules, Transport};
-use haptic_plugin_host::{PluginHost, PluginSet};
+use haptic_plugin_host::{EmbeddedModule, PluginHost, PluginSet};
 use haptic_render::{Memo, Renderer};
 use haptic_store::{RawObject, Store};
+use haptic_test_support::modules;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -28,6 +29,15 @@ use crate::{
     load_gate::LoadContext,
     plugin_loader::PluginLoader,
 };
+
+/// A loader with the built-in plugins.
+pub static LOADER: LazyLock<PluginLoader> = LazyLock::new(|| {
+    let plugins = modules::builtin_plugins();
+    let modules = plugins.iter().map(|plugin| (plugin.name.to_owned(), plugin.module.into()));
+    let images = plugins.iter().map(|plugin| EmbeddedModule { module: plugin.module, image: plugin.image });
+    let host = PluginHost::new(None).unwrap().with_embedded(images.collect());
+    PluginLoader::new(Arc::new(host), modules.collect(), passing_gate().loader.modules().clone())
+});
 
 /// Compiles a configuration that has the main template `text`, watches Services and has no plugins.
 pub fn compile(text: &str) -> CompiledConfig {

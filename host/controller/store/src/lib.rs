@@ -9,6 +9,7 @@
 //! ```
 
 mod bodies;
+mod config_findings;
 mod directory;
 mod field_lines;
 mod http;
@@ -25,6 +26,7 @@ pub mod strings;
 mod yaml;
 
 pub use bodies::{BodyReader, UnreadableBody};
+pub use config_findings::{config_error, config_warning};
 pub use directory::{
     DirectorySource, LIBRARY_MANIFEST, Notified, OpenDirectoryError, RawObjects, SKIP_MARKER, Scan, VALUES_FILE,
     WatchDirectoryError, Watcher, library_manifest, manifest_text, parse_manifest, template_file,

@@ -67,7 +67,11 @@ impl Example {
         let routes = match routes {
             Some(RouteListVersion::V1) => {
                 let options = RouteListOptions { annotations: vec!["*".to_owned()], ..RouteListOptions::default() };
-                Some(plugin_loader()?.route_lister(options).list(&rendered, &snapshot, &prepared.renderer)?)
+                Some(haptic_pipeline::routes::RouteLister::new(&plugin_loader()?, options).list(
+                    &rendered,
+                    &snapshot,
+                    &prepared.renderer,
+                )?)
             }
             None => None,
         };

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use haptic_api::{FieldError, FileTemplate, HAProxyTemplateLibrarySpec, LibraryEdition};
 use haptic_haproxy::engine::{EngineFailure, INTERFACE, NEWEST_INTERFACE};
 use haptic_model::Finding;
-use haptic_store::RawObject;
+use haptic_store::{RawObject, config_error, config_warning};
 
 pub use self::{
     engine::EngineUse,
@@ -28,7 +28,6 @@ use self::{
     own::{Need, OwnLayer, path},
 };
 pub(super) use self::{plain_rules::remove_plain_rules, v1::limit_tables, v2::mark_newer_keys};
-use super::{merge::located, unused::warning};
 use crate::bundled::{BundledLibrary, Library, unchanged};
 
 /// The annotation with which a copy of a current library names its edition.
@@ -82,7 +81,7 @@ fn select_edition(
     if edition > needed {
         let summary =
             format!("spec.templating.libraryEdition is {}, but edition {} is needed", edition.name(), needed.name());
-        return Err(needs.iter().map(|need| located(need.layer, need.describe(&summary))).collect());
+        return Err(needs.iter().map(|need| config_error(need.layer, need.describe(&summary))).collect());
     }
     if edition < needed {
         let cause = "spec.templating.libraryEdition names it".to_owned();
@@ -95,11 +94,11 @@ fn select_edition(
     }
     if let Some(obstacle) = obstacle_to_older(&layers, &current) {
         let summary = format!("{obstacle}, but {} is needed", edition.name());
-        return Err(needs.iter().map(|need| located(need.layer, need.describe(&summary))).collect());
+        return Err(needs.iter().map(|need| config_error(need.layer, need.describe(&summary))).collect());
     }
     let summary =
         format!("the bundled libraries of edition {} are in use, which get only security fixes", edition.name());
-    let warnings = needs.iter().map(|need| warning(need.layer, need.describe(&summary))).collect();
+    let warnings = needs.iter().map(|need| config_warning(need.layer, need.describe(&summary))).collect();
     Ok(Selection { edition, libraries: in_edition(libraries, edition), warnings, engine: None })
 }
 
@@ -131,7 +130,7 @@ fn select_rules(
     if let Some(obstacle) = obstacles_to_interfaces.get(&usual_interface) {
         let summary =
             format!("{obstacle}, but the rules for interface {usual_interface} of the request engine are needed");
-        return Err(needs.iter().map(|need| located(need.layer, need.describe(&summary))).collect());
+        return Err(needs.iter().map(|need| config_error(need.layer, need.describe(&summary))).collect());
     }
     let obstacle_to_second_edition = named
         .map(|named| format!("spec.templating.libraryEdition is {}", named.name()))
@@ -149,7 +148,7 @@ fn select_rules(
         let summary = format!(
             "the rules for interface {usual_interface} of the request engine are in use, which get only security fixes"
         );
-        warnings.extend(needs.iter().map(|need| warning(need.layer, need.describe(&summary))));
+        warnings.extend(needs.iter().map(|need| config_warning(need.layer, need.describe(&summary))));
         // An override that selects an older interface has the warning above.
         let has_warning = |name: &str| interfaces.last_with_text(name) == Some(usual_interface);
         warnings.extend(layers.iter().flat_map(|layer| private_overrides(layer, current, &has_warning)));
@@ -234,7 +233,7 @@ fn private_overrides(layer: &OwnLayer<'_>, current: &[&Library], has_warning: &d
         let (owner, _) = current.iter().find(|(_, library)| library.spec.template_snippets.contains_key(name))?;
         let message = format!("`{name}` replaces a private snippet of the library {}", owner.name);
         let hint = Some("it may change in any release; `haptic docs reference/snippets` lists the public ones".into());
-        Some(warning(layer.raw, FieldError { path: path(&["templateSnippets", name]), message, hint }))
+        Some(config_warning(layer.raw, FieldError { path: path(&["templateSnippets", name]), message, hint }))
     });
     warnings.collect()
 }

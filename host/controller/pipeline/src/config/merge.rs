@@ -8,20 +8,19 @@ use haptic_api::{
 };
 use haptic_model::{Finding, FindingCode, Severity};
 use haptic_render::{FileTemplate, MapTemplate, RawText, Template, TemplateSet};
-use haptic_store::RawObject;
+use haptic_store::{RawObject, config_error};
 use serde_json::{Map, Value};
 
 use crate::{
     config::{
-        AddressList, Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, PipelineSettings, Reporting,
-        TemplateSources, edition,
+        AddressList, Candidate, ClusterSettings, ConfigCheckBudget, GLOBAL_TEST, NamedPlugin, Pacing, PipelineSettings,
+        Reporting, TemplateSources, edition,
         layers::{Layers, setting_path, value_at},
         own_keys::OwnKeys,
         pod,
         unused::Uses,
         write_access::write_access,
     },
-    config_check::ConfigCheckBudget,
     http::HttpSources,
 };
 
@@ -70,17 +69,6 @@ fn invalid_settings(raw: &RawObject, spec: &HAProxyTemplateConfigSpec) -> Vec<Fi
     problems.into_iter().flatten().map(finding).collect()
 }
 
-pub(super) fn located(raw: &RawObject, error: FieldError) -> Finding {
-    let position = raw.manifest.as_ref().and_then(|manifest| manifest.position(&error.path));
-    let (line, column) = position.map_or((raw.source.line, 0), |at| (at.line, at.column));
-    let finding = Finding::error(FindingCode::ConfigInvalid, error.message).about(Some(raw.reference()));
-    let finding = match haptic_store::template_file(raw, &error.path) {
-        Some(file) => finding.at(file, 1, 0),
-        None => finding.at(raw.source.file.clone(), line, column),
-    };
-    Finding { hint: error.hint, ..finding }
-}
-
 /// An object that contributes templates.
 struct Layer<'a> {
     raw: &'a Arc<RawObject>,
@@ -103,9 +91,9 @@ pub(super) fn candidate(
         let spec = library.spec;
         authors.add_library(&raw, &spec);
         let layer = Layer::from_raw(&raw);
-        merged
-            .findings
-            .extend(settings::check_schemas(&spec.extra_context_schema).into_iter().map(|error| located(&raw, error)));
+        merged.findings.extend(
+            settings::check_schemas(&spec.extra_context_schema).into_iter().map(|error| config_error(&raw, error)),
+        );
         schemas.extend(spec.extra_context_schema);
         merged.config(&layer, spec.haproxy_config);
         merged.templates(&layer, spec.template_snippets, spec.ssl_certificates, spec.crt_lists);
@@ -124,7 +112,7 @@ pub(super) fn candidate(
         let path = vec![Step::Field("spec".to_owned()), Step::Field("httpSources".to_owned()), Step::Item(index)];
         let message = format!("spec.httpSources[{index}].{message}");
         let hint = Some("correct the entry".to_owned());
-        vec![located(raw, FieldError { path, message, hint })]
+        vec![config_error(raw, FieldError { path, message, hint })]
     })?;
     let layer = Layer::from_raw(raw);
     merged.config(&layer, spec.haproxy_config);
@@ -145,7 +133,7 @@ pub(super) fn candidate(
     for error in settings::check(&schemas, &merged.extra_context) {
         // The last layer that has the value is the one to correct.
         let layer = layers.iter().chain([raw]).rfind(|layer| value_at(layer, &error.path).is_some());
-        merged.findings.push(located(layer.unwrap_or(raw), error));
+        merged.findings.push(config_error(layer.unwrap_or(raw), error));
     }
     let Some(config_template) = merged.config.take() else {
         let finding = Finding::error(

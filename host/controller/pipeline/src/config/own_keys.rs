@@ -11,12 +11,12 @@ use haptic_render::{
     Template,
     usage::{ALL_SETTINGS, Usage},
 };
+use haptic_store::config_error;
 use serde_json::{Map, Value};
 
 use super::{
     TemplateSources,
     layers::{Layers, setting_path},
-    merge::located,
     merge_values,
 };
 
@@ -75,7 +75,7 @@ impl<'a> OwnKeys<'a> {
         for name in &keys.names {
             let Some((raw, _)) = layers.own.last_with(&setting_path(name)) else { continue };
             let errors = settings::check(&only(&layers.own.schemas, name), &layers.own.settings);
-            keys.findings.extend(errors.into_iter().map(|error| located(raw, error)));
+            keys.findings.extend(errors.into_iter().map(|error| config_error(raw, error)));
         }
         let is_copy = |template: &Template| keys.names.iter().all(|name| keys.copies_library(template, name, sources));
         let rewritten =
@@ -120,7 +120,7 @@ impl<'a> OwnKeys<'a> {
             violation.message
         );
         let hint = Some("rename your key; if the value is meant for the libraries, correct it".to_owned());
-        let finding = located(raw, FieldError { path: violation.path, message, hint });
+        let finding = config_error(raw, FieldError { path: violation.path, message, hint });
         self.findings.push(Finding { severity: Severity::Warning, ..finding });
     }
 

@@ -6,10 +6,10 @@ use haptic_api::{
     FieldError, HAProxyTemplateConfigSpec, HAProxyTemplateLibrarySpec, LibraryEdition, Requirements, yaml::Step,
 };
 use haptic_model::{Finding, SourceLocation};
-use haptic_store::RawObject;
+use haptic_store::{RawObject, config_error};
 use serde_json::json;
 
-use super::{NamedPlugin, merge::located};
+use super::NamedPlugin;
 use crate::bundled::{BundledLibrary, Library};
 
 /// The resolver for `spec.requires` and `spec.recommends`.
@@ -87,7 +87,7 @@ fn missing(library: &RawObject, field: &str, name: &str) -> Finding {
         message: format!("spec.{field} names the library `{name}`, which is missing"),
         hint: Some(format!("add it to libraryRefs, or use a bundled library: {}", BundledLibrary::names())),
     };
-    located(library, error)
+    config_error(library, error)
 }
 
 /// Returns a built-in plugin. Its errors point to the `library` that requires it.

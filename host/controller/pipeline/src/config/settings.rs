@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use haptic_api::WatchedResource;
 
-use crate::{config::BUNDLED_LIBRARIES, config_check::ConfigCheckBudget};
+use crate::config::{BUNDLED_LIBRARIES, ConfigCheckBudget};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PipelineSettings {

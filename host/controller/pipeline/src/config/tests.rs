@@ -3,8 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    config::{ConfigObjects, Pacing, PipelineSettings},
-    config_check::ConfigCheckBudget,
+    config::{ConfigCheckBudget, ConfigObjects, Pacing, PipelineSettings},
     testing::raw,
 };
 

@@ -5,13 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use haptic_api::{FieldError, WatchedResource, nearest};
 use haptic_model::{Finding, Severity};
 use haptic_render::{Template, usage::Usage};
-use haptic_store::RawObject;
+use haptic_store::{RawObject, config_warning};
 use serde_json::Value;
 
 use super::{
     BUNDLED_LIBRARIES, TemplateSources,
     layers::{Layers, setting_path, value_at},
-    merge::located,
 };
 
 /// The settings that the Helm chart sets, whichever libraries are loaded.
@@ -77,7 +76,7 @@ impl<'a> Uses<'a> {
                 (None, None) if is_library(raw) => continue,
                 (None, None) => (problem, "correct the name, or remove the setting".to_owned()),
             };
-            findings.push(warning(raw, FieldError { path, message, hint: Some(hint) }));
+            findings.push(config_warning(raw, FieldError { path, message, hint: Some(hint) }));
         }
         findings
     }
@@ -114,7 +113,7 @@ impl<'a> Uses<'a> {
             };
             let hint = "name it HOOK/NAME after a hook of the loaded libraries, include it in a template, or remove it";
             let path = path[..path.len() - 1].to_vec();
-            findings.push(warning(raw, FieldError { path, message, hint: Some(hint.to_owned()) }));
+            findings.push(config_warning(raw, FieldError { path, message, hint: Some(hint.to_owned()) }));
         }
         findings
     }
@@ -141,8 +140,4 @@ fn add_strings<'a>(value: &'a Value, strings: &mut BTreeSet<&'a str>) {
 
 fn is_library(raw: &RawObject) -> bool {
     &*raw.kind == "HAProxyTemplateLibrary"
-}
-
-pub(super) fn warning(raw: &RawObject, error: FieldError) -> Finding {
-    Finding { severity: Severity::Warning, ..located(raw, error) }
 }

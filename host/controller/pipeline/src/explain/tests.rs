@@ -11,7 +11,7 @@ use super::*;
 use crate::{
     config::ConfigObjects,
     explain::route::{Action, MatchKind, Trace},
-    library_tests::LOADER,
+    testing::LOADER,
 };
 
 /// A render of the bundled libraries with a test configuration and objects.

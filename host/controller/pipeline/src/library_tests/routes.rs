@@ -83,7 +83,7 @@ impl OutputValidators for Rule {
     }
 
     fn route_filters(&self) -> Option<Arc<dyn TemplateFilters>> {
-        (self.path == ROUTES_PATH).then(|| LOADER.load_filters(routes::PLUGIN).unwrap())
+        (self.path == ROUTES_PATH).then(|| LOADER.load_filters(crate::plugin_loader::ROUTES_PLUGIN).unwrap())
     }
 }
 
@@ -136,7 +136,7 @@ impl Installation {
     }
 
     fn listed_routes(&self, name: &str) -> Vec<Value> {
-        let text = self.list_with(&LOADER.route_lister(RouteListOptions::default()));
+        let text = self.list_with(&RouteLister::new(&LOADER, RouteListOptions::default()));
         let routes = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         routes.filter(|route| route["owner"]["name"] == name).collect()
     }
@@ -302,11 +302,11 @@ fn routes_of_a_users_library_are_listed() {
 #[test]
 fn an_updated_list_equals_a_new_one() {
     let installation = Installation::new(Rule::LOGIN);
-    let lister = LOADER.route_lister(RouteListOptions::default());
+    let lister = RouteLister::new(&LOADER, RouteListOptions::default());
     let mut changes = random_changes(1);
     for step in 0..120 {
         installation.change(&[changes()]);
-        let new_lister = LOADER.route_lister(RouteListOptions::default());
+        let new_lister = RouteLister::new(&LOADER, RouteListOptions::default());
         assert_eq!(installation.list_with(&lister), installation.list_with(&new_lister), "step {step}");
     }
     assert!(installation.list_with(&lister).lines().count() > 2);
@@ -427,7 +427,7 @@ fn a_mirror_is_a_backend_even_if_the_routes_own_is_missing() {
 #[test]
 fn a_listeners_required_client_certificate_is_a_login() {
     let installation = Installation::new(Rule::LOGIN);
-    let lister = LOADER.route_lister(RouteListOptions::default());
+    let lister = RouteLister::new(&LOADER, RouteListOptions::default());
     let ca = rcgen::generate_simple_self_signed(["ca.test".to_owned()]).unwrap().cert.pem();
     let ca = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "ca", "namespace": "shop" }, "data": { "ca.crt": ca } });
     installation.apply([ca, tls_secret(), http_route("inner", "GET", None)]);

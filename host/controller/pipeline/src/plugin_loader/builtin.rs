@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
-use haptic_model::{Finding, FindingCode, traits::RouteListOptions};
+use haptic_model::{Finding, FindingCode};
 use haptic_plugin_host::{PluginSet, PluginUse};
 
 use super::PluginLoader;
 use crate::{
     builtin::{BuiltinError, BuiltinPlugin, LoadResult},
     config::builtin_plugin,
-    routes::{self, RouteLister},
 };
+
+/// The built-in plugin that reads the routes from the maps.
+pub const ROUTES_PLUGIN: &str = "explain";
 
 impl PluginLoader {
     /// Returns a built-in plugin that is compiled on its first call.
@@ -19,19 +21,15 @@ impl PluginLoader {
         BuiltinPlugin::lazy(name, move || loader.load_filters(name))
     }
 
-    pub fn route_lister(&self, options: RouteListOptions) -> RouteLister {
-        RouteLister::new(self.builtin(routes::PLUGIN), options)
-    }
-
     /// Adds the filters that build the route list, if a validator of the set reads it.
     pub(super) fn with_route_filters(&self, set: PluginSet) -> Result<PluginSet, Vec<Finding>> {
         if !set.reads_routes() {
             return Ok(set);
         }
-        match self.load_filters(routes::PLUGIN) {
+        match self.load_filters(ROUTES_PLUGIN) {
             Ok(filters) => Ok(set.with_route_filters(filters)),
             Err(message) => {
-                let error = BuiltinError { plugin: routes::PLUGIN, message };
+                let error = BuiltinError { plugin: ROUTES_PLUGIN, message };
                 let finding = Finding::error(FindingCode::PluginFailed, error.to_string());
                 Err(vec![finding.hint("check the controller's log, or remove `routes` from `validators`")])
             }

@@ -14,7 +14,8 @@ use reqwest::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    config_check::{Cancellation, ConfigCheckBudget},
+    config::ConfigCheckBudget,
+    config_check::Cancellation,
     validation_tests::{AssertionResult, TestRun, assertion::regex},
 };
 

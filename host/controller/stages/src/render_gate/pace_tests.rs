@@ -14,10 +14,8 @@ use haptic_pipeline::{
     admission::scope,
     clock::WallClock,
     compiled::ActiveConfig,
-    config::ConfigObjects,
-    config_check::{
-        Cancellation, ConfigCheck, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult, ConfigCheckers,
-    },
+    config::{ConfigCheckBudget, ConfigObjects},
+    config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult, ConfigCheckers},
     quarantine::Quarantine,
     testing::{compile_candidate, raw},
 };

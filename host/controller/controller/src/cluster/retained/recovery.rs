@@ -11,7 +11,8 @@ use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, FEATUR
 use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another, kinds::POD};
 use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, ModuleCode, PlanId, RequestModules};
 use haptic_pipeline::{
-    config_check::{CancelOnDrop, ConfigCheckBudget, ConfigCheckRequest, ConfigCheckResult},
+    config::ConfigCheckBudget,
+    config_check::{CancelOnDrop, ConfigCheckRequest, ConfigCheckResult},
     redact::{redacted, redacted_output},
 };
 use haptic_stages::{
@@ -28,18 +29,20 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::archive::decode;
-use crate::cluster::{
-    config::{
-        credentials::AgentCredentials,
-        watch::{ObservedConfig, default_lease_name},
-    },
-    context::ProcessContext,
-    discovery::{agent_address, decode_pod},
-    retained::{
-        head::{Checkpoint, Secrets},
-        part_name,
-        report::{RecoveryOutcome, Reports},
+use crate::{
+    archive::decode,
+    cluster::{
+        config::{
+            credentials::AgentCredentials,
+            watch::{ObservedConfig, default_lease_name},
+        },
+        context::ProcessContext,
+        discovery::{agent_address, decode_pod},
+        retained::{
+            head::{Checkpoint, Secrets},
+            part_name,
+            report::{RecoveryOutcome, Reports},
+        },
     },
 };
 

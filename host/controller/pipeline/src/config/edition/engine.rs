@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use haptic_api::FieldError;
 use haptic_haproxy::engine::{EngineFailure, EnginePart, NEWEST_INTERFACE, SCRIPT_PATH};
 use haptic_model::Finding;
-use haptic_store::RawObject;
+use haptic_store::{RawObject, config_warning};
 
 use super::own::path;
-use crate::{bundled::Library, config::unused::warning};
+use crate::bundled::Library;
 
 /// The choice of rules for libraries that need the request engine.
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ pub(super) fn is_loaded_by(libraries: &[&Library]) -> bool {
 impl EngineUse {
     pub(super) fn new(config: &RawObject, options: RuleOptions, failure: Option<EngineFailure>) -> Self {
         let hint = Some("update the HAProxy pods, or see `haptic docs editions`".to_owned());
-        let warning = warning(config, FieldError { path: path(&["libraryRefs"]), message: String::new(), hint });
+        let warning = config_warning(config, FieldError { path: path(&["libraryRefs"]), message: String::new(), hint });
         Self { failure, options, warning }
     }
 

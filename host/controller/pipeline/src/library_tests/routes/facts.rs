@@ -19,7 +19,7 @@ fn an_owner_has_its_age_its_namespace_and_its_lost_claims() {
         annotations: vec!["example.com/*".to_owned()],
         ..RouteListOptions::default()
     };
-    let text = installation.list_with(&LOADER.route_lister(options));
+    let text = installation.list_with(&RouteLister::new(&LOADER, options));
     let routes: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let [new, old] = &routes[..] else { panic!("{text}") };
     assert_eq!(
