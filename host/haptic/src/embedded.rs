@@ -2,8 +2,8 @@
 
 use anyhow::ensure;
 use haptic_command::builtin::{self, BuiltinModules};
+use haptic_editions::BundledLibrary;
 use haptic_haproxy::engine::EngineModule;
-use haptic_pipeline::config::BundledLibrary;
 use haptic_plugin_host::EmbeddedModule;
 
 include!(concat!(env!("OUT_DIR"), "/plugins.rs"));

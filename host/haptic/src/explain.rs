@@ -8,7 +8,7 @@ use haptic_command::{
     offline::{self, HaproxyChoice, Manifests},
     output::{self, OutputOption},
 };
-use haptic_pipeline::explain::{Explainer, RouteQuery, RouteTracer};
+use haptic_explain::{Explainer, RouteQuery, RouteTracer};
 
 /// Show which object and template produced a configuration line, or how a request is routed.
 ///

@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context as _, ensure};
 use clap::Subcommand;
 use haptic_command::{failure::NegativeResult, output::OutputOption};
-use haptic_pipeline::config::{BUNDLED_LIBRARIES, BundledLibrary, snippet_to_override};
+use haptic_editions::{BUNDLED_LIBRARIES, BundledLibrary, snippet_to_override};
 use haptic_plugin_testing::manifest::check_name;
 use haptic_store::{DirectorySource, LIBRARY_MANIFEST, library_manifest};
 use serde_json::json;
@@ -130,7 +130,7 @@ fn pack(directory: &Path, output: OutputOption) -> anyhow::Result<()> {
         manifest.display()
     );
     let scan = DirectorySource::open([manifest])?.scan();
-    let findings = [scan.findings, haptic_pipeline::config::decode_errors(scan.objects.values())].concat();
+    let findings = [scan.findings, haptic_config::decode_errors(scan.objects.values())].concat();
     let Some(library) = scan.objects.values().next().filter(|_| findings.is_empty()) else {
         ensure!(!findings.is_empty(), NegativeResult::new(format!("{} has no library", directory.display())));
         return Err(NegativeResult::from(findings).into());

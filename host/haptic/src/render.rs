@@ -17,10 +17,10 @@ use haptic_command::{
     offline::{self, HaproxyChoice, Manifests, Prepared},
     output::OutputOption,
 };
+use haptic_config::Candidate;
 use haptic_haproxy::engine;
 use haptic_model::{FileKind, Rendered};
 use haptic_pipeline::{
-    config::Candidate,
     declared::{deployed_statuses, printable_objects},
     redact::{redacted, without_hashes},
 };

@@ -18,10 +18,10 @@ use std::{
 
 use anyhow::Context as _;
 use clap::Subcommand;
+use haptic_config::ConfigCheckBudget;
 use haptic_haproxy::config_check::{ConfigCheckSeverity, ConfigChecker, Sandbox, SandboxSpec};
 use haptic_model::Rendered;
 use haptic_pipeline::{
-    config::ConfigCheckBudget,
     config_check::Cancellation,
     validation_tests::request::{Exchange, RequestRunner, RunError, Scenario},
 };

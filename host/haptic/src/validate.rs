@@ -12,10 +12,10 @@ use haptic_command::{
     offline::{self, HaproxyChoice, Loaded, Manifests, ignored},
     output,
 };
+use haptic_explain::{RouteList, RouteTracer};
 use haptic_model::{Finding, FindingCode, Severity};
 use haptic_pipeline::{
     config_check::Cancellation,
-    explain::{RouteList, RouteTracer},
     validation_tests::{TestResults, TestRun, TestSelection, request::Requests},
 };
 

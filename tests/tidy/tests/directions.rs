@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 31] = [
+const HOST_CRATES: [(&str, &[&str], &str); 37] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
@@ -88,25 +88,86 @@ const HOST_CRATES: [(&str, &[&str], &str); 31] = [
     ),
     ("haptic-util", &[], "the helpers have no domain knowledge, so that every crate can use them"),
     (
-        "haptic-pipeline",
+        "haptic-editions",
+        &["haptic-api", "haptic-haproxy", "haptic-model", "haptic-render", "haptic-store"],
+        "compatibility with released libraries stays apart from the code that runs them",
+    ),
+    (
+        "haptic-http-sources",
+        &["haptic-api", "haptic-haproxy", "haptic-http", "haptic-render", "haptic-store"],
+        "fetching content does not depend on how it is validated",
+    ),
+    (
+        "haptic-config",
         &[
+            "haptic-api",
+            "haptic-editions",
+            "haptic-haproxy",
+            "haptic-http-sources",
+            "haptic-model",
+            "haptic-render",
+            "haptic-store",
+        ],
+        "a candidate is built without loading a plugin or rendering",
+    ),
+    (
+        "haptic-plugin-loader",
+        &[
+            "haptic-api",
+            "haptic-config",
+            "haptic-model",
+            "haptic-plugin-fetch",
+            "haptic-plugin-host",
             "haptic-request-api",
             "haptic-request-checks",
-            "haptic-api",
-            "haptic-model",
-            "haptic-agent-api",
             "haptic-store",
-            "haptic-render",
-            "haptic-plugin-host",
-            "haptic-plugin-fetch",
+        ],
+        "plugins are loaded before a render, and also without one",
+    ),
+    (
+        "haptic-admission",
+        &[
+            "haptic-agent-api",
+            "haptic-api",
             "haptic-haproxy",
-            "haptic-http",
+            "haptic-model",
+            "haptic-pipeline",
+            "haptic-render",
+            "haptic-store",
+        ],
+        "a review runs the pipeline, but knows neither the webhook server nor the cluster",
+    ),
+    (
+        "haptic-explain",
+        &["haptic-config", "haptic-model", "haptic-pipeline", "haptic-plugin-loader", "haptic-render", "haptic-store"],
+        "an explanation only reads a render, in the controller and offline",
+    ),
+    (
+        "haptic-pipeline",
+        &[
+            "haptic-agent-api",
+            "haptic-api",
+            "haptic-config",
+            "haptic-editions",
+            "haptic-haproxy",
+            "haptic-http-sources",
+            "haptic-model",
+            "haptic-plugin-fetch",
+            "haptic-plugin-host",
+            "haptic-plugin-loader",
+            "haptic-render",
+            "haptic-request-api",
+            "haptic-store",
         ],
         "the pipeline also runs offline, so it has no event bus and no Kubernetes client",
     ),
     (
         "haptic-stages",
         &[
+            "haptic-admission",
+            "haptic-config",
+            "haptic-http-sources",
+            "haptic-plugin-loader",
             "haptic-request-api",
             "haptic-api",
             "haptic-model",
@@ -124,6 +185,9 @@ const HOST_CRATES: [(&str, &[&str], &str); 31] = [
     (
         "haptic-status",
         &[
+            "haptic-config",
+            "haptic-editions",
+            "haptic-plugin-loader",
             "haptic-api",
             "haptic-model",
             "haptic-store",
@@ -136,7 +200,16 @@ const HOST_CRATES: [(&str, &[&str], &str); 31] = [
     ),
     (
         "haptic-admin",
-        &["haptic-model", "haptic-http", "haptic-kubernetes", "haptic-pipeline", "haptic-stages", "haptic-status"],
+        &[
+            "haptic-explain",
+            "haptic-plugin-loader",
+            "haptic-model",
+            "haptic-http",
+            "haptic-kubernetes",
+            "haptic-pipeline",
+            "haptic-stages",
+            "haptic-status",
+        ],
         "the endpoints only show state, and start before any mode or iteration",
     ),
     (
@@ -147,6 +220,11 @@ const HOST_CRATES: [(&str, &[&str], &str); 31] = [
     (
         "haptic-controller",
         &[
+            "haptic-admission",
+            "haptic-config",
+            "haptic-editions",
+            "haptic-explain",
+            "haptic-plugin-loader",
             "haptic-status",
             "haptic-admin",
             "haptic-certificates",
@@ -168,6 +246,10 @@ const HOST_CRATES: [(&str, &[&str], &str); 31] = [
     (
         "haptic-command",
         &[
+            "haptic-config",
+            "haptic-editions",
+            "haptic-http-sources",
+            "haptic-plugin-loader",
             "haptic-api",
             "haptic-model",
             "haptic-store",
@@ -184,6 +266,10 @@ const HOST_CRATES: [(&str, &[&str], &str); 31] = [
     (
         "haptic-migrate",
         &[
+            "haptic-config",
+            "haptic-editions",
+            "haptic-explain",
+            "haptic-plugin-loader",
             "haptic-command",
             "haptic-api",
             "haptic-model",
@@ -215,6 +301,9 @@ const HOST_CRATES: [(&str, &[&str], &str); 31] = [
     (
         "haptic",
         &[
+            "haptic-config",
+            "haptic-editions",
+            "haptic-explain",
             "haptic-command",
             "haptic-compare",
             "haptic-migrate",

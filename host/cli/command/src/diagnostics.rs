@@ -7,8 +7,8 @@ use std::{
 };
 
 use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
+use haptic_editions::{BUNDLED_LIBRARIES, BundledLibrary};
 use haptic_model::{Finding, Severity, SourceLocation};
-use haptic_pipeline::config::{BUNDLED_LIBRARIES, BundledLibrary};
 use parking_lot::Mutex;
 
 use crate::{markdown, output};

@@ -3,8 +3,8 @@
 use std::{error::Error as _, path::PathBuf};
 
 use clap::Args;
+use haptic_config::ConfigObjects;
 use haptic_model::{Finding, FindingCode};
-use haptic_pipeline::config::ConfigObjects;
 use haptic_store::{DirectorySource, Scan};
 
 use crate::failure::{self, NegativeResult, UnusableInput};

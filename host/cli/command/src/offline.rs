@@ -16,22 +16,23 @@ use std::{
 use anyhow::Context as _;
 use bytes::Bytes;
 use clap::Args;
+use haptic_config::{Candidate, ConfigCheckBudget, ConfigObjects};
 use haptic_haproxy::{
     config_check::{ConfigCheckLimits, ConfigChecker, Starter},
     engine::EngineFailure,
     version::{HaproxyBinary, Search, VersionError},
 };
+use haptic_http_sources::HttpSources;
 use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity, traits::Now};
 use haptic_pipeline::{
-    config::{self, Candidate, ConfigCheckBudget, ConfigObjects},
     config_check::{Cancellation, ConfigCheck, ConfigCheckers},
+    content_review::ContentReview,
     execute::Pipeline,
-    http::{ContentReview, HttpSources},
-    plugin_loader::PluginLoader,
     quarantine::Exclusions,
 };
 use haptic_plugin_fetch::{FetchBackoff, Fetcher, Limits, Modules, Transport};
 use haptic_plugin_host::PluginSet;
+use haptic_plugin_loader::PluginLoader;
 use haptic_render::{Memo, Renderer};
 use haptic_store::{RawChange, RawObject, Store, WatchedResource};
 
@@ -104,7 +105,7 @@ impl Manifests {
         let _progress = output::progress("reading the manifests");
         let scan = input::scan(&paths)?;
         let mut findings = scan.findings;
-        findings.extend(config::decode_errors(scan.objects.values()));
+        findings.extend(haptic_config::decode_errors(scan.objects.values()));
         let objects = ConfigObjects::select(scan.objects.values().cloned());
         Ok(match objects.candidate_for(engine_failure) {
             // The configuration is probably in the invalid file, so reporting it as missing would mislead.

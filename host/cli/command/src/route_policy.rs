@@ -3,7 +3,7 @@
 mod fields;
 mod messages;
 
-use haptic_pipeline::config::BundledLibrary;
+use haptic_editions::BundledLibrary;
 use serde_json::Value;
 
 pub const KIND: &str = "RoutePolicy";

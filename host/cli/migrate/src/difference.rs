@@ -177,7 +177,7 @@ impl<'de> Deserialize<'de> for Condition {
 
 #[cfg(test)]
 mod tests {
-    use haptic_pipeline::config::BundledLibrary;
+    use haptic_editions::BundledLibrary;
 
     use super::*;
 

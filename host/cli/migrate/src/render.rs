@@ -8,9 +8,11 @@ use haptic_command::{
     offline::{self, Loaded, Prepared},
     output,
 };
+use haptic_config::ConfigObjects;
 use haptic_haproxy::version::DYNAMIC_BACKENDS;
 use haptic_model::{Digest, Finding, Rendered};
-use haptic_pipeline::{config::ConfigObjects, plugin_loader::PluginLoader, quarantine::Exclusions};
+use haptic_pipeline::quarantine::Exclusions;
+use haptic_plugin_loader::PluginLoader;
 use haptic_render::{Memo, UnitFailure};
 use haptic_store::{RawChange, RawKey, RawObject};
 use haptic_util::json::items;

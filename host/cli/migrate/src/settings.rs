@@ -8,8 +8,8 @@ use std::{
     sync::Arc,
 };
 
+use haptic_editions::BundledLibrary;
 use haptic_model::{Finding, Severity};
-use haptic_pipeline::config::BundledLibrary;
 use haptic_store::RawObject;
 use haptic_util::json::items;
 use serde::Deserialize;

@@ -7,10 +7,8 @@ use std::{
 };
 
 use haptic_command::markdown::without_links;
-use haptic_pipeline::{
-    config::BUNDLED_LIBRARIES,
-    plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader},
-};
+use haptic_editions::BUNDLED_LIBRARIES;
+use haptic_plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader};
 use route_options::Key;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 //! There is one overview per process. Each iteration registers itself, and an observer on its bus records events. The
 //! overview is passive and keeps only scalars, short strings and the newest renders, which the stages hold anyway.
 //! Documents are built on request and are bounded in size. They contain no secrets: findings and reports carry none,
-//! and search results are redacted (see [`haptic_pipeline::explain`]).
+//! and search results are redacted (see [`haptic_explain`]).
 //!
 //! ```text
 //! buses ─▶ Observer ─▶ Overview ─▶ document()  the status page, /debug/status
@@ -25,16 +25,11 @@ use std::{
     },
 };
 
-pub use checks::RequestChecks;
-pub use document::StatusDocument;
+use haptic_explain::{Explainer, RouteTracer};
 use haptic_kubernetes::{Leadership, States};
 use haptic_model::Finding;
-use haptic_pipeline::{
-    clock::WallClock,
-    compiled::ActiveConfig,
-    explain::{Explainer, RouteTracer},
-    plugin_loader::PluginState,
-};
+use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig};
+use haptic_plugin_loader::PluginState;
 use haptic_stages::{
     agent::{Connect, MAX_TRAFFIC_BACKENDS},
     bus::{EventBus, Subscription},
@@ -42,7 +37,6 @@ use haptic_stages::{
 };
 use haptic_status::{config_state::ConfigState, fleet::Fleet, manifests::ManifestFindings, plugins::PluginStatuses};
 use parking_lot::{Mutex, RwLock};
-pub use routes::RoutePage;
 use serde_json::{Value, json};
 use tokio::{
     sync::watch,
@@ -57,6 +51,9 @@ use crate::{
         traffic::FleetTraffic,
     },
 };
+pub use checks::RequestChecks;
+pub use document::StatusDocument;
+pub use routes::RoutePage;
 
 /// The current state of this process. Cheap to clone.
 #[derive(Clone, Default)]

@@ -12,7 +12,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use haptic_pipeline::explain::{Explainer, InvalidRequest, LineResult, RouteQuery, RouteResult};
+use haptic_explain::{Explainer, InvalidRequest, LineResult, RouteQuery, RouteResult};
 use haptic_util::html_escape;
 use minijinja::{Environment, Value, context, value::Serde};
 use serde::{Deserialize, Serialize};

@@ -9,8 +9,8 @@ mod restore;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use haptic_config::ConfigObjects;
 use haptic_model::Digest;
-use haptic_pipeline::config::ConfigObjects;
 use haptic_plugin_fetch::{DataSlot, ModuleRequest};
 use serde::{Deserialize, Serialize};
 

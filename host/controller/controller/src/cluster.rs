@@ -31,38 +31,23 @@ mod webhook;
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
-pub use config::{
-    credentials::{AgentCredentials, CredentialsChange},
-    reload_authority::ReloadReason,
-    watch::ConfigName,
-};
-pub use discovery::{Discovery, DiscoveryError, DiscoveryMetrics, DiscoverySettings};
-#[cfg(debug_assertions)]
-pub use fault::{HandOverFault, InvalidHandOverFault};
 use haptic_admin::{DebugState, Health, SharedRegistry, overview::ProcessInfo};
 use haptic_certificates::{CertificateIssuer, CertificateMetrics, CertificateSettings, Keys};
+use haptic_explain::RouteTracer;
 use haptic_haproxy::config_check::ConfigChecker;
 use haptic_kubernetes::{Api, Jitter, SourceSettings, WatchTaskFailed};
 use haptic_model::{Finding, MinorVersion};
-use haptic_pipeline::{
-    clock::WallClock,
-    config_check::ConfigCheckers,
-    explain::RouteTracer,
-    load_gate::LoadContext,
-    plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher},
-};
+use haptic_pipeline::{clock::WallClock, config_check::ConfigCheckers, load_gate::LoadContext};
 use haptic_plugin_host::PluginHost;
+use haptic_plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher};
 use haptic_stages::{
     telemetry::{commentator::History, metrics::Metrics, traces::Traces},
     wiring::Observers,
 };
 use haptic_status::{config_state::ConfigState, own_writes::OwnWrites};
-pub use leader::LeaderError;
-pub use rbac::{Access, AccessNames};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-pub use webhook::{FailurePolicy, WebhookConfiguration, WebhookHandle, WebhookNames, WebhookServer};
 
 use crate::{
     accepted::Keeper,
@@ -75,6 +60,18 @@ use crate::{
         retained::{Recovery, Writer},
     },
 };
+pub use config::{
+    credentials::{AgentCredentials, CredentialsChange},
+    reload_authority::ReloadReason,
+    watch::ConfigName,
+};
+pub use discovery::{Discovery, DiscoveryError, DiscoveryMetrics, DiscoverySettings};
+pub use leader::LeaderError;
+pub use rbac::{Access, AccessNames};
+pub use webhook::{FailurePolicy, WebhookConfiguration, WebhookHandle, WebhookNames, WebhookServer};
+
+#[cfg(debug_assertions)]
+pub use fault::{HandOverFault, InvalidHandOverFault};
 
 pub struct ClusterOptions {
     pub config: ConfigName,

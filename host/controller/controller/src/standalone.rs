@@ -15,24 +15,17 @@ use std::{
 };
 
 use bytes::Bytes;
-pub use epoch::EpochError;
-pub use feed::FeedError;
 use haptic_admin::{
     DebugState, Health, SharedRegistry,
     overview::{IterationInfo, ProcessInfo},
 };
+use haptic_explain::RouteTracer;
 use haptic_haproxy::{config_check::ConfigChecker, engine::EngineFailure};
 use haptic_model::{Finding, MinorVersion};
-use haptic_pipeline::{
-    clock::WallClock,
-    compiled::ActiveConfig,
-    config_check::ConfigCheckers,
-    explain::RouteTracer,
-    load_gate::LoadContext,
-    plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher},
-};
+use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, config_check::ConfigCheckers, load_gate::LoadContext};
 use haptic_plugin_fetch::{Limits, Modules};
 use haptic_plugin_host::PluginHost;
+use haptic_plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher};
 use haptic_stages::{
     agent::{AgentError, Connect, StateQuery, client},
     bus::{BusTotals, EventBus},
@@ -47,7 +40,6 @@ use haptic_stages::{
 };
 use haptic_status::manifests::SourceFindings;
 use haptic_store::OpenDirectoryError;
-pub use once::{OnceError, OnceReport as StandaloneReport};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -59,6 +51,9 @@ use crate::standalone::{
     source::Directories,
     status::{StatusApplier, write_plugin_status},
 };
+pub use epoch::EpochError;
+pub use feed::FeedError;
+pub use once::{OnceError, OnceReport as StandaloneReport};
 
 /// The number of the only iteration, as reported by the health checks.
 const ITERATION: u64 = 1;

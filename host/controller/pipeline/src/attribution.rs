@@ -4,12 +4,13 @@ mod causes;
 mod files;
 mod lint;
 mod sandbox;
-pub(crate) mod traps;
+pub mod traps;
 pub(crate) mod units;
-pub(crate) mod validators;
+pub mod validators;
 
 use std::{borrow::Cow, sync::Arc};
 
+use haptic_editions::BundledLibrary;
 use haptic_model::{File, Finding, FindingCode, Origin, Rendered, Severity};
 use haptic_render::Renderer;
 use haptic_util::truncate;
@@ -17,7 +18,6 @@ use haptic_util::truncate;
 pub use self::causes::from_haproxy;
 pub(crate) use self::lint::lint;
 use crate::{
-    bundled::BundledLibrary,
     config_check::ConfigCheckMessage,
     quarantine::RejectedUnit,
     redact::{display_line, is_displayable, redacted},
@@ -81,7 +81,7 @@ fn rejected_line(
 
 /// Returns the messages that locate an error. Summary lines such as `Fatal errors found in configuration.` are dropped
 /// if any message names a file.
-pub(crate) fn relevant_messages(messages: &[ConfigCheckMessage], rendered: &Rendered) -> Vec<ConfigCheckMessage> {
+pub fn relevant_messages(messages: &[ConfigCheckMessage], rendered: &Rendered) -> Vec<ConfigCheckMessage> {
     let named = messages.iter().any(|message| !message.file.is_empty());
     let relevant_messages = messages.iter().filter(|message| !message.file.is_empty() || !named);
     relevant_messages.flat_map(|message| crate::attribution::files::implicated(message, rendered)).collect()
@@ -196,7 +196,7 @@ impl<'a> LineSource<'a> {
 }
 
 /// Returns the unredacted line, for matching only. Never display it.
-pub(crate) fn read_line(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
+pub fn read_line(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
     use haptic_model::FileKind::{Ca, Cert, Crl};
     let file = rendered.files.get(file).filter(|file| !matches!(file.kind, Cert | Ca | Crl))?;
     Some(text_at(file, line)?.chars().take(MAX_MATCHED_CHARS).collect())

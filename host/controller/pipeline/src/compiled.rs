@@ -3,18 +3,15 @@
 
 use std::sync::Arc;
 
+use haptic_config::{PipelineSettings, Reporting, TemplateSources};
+use haptic_http_sources::{FirstFetches, HttpSources};
 use haptic_model::ObjectRef;
 use haptic_plugin_host::PluginSet;
 use haptic_render::Memo;
 use haptic_store::{Object, Snapshot, Store};
 use parking_lot::{Mutex, RwLock};
 
-use crate::{
-    config::{PipelineSettings, Reporting, TemplateSources},
-    execute::Pipeline,
-    http::{FirstFetches, HttpSources},
-    quarantine::Fingerprint,
-};
+use crate::{execute::Pipeline, quarantine::Fingerprint};
 
 pub struct CompiledConfig {
     /// The display name, such as `HAProxyTemplateConfig default/shop`.

@@ -1,19 +1,16 @@
 //! The interface to `haproxy -c` for the pipeline and the render gate.
 
-use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
+use std::{collections::BTreeMap, sync::OnceLock};
 
+use haptic_config::ConfigCheckBudget;
 pub use haptic_haproxy::config_check::{Cancellation, NamedFile};
 use haptic_haproxy::{
-    config_check::{
-        ConfigCheckError, ConfigCheckLimits, ConfigCheckSeverity, ConfigCheckVerdict, ConfigChecker, load_messages,
-    },
+    config_check::{ConfigCheckError, ConfigCheckSeverity, ConfigCheckVerdict, ConfigChecker, load_messages},
     engine::{EngineFailure, EnginePart},
     engine_probe,
     process::is_rejection,
 };
 use haptic_model::{FileSet, MinorVersion, Reason, ReasonCode};
-
-use crate::config::ConfigCheckBudget;
 
 /// A guard that cancels the running configuration check when dropped.
 #[derive(Default)]

@@ -7,6 +7,7 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
+use haptic_config::ConfigCheckBudget;
 use haptic_model::{
     FileSet, Finding, FindingCode, MinorVersion, Rendered, Severity,
     traits::{Enforcement, Now, OutputValidators, PluginReport},
@@ -23,7 +24,6 @@ use crate::{
         traps::{Suspects, causes_of_failure},
         validators::ValidatedOutput,
     },
-    config::ConfigCheckBudget,
     config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult},
     quarantine::{Exclusions, RejectedUnit},
     routes::{self, ExcludedRoutes, RouteFile, RouteLine, RouteLister},
@@ -258,7 +258,7 @@ impl Pipeline {
     }
 
     /// Calls the rendered-output validators with the files of `output`, and marks the routes that have changed.
-    pub(crate) fn validate_output(
+    pub fn validate_output(
         &self,
         validators: &dyn OutputValidators,
         output: ValidatedOutput<'_>,
@@ -273,12 +273,12 @@ impl Pipeline {
     }
 
     /// Returns the strongest mode among the validators that read the route list.
-    pub(crate) fn route_enforcement(&self) -> Enforcement {
+    pub fn route_enforcement(&self) -> Enforcement {
         self.routes.as_ref().map_or(Enforcement::Audit, |lister| lister.options.enforcement)
     }
 
     /// Returns the route list of a render, if a validator reads it.
-    pub(crate) fn route_list(
+    pub fn route_list(
         &self,
         rendered: &Rendered,
         snapshot: &Arc<Snapshot>,

@@ -4,31 +4,22 @@
 //! all call it, so they report the same findings.
 //!
 //! ```text
-//! config objects ─▶ config ─▶ load_gate ─▶ compiled ─▶ execute ─▶ files, plan, findings
-//!                                                         └─▶ attribution ─▶ quarantine
+//! candidate ─▶ load_gate ─▶ compiled ─▶ execute ─▶ files, plan, findings
+//!                                          └─▶ attribution ─▶ quarantine
 //! ```
 
-pub mod admission;
 pub mod attribution;
-mod builtin;
-mod bundled;
 pub mod clock;
 pub mod compiled;
-pub mod config;
 pub mod config_check;
+pub mod content_review;
 pub mod declared;
 pub mod deferral;
 pub mod execute;
-pub mod explain;
-pub mod http;
-#[cfg(test)]
-mod library_tests;
 pub mod load_gate;
-mod lookups;
-pub mod plugin_loader;
+pub mod lookups;
 pub mod quarantine;
 pub mod redact;
-mod request_checks;
 pub mod routes;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

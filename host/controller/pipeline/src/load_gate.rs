@@ -15,7 +15,8 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-pub use context::LoadContext;
+use haptic_config::Candidate;
+use haptic_http_sources::FirstFetches;
 use haptic_model::{
     Finding, FindingCode, MinorVersion, ObjectRef, Rendered, Severity,
     traits::{Now, TemplateFilters as _},
@@ -25,16 +26,16 @@ pub use haptic_render::LastGood;
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::{Store, WatchedResource};
 use parking_lot::Mutex;
-pub use validators::ConfigValidator;
 
 use crate::{
     compiled::{CompiledConfig, fingerprint},
-    config::Candidate,
     config_check::{Cancellation, ConfigCheck},
+    content_review::ContentReview,
     execute::{Output, Pipeline},
-    http::{ContentReview, FirstFetches},
     quarantine::{Exclusions, Quarantine, RejectedUnit},
 };
+pub use context::LoadContext;
+pub use validators::ConfigValidator;
 
 /// Maximum number of findings reported for dropped objects. One template error can produce one per object.
 const MAX_REPORTED: usize = 5;

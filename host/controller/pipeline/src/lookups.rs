@@ -1,11 +1,12 @@
 //! Calls a filter of the plugin `explain`, and performs the lookups in a render that it requests.
 
-pub(crate) mod batches;
-pub(crate) mod certificates;
+pub mod batches;
+pub mod certificates;
 
 use std::{collections::HashMap, sync::Arc};
 
 use haptic_model::{BackendRecord, CONFIG_PATH, Content, Entries, MapEntry, Rendered, SharedList};
+use haptic_plugin_loader::{BuiltinError, BuiltinPlugin, BuiltinSession};
 use haptic_render::Renderer;
 use haptic_store::{Object, Snapshot};
 use pcre2::bytes::RegexBuilder;
@@ -15,15 +16,13 @@ use serde::{
 };
 use serde_json::{Value, json};
 
-use crate::builtin::{BuiltinError, BuiltinPlugin, BuiltinSession};
-
 /// Maximum number of servers listed for a backend.
 const MAX_SERVERS: usize = 50;
 /// Maximum number of calls for one input. Each call can request many lookups.
 const MAX_CALLS: usize = 64;
 
 /// The plugin, and the render that it reads.
-pub(crate) struct Lookups<'a> {
+pub struct Lookups<'a> {
     plugin: &'a BuiltinPlugin,
     rendered: &'a Rendered,
     /// The source of the settings. Without it, each is null.
@@ -36,8 +35,8 @@ pub(crate) struct Lookups<'a> {
 
 /// The entries of a map that may be displayed.
 #[derive(Clone, Copy)]
-pub(crate) struct Map<'a> {
-    pub(crate) entries: &'a SharedList<MapEntry>,
+pub struct Map<'a> {
+    pub entries: &'a SharedList<MapEntry>,
     is_sorted: bool,
 }
 
@@ -52,7 +51,7 @@ struct Response<T> {
 }
 
 /// Calls a filter until it requests no more lookups. `found` has the pairs of a query and its result, also for later calls.
-pub(crate) fn call_with_lookups<T: DeserializeOwned>(
+pub fn call_with_lookups<T: DeserializeOwned>(
     session: &mut BuiltinSession<'_>,
     filter: &str,
     input: Value,
@@ -77,11 +76,12 @@ pub(crate) fn call_with_lookups<T: DeserializeOwned>(
 // === impl Lookups ===
 
 impl<'a> Lookups<'a> {
-    pub(crate) fn new(plugin: &'a BuiltinPlugin, rendered: &'a Rendered) -> Self {
+    pub fn new(plugin: &'a BuiltinPlugin, rendered: &'a Rendered) -> Self {
         Self { plugin, rendered, renderer: None, snapshot: None, by_value: HashMap::new() }
     }
 
-    pub(crate) fn with_settings(self, renderer: &'a Renderer) -> Self {
+    #[must_use]
+    pub fn with_settings(self, renderer: &'a Renderer) -> Self {
         Self { renderer: Some(renderer), ..self }
     }
 
@@ -90,11 +90,11 @@ impl<'a> Lookups<'a> {
     }
 
     /// Calls a filter until it has the results of all its lookups.
-    pub(crate) fn call<T: DeserializeOwned>(&mut self, filter: &str, input: Value) -> Result<T, BuiltinError> {
+    pub fn call<T: DeserializeOwned>(&mut self, filter: &str, input: Value) -> Result<T, BuiltinError> {
         call_with_lookups(&mut self.plugin.session()?, filter, input, &mut Vec::new(), |query| self.look_up(query))
     }
 
-    pub(crate) fn look_up(&mut self, query: &Value) -> Result<Value, BuiltinError> {
+    pub fn look_up(&mut self, query: &Value) -> Result<Value, BuiltinError> {
         let query = Query::deserialize(query).map_err(|error| self.plugin.error(&error))?;
         Ok(self.find(&query))
     }
@@ -156,7 +156,7 @@ impl<'a> Lookups<'a> {
 
 impl<'a> Map<'a> {
     /// Returns `None` if the map does not exist or is sensitive.
-    pub(crate) fn find(rendered: &'a Rendered, path: &str) -> Option<Self> {
+    pub fn find(rendered: &'a Rendered, path: &str) -> Option<Self> {
         match &rendered.plan.files.get(path).filter(|file| !file.sensitive)?.entries {
             Entries::Map { entries, ordered } => Some(Self { entries, is_sorted: !ordered }),
             _ => None,
@@ -186,7 +186,7 @@ impl<'a> Map<'a> {
     }
 }
 
-pub(crate) fn field(object: &Arc<Object>, path: &[&str]) -> Value {
+pub fn field(object: &Arc<Object>, path: &[&str]) -> Value {
     let value = path.iter().try_fold(object.as_value(), |value, name| value.get_attr(name).ok());
     serde_json::to_value(value).unwrap_or_default()
 }

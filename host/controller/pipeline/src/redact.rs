@@ -58,14 +58,14 @@ pub fn withheld(message: &str, files: &FileSet) -> Option<String> {
 
 /// Returns whether the file's lines may be displayed through [`display_line`]. Certificate files contain keys, and general
 /// files may contain anything.
-pub(crate) fn is_displayable(file: &File) -> bool {
+pub fn is_displayable(file: &File) -> bool {
     let known = matches!(file.kind, FileKind::Config | FileKind::Map | FileKind::CrtList);
     known && !file.sensitive && str::from_utf8(&file.content).is_ok_and(|text| !has_private_key(text))
 }
 
 /// Returns a line of the file for display. Only the configuration is redacted, because only it has keywords that mark
 /// secrets.
-pub(crate) fn display_line(file: &File, line: &str) -> String {
+pub fn display_line(file: &File, line: &str) -> String {
     if file.kind == FileKind::Config { redacted(line).into_owned() } else { line.to_owned() }
 }
 

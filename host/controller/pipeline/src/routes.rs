@@ -18,23 +18,19 @@ use haptic_model::{
     Finding, FindingCode, Rendered,
     traits::{OutputValidators, RouteListOptions},
 };
+use haptic_plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader, ROUTES_PLUGIN};
 use haptic_render::Renderer;
 use haptic_store::Snapshot;
 use parking_lot::Mutex;
 use serde_json::Value;
 
-pub use self::file::RouteFile;
 use self::listing::{Listing, Sources};
 pub(crate) use self::{
     changes::ChangeTracker,
     exclusions::{ExcludedRoutes, is_skipped},
-    line::RouteLine,
 };
-use crate::{
-    builtin::{BuiltinError, BuiltinPlugin},
-    lookups::Lookups,
-    plugin_loader::{PluginLoader, ROUTES_PLUGIN},
-};
+pub use self::{file::RouteFile, line::RouteLine};
+use crate::lookups::Lookups;
 
 /// Builds the route lists of a sequence of renders.
 pub struct RouteLister {

@@ -7,27 +7,28 @@ use std::{
     time::Duration,
 };
 
+pub use haptic_config::testing::raw;
+use haptic_config::{Candidate, ConfigObjects};
+use haptic_http_sources::FirstFetches;
 use haptic_model::{
     CONFIG_PATH, Digest, File, FileKind, FilePath, FileRecord, FileSet, MinorVersion, PLAN_SCHEMA_VERSION, Plan,
-    Rendered, SectionKind, SectionRecord, SourceLocation, SourceMap,
+    Rendered, SectionKind, SectionRecord, SourceMap,
 };
 use haptic_plugin_fetch::{FetchBackoff, Fetcher, Limits, Modules, Transport};
 use haptic_plugin_host::{EmbeddedModule, PluginHost, PluginSet};
+use haptic_plugin_loader::PluginLoader;
 use haptic_render::{Memo, Renderer};
-use haptic_store::{RawObject, Store};
+use haptic_store::Store;
 use haptic_test_support::modules;
 use parking_lot::Mutex;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     clock::WallClock,
     compiled::CompiledConfig,
-    config::{Candidate, ConfigObjects},
     config_check::{Cancellation, ConfigCheck, ConfigCheckMessage, ConfigCheckRequest, ConfigCheckResult},
     execute::Pipeline,
-    http::FirstFetches,
     load_gate::LoadContext,
-    plugin_loader::PluginLoader,
 };
 
 /// A loader with the built-in plugins.
@@ -73,12 +74,6 @@ pub fn candidate(text: &str) -> Candidate {
         },
     });
     ConfigObjects::select([raw(&config)]).candidate().unwrap()
-}
-
-pub fn raw(value: &Value) -> Arc<RawObject> {
-    let namespace = value.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default();
-    let source = SourceLocation { file: "test.yaml".into(), line: 1, column: 1 };
-    Arc::new(RawObject::new(value, namespace, source).unwrap())
 }
 
 /// A checker that returns scripted results in order and repeats the last one.

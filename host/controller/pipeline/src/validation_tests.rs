@@ -20,6 +20,7 @@ use std::{
 };
 
 use haptic_api::{Assertion, AssertionType, ValidationTest};
+use haptic_config::{Candidate, GLOBAL_TEST};
 use haptic_model::{Finding, FindingCode, MinorVersion, traits::Now};
 use haptic_plugin_host::PluginSet;
 use haptic_render::{Installation, Renderer};
@@ -29,7 +30,6 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::{
-    config::{Candidate, GLOBAL_TEST},
     config_check::{Cancellation, ConfigCheck},
     validation_tests::{assertion::Subject, fixtures::merge_global, request::Requests},
 };

@@ -120,8 +120,8 @@ impl<'a, T> Lists<'a, T> {
                 (None, None) => return Some(steps),
                 (Some(before), Some(now)) if key(before) == key(now) => {
                     steps.push(UnitChange::Changed(old, new));
-                    old = old + 1;
-                    new = new + 1;
+                    old += 1;
+                    new += 1;
                     continue;
                 }
                 (Some(before), now) if now.is_none() || is_removed(key(before), new) => {

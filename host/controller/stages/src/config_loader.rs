@@ -9,22 +9,22 @@ mod validators;
 
 use std::sync::Arc;
 
+use haptic_config::{Candidate, ConfigObjects};
 use haptic_model::Finding;
 use haptic_pipeline::{
-    config::{Candidate, ConfigObjects},
     config_check::Cancellation,
     load_gate::{AcceptedConfig, ActiveState, ConfigValidationRequest, LoadContext, ValidatedConfig},
-    plugin_loader::{LoadedPlugins, PluginState},
 };
+use haptic_plugin_loader::{LoadedPlugins, PluginState};
 use haptic_store::Store;
 use tokio::{
     task::{JoinError, spawn_blocking},
     time::Instant,
 };
 use tokio_util::sync::CancellationToken;
-pub use validators::spawn_validators;
 
 use crate::bus::EventBus;
+pub use validators::spawn_validators;
 
 /// A configuration that passed the config validators.
 pub struct LoadedConfig {

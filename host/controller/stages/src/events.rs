@@ -5,10 +5,10 @@
 
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
+use haptic_admission::scope;
+use haptic_config::Pacing;
 use haptic_model::{Finding, MinorVersion, ObjectRef, PlanId, Reason};
 use haptic_pipeline::{
-    admission::scope,
-    config::Pacing,
     execute::{Output, PipelineError},
     load_gate::{ConfigValidationRequest, ConfigValidator},
 };

@@ -10,12 +10,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use haptic_http_sources::{FetchOutcome, MAX_URLS, NewContent, Response, Update};
 use haptic_model::MinorVersion;
 use haptic_pipeline::{
     clock::{WallClock, sleep_until_due},
     compiled::{ActiveConfig, CompiledConfig},
     config_check::{CancelOnDrop, ConfigCheck},
-    http::{ContentReview, FetchOutcome, MAX_URLS, NewContent, Response, Update},
+    content_review::ContentReview,
 };
 use haptic_store::HttpEntry;
 use tokio::task::{JoinError, JoinSet};

@@ -18,9 +18,9 @@ use std::{
     time::Duration,
 };
 
+use haptic_admission::scope;
 use haptic_model::{FileSet, Finding, MinorVersion, Reason, ReasonCode};
 use haptic_pipeline::{
-    admission::scope,
     attribution::{HAProxyRejection, rejection},
     clock::sleep_until_due,
     compiled::{ActiveConfig, CompiledConfig, fingerprint},

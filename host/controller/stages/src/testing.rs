@@ -5,10 +5,9 @@ mod fake_agent;
 
 use std::{sync::Arc, time::Duration};
 
-pub use fake_agent::{FakeAgent, Fault, ResponseMode};
+use haptic_config::Pacing;
 use haptic_model::{Finding, FindingCode, MinorVersion, ObjectRef, PlanId};
 use haptic_pipeline::{
-    config::Pacing,
     execute::{Output, PipelineTiming},
     testing::{rendered, rendered_with_note},
 };
@@ -20,6 +19,7 @@ use crate::{
     events::{Cause, Change, ChangedObject, Correlation, Event, GateVerdict, Render, ResourceChange, Trigger},
     pod::{Endpoint, Pod, PodOutcome, PodReport},
 };
+pub use fake_agent::{FakeAgent, Fault, ResponseMode};
 
 /// Builds a render whose configuration is `text`. Equal texts yield equal plans.
 pub fn render(seq: u64, text: &str) -> Arc<Render> {

@@ -33,14 +33,13 @@ mod served;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
-pub use conditions::accepted;
 use haptic_kubernetes::{Api, Backoff, BackoffState, Jitter};
 use haptic_pipeline::{
     clock::{WallClock, sleep_until_due},
     compiled::ActiveConfig,
     declared::WriteAccess,
-    plugin_loader::PluginState,
 };
+use haptic_plugin_loader::PluginState;
 use haptic_stages::{
     bus::{EventBus, Subscription},
     events::EventKind,
@@ -63,6 +62,7 @@ use crate::{
     manifests::ManifestFindings,
     own_writes::OwnWrites,
 };
+pub use conditions::accepted;
 
 /// The reporter of Events.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,8 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::{ConditionStatus, HAProxyPluginStatus, PluginConditionType, condition};
-use haptic_pipeline::{clock::Timestamp, plugin_loader::PluginState};
+use haptic_pipeline::clock::Timestamp;
 use haptic_plugin_host::{LoadedPlugin, PluginSet};
+use haptic_plugin_loader::PluginState;
 use serde::Serialize;
 
 /// A builder for plugin statuses that tracks the last transition time of each condition.

@@ -17,11 +17,9 @@ mod published_status;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
+use haptic_config::Reporting;
 use haptic_kubernetes::{Api, ApiError, Backoff, BackoffState, Jitter};
-use haptic_pipeline::{
-    clock::{Timestamp, WallClock},
-    config::Reporting,
-};
+use haptic_pipeline::clock::{Timestamp, WallClock};
 use haptic_stages::{
     bus::{EventBus, Subscription},
     events::{Event, EventKind, Render},

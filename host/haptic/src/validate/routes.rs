@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use haptic_explain::{RouteList, RouteState};
 use haptic_model::{CONFIG_PATH, Finding, FindingCode, Rendered};
-use haptic_pipeline::explain::{RouteList, RouteState};
 
 pub(super) fn count_closed(list: &RouteList) -> usize {
     list.search("").iter().filter(|route| route.state == RouteState::Closed).count()

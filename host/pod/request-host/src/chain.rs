@@ -153,7 +153,7 @@ impl Checks {
                 Decision::Respond(mut response) => {
                     response.headers = apply(response.headers, Vec::new());
                     head.status = response.status;
-                    head.headers = response.headers.clone();
+                    head.headers.clone_from(&response.headers);
                     replacement = Some(response);
                     edits = Vec::new();
                 }

@@ -106,7 +106,23 @@ fn every_field_is_used_by_another_crate_or_documented_as_unsupported() {
     }
     let mut words = BTreeSet::new();
     read_sources(&repository_path("host/haptic/src"), &mut words);
-    for name in ["admin", "certificates", "controller", "kubernetes", "pipeline", "stages", "status", "store"] {
+    let crates = [
+        "admin",
+        "admission",
+        "certificates",
+        "config",
+        "controller",
+        "editions",
+        "explain",
+        "http-sources",
+        "kubernetes",
+        "pipeline",
+        "plugin-loader",
+        "stages",
+        "status",
+        "store",
+    ];
+    for name in crates {
         read_sources(&repository_path(format!("host/controller/{name}/src")), &mut words);
     }
     let mut unused = Vec::new();

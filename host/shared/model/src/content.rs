@@ -142,7 +142,7 @@ impl Content {
                 let chunk = &large.chunks[index];
                 let end = start + chunk.bytes.len();
                 if end <= kept.start {
-                    index = index + 1;
+                    index += 1;
                     start = end;
                     continue;
                 }
@@ -186,7 +186,7 @@ impl Content {
             splices.extend(difference(offset, &replaced, &join(&after[next..next_end])));
             old = old_end;
             next = next_end;
-            offset = offset + replaced.len();
+            offset += replaced.len();
         }
         splices
     }

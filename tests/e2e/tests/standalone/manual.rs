@@ -181,7 +181,7 @@ fn every_pointer_to_the_manual_resolves() -> Result<()> {
 #[ignore = "make test"]
 fn messages_name_the_command_instead_of_a_file() -> Result<()> {
     // The libraries of edition v1 are never edited, and the others have the paths as data.
-    let exempt = ["host/controller/pipeline/editions", "host/haptic/src/docs", "charts/haptic/alerts"];
+    let exempt = ["host/controller/editions/libraries", "host/haptic/src/docs", "charts/haptic/alerts"];
     let is_checked = |file: &Path| !exempt.iter().any(|prefix| file.starts_with(prefix));
     // A path after a slash or a dot is part of a link or of `include_str!`.
     let path = Regex::new(r#"[ "'(]docs/[\w/-]+\.md"#)?;

@@ -5,9 +5,9 @@ mod services;
 use std::{path::PathBuf, sync::Arc};
 
 use haptic_api::{FailurePolicy, RouteListVersion};
+use haptic_config::{Candidate, ConfigObjects};
 use haptic_haproxy::version::DYNAMIC_BACKENDS;
 use haptic_model::{Finding, FindingCode, SourceLocation, traits::RouteListOptions};
-use haptic_pipeline::config::{self, Candidate, ConfigObjects};
 pub use haptic_pipeline::validator_input::ValidatorInput;
 use haptic_store::{RawChange, RawObject, Store};
 use serde_json::Value;
@@ -33,7 +33,7 @@ impl Example {
     /// Renders the manifests without their own validators. Returns all findings if any is an error. This blocks.
     pub fn render(paths: &[PathBuf], routes: Option<RouteListVersion>) -> anyhow::Result<Result<Self, Vec<Finding>>> {
         let scan = input::scan(paths)?;
-        let findings = merged(scan.findings, config::decode_errors(scan.objects.values()));
+        let findings = merged(scan.findings, haptic_config::decode_errors(scan.objects.values()));
         if has_errors(&findings) {
             return Ok(Err(findings));
         }

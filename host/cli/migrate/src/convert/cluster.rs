@@ -7,8 +7,8 @@ use std::{
 
 use haptic_command::gateway_api::GROUP;
 use haptic_convert::{Cluster, Installation, ObjectFinding, ObjectName, Observation, State};
+use haptic_explain::{EffectCache, RouteTracer};
 use haptic_model::{Finding, FindingCode};
-use haptic_pipeline::explain::{EffectCache, RouteTracer};
 use haptic_store::RawObject;
 use haptic_util::json::text;
 use serde_json::{Value, json};

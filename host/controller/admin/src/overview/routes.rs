@@ -5,11 +5,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use haptic_explain::{ListedRoute, ListedTarget, RouteList, RouteTracer};
 use haptic_model::{Finding, Plan, PlanId, SectionKind, ServerRecord, Severity};
-use haptic_pipeline::{
-    clock::Timestamp,
-    explain::{ListedRoute, ListedTarget, RouteList, RouteTracer},
-};
+use haptic_pipeline::clock::Timestamp;
 use haptic_stages::events::Render;
 use parking_lot::Mutex;
 use serde::Serialize;

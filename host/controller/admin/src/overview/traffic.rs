@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use haptic_pipeline::explain::ListedTarget;
+use haptic_explain::ListedTarget;
 use haptic_stages::{
     agent::{BackendTraffic, Connect, MAX_TRAFFIC_BACKENDS},
     pod::Pod,

@@ -2,11 +2,11 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use haptic_explain::RouteTracer;
 use haptic_model::{Finding, FindingCode, ObjectRef};
 use haptic_pipeline::{
     clock::WallClock,
     compiled::ActiveConfig,
-    explain::RouteTracer,
     testing::{compile, passing_gate},
 };
 use haptic_stages::{

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
+use haptic_config::ConfigObjects;
 use haptic_model::{Digest, File, FileKind, FilePath, FileSet, SourceLocation};
-use haptic_pipeline::config::ConfigObjects;
 use haptic_store::RawObject;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -2,8 +2,9 @@
 
 use std::{fmt::Display, sync::Arc};
 
+use haptic_config::ConfigObjects;
 use haptic_model::{Digest, FileSet, Finding, FindingCode};
-use haptic_pipeline::{config::ConfigObjects, load_gate::LastGood};
+use haptic_pipeline::load_gate::LastGood;
 use haptic_plugin_fetch::Modules;
 use tokio::task::spawn_blocking;
 

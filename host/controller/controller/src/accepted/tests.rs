@@ -3,8 +3,9 @@
 use std::{cell::RefCell, sync::Arc};
 
 use haptic_model::{File, FileKind, FilePath};
-use haptic_pipeline::{load_gate::LastGood, plugin_loader::create_fetcher, testing::raw};
+use haptic_pipeline::{load_gate::LastGood, testing::raw};
 use haptic_plugin_fetch::{ContentKind, DataSlot, Modules, Source};
+use haptic_plugin_loader::create_fetcher;
 use serde_json::json;
 use tempfile::TempDir;
 

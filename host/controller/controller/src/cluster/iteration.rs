@@ -11,12 +11,12 @@ use haptic_admin::{
     IterationHealth, Stage, Variables,
     overview::{ClusterInfo, IterationInfo},
 };
+use haptic_admission::Admission;
+use haptic_editions::EngineUse;
 use haptic_kubernetes::{Election, ElectionClock, ElectionSettings, Jitter, States, StopMode, WatchTaskFailed};
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
-    admission::Admission,
     compiled::ActiveConfig,
-    config::EngineUse,
     load_gate::{Inheritance, LoadContext},
     quarantine::Quarantine,
 };

@@ -11,16 +11,17 @@
 mod grants;
 mod objects;
 
-use grants::{Grants, Scope, Verbs};
 use haptic_api as api;
 use haptic_certificates::CertificateNames;
+use haptic_config::ConfigObjects;
 use haptic_kubernetes::kinds::CLUSTER_EVENT_NAMESPACE;
 use haptic_model::{Finding, FindingCode};
-use haptic_pipeline::{config::ConfigObjects, declared::OwnedKind};
+use haptic_pipeline::declared::OwnedKind;
 use haptic_store::{FieldSelector, RawObject, WatchedResource, api_group};
-pub use objects::RbacObject;
 
 use crate::cluster::retained;
+use grants::{Grants, Scope, Verbs};
+pub use objects::RbacObject;
 
 /// The subject and the names of the RBAC objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -186,7 +187,7 @@ fn grant_plugin_references<'a>(
             // The strict decoder reports the error with its file and line. One in the rest matters only if the plugin is used.
             plugin.decode::<api::HAProxyPlugin>()?;
         }
-        for object in haptic_pipeline::config::references(plugin) {
+        for object in haptic_config::references(plugin) {
             let resource = if &*object.kind == "Secret" { "secrets" } else { "configmaps" };
             grants.named(own_namespace, "", resource, Verbs::WATCH, &object.name);
         }

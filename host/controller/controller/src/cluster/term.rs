@@ -6,8 +6,9 @@ use std::{
 };
 
 use haptic_admin::IterationHealth;
+use haptic_config::ConfigCheckBudget;
 use haptic_model::{FileSet, MinorVersion, Plan, PlanId, RequestModules};
-use haptic_pipeline::{config::ConfigCheckBudget, load_gate::LastGood};
+use haptic_pipeline::load_gate::LastGood;
 use haptic_stages::{
     bus::{EventBus, Subscription},
     events::{Event, EventKind, GateVerdict},

@@ -23,12 +23,10 @@ mod server;
 
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
-pub use configuration::{FailurePolicy, WebhookConfiguration, WebhookNames};
-pub(crate) use fresh::{ApiReader, ResolvedResource};
 use haptic_admin::{Health, ServeError, SharedRegistry};
+use haptic_admission::{Admission, AdmissionDecision};
 use haptic_kubernetes::Api;
 use haptic_pipeline::{
-    admission::{Admission, AdmissionDecision},
     clock::WallClock,
     config_check::{CancelOnDrop, ConfigCheck},
 };
@@ -51,6 +49,8 @@ use crate::cluster::{
         server::Server,
     },
 };
+pub use configuration::{FailurePolicy, WebhookConfiguration, WebhookNames};
+pub(crate) use fresh::{ApiReader, ResolvedResource};
 
 /// The longest time for which admission keeps its copy of the memo.
 const MEMO_LIFETIME: Duration = Duration::from_secs(15);

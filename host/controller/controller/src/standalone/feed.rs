@@ -9,11 +9,11 @@ mod validation;
 
 use std::sync::Arc;
 
+use haptic_config::ConfigObjects;
 use haptic_model::ObjectRef;
 use haptic_pipeline::{
     clock::sleep_until_due,
     compiled::{ActiveConfig, CompiledConfig},
-    config::{self, ConfigObjects},
     config_check::Cancellation,
     load_gate::{ActiveState, Inheritance, LoadContext},
     quarantine::Quarantine,
@@ -259,7 +259,7 @@ fn apply_update(cache: &mut RawObjects, update: &SourceUpdate, findings: &Source
         if !own && known.own.is_empty() && known.manifests == update.findings {
             return false;
         }
-        let own = if own { config::decode_errors(cache.values()) } else { known.own.clone() };
+        let own = if own { haptic_config::decode_errors(cache.values()) } else { known.own.clone() };
         let next = ManifestFindings { manifests: update.findings.clone(), own };
         let changed = *known != next;
         for finding in next.all().filter(|finding| !known.all().any(|known| known == *finding)) {

@@ -7,8 +7,9 @@ use std::{
     time::Duration,
 };
 
+use haptic_config::ConfigObjects;
 use haptic_model::Finding;
-use haptic_pipeline::{clock::sleep_until_due, config::ConfigObjects, load_gate::LastGood};
+use haptic_pipeline::{clock::sleep_until_due, load_gate::LastGood};
 use haptic_plugin_fetch::Modules;
 use haptic_stages::{
     bus::{EventBus, Subscription},

@@ -17,8 +17,8 @@ use haptic_pipeline::{
     clock::{WallClock, sleep_until_due},
     compiled::ActiveConfig,
     declared::Progress,
-    plugin_loader::PluginState,
 };
+use haptic_plugin_loader::PluginState;
 use haptic_stages::{
     bus::{EventBus, Subscription},
     events::{Event, EventKind, GateVerdict, Render},

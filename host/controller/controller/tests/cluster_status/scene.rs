@@ -3,17 +3,17 @@
 use std::{future::Future, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
+use haptic_config::{ConfigObjects, Pacing};
 use haptic_kubernetes::{Api, Backoff, Jitter, Limits};
 use haptic_model::{MinorVersion, Mode, SourceLocation, traits::Now};
 use haptic_pipeline::{
     clock::WallClock,
     compiled::{ActiveConfig, CompiledConfig},
-    config::{ConfigObjects, Pacing},
     execute::Pipeline,
-    plugin_loader::PluginState,
     quarantine::Exclusions,
 };
 use haptic_plugin_host::PluginSet;
+use haptic_plugin_loader::PluginState;
 use haptic_render::{Memo, Renderer};
 use haptic_stages::{
     bus::EventBus,
@@ -405,7 +405,7 @@ pub(crate) fn compiled(object: &Value) -> Result<CompiledConfig> {
         memo: Memo::default().into(),
         store: Store::new(resources).into(),
         http_sources: candidate.http_sources,
-        first_fetches: haptic_pipeline::http::FirstFetches::default(),
+        first_fetches: haptic_http_sources::FirstFetches::default(),
         settings: candidate.settings,
         reporting: candidate.reporting,
         sources: candidate.sources,

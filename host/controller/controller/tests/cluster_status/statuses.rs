@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use haptic_api::PluginReason;
 use haptic_model::{Finding, FindingCode, ObjectRef};
-use haptic_pipeline::plugin_loader::{PluginError, PluginState, Verification};
+use haptic_plugin_loader::{PluginError, PluginState, Verification};
 use haptic_stages::pod::PodOutcome;
 use haptic_status::{
     applier::{Reporter, report_config_state},

@@ -20,7 +20,7 @@ use crate::quarantine::RejectedUnit;
 const TIMEOUT_BUDGET: Duration = Duration::from_mins(1);
 
 /// The outputs on which validators have failed. They direct a search, and exclude nothing without a new failure.
-pub(crate) struct Suspects {
+pub struct Suspects {
     /// Those of the previous run of the pipeline.
     earlier: OutputsByUnit,
     pub(crate) found: OutputsByUnit,
@@ -53,7 +53,7 @@ struct Search<'a> {
 }
 
 /// Returns the content that causes the first failure in `reports`, which `validate` returned for `files`.
-pub(crate) fn causes_of_failure(
+pub fn causes_of_failure(
     reports: &[PluginReport],
     files: &FileSet,
     output: ValidatedOutput<'_>,
@@ -117,7 +117,7 @@ fn split<'a>(files: &'a FileSet, output: ValidatedOutput<'_>) -> (Vec<Piece<'a>>
 // === impl Suspects ===
 
 impl Suspects {
-    pub(crate) fn new(earlier: OutputsByUnit) -> Self {
+    pub fn new(earlier: OutputsByUnit) -> Self {
         Self { earlier, found: OutputsByUnit::new() }
     }
 }

@@ -6,6 +6,7 @@ use haptic_model::{
     Entries, EntryPart, FileSet, Finding, FindingCode, ROUTES_PATH, Rendered, Severity,
     traits::{Diagnostic, FailurePolicy, PluginFailureKind, PluginReport},
 };
+use haptic_plugin_loader::request_checks::without_checks;
 use haptic_render::{Renderer, entry_content};
 use haptic_util::truncate;
 
@@ -13,26 +14,25 @@ use super::{LineSource, MAX_QUOTED_BYTES, text_at, units::attribute};
 use crate::{
     quarantine::RejectedUnit,
     redact::{redacted, withheld},
-    request_checks::without_checks,
     routes::{RouteFile, RouteLine},
 };
 
 /// A render as the validators of one phase get it.
 #[derive(Clone, Copy)]
-pub(crate) struct ValidatedOutput<'a> {
-    pub(crate) rendered: &'a Rendered,
-    pub(crate) renderer: &'a Renderer,
+pub struct ValidatedOutput<'a> {
+    pub rendered: &'a Rendered,
+    pub renderer: &'a Renderer,
     /// The route list, if a validator reads it.
-    pub(crate) routes: Option<&'a RouteFile>,
+    pub routes: Option<&'a RouteFile>,
 }
 
 /// Returns the file that a diagnostic refers to.
-pub(crate) fn diagnostic_path<'a>(report: &'a PluginReport, diagnostic: &'a Diagnostic) -> &'a str {
+pub fn diagnostic_path<'a>(report: &'a PluginReport, diagnostic: &'a Diagnostic) -> &'a str {
     if diagnostic.path.is_empty() { &report.path } else { &diagnostic.path }
 }
 
 impl<'a> ValidatedOutput<'a> {
-    pub(crate) fn files(self) -> Cow<'a, FileSet> {
+    pub fn files(self) -> Cow<'a, FileSet> {
         let mut files = without_checks(&self.rendered.files);
         if let Some(routes) = self.routes {
             files.to_mut().insert(routes.file().path.clone(), routes.file().clone());
@@ -41,7 +41,7 @@ impl<'a> ValidatedOutput<'a> {
     }
 
     /// Returns the route in a line, if the file is the route list.
-    pub(crate) fn route_at(self, path: &str, line: u32) -> Option<&'a Arc<RouteLine>> {
+    pub fn route_at(self, path: &str, line: u32) -> Option<&'a Arc<RouteLine>> {
         self.routes.filter(|_| path == ROUTES_PATH)?.line(line)
     }
 
@@ -52,7 +52,7 @@ impl<'a> ValidatedOutput<'a> {
     }
 
     /// Converts a report into findings: errors first, then warnings, then the plugin failure.
-    pub(crate) fn findings(self, report: &PluginReport) -> Vec<Finding> {
+    pub fn findings(self, report: &PluginReport) -> Vec<Finding> {
         let mut findings = Vec::new();
         if !(report.errors.is_empty() && report.warnings.is_empty()) {
             let sensitive = self.rendered.files.iter().filter(|(_, file)| file.sensitive);
@@ -112,7 +112,7 @@ impl<'a> ValidatedOutput<'a> {
     }
 
     /// Returns the key and the part of a joined map entry at the column of a diagnostic.
-    pub(crate) fn part_at(self, path: &str, diagnostic: &Diagnostic) -> Option<(&'a str, EntryPart)> {
+    pub fn part_at(self, path: &str, diagnostic: &Diagnostic) -> Option<(&'a str, EntryPart)> {
         let offset = usize::try_from(diagnostic.column).ok()?.checked_sub(1)?;
         let Entries::Map { entries, .. } = &self.rendered.plan.files.get(path)?.entries else { return None };
         let entry = entries.get((diagnostic.line as usize).checked_sub(1)?)?;

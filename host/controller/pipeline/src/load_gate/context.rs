@@ -4,13 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use haptic_haproxy::engine::EngineFailure;
 use haptic_model::MinorVersion;
+use haptic_plugin_loader::{PluginLoader, PluginState, PluginStates};
 use parking_lot::Mutex;
 
-use crate::{
-    clock::WallClock,
-    config_check::ConfigCheck,
-    plugin_loader::{PluginLoader, PluginState, PluginStates},
-};
+use crate::{clock::WallClock, config_check::ConfigCheck};
 
 /// The dependencies of the load gate.
 #[derive(Clone)]

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use haptic_config::Candidate;
 use haptic_model::{FileSet, Finding, FindingCode, traits::RequestChecks};
+use haptic_plugin_loader::request_checks::declared_checks;
 use haptic_request_api::{CheckKind, CheckSpec};
-
-use crate::{config::Candidate, request_checks::declared_checks};
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Selection {

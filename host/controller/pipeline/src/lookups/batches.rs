@@ -1,8 +1,7 @@
 //! Passes many items to a filter of the plugin `explain`, within its limits.
 
+use haptic_plugin_loader::BuiltinError;
 use serde_json::Value;
-
-use crate::builtin::BuiltinError;
 
 /// The size of one call's input, which keeps it far below the plugin's limits of time and memory.
 const BATCH_BYTES: usize = 512 << 10;
@@ -10,14 +9,14 @@ const BATCH_BYTES: usize = 512 << 10;
 const ITEM_BYTES: usize = 100;
 
 /// An element of a filter's input.
-pub(crate) trait BatchItem {
+pub trait BatchItem {
     fn owner(&self) -> usize;
     fn bytes(&self) -> usize;
     fn to_json(&self) -> Value;
 }
 
 /// Calls a filter for all items. It halves a batch that is too large or fails, so that an item costs only itself.
-pub(crate) fn call_in_batches<I: BatchItem, T>(
+pub fn call_in_batches<I: BatchItem, T>(
     items: &[I],
     call: &mut dyn FnMut(Value) -> Result<Vec<T>, BuiltinError>,
     on_failure: &mut dyn FnMut(&I, BuiltinError) -> Vec<T>,

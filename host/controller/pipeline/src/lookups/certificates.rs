@@ -19,7 +19,7 @@ pub struct RouteCertificate {
 }
 
 /// The certificates of a render. Each file is parsed at most once.
-pub(crate) struct Certificates<'a> {
+pub struct Certificates<'a> {
     rendered: &'a Rendered,
     /// The entries of each crt-list by server name.
     lists: HashMap<&'a FilePath, HashMap<String, Vec<&'a CrtListEntry>>>,
@@ -27,25 +27,25 @@ pub(crate) struct Certificates<'a> {
 }
 
 /// The certificates for one host, which differ in their key types.
-pub(crate) struct Selection<'a> {
+pub struct Selection<'a> {
     files: Vec<&'a FilePath>,
-    pub(crate) is_default: bool,
+    pub is_default: bool,
 }
 
 impl<'a> Certificates<'a> {
-    pub(crate) fn new(rendered: &'a Rendered) -> Self {
+    pub fn new(rendered: &'a Rendered) -> Self {
         Self { rendered, lists: HashMap::new(), leaves: HashMap::new() }
     }
 
     /// Searches the crt-lists and certificate files of a bind. Of several key types, the one that expires first counts.
-    pub(crate) fn find(&mut self, files: &[String], host: &str) -> Option<RouteCertificate> {
+    pub fn find(&mut self, files: &[String], host: &str) -> Option<RouteCertificate> {
         let Selection { files, is_default } = self.select(files, host)?;
         let (expires, file) = files.into_iter().map(|file| (self.expiry(file), file)).min()?;
         Some(RouteCertificate { file: file.clone(), expires, is_default })
     }
 
     /// Searches like [`Self::find`], without parsing what it finds.
-    pub(crate) fn select(&mut self, files: &[String], host: &str) -> Option<Selection<'a>> {
+    pub fn select(&mut self, files: &[String], host: &str) -> Option<Selection<'a>> {
         let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}"));
         [host].into_iter().chain(wildcard.as_deref()).chain(["*"]).find_map(|name| {
             let files: Vec<_> = files.iter().flat_map(|file| self.serving(file, name, host)).collect();
@@ -80,12 +80,12 @@ impl<'a> Certificates<'a> {
         entries.filter(|entry| !excludes(entry)).map(|entry| &entry.certificate).collect()
     }
 
-    pub(crate) fn digests(&self, selection: &Selection<'a>) -> Vec<Digest> {
+    pub fn digests(&self, selection: &Selection<'a>) -> Vec<Digest> {
         selection.files.iter().filter_map(|file| self.rendered.files.get(*file)).map(|file| file.digest).collect()
     }
 
     /// Returns whether a client would accept the names in each of the certificates for this host.
-    pub(crate) fn all_name(&mut self, selection: &Selection<'a>, host: &str) -> bool {
+    pub fn all_name(&mut self, selection: &Selection<'a>, host: &str) -> bool {
         let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}"));
         let is_match = |name: &String| name == host || Some(name) == wildcard.as_ref();
         selection.files.iter().all(|file| self.summary(file).is_some_and(|leaf| leaf.names.iter().any(is_match)))

@@ -122,7 +122,7 @@ impl RouteFile {
         self.line(line)?.object()
     }
 
-    pub(crate) fn has_route_from(&self, object: &ObjectRef) -> bool {
+    pub fn has_route_from(&self, object: &ObjectRef) -> bool {
         self.lines.iter().any(|line| line.object() == Some(object))
     }
 
@@ -131,7 +131,7 @@ impl RouteFile {
     }
 
     /// Returns an error for each object whose routes are omitted.
-    pub(crate) fn oversized_findings(&self) -> impl Iterator<Item = Finding> {
+    pub fn oversized_findings(&self) -> impl Iterator<Item = Finding> {
         self.oversized.iter().map(OversizedOwner::finding)
     }
 }

@@ -12,9 +12,9 @@ use super::{
 use crate::{lookups::certificates::Certificates, quarantine::RejectedUnit};
 
 #[derive(Debug)]
-pub(crate) struct RouteLine {
+pub struct RouteLine {
     /// The JSON object and its line break.
-    pub(crate) text: String,
+    pub text: String,
     pub(super) owner: Arc<Owner>,
     facts: Option<Arc<ObjectFacts>>,
     declared: Arc<DeclaredRoute>,
@@ -60,7 +60,7 @@ impl RouteLine {
         presented_certificates(&self.declared, certificates) != self.presented
     }
 
-    pub(crate) fn object(&self) -> Option<&ObjectRef> {
+    pub fn object(&self) -> Option<&ObjectRef> {
         self.owner.object.as_ref()
     }
 
@@ -81,7 +81,7 @@ impl RouteLine {
     }
 
     /// Returns the host and the match in a few words.
-    pub(crate) fn description(&self) -> String {
+    pub fn description(&self) -> String {
         self.declared.route.description()
     }
 

@@ -6,6 +6,7 @@ use std::{
 };
 
 use haptic_model::{Digest, FileKind, FilePath, Framer, ObjectRef, Rendered, traits::RouteListOptions};
+use haptic_plugin_loader::BuiltinError;
 use haptic_store::{Object, Snapshot};
 use route_list::{Action, DeclaredRoute};
 use serde::Deserialize;
@@ -17,13 +18,10 @@ use super::{
     line::RouteLine,
     metadata::{Namespace, ObjectFacts},
 };
-use crate::{
-    builtin::BuiltinError,
-    lookups::{
-        Lookups,
-        batches::{BatchItem, call_in_batches},
-        certificates::Certificates,
-    },
+use crate::lookups::{
+    Lookups,
+    batches::{BatchItem, call_in_batches},
+    certificates::Certificates,
 };
 
 pub(super) const NAMESPACE_KIND: &str = "Namespace";

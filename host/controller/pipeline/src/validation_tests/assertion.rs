@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::{Assertion, AssertionType, ValidationTest};
+use haptic_config::merge_values;
 use haptic_model::{CONFIG_PATH, Declarations, File, FileKind, FileSet, Rendered};
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::{HttpAccess, HttpContents, JsonPath, Snapshot, Store};
@@ -10,7 +11,6 @@ use regex::Regex;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    config::merge_values,
     execute::Pipeline,
     redact::has_private_key,
     validation_tests::{AssertionResult, TestRun, declared},

@@ -1,9 +1,8 @@
 //! Merges the `_global` test into the other tests.
 
 use haptic_api::ValidationTest;
+use haptic_config::merge_values;
 use serde_json::Value;
-
-use crate::config::merge_values;
 
 /// Merges `global` into a test. The test's own objects override global ones with the same identity, and assertions are
 /// concatenated.

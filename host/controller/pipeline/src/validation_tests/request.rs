@@ -6,6 +6,7 @@ use std::{
 };
 
 use haptic_api::{Assertion, AssertionType, BackendResponse, ExpectedBackendRequest, ExpectedOutcome, TestRequest};
+use haptic_config::ConfigCheckBudget;
 use haptic_model::{BindRecord, Plan, Rendered, ServerAddress};
 use reqwest::{
     Method, StatusCode,
@@ -14,7 +15,6 @@ use reqwest::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    config::ConfigCheckBudget,
     config_check::Cancellation,
     validation_tests::{AssertionResult, TestRun, assertion::regex},
 };

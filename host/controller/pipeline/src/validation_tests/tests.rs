@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::ValidationTest;
+use haptic_config::{Candidate, ConfigObjects, GLOBAL_TEST};
 use haptic_model::{MinorVersion, traits::Now};
 use haptic_plugin_host::PluginSet;
 use haptic_render::Renderer;
 use serde_json::{Value, json};
 
 use crate::{
-    config::{Candidate, ConfigObjects, GLOBAL_TEST},
     config_check::{Cancellation, ConfigCheckResult},
     testing::{ScriptedChecker, candidate, passed, raw, rejected_at},
     validation_tests::{TestResults, TestRun, TestSelection, request::Requests},

@@ -52,7 +52,7 @@ impl Fixture {
         fixture.resources.clear();
         let mut extra = serde_json::Map::new();
         for name in ["base", "ssl", "ingress"] {
-            let path = repository_path(format!("host/controller/pipeline/editions/v1/{name}.yaml"));
+            let path = repository_path(format!("host/controller/editions/libraries/v1/{name}.yaml"));
             let text = std::fs::read_to_string(path).unwrap();
             let library: api::HAProxyTemplateLibrary = serde_norway::from_str(&text).unwrap();
             let spec = library.spec;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use haptic_config::ConfigObjects;
 use haptic_pipeline::{
-    config::ConfigObjects,
     load_gate::ConfigValidator,
     testing::{passing_gate, raw},
 };

@@ -5,9 +5,9 @@ mod rejections;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use haptic_agent_api::{ApplyMode, FEATURE_GUARDS, FEATURE_REQUEST_HOST, FailedCheck, RequestEngine, WorkerAudit};
+use haptic_config::Pacing;
 use haptic_haproxy::engine::{INTERFACE, SCRIPT_PATH};
 use haptic_model::{Digest, File, FileKind, FilePath, FileRecord, MapEntry, MinorVersion, Op, Plan};
-use haptic_pipeline::config::Pacing;
 use tokio::{task::JoinHandle, time::Instant};
 
 use crate::{

@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use haptic_config::ConfigObjects;
 use haptic_haproxy::config_check::{ConfigCheckLimits, ConfigChecker};
 use haptic_model::{Finding, MinorVersion, Rendered, traits::Now};
 use haptic_pipeline::{
     clock::WallClock,
     compiled::{ActiveConfig, CompiledConfig},
-    config::ConfigObjects,
     config_check::{Cancellation, ConfigCheckers},
     quarantine::Quarantine,
     testing::{compile_candidate, raw},

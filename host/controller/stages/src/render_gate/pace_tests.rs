@@ -9,12 +9,12 @@ use std::{
     time::Duration,
 };
 
+use haptic_admission::scope;
+use haptic_config::{ConfigCheckBudget, ConfigObjects};
 use haptic_model::{CONFIG_PATH, FileSet, MinorVersion, Mode, Reason, ReasonCode};
 use haptic_pipeline::{
-    admission::scope,
     clock::WallClock,
     compiled::ActiveConfig,
-    config::{ConfigCheckBudget, ConfigObjects},
     config_check::{Cancellation, ConfigCheck, ConfigCheckRequest, ConfigCheckResult, ConfigCheckers},
     quarantine::Quarantine,
     testing::{compile_candidate, raw},

@@ -12,12 +12,13 @@ use std::{
 };
 
 use futures_util::{StreamExt as _, stream};
+use haptic_config::AddressList;
 use haptic_kubernetes::{
     Api, ApiError, FIELD_MANAGER, Objects,
     kinds::{CONFIG, StatusObject, decode},
 };
 use haptic_model::ObjectRef;
-use haptic_pipeline::{compiled::ActiveConfig, config::AddressList};
+use haptic_pipeline::compiled::ActiveConfig;
 use haptic_stages::events::Render;
 use haptic_store::{Object, Snapshot};
 use serde_json::Value;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use haptic_model::Finding;
-use haptic_pipeline::{clock::Timestamp, execute::PipelineError, plugin_loader::PluginState};
+use haptic_pipeline::{clock::Timestamp, execute::PipelineError};
+use haptic_plugin_loader::PluginState;
 use haptic_stages::events::{Event, GateOutcome, GateVerdict, Render};
 use tokio::time::Instant;
 

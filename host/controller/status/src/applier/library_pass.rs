@@ -6,15 +6,19 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use haptic_api::HAProxyTemplateLibraryStatus;
+use haptic_editions::BundledLibrary;
 use haptic_kubernetes::{
     Api, ApiError,
     kinds::{LIBRARY, PLUGIN, StatusObject},
 };
-use haptic_pipeline::{clock::WallClock, config::BundledLibrary};
+use haptic_pipeline::clock::WallClock;
 
 use crate::{
-    applier::progress::{Progress, RECONCILING, STALLED, message_prefix},
-    applier::{inputs::StatusInputs, pass::Pass},
+    applier::{
+        inputs::StatusInputs,
+        pass::Pass,
+        progress::{Progress, RECONCILING, STALLED, message_prefix},
+    },
     condition::{merged, up_to_generation},
     config_inputs::InputVersion,
     config_state::ConfigOwner,

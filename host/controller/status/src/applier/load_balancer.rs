@@ -5,8 +5,8 @@
 
 use std::{net::IpAddr, sync::Arc};
 
+use haptic_config::AddressList;
 use haptic_kubernetes::kinds::to_json;
-use haptic_pipeline::config::AddressList;
 use haptic_store::Object;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

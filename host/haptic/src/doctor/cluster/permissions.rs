@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use haptic_config::ConfigObjects;
 use haptic_controller::cluster::{Access, AccessNames};
 use haptic_kubernetes::{ApiError, ListContent, Objects};
 use haptic_model::SourceLocation;
-use haptic_pipeline::config::ConfigObjects;
 use haptic_store::RawObject;
 use haptic_util::json::{items, text};
 use serde_json::{Value, json};

@@ -44,8 +44,8 @@ impl Evaluation<'_> {
                 .iter()
                 .filter(|(name, _)| name == b"host")
                 .for_each(|(name, host)| headers.set(name, host));
-            copy.target = destination.target.clone();
-            copy.remote = destination.remote.clone();
+            copy.target.clone_from(&destination.target);
+            copy.remote.clone_from(&destination.remote);
         }
         copy.headers = headers.to_fields();
         for mirror in mirrors {

@@ -56,8 +56,8 @@ fn sections(bytes: &[u8]) -> Vec<Range<usize>> {
         loop {
             let byte = bytes[next];
             size |= usize::from(byte & 0x7f) << shift;
-            shift = shift + 7;
-            next = next + 1;
+            shift += 7;
+            next += 1;
             if byte & 0x80 == 0 {
                 break;
             }

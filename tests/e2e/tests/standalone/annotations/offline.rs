@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use futures_util::{StreamExt as _, stream};
-use haptic_pipeline::explain::{Action, Decision, Explainer, RouteQuery, RouteTracer};
+use haptic_explain::{Action, Decision, Explainer, RouteQuery, RouteTracer};
 use serde_json::json;
 
 use super::{

@@ -46,7 +46,7 @@ on_haproxy!(pairs_pass:
 #[ignore = "make test-proxy"]
 fn no_script_for_responses_shares_a_context_with_one_that_responds() -> Result<()> {
     let senders =
-        [("charts/libraries", "haptic-pages.lua"), ("host/controller/pipeline/editions/v1", "route-pages.lua")];
+        [("charts/libraries", "haptic-pages.lua"), ("host/controller/editions/libraries/v1", "route-pages.lua")];
     for (directory, sender) in senders {
         let libraries = libraries_in(&repository_path(directory))?;
         let entries = |field: &'static str| {

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use haptic_e2e::{CONFIG, Curl, Haptic, HttpResponse, Shop, builds, eventually, get, ingress, within};
-use haptic_pipeline::config::REPLACEABLE_SNIPPETS;
+use haptic_editions::REPLACEABLE_SNIPPETS;
 use serde_json::{Value, json};
 
 use super::{FIFTH_RELEASE, FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, fixture, is_since};
@@ -121,7 +121,7 @@ async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
     let load =
         |directory: PathBuf| anyhow::Ok(libraries_in(&directory)?.into_iter().filter(is_loaded).collect::<Vec<_>>());
     let released = load(fixture(release, "libraries"))?;
-    let editions = root().join("host/controller/pipeline/editions");
+    let editions = root().join("host/controller/editions/libraries");
     let current = load(root().join("charts/libraries"))?;
     let mut pending = if is_since(release, FOURTH_RELEASE) {
         batches_of_current_edition(&released, &current)

@@ -112,7 +112,7 @@ fn add_overrides(shop: &Shop) -> Result<()> {
 
 /// Returns the enforced restrictions, and every key with the flag `access` that the first edition lacks.
 fn restrictions() -> Result<Map<String, Value>> {
-    let first = rows("host/controller/pipeline/editions/v1")?;
+    let first = rows("host/controller/editions/libraries/v1")?;
     let mut newer = rows("charts/libraries")?;
     newer.retain(|key, row| row["access"] == true && !first.contains_key(key));
     ensure!(newer.contains_key("haptic.rs/firewall"), "the tables have no newer restrictions");

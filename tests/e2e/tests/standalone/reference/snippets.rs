@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
-use haptic_pipeline::config::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS};
+use haptic_editions::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS};
 
 use super::{code, code_list, expect_page, table};
 use crate::product::{

@@ -92,7 +92,7 @@ pub(super) fn bodies(request: &CheckRequest, limit: usize) -> Vec<(String, Check
     for (description, body) in bodies {
         for (is_complete, suffix) in [(true, ""), (false, " that is incomplete")] {
             variants.add(format!("with {description}{suffix}"), |variant| {
-                variant.body = body.clone();
+                variant.body.clone_from(&body);
                 variant.is_body_complete = is_complete;
             });
         }
@@ -154,7 +154,7 @@ pub(super) fn environments(environment: &Environment) -> Vec<(String, Environmen
     }
     for (name, content) in environment.data.iter() {
         variants.add(format!("without the data file `{name}`"), |variant| {
-            drop(Arc::make_mut(&mut variant.data).remove(name))
+            drop(Arc::make_mut(&mut variant.data).remove(name));
         });
         variants.add(format!("with the data file `{name}` cut in half"), |variant| {
             Arc::make_mut(&mut variant.data).insert(name.clone(), content.slice(..content.len() / 2));

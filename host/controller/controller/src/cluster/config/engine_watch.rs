@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 
+use haptic_editions::EngineUse;
 use haptic_haproxy::engine::EngineFailure;
 use haptic_model::Finding;
-use haptic_pipeline::{config::EngineUse, load_gate::LoadContext};
+use haptic_pipeline::load_gate::LoadContext;
 use haptic_status::{config_state::ConfigState, fleet::Fleet};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

@@ -6,9 +6,10 @@
 
 use std::sync::Arc;
 
+use haptic_config::Candidate;
 use haptic_kubernetes::{Api, ApiError, kinds::LEASE};
 use haptic_model::{Finding, FindingCode};
-use haptic_pipeline::{config::Candidate, config_check::CancelOnDrop, load_gate::LoadContext};
+use haptic_pipeline::{config_check::CancelOnDrop, load_gate::LoadContext};
 use haptic_stages::{
     bus::EventBus,
     config_loader::{GateError, LoadedConfig, Rejection, decode, validate},

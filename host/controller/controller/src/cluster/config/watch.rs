@@ -11,9 +11,9 @@ use std::{
 };
 
 use haptic_api as api;
+use haptic_config::{ConfigObjects, decode_errors, references};
 use haptic_kubernetes::{Api, Source, SourceSettings, States, Update, WatchRequest, WatchTaskFailed, kinds::watched};
 use haptic_model::Finding;
-use haptic_pipeline::config::{ConfigObjects, decode_errors, references};
 use haptic_status::{
     config_inputs::{ConfigInputs, InputVersion},
     config_state::{ConfigOwner, RejectedGeneration},

@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, pin::pin, sync::mpsc};
 
 use futures_util::FutureExt as _;
+use haptic_config::ConfigObjects;
 use haptic_kubernetes::{Jitter, SourceSettings, testing::FakeApi};
 use haptic_model::MinorVersion;
 use haptic_pipeline::{
-    config::ConfigObjects,
     execute::CacheState,
     testing::{compile_candidate, raw},
 };

@@ -3,16 +3,17 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_admin::Stage;
+use haptic_config::Candidate;
+use haptic_editions::EngineUse;
 use haptic_kubernetes::{ElectionSettings, Jitter, SourceSettings};
 use haptic_model::ObjectRef;
 use haptic_pipeline::{
     compiled::ActiveConfig,
-    config::{Candidate, EngineUse},
     config_check::CancelOnDrop,
     load_gate::{AcceptedConfig, ActiveState, LoadContext},
-    plugin_loader::PluginLoader,
     quarantine::Quarantine,
 };
+use haptic_plugin_loader::PluginLoader;
 use haptic_stages::{
     agent::{Connect, client},
     config_loader::{GateError, LoadedConfig, check_against_objects},

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use haptic_admin::IterationHealth;
 use haptic_kubernetes::{Api, Jitter, States};
-use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, plugin_loader::PluginState};
+use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig};
+use haptic_plugin_loader::PluginState;
 use haptic_stages::{bus::EventBus, supervisor::Supervisor};
 use haptic_status::{
     applier::{ClusterStatusApplier, Reporter, WriteSettings},

@@ -8,10 +8,10 @@ use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration}
 
 use futures_util::future::join_all;
 use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, FEATURE_REQUEST_HOST, ManifestFile};
+use haptic_config::ConfigCheckBudget;
 use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another, kinds::POD};
 use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, ModuleCode, PlanId, RequestModules};
 use haptic_pipeline::{
-    config::ConfigCheckBudget,
     config_check::{CancelOnDrop, ConfigCheckRequest, ConfigCheckResult},
     redact::{redacted, redacted_output},
 };

@@ -5,10 +5,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use haptic_agent_api::AgentState;
 use haptic_kubernetes::testing::FakeApi;
 use haptic_model::{Digest, File, FileKind, FilePath, FileSet};
-use haptic_pipeline::{
-    execute::{Phase, PipelineError},
-    plugin_loader::create_fetcher,
-};
+use haptic_pipeline::execute::{Phase, PipelineError};
+use haptic_plugin_loader::create_fetcher;
 use haptic_stages::{
     agent::{Agent as _, StateQuery},
     events::{Correlation, Event, GateOutcome, GateVerdict, Render},

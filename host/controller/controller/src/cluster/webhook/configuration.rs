@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use haptic_config::ConfigObjects;
 use haptic_model::Finding;
-use haptic_pipeline::config::ConfigObjects;
 use haptic_store::WatchedResource;
 use k8s_openapi::{
     ByteString,

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use haptic_admission::FreshObjects;
 use haptic_kubernetes::{Api, Objects};
 use haptic_model::{Finding, FindingCode, SourceLocation};
-use haptic_pipeline::admission::FreshObjects;
 use haptic_store::{RawChange, RawObject, Read, WatchedResource};
 use tokio::{runtime::Handle, task::JoinSet, time::timeout};
 

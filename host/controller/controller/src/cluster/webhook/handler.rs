@@ -10,9 +10,9 @@ use axum::{
     response::{IntoResponse, Response},
     routing::post,
 };
+use haptic_admission::AdmissionDecision;
 use haptic_kubernetes::{Api, Objects};
 use haptic_model::{Finding, FindingCode};
-use haptic_pipeline::admission::AdmissionDecision;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceConversion;
 use serde::Deserialize;
 use tokio::{

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use haptic_pipeline::admission::{AdmissionDecision, Proposal};
+use haptic_admission::{AdmissionDecision, Proposal};
 use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, oneshot},

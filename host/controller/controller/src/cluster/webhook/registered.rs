@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use haptic_admission::Proposal;
 use haptic_api::LenientAdmission;
 use haptic_model::{ObjectRef, SourceLocation};
-use haptic_pipeline::admission::Proposal;
 use haptic_store::{RawChange, RawKey, RawObject};
 use serde_json::Value;
 

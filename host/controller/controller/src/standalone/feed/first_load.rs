@@ -4,11 +4,11 @@
 
 use std::sync::Arc;
 
+use haptic_config::ConfigObjects;
 use haptic_model::Finding;
 use haptic_pipeline::{
     clock::sleep_until_due,
     compiled::CompiledConfig,
-    config::ConfigObjects,
     config_check::Cancellation,
     load_gate::{AcceptedConfig, ActiveState, Inheritance, LoadContext},
     quarantine::Quarantine,

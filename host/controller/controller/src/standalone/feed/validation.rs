@@ -2,14 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
+use haptic_config::ConfigObjects;
 use haptic_model::Finding;
 use haptic_pipeline::{
-    config::ConfigObjects,
     config_check::Cancellation,
     load_gate::{AcceptedConfig, ActiveState, Inheritance, LoadContext, ValidatedConfig},
-    plugin_loader::PluginLoader,
 };
 use haptic_plugin_fetch::{ContentKind, Source};
+use haptic_plugin_loader::PluginLoader;
 use haptic_stages::{
     bus::EventBus,
     config_loader::{GateError, Rejection, check_against_objects, decode, validate},

@@ -1,13 +1,11 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use haptic_plugin_fetch::{ModuleRequest, Source};
+use haptic_plugin_loader::{PluginError, Verification};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::{
-    plugin_loader::{PluginError, Verification},
-    testing::passing_gate,
-};
+use crate::testing::passing_gate;
 
 /// Returns the state of a plugin with a missing module, in generation `round`.
 fn missing(round: i64, wanted: &ModuleRequest) -> PluginState {

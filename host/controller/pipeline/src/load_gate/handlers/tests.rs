@@ -2,17 +2,16 @@
 
 use std::sync::Arc;
 
+use haptic_config::ConfigObjects;
 use haptic_model::{Finding, FindingCode, MinorVersion};
 use haptic_render::{Quarantined, Renderer};
 use haptic_store::{RawChange, Store};
 use serde_json::{Value, json};
 
 use crate::{
-    config::ConfigObjects,
     config_check::Cancellation,
-    library_tests::LOADER,
     load_gate::{AcceptedConfig, ActiveState, ConfigValidationRequest, Inheritance, LoadContext, ValidatedConfig},
-    testing::{passing_gate, raw},
+    testing::{LOADER, passing_gate, raw},
 };
 
 const HAPROXY: MinorVersion = MinorVersion::new(3, 4);

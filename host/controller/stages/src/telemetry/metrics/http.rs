@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicU64;
 
-use haptic_pipeline::http::FetchOutcome;
+use haptic_http_sources::FetchOutcome;
 use haptic_store::{HttpContents, HttpEntry};
 use prometheus_client::{
     metrics::{counter::Counter, family::Family, gauge::Gauge},

@@ -1,11 +1,11 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use axum::http::StatusCode;
+use haptic_config::ConfigObjects;
 use haptic_kubernetes::testing::FakeApi;
 use haptic_model::{MinorVersion, traits::Now};
 use haptic_pipeline::{
     compiled::CompiledConfig,
-    config::ConfigObjects,
     quarantine::Exclusions,
     testing::{compile_candidate, raw},
 };

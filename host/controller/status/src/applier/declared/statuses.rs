@@ -317,7 +317,7 @@ impl Writer for StatusWriter {
                     return result;
                 }
                 Err(error) if attempt < MAX_ATTEMPTS && self.learn_limit(kind, &error) => {
-                    attempt = attempt + 1;
+                    attempt += 1;
                     listed = Some(live);
                 }
                 // The schema may require a field, which must not keep the conditions from being removed.

@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use haptic_config::Reporting;
 use haptic_kubernetes::Jitter;
-use haptic_pipeline::config::Reporting;
 use proptest::prelude::*;
 
 use super::*;

@@ -143,7 +143,7 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
     }
     // A configuration that needs a retired snippet or script gets older templates, which `overrides` tests.
     let editions = ["v1", "v2", "interface-1", "interface-2"]
-        .map(|edition| checkout().join("host/controller/pipeline/editions").join(edition));
+        .map(|edition| checkout().join("host/controller/editions/libraries").join(edition));
     let older: Result<Vec<_>> = editions
         .iter()
         .filter(|directory| directory.exists())

@@ -5,7 +5,7 @@ use std::fs;
 use anyhow::{Context as _, Result};
 use fastrand::Rng;
 use haptic_e2e::{is_long_run, seed};
-use haptic_pipeline::explain::{EffectCache, Explainer, RouteTracer};
+use haptic_explain::{EffectCache, Explainer, RouteTracer};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -1,0 +1,386 @@
+//! Builds a configuration candidate from one `HAProxyTemplateConfig`, the libraries it references by name and revision,
+//! and its plugins. Later libraries override earlier ones, and the configuration overrides them all. If a library is
+//! missing or has the wrong revision, there is no candidate and the last good configuration stays active.
+
+mod basic;
+mod check_budget;
+mod layers;
+mod locate;
+mod merge;
+mod own_keys;
+mod pod;
+mod requirements;
+mod settings;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+mod unused;
+mod write_access;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use haptic_api::{
+    HAProxyPlugin, HAProxyTemplateConfig, HAProxyTemplateLibrary, LeaderElection, ValidationTest, Validator,
+    WatchedResource,
+};
+use haptic_editions::{BUNDLED_LIBRARIES, BundledLibrary, EngineUse, Library, Selection};
+use haptic_haproxy::engine::EngineFailure;
+use haptic_http_sources::HttpSources;
+use haptic_model::{Finding, FindingCode};
+use haptic_render::TemplateSet;
+use haptic_store::{RawChange, RawKey, RawObject};
+
+pub use check_budget::ConfigCheckBudget;
+pub use locate::TemplateSources;
+pub use merge::merge_values;
+pub use requirements::builtin_plugin;
+pub use settings::{AddressList, Pacing, PipelineSettings, Reporting};
+
+/// The test whose fixtures and assertions are added to every other test. Layers extend it instead of replacing it.
+pub const GLOBAL_TEST: &str = "_global";
+
+/// The undecoded objects of haptic's API group.
+#[derive(Clone, Debug, Default)]
+pub struct ConfigObjects {
+    pub configs: Vec<Arc<RawObject>>,
+    pub libraries: Vec<Arc<RawObject>>,
+    pub plugins: Vec<Arc<RawObject>>,
+    /// The existing ConfigMaps and Secrets that plugins reference.
+    pub attached: Vec<Arc<RawObject>>,
+    /// All objects that plugins reference, including missing ones. Creating or changing one reloads the configuration.
+    references: BTreeSet<RawKey>,
+}
+
+/// A decoded and merged configuration that has yet to pass the load gate.
+#[derive(Clone, Debug)]
+pub struct Candidate {
+    /// The display name, such as `HAProxyTemplateConfig default/shop`.
+    pub name: Arc<str>,
+    pub templates: TemplateSet,
+    pub watched: BTreeMap<String, WatchedResource>,
+    pub ignore_fields: Vec<String>,
+    pub http_sources: Arc<HttpSources>,
+    pub tests: BTreeMap<String, ValidationTest>,
+    /// In the order of the configuration's `plugins`.
+    pub plugins: Vec<NamedPlugin>,
+    /// The built-in plugins that only libraries name. They have no object, and therefore no status.
+    pub required_plugins: Vec<NamedPlugin>,
+    /// ConfigMaps and Secrets that plugins reference.
+    pub attached: Vec<Arc<RawObject>>,
+    pub validators: Vec<Validator>,
+    pub settings: PipelineSettings,
+    pub reporting: Arc<Reporting>,
+    /// Plugins may import `haptic:plugin/*` only.
+    pub pure_plugins: bool,
+    pub cluster: ClusterSettings,
+    pub sources: TemplateSources,
+    /// Findings about unused and ambiguous names, located in their manifests.
+    pub warnings: Vec<Finding>,
+    /// Set if the current edition of these libraries needs the request engine.
+    pub engine: Option<EngineUse>,
+}
+
+/// Settings that apply only in cluster mode.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClusterSettings {
+    /// Labels of the HAProxy pods.
+    pub pod_labels: BTreeMap<String, String>,
+    pub leader_election: LeaderElection,
+}
+
+#[derive(Clone, Debug)]
+pub struct NamedPlugin {
+    pub plugin: HAProxyPlugin,
+    /// The base directory for relative module paths.
+    pub directory: Arc<str>,
+    pub raw: Arc<RawObject>,
+}
+
+/// Returns the decoding errors of all objects in haptic's API group. It includes unreferenced objects, whose errors
+/// would otherwise go unnoticed until they are needed.
+pub fn decode_errors<'a>(objects: impl IntoIterator<Item = &'a Arc<RawObject>>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for object in objects.into_iter().filter(|object| object.group() == haptic_api::GROUP) {
+        let decoded = match object.kind.as_ref() {
+            "HAProxyTemplateConfig" => object.decode::<HAProxyTemplateConfig>().map(|_| ()),
+            "HAProxyTemplateLibrary" => object.decode::<HAProxyTemplateLibrary>().map(|_| ()),
+            "HAProxyPlugin" => object.decode::<HAProxyPlugin>().map(|_| ()),
+            kind if library_kinds().any(|known| known == kind) => Ok(()),
+            kind => {
+                let message = format!("`{kind}` is not a kind of {}", haptic_api::GROUP);
+                let known: Vec<_> = USER_KINDS.into_iter().chain(library_kinds()).collect();
+                Err(vec![invalid_config(object, message).hint(format!("use one of {}", known.join(", ")))])
+            }
+        };
+        findings.extend(decoded.err().into_iter().flatten());
+    }
+    findings.sort();
+    findings
+}
+
+/// Returns the kinds of haptic's API group that the bundled libraries watch. Their templates validate the objects.
+fn library_kinds() -> impl Iterator<Item = &'static str> {
+    let is_own = |version: &str| version.split('/').next() == Some(haptic_api::GROUP);
+    let watched = BUNDLED_LIBRARIES.iter().flat_map(|library| library.spec().watched_resources.values());
+    watched.filter(move |resource| resource.versions().any(is_own)).filter_map(|resource| resource.kind.as_deref())
+}
+
+/// The kinds of a configuration. haptic writes the published kinds itself.
+const USER_KINDS: [&str; 3] = ["HAProxyTemplateConfig", "HAProxyTemplateLibrary", "HAProxyPlugin"];
+
+// === impl ConfigObjects ===
+
+impl ConfigObjects {
+    /// Selects haptic's own kinds, and the objects their plugins reference, from all objects of a source.
+    pub fn select(objects: impl IntoIterator<Item = Arc<RawObject>>) -> Self {
+        let mut selected = Self::default();
+        for object in objects {
+            match (object.group(), object.kind.as_ref()) {
+                (haptic_api::GROUP, "HAProxyTemplateConfig") => selected.configs.push(object),
+                (haptic_api::GROUP, "HAProxyTemplateLibrary") => selected.libraries.push(object),
+                (haptic_api::GROUP, "HAProxyPlugin") => selected.plugins.push(object),
+                ("", "ConfigMap" | "Secret") => selected.attached.push(object),
+                _ => {}
+            }
+        }
+        selected.references = selected.plugins.iter().flat_map(|plugin| references(plugin)).collect();
+        let references = &selected.references;
+        selected.attached.retain(|object| references.contains(&object.key()));
+        for kind in [&mut selected.configs, &mut selected.libraries, &mut selected.plugins, &mut selected.attached] {
+            kind.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
+        }
+        selected
+    }
+
+    /// Returns whether both sets hold the same objects, in which case no reload is needed.
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.all().map(|object| object.serial()).eq(other.all().map(|object| object.serial()))
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = &Arc<RawObject>> {
+        self.configs.iter().chain(&self.libraries).chain(&self.plugins).chain(&self.attached)
+    }
+
+    /// Returns whether `change` can affect the configuration.
+    pub fn is_affected_by(&self, change: &RawChange) -> bool {
+        let key = match change {
+            RawChange::Upsert(object) => object.key(),
+            RawChange::Delete(key) => key.clone(),
+        };
+        (*key.group == *haptic_api::GROUP && USER_KINDS.contains(&&*key.kind)) || self.references.contains(&key)
+    }
+
+    /// Returns the display name.
+    pub fn name(&self) -> Arc<str> {
+        self.configs.first().map_or_else(|| "the configuration".into(), |config| config.reference().to_string().into())
+    }
+
+    /// Decodes and merges the objects, for an HAProxy that loads the request engine.
+    ///
+    /// # Errors
+    /// Returns all errors in the objects, each with its file and line.
+    pub fn candidate(&self) -> Result<Candidate, Vec<Finding>> {
+        self.candidate_for(&|| None)
+    }
+
+    /// Decodes and merges the objects. `engine_failure` returns why a part of the request engine is unavailable, and is
+    /// called only if the libraries need it.
+    ///
+    /// # Errors
+    /// Returns all errors in the objects, each with its file and line.
+    pub fn candidate_for(&self, engine_failure: &dyn Fn() -> Option<EngineFailure>) -> Result<Candidate, Vec<Finding>> {
+        let raw = match self.configs.as_slice() {
+            [] => {
+                let finding = Finding::error(FindingCode::ConfigInvalid, "no HAProxyTemplateConfig found")
+                    .hint("also pass the file or directory that has it, or create one with `haptic init`");
+                return Err(vec![finding]);
+            }
+            [one] => one,
+            [_, second, ..] => {
+                let finding =
+                    Finding::error(FindingCode::ConfigInvalid, "there is more than one HAProxyTemplateConfig")
+                        .about(Some(second.reference()))
+                        .at(second.source.file.clone(), second.source.line, 0)
+                        .hint("keep only one in the manifest directories");
+                return Err(vec![finding]);
+            }
+        };
+        let config: HAProxyTemplateConfig = raw.decode()?;
+        let mut findings = Vec::new();
+        let libraries = self.resolve_libraries(&config, raw, &mut findings);
+        let plugins = self.resolve_plugins(&config, raw, &mut findings);
+        if !findings.is_empty() {
+            return Err(findings);
+        }
+        let dependencies = requirements::Dependencies::new(&config.spec, &libraries);
+        let named = config.spec.templating.library_edition;
+        let Selection { edition, libraries, mut warnings, engine } =
+            haptic_editions::select(raw, named, &dependencies.libraries(&libraries)?, engine_failure)?;
+        let required_plugins = dependencies.plugins(&libraries, &plugins);
+        warnings.extend(self.unused_libraries(&config));
+        let mut candidate = merge::candidate(raw, config, edition, libraries, plugins)?;
+        warnings.append(&mut candidate.warnings);
+        Ok(Candidate { required_plugins, attached: self.attached.clone(), warnings, engine, ..candidate })
+    }
+
+    /// Reports the user's libraries that the configuration does not name. Copies of bundled ones may be for reference.
+    fn unused_libraries(&self, config: &HAProxyTemplateConfig) -> Vec<Finding> {
+        let is_used = |name: &str| {
+            BundledLibrary::find(name).is_some()
+                || config.spec.library_refs.iter().any(|reference| reference.name == name)
+        };
+        let warning = |library: &Arc<RawObject>| {
+            let finding = invalid_config(
+                library,
+                "the library has no effect, because the configuration does not name it".to_owned(),
+            );
+            let hint = format!("add `{{name: {}}}` to spec.libraryRefs, or remove the library", library.name);
+            Finding { severity: haptic_model::Severity::Warning, ..finding.hint(hint) }
+        };
+        self.libraries.iter().filter(|library| !is_used(&library.name)).map(warning).collect()
+    }
+
+    fn resolve_libraries(
+        &self,
+        config: &HAProxyTemplateConfig,
+        raw: &RawObject,
+        findings: &mut Vec<Finding>,
+    ) -> Vec<Library> {
+        let mut libraries = Vec::new();
+        for reference in &config.spec.library_refs {
+            let bundled = BundledLibrary::find(&reference.name);
+            let named = if reference.bundled {
+                bundled.map(BundledLibrary::object)
+            } else {
+                self.libraries.iter().find(|library| *library.name == *reference.name)
+            };
+            let Some(library) = named else {
+                let message = format!("the library `{}` is missing", reference.name);
+                let hint = match bundled {
+                    Some(_) => "add its manifest, or add `bundled: true` to its entry in libraryRefs".to_owned(),
+                    None if reference.bundled => format!("use a bundled library: {}", BundledLibrary::names()),
+                    None => "add its manifest, or fix libraryRefs".to_owned(),
+                };
+                findings.push(invalid_config(raw, message).hint(hint));
+                continue;
+            };
+            match library.decode::<HAProxyTemplateLibrary>() {
+                Err(decode_errors) => findings.extend(decode_errors),
+                Ok(decoded) => match &reference.revision {
+                    Some(revision) if *revision != decoded.spec.revision => {
+                        let found = &decoded.spec.revision;
+                        let message = format!(
+                            "the library `{}` has revision {found}, but revision {revision} is required",
+                            reference.name
+                        );
+                        findings.push(
+                            invalid_config(raw, message)
+                                .hint("apply the library and the configuration from the same release"),
+                        );
+                    }
+                    _ => libraries.push((library.clone(), decoded)),
+                },
+            }
+        }
+        libraries
+    }
+
+    fn resolve_plugins(
+        &self,
+        config: &HAProxyTemplateConfig,
+        raw: &RawObject,
+        findings: &mut Vec<Finding>,
+    ) -> Vec<NamedPlugin> {
+        let mut plugins = Vec::new();
+        for reference in &config.spec.plugins {
+            let Some(plugin) = self.plugins.iter().find(|plugin| *plugin.name == *reference.name) else {
+                let message = format!("the plugin `{}` is missing", reference.name);
+                findings.push(
+                    invalid_config(raw, message).hint("add a manifest of kind HAProxyPlugin, or fix spec.plugins"),
+                );
+                continue;
+            };
+            match plugin.decode::<HAProxyPlugin>() {
+                Err(decode_errors) => findings.extend(decode_errors),
+                Ok(mut decoded) => {
+                    // An audit blocks nothing, even if its module cannot be loaded.
+                    if is_only_audit(config, &reference.name) && decoded.spec.request.is_none() {
+                        decoded.spec.failure_policy = haptic_api::FailurePolicy::Ignore;
+                    }
+                    let directory = plugin.source.file.rsplit_once('/').map_or(".", |(directory, _)| directory);
+                    plugins.push(NamedPlugin { plugin: decoded, directory: directory.into(), raw: plugin.clone() });
+                }
+            }
+        }
+        plugins
+    }
+}
+
+/// Returns whether a plugin is a validator, and has the mode `Audit` in each of its entries.
+fn is_only_audit(config: &HAProxyTemplateConfig, plugin: &str) -> bool {
+    let mut entries = config.spec.validators.iter().filter(|validator| validator.plugin == plugin).peekable();
+    entries.peek().is_some() && entries.all(|validator| validator.mode == haptic_api::ValidatorMode::Audit)
+}
+
+/// Returns the objects that a plugin references. It reads the raw manifest, so it also works if decoding fails.
+pub fn references(plugin: &RawObject) -> Vec<RawKey> {
+    let value = plugin.value();
+    let data = value.pointer("/spec/request/data").and_then(|files| files.as_array()).into_iter().flatten();
+    let sources = value.pointer("/spec/module").into_iter().chain(data);
+    let key = |kind: &str, name: Option<&serde_json::Value>| {
+        Some(RawKey {
+            group: "".into(),
+            kind: kind.into(),
+            namespace: plugin.namespace.clone(),
+            name: name?.as_str()?.into(),
+        })
+    };
+    let keys = sources.flat_map(|source| {
+        [
+            key("ConfigMap", source.pointer("/configMap/name")),
+            key("Secret", source.pointer("/oci/pullSecret")),
+            key("Secret", source.get("credentialsSecret")),
+        ]
+    });
+    keys.flatten().collect()
+}
+
+fn invalid_config(raw: &RawObject, message: String) -> Finding {
+    Finding::error(FindingCode::ConfigInvalid, message).about(Some(raw.reference())).at(
+        raw.source.file.clone(),
+        raw.source.line,
+        0,
+    )
+}
+
+// === impl Candidate ===
+
+impl Candidate {
+    /// Runs the validations that need no compilation or execution.
+    pub fn check_basics(&self) -> Vec<Finding> {
+        basic::check(self)
+    }
+
+    /// Returns every watched resource with its parsed selectors, index and ignored fields.
+    ///
+    /// # Errors
+    /// Returns one finding per expression that fails to parse.
+    pub fn resources(&self) -> Result<Vec<haptic_store::WatchedResource>, Vec<Finding>> {
+        let mut resources = Vec::new();
+        let mut findings = Vec::new();
+        for (name, spec) in &self.watched {
+            match haptic_store::WatchedResource::new(name, spec, &self.ignore_fields) {
+                Ok(resource) => resources.push(resource),
+                Err(decode_errors) => findings.extend(decode_errors),
+            }
+        }
+        if findings.is_empty() { Ok(resources) } else { Err(findings) }
+    }
+}
+
+#[cfg(test)]
+mod library_tests;
+#[cfg(test)]
+mod tests;

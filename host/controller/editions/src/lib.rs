@@ -1,0 +1,14 @@
+//! The bundled template libraries in every released edition, and the choice among them.
+//!
+//! Only this crate knows how the editions differ. `libraries/` has the older ones as they were released, with security fixes.
+
+mod bundled;
+mod selection;
+
+pub use self::{
+    bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library, is_guard},
+    selection::{
+        EngineUse, INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, Selection, limit_tables, mark_newer_keys,
+        remove_plain_rules, select, snippet_to_override,
+    },
+};

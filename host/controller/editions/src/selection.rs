@@ -1,0 +1,239 @@
+//! Chooses the edition of the bundled libraries: the newest that has everything which the user's templates replace,
+//! include or import, and that HAProxy can load. Only this module and its children know how the editions differ.
+
+mod copies;
+mod engine;
+mod guard;
+mod interface;
+mod own;
+mod plain_rules;
+mod released;
+mod v1;
+mod v2;
+
+use std::collections::BTreeMap;
+
+use haptic_api::{FieldError, FileTemplate, HAProxyTemplateLibrarySpec, LibraryEdition};
+use haptic_haproxy::engine::{EngineFailure, INTERFACE, NEWEST_INTERFACE};
+use haptic_model::Finding;
+use haptic_store::{RawObject, config_error, config_warning};
+
+pub use self::{
+    engine::EngineUse,
+    v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override},
+};
+use self::{
+    engine::{RuleOptions, Rules},
+    interface::Interfaces,
+    own::{Need, OwnLayer, path},
+};
+pub use self::{plain_rules::remove_plain_rules, v1::limit_tables, v2::mark_newer_keys};
+use crate::bundled::{BundledLibrary, Library, unchanged};
+
+/// The annotation with which a copy of a current library names its edition.
+const ANNOTATION: &str = "haptic.rs/library-edition";
+const FIELD: [&str; 2] = ["templating", "libraryEdition"];
+
+pub struct Selection {
+    pub edition: LibraryEdition,
+    pub libraries: Vec<Library>,
+    /// Why an older edition or interface is in use, and which private snippets are replaced.
+    pub warnings: Vec<Finding>,
+    pub engine: Option<EngineUse>,
+}
+
+/// The objects of a configuration.
+#[derive(Clone, Copy)]
+struct Sources<'a> {
+    config: &'a RawObject,
+    libraries: &'a [Library],
+    /// Those of `libraries` that belong to the current edition.
+    current: &'a [&'a Library],
+    /// The other libraries, and the configuration.
+    layers: &'a [OwnLayer<'a>],
+}
+
+/// Chooses the edition, and puts it in the place of the bundled libraries and their unedited copies.
+pub fn select(
+    config: &RawObject,
+    named: Option<LibraryEdition>,
+    libraries: &[Library],
+    engine_failure: &dyn Fn() -> Option<EngineFailure>,
+) -> Result<Selection, Vec<Finding>> {
+    let mut selection = select_edition(config, named, libraries, engine_failure)?;
+    guard::guard_short_bodies(&mut selection.libraries);
+    Ok(selection)
+}
+
+fn select_edition(
+    config: &RawObject,
+    named: Option<LibraryEdition>,
+    libraries: &[Library],
+    engine_failure: &dyn Fn() -> Option<EngineFailure>,
+) -> Result<Selection, Vec<Finding>> {
+    let (current, own): (Vec<_>, Vec<_>) = libraries.iter().partition(|library| is_current(library));
+    let layers: Vec<_> = own.into_iter().map(OwnLayer::from_library).chain([OwnLayer::from_config(config)]).collect();
+    let mut needs = v2::needs(libraries, &layers, named);
+    needs.extend(v1::needs(libraries, &layers, named));
+    let needed = needs.iter().map(|need| need.edition).min().unwrap_or(LibraryEdition::CURRENT);
+    needs.retain(|need| need.edition == needed);
+    let edition = named.unwrap_or(needed);
+    if edition > needed {
+        let summary =
+            format!("spec.templating.libraryEdition is {}, but edition {} is needed", edition.name(), needed.name());
+        return Err(needs.iter().map(|need| config_error(need.layer, need.describe(&summary))).collect());
+    }
+    if edition < needed {
+        let cause = "spec.templating.libraryEdition names it".to_owned();
+        let remedy = "remove the field".to_owned();
+        needs = vec![Need { edition, layer: config, path: path(&FIELD), cause, remedy }];
+    }
+    if edition == LibraryEdition::CURRENT {
+        let sources = Sources { config, libraries, current: &current, layers: &layers };
+        return select_rules(sources, named, engine_failure);
+    }
+    if let Some(obstacle) = obstacle_to_older(&layers, &current) {
+        let summary = format!("{obstacle}, but {} is needed", edition.name());
+        return Err(needs.iter().map(|need| config_error(need.layer, need.describe(&summary))).collect());
+    }
+    let summary =
+        format!("the bundled libraries of edition {} are in use, which get only security fixes", edition.name());
+    let warnings = needs.iter().map(|need| config_warning(need.layer, need.describe(&summary))).collect();
+    Ok(Selection { edition, libraries: in_edition(libraries, edition), warnings, engine: None })
+}
+
+/// Chooses the rules of a configuration whose templates allow the current edition.
+fn select_rules(
+    sources: Sources<'_>,
+    named: Option<LibraryEdition>,
+    engine_failure: &dyn Fn() -> Option<EngineFailure>,
+) -> Result<Selection, Vec<Finding>> {
+    let Sources { config, libraries, current, layers } = sources;
+    let interfaces = Interfaces::new(libraries);
+    let mut needs = interfaces.needs(current, layers);
+    let usual_interface = needs.iter().map(|need| need.interface).min().unwrap_or(NEWEST_INTERFACE);
+    needs.retain(|need| need.interface == usual_interface);
+    let needs: Vec<_> = needs.into_iter().map(|need| need.need).collect();
+    if !engine::is_loaded_by(current) {
+        // The rules without the engine are the same for the interfaces 1 and 2.
+        let libraries = interface::with_rules(libraries, usual_interface);
+        let overrides = layers.iter().flat_map(|layer| private_overrides(layer, current, &|_| false));
+        return Ok(Selection {
+            edition: LibraryEdition::CURRENT,
+            libraries,
+            warnings: overrides.collect(),
+            engine: None,
+        });
+    }
+    let obstacle = |interface| Some((interface, interfaces.obstacle(interface, current, layers)?));
+    let obstacles_to_interfaces: BTreeMap<_, _> = (INTERFACE..NEWEST_INTERFACE).filter_map(obstacle).collect();
+    if let Some(obstacle) = obstacles_to_interfaces.get(&usual_interface) {
+        let summary =
+            format!("{obstacle}, but the rules for interface {usual_interface} of the request engine are needed");
+        return Err(needs.iter().map(|need| config_error(need.layer, need.describe(&summary))).collect());
+    }
+    let obstacle_to_second_edition = named
+        .map(|named| format!("spec.templating.libraryEdition is {}", named.name()))
+        .or_else(|| obstacle_to_older(layers, current))
+        .or_else(|| v2::missing_template(layers, current, &interfaces).map(|name| only_current(&name)));
+    let options = RuleOptions { usual_interface, obstacles_to_interfaces, obstacle_to_second_edition };
+    let engine = EngineUse::new(config, options, engine_failure());
+
+    let (edition, libraries) = match engine.rules() {
+        Rules::Interface(interface) => (LibraryEdition::CURRENT, interface::with_rules(libraries, interface)),
+        Rules::SecondEdition => (LibraryEdition::V2, in_edition(libraries, LibraryEdition::V2)),
+    };
+    let mut warnings = Vec::from_iter(engine.initial_warning());
+    if edition == LibraryEdition::CURRENT {
+        let summary = format!(
+            "the rules for interface {usual_interface} of the request engine are in use, which get only security fixes"
+        );
+        warnings.extend(needs.iter().map(|need| config_warning(need.layer, need.describe(&summary))));
+        // An override that selects an older interface has the warning above.
+        let has_warning = |name: &str| interfaces.last_with_text(name) == Some(usual_interface);
+        warnings.extend(layers.iter().flat_map(|layer| private_overrides(layer, current, &has_warning)));
+    }
+    Ok(Selection { edition, libraries, warnings, engine: Some(engine) })
+}
+
+/// Returns why no older edition can replace the current one.
+fn obstacle_to_older(layers: &[OwnLayer<'_>], current: &[&Library]) -> Option<String> {
+    let edited = current.iter().find(|library| is_edited(library));
+    let edited = edited.map(|(raw, _)| format!("{} is an edited copy of the current edition", raw.reference()));
+    edited.or_else(|| v2::newer_override(layers, current).map(only_current))
+}
+
+fn only_current(name: &str) -> String {
+    format!("only the current edition has `{name}`")
+}
+
+/// Puts an older edition in the place of the bundled libraries and their unedited copies.
+fn in_edition(libraries: &[Library], edition: LibraryEdition) -> Vec<Library> {
+    let replaced = libraries.iter().map(|library| match find_original(library) {
+        Some(original) if is_current(library) || edition == LibraryEdition::V1 => {
+            replace(library, original.in_edition(edition))
+        }
+        _ => library.clone(),
+    });
+    guard::guarded(copies::completed(replaced.collect(), edition), edition)
+}
+
+/// Returns whether a library is a current one, or a copy of it.
+fn is_current(library: &Library) -> bool {
+    let named = || library.0.value()["metadata"]["annotations"][ANNOTATION] == LibraryEdition::CURRENT.name();
+    !is_edited(library) || named()
+}
+
+/// Returns whether a library has other templates than every current one. Further files do not count.
+fn is_edited(library: &Library) -> bool {
+    !released::is_of_current_edition(library) && !has_current_templates(library)
+}
+
+/// Returns whether a library has the templates of a bundled one of this release. Further files do not count.
+fn has_current_templates(library: &Library) -> bool {
+    let own = &library.1.spec;
+    unchanged(LibraryEdition::CURRENT, library).map(BundledLibrary::spec).is_some_and(|bundled| {
+        bundled.haproxy_config == own.haproxy_config
+            && bundled.files.iter().all(|(name, file)| has_file(own, name, file))
+    })
+}
+
+fn has_file(spec: &HAProxyTemplateLibrarySpec, name: &str, file: &FileTemplate) -> bool {
+    spec.files.get(name).is_some_and(|own| own.template == file.template)
+}
+
+/// Returns the bundled library whose snippets this one has, unless they are from the first edition.
+fn find_original(library: &Library) -> Option<&'static BundledLibrary> {
+    let older = || unchanged(LibraryEdition::V2, library).or_else(|| released::find_original(library));
+    unchanged(LibraryEdition::CURRENT, library).or_else(older)
+}
+
+/// Replaces only the bundled templates, because an exported copy may have other settings, watches or files.
+fn replace((_, library): &Library, wanted: &BundledLibrary) -> Library {
+    let mut library = library.clone();
+    let spec = &mut library.spec;
+    let known = || wanted.versions().into_iter().map(BundledLibrary::spec);
+    spec.template_snippets.clone_from(&wanted.spec().template_snippets);
+    let has_released_main = spec.haproxy_config.as_ref().is_some_and(|main| released::has_text(&main.template));
+    if has_released_main || known().any(|known_spec| known_spec.haproxy_config == spec.haproxy_config) {
+        spec.haproxy_config.clone_from(&wanted.spec().haproxy_config);
+    }
+    spec.files.retain(|name, file| {
+        !known().any(|known_spec| has_file(known_spec, name, file)) && !released::has_text(&file.template)
+    });
+    for (name, file) in &wanted.spec().files {
+        spec.files.entry(name.clone()).or_insert_with(|| file.clone());
+    }
+    (wanted.object().clone(), library)
+}
+
+fn private_overrides(layer: &OwnLayer<'_>, current: &[&Library], has_warning: &dyn Fn(&str) -> bool) -> Vec<Finding> {
+    let private = layer.snippets().filter(|(name, _)| !REPLACEABLE_SNIPPETS.contains(name) && !has_warning(name));
+    let warnings = private.filter_map(|(name, _)| {
+        let (owner, _) = current.iter().find(|(_, library)| library.spec.template_snippets.contains_key(name))?;
+        let message = format!("`{name}` replaces a private snippet of the library {}", owner.name);
+        let hint = Some("it may change in any release; `haptic docs reference/snippets` lists the public ones".into());
+        Some(config_warning(layer.raw, FieldError { path: path(&["templateSnippets", name]), message, hint }))
+    });
+    warnings.collect()
+}

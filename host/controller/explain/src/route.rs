@@ -1,0 +1,215 @@
+//! Traces a request through the built-in plugin `explain`, which knows the map formats of the bundled libraries.
+
+use std::collections::BTreeSet;
+
+use haptic_model::{ObjectRef, PlanId};
+use haptic_pipeline::lookups::Lookups;
+use haptic_plugin_loader::{BuiltinPlugin, PluginLoader};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::{Explainer, LineOrigin, RouteQuery, notes::Note};
+
+/// The plugin `explain`.
+pub struct RouteTracer(pub(crate) BuiltinPlugin);
+
+#[derive(Clone, Debug, Serialize)]
+pub struct RouteResult {
+    pub host: String,
+    /// The render that was queried.
+    pub plan: PlanId,
+    #[serde(flatten)]
+    pub trace: Trace,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<Note>,
+}
+
+/// The plugin's result.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Trace {
+    pub path: String,
+    /// The result in one sentence.
+    pub summary: String,
+    /// The names under which objects can claim the host.
+    #[serde(skip_serializing)]
+    names: Vec<String>,
+    /// The map lookups in order, up to the match.
+    pub tried: Vec<Lookup>,
+    /// The matching map entry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub entry: Option<RouteEntry>,
+    /// The regular expression that selected the entry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pattern: Option<String>,
+    /// What the route does to the request, in words.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backend: Option<RouteBackend>,
+    /// The decision on the ports of the Ingresses. `None` if only listeners have routes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub decision: Option<Decision>,
+    /// The matches in the route tables, which have their own ports.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub listeners: Vec<ListenerRoutes>,
+}
+
+/// What the request engine does with the request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Decision {
+    pub steps: Vec<String>,
+    /// The name that the library gave the route.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub route: Option<String>,
+    #[serde(flatten)]
+    pub action: Action,
+    /// The action in words.
+    pub summary: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "action", rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Action {
+    Forward {
+        backend: String,
+        /// The path and query that the backend gets. `None` for a TCP or TLS connection.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        target: Option<String>,
+        /// The names of the request headers that the route sets or removes.
+        edited_headers: Vec<String>,
+    },
+    Reply {
+        status: u16,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        location: Option<String>,
+    },
+    /// HAProxy closes the connection without a response.
+    Close,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lookup {
+    pub map: String,
+    /// The key that was looked up.
+    pub key: String,
+    pub by: MatchKind,
+    pub found: bool,
+}
+
+/// The kind of match that a map lookup uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum MatchKind {
+    Exact,
+    /// The path equals a prefix rule's path, with nothing after it.
+    PrefixItself,
+    /// The longest entry that is a prefix of the key.
+    Prefix,
+    /// The host's default backend.
+    Host,
+    Pattern,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouteEntry {
+    pub map: String,
+    /// 1-based.
+    pub line: u32,
+    pub key: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub value: String,
+    #[serde(flatten, skip_deserializing)]
+    pub author: LineOrigin,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouteBackend {
+    pub name: String,
+    /// The first servers of `total`.
+    pub servers: Vec<RouteServer>,
+    pub total: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouteServer {
+    pub name: String,
+    /// The address and port.
+    pub address: String,
+    pub weight: u16,
+    pub disabled: bool,
+}
+
+/// The routes of one listener that can match a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListenerRoutes {
+    pub listener: String,
+    /// The name of the bind, without its prefix.
+    pub socket: String,
+    pub candidates: Vec<Candidate>,
+    /// `None` if the listener gets no requests for the host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub decision: Option<Decision>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Candidate {
+    /// The name that the library gave the route.
+    pub route: String,
+    /// The tests that a request must pass, such as `header x-canary equals yes`.
+    pub conditions: Vec<String>,
+    pub targets: Vec<Target>,
+    /// The map entry. Its object is the first of those that share it.
+    pub entry: RouteEntry,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target {
+    pub name: String,
+    pub weight: u32,
+    /// The filter parameters. Header edits are only named, because their values may be credentials.
+    pub filters: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<String>,
+    /// `None` if no template declares the backend with `backend()`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backend: Option<RouteBackend>,
+}
+
+// === impl RouteTracer ===
+
+impl RouteTracer {
+    pub fn new(loader: &PluginLoader) -> Self {
+        Self(loader.builtin("explain"))
+    }
+}
+
+// === impl Explainer ===
+
+impl Explainer<'_> {
+    /// Traces a request. If the plugin fails, the summary has its error.
+    pub fn route(&self, RouteTracer(plugin): &RouteTracer, query: &RouteQuery) -> RouteResult {
+        let mut lookups = Lookups::new(plugin, self.rendered).with_settings(self.renderer);
+        let traced = lookups.call("haptic_explain_request", json!(query));
+        let traced = traced.and_then(|mut trace: Trace| {
+            let objects = self.add_authors(&mut trace);
+            Ok((self.notes(plugin, &objects, &trace.names)?, trace))
+        });
+        let (notes, trace) = traced.unwrap_or_else(|error| {
+            let summary = format!("cannot be traced: {error}");
+            (Vec::new(), Trace { path: query.path.clone(), summary, ..Trace::default() })
+        });
+        RouteResult { host: query.host.clone(), plan: self.rendered.plan.id, trace, notes }
+    }
+
+    /// Sets the author of each entry, and returns their objects.
+    fn add_authors(&self, trace: &mut Trace) -> BTreeSet<&ObjectRef> {
+        let candidates = trace.listeners.iter_mut().flat_map(|listener| &mut listener.candidates);
+        let entries = trace.entry.iter_mut().chain(candidates.map(|candidate| &mut candidate.entry));
+        let add = |entry: &mut RouteEntry| {
+            let file = self.rendered.files.get(entry.map.as_str())?;
+            entry.author = self.author(file, entry.line, &format!("{} {}", entry.key, entry.value), None);
+            self.rendered.sources.origin(&entry.map, entry.line)?.object.as_ref()
+        };
+        entries.filter_map(add).collect()
+    }
+}

@@ -1,0 +1,160 @@
+//! A documented override applies to plain and annotated Ingresses alike, and never removes their access control.
+
+use haptic_editions::REPLACEABLE_SNIPPETS;
+use serde_json::json;
+
+use super::{
+    Fixture, findings,
+    ingress::{SHOP, ingress, rule},
+    text,
+};
+
+/// Returns the configuration and the prefix routes for a plain Ingress and for one with an address list.
+fn render(snippet: &str, template: &str) -> (String, [String; 2]) {
+    let listed = ingress("listed", &rule("listed.example", "/a", "Prefix")).replace(
+        "namespace: shop}",
+        "namespace: shop, annotations: {haptic.rs/allow-list: 192.0.2.1, haptic.rs/retries: '1'}}",
+    );
+    let objects = format!("{SHOP}ingresses:\n{listed}{}", ingress("plain", &rule("plain.example", "/a", "Prefix")));
+    let fixture = Fixture::with_library("annotations").snippet(snippet, template);
+    let editions: Vec<_> =
+        fixture.candidate().warnings.iter().map(|warning| warning.message.contains("edition v2")).collect();
+    assert_eq!(editions, if REPLACEABLE_SNIPPETS.contains(&snippet) { &[][..] } else { &[true] });
+    let rendered = fixture.render(&objects);
+    assert_eq!(findings(&rendered), [] as [&str; 0]);
+    let routes: Vec<_> = text(&rendered, "maps/path-prefix.map").lines().map(str::to_owned).collect();
+    let [listed, plain] = routes.try_into().unwrap();
+    assert!(
+        listed.contains("192.0.2.1") && listed.contains("guard=1") && !plain.contains("guard"),
+        "{listed}\n{plain}"
+    );
+    (text(&rendered, "haproxy.cfg"), [listed, plain])
+}
+
+#[test]
+fn own_rules_reach_both_backends() {
+    let (config, _) =
+        render("ingress-backend-rules", "http-request set-header X-{{ item.metadata.name }} {{ backend.service }}");
+    assert!(["X-listed web\n", "X-plain web\n", "retries 1\n"].iter().all(|line| config.contains(line)), "{config}");
+}
+
+#[test]
+fn protected_ingress_is_closed_whichever_step_fails() {
+    let listed = ingress("listed", &rule("listed.example", "/a", "Prefix"))
+        .replace("namespace: shop}", "namespace: shop, annotations: {haptic.rs/allow-list: 192.0.2.1}}");
+    for step in ["_ingress-annotations", "ingress-backend-rules", "_backend"] {
+        let fixture = Fixture::with_library("annotations").snippet(step, "{{ fail('broken') }}");
+        let routes = text(&fixture.render(&format!("{SHOP}ingresses:\n{listed}")), "maps/path-prefix.map");
+        assert!(routes.starts_with("listed.example/a/ haptic-closed"), "{step}: {routes}");
+    }
+}
+
+#[test]
+fn only_later_rules_disable_a_shortcut() {
+    let allows = |snippet, template| {
+        let fixture =
+            Fixture::with_library("annotations").snippet("filters/50-own", "http-request deny\nhttp-response deny");
+        let config = text(&fixture.snippet(snippet, template).render(SHOP), "haproxy.cfg");
+        ["request", "response"]
+            .map(|kind| config.matches(&format!("http-{kind} allow unless {{ var(txn.decision)")).count())
+    };
+    assert_eq!(allows("frontend/40-own", "http-request deny"), [2, 2]);
+    assert_eq!(allows("frontend/60-own", "# http-request deny"), [2, 2]);
+    assert_eq!(allows("frontend/60-own", "http-request deny\n#end-of-shortcuts"), [0, 2]);
+    assert_eq!(allows("routed/70-own", "http-response deny"), [2, 0]);
+    assert_eq!(allows("frontend-https/own", "http-request deny"), [1, 2]);
+}
+
+/// Returns the rules and ACLs of the frontend `http`.
+fn rules_of_http(fixture: &Fixture) -> Vec<String> {
+    let config = text(&fixture.render(SHOP), "haproxy.cfg");
+    let (_, frontend) = config.split_once("\nfrontend http ").expect("the frontend is rendered");
+    let lines = frontend.lines().map(str::trim).take_while(|line| !line.starts_with("default_backend"));
+    let is_rule =
+        |line: &&str| ["http-", "tcp-", "acl ", "use_backend "].iter().any(|keyword| line.starts_with(keyword));
+    lines.filter(is_rule).map(str::to_owned).collect()
+}
+
+#[test]
+fn a_call_of_the_engine_ends_only_before_request_rules() {
+    let calls = |snippet, template| {
+        let rules = rules_of_http(&Fixture::with_library("annotations").snippet(snippet, template));
+        let stages = rules.iter().filter_map(|rule| rule.strip_prefix("http-request set-var-fmt(req.facts) \""));
+        stages.map(|facts| facts.split(' ').take(2).collect::<Vec<_>>().join("-")).collect::<Vec<_>>().join(" ")
+    };
+    for (snippet, expected) in [
+        ("frontend/00-a", "client-decision"),
+        ("frontend/00-deny", "client-client identity-decision"),
+        ("frontend/05-own", "client-target forwarding-decision"),
+        ("frontend/40-own", "client-forwarding key-decision"),
+        ("routing-path/10-own", "client-key slashes-decision"),
+        ("routing-path/own", "client-slashes route-decision"),
+        ("routed/10-own", "client-route defaults-decision"),
+        ("routed/40-own", "client-hsts decision-decision"),
+        ("filters/50-own", "client-hsts decision-decision"),
+        ("routed/70-own", "client-decision"),
+        ("frontend-http/own", "client-decision"),
+    ] {
+        assert_eq!(calls(snippet, "http-request deny if { path /a }"), expected, "{snippet}");
+        assert_eq!(calls(snippet, "acl own path /a\nhttp-response deny"), "client-decision", "{snippet}");
+    }
+}
+
+#[test]
+fn a_frontend_has_few_rules_and_only_the_log_and_the_facts_are_long() {
+    let libraries = ["annotations", "ingress-nginx", "gateway"].map(|name| json!({ "name": name, "bundled": true }));
+    let rules = rules_of_http(&Fixture(json!({ "libraryRefs": libraries })));
+    assert!((20..=44).contains(&rules.len()), "{}", rules.len());
+    let long: Vec<_> = rules.iter().filter(|rule| rule.len() > 160).filter_map(|rule| rule.split(' ').nth(1)).collect();
+    assert_eq!(long, ["set-var-fmt(txn.haptic_log)", "set-var-fmt(req.facts)"]);
+}
+
+#[test]
+fn spare_profiles_come_last_and_name_their_purpose() {
+    let route = ingress("web", &rule("shop.localhost", "/", "Prefix"));
+    let config =
+        text(&Fixture::with_library("annotations").render(&format!("{SHOP}ingresses:\n{route}")), "haproxy.cfg");
+    let (used, spare) = config.split_once("\nbackend shop_web_web_http ").expect("the backend is rendered");
+    assert_eq!(used.matches("\ndefaults profile-").count(), 1);
+    assert_eq!(spare.matches("\ndefaults profile-").count(), spare.matches("no reload is needed for a").count());
+    assert!(spare.contains("leastconn and affinity") && !spare.contains("an Ingress without options"), "{spare}");
+}
+
+#[test]
+fn path_override_changes_the_route() {
+    let template = "{% macro route(host, path) %}{% call(target) with_target(path) %}\
+        {{ declare_route(dict(path.route, hosts=['www.' ~ host], targets=[target])) }}{% endcall %}{% endmacro %}";
+    assert!(render("ingress-path", template).1.iter().all(|route| route.starts_with("www.")));
+}
+
+#[test]
+fn path_override_that_writes_map_entries_itself_keeps_the_policy() {
+    let template = "{% macro route(host, path) %}{% set name = name_of(path.backend) | trim %}\
+        {{ declare(name, path.backend.service) }}\
+        {{ map_entry('path-prefix.map', key=['www.', host, path.path, '/'], value=name) }}{% endmacro %}";
+    assert!(render("ingress-path", template).1.iter().all(|route| route.starts_with("www.")));
+}
+
+#[test]
+fn rules_override_can_pass_paths_of_the_spec_and_its_own() {
+    for (path, start) in [("path", ".example/a/ "), ("dict(path, path='/v2' ~ path.path)", ".example/v2/a/ ")] {
+        let template = "{% for rule in spec.rules %}{% for path in rule.http.paths %}\
+            {{ route(rule.host, PATH) }}{% endfor %}{% endfor %}";
+        let (_, routes) = render("ingress-rules", &template.replace("PATH", path));
+        assert!(routes.iter().all(|route| route.contains(start)), "{routes:?}");
+    }
+}
+
+#[test]
+fn backend_override_declares_both_backends() {
+    let template = "{% macro declare(name, ref) %}{% call backend(name, from='haptic', balance=balance) %}\n\
+        {{ settings }}\nfullconn 77\n{{ servers(ref) }}{% endcall %}{% endmacro %}";
+    let (config, _) = render("ingress-backend", template);
+    assert!(config.matches("fullconn 77").count() == 2 && config.contains("retries 1"), "{config}");
+}
+
+#[test]
+fn policy_override_applies_to_an_ingress_with_options() {
+    let (_, [listed, _]) = render("ingress-policy", "{% set state.policy = {'hsts': 'max-age=7'} %}");
+    assert!(listed.contains("max-age%3D7"), "{listed}");
+}
