@@ -123,8 +123,7 @@ pub(crate) fn candidate(
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
     haptic_editions::remove_plain_rules(edition, &mut merged.snippets, &merged.files);
-    haptic_editions::mark_newer_keys(edition, &mut merged.extra_context);
-    haptic_editions::limit_tables(&merged.snippets, &mut merged.extra_context);
+    haptic_editions::limit_options(edition, &merged.snippets, &mut merged.extra_context);
     let warnings = merged.resolve_names(&authors, &mut schemas);
     merged.locate_port_settings(&authors, raw);
     settings::normalize(&schemas, &mut merged.extra_context);

@@ -3,12 +3,14 @@
 //! Only this crate knows how the editions differ. `libraries/` has the older ones as they were released, with security fixes.
 
 mod bundled;
+mod options;
 mod selection;
 
 pub use self::{
     bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library, is_guard},
+    options::limit_options,
     selection::{
-        EngineUse, INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, Selection, limit_tables, mark_newer_keys,
-        remove_plain_rules, select, snippet_to_override,
+        EngineUse, INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, Selection, remove_plain_rules, select,
+        snippet_to_override,
     },
 };

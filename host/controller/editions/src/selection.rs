@@ -1,5 +1,5 @@
 //! Chooses the edition of the bundled libraries: the newest that has everything which the user's templates replace,
-//! include or import, and that HAProxy can load. Only this module and its children know how the editions differ.
+//! include or import, and that HAProxy can load.
 
 mod copies;
 mod engine;
@@ -18,8 +18,10 @@ use haptic_haproxy::engine::{EngineFailure, INTERFACE, NEWEST_INTERFACE};
 use haptic_model::Finding;
 use haptic_store::{RawObject, config_error, config_warning};
 
+pub(crate) use self::v1::FORMS;
 pub use self::{
     engine::EngineUse,
+    plain_rules::remove_plain_rules,
     v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override},
 };
 use self::{
@@ -27,7 +29,6 @@ use self::{
     interface::Interfaces,
     own::{Need, OwnLayer, path},
 };
-pub use self::{plain_rules::remove_plain_rules, v1::limit_tables, v2::mark_newer_keys};
 use crate::bundled::{BundledLibrary, Library, unchanged};
 
 /// The annotation with which a copy of a current library names its edition.

@@ -3,12 +3,9 @@
 //! The second edition has kept the name of a snippet only with its variables and macros, or where one of [`INTERFACES`]
 //! distinguishes the versions.
 
-pub(super) mod tables;
-
 use haptic_api::{LibraryEdition, yaml::Step};
 use haptic_render::usage::Usage;
 
-pub use self::tables::limit_tables;
 use super::{
     find_original,
     own::{Need, OwnLayer, entries, loaded, path},
@@ -17,7 +14,7 @@ use super::{
 use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
 
 /// The first edition includes these snippets by a computed name, so users could add their own.
-const FORMS: &str = "annotation-form/";
+pub(crate) const FORMS: &str = "annotation-form/";
 /// What replaces its snippets, by the start of their names.
 const REPLACEMENTS: [(&[&str], &str); 4] = [
     (&["annotation-parts/", "global/"], "spec.requires"),

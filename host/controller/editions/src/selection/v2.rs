@@ -2,14 +2,12 @@
 
 use haptic_api::{HAProxyTemplateLibrarySpec, LibraryEdition, yaml::Step};
 use haptic_render::usage::Usage;
-use serde_json::{Map, Value};
 
 use super::{
     interface::Interfaces,
     own::{Need, OwnLayer, entries, loaded, path},
-    v1::tables::{TABLES, row_option, table_options},
 };
-use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library, edition_libraries};
+use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
 
 /// The snippets of the current edition that a configuration may replace or include.
 pub const REPLACEABLE_SNIPPETS: [&str; 8] = [
@@ -183,21 +181,5 @@ pub(super) fn remedy_for(name: &str) -> String {
         (Some((_, replacement)), _) => format!("use {replacement}"),
         (None, Some((hook, _))) => format!("use a setting, or a snippet with a name of your own in the hook `{hook}`"),
         (None, None) => "use a hook or a public snippet".to_owned(),
-    }
-}
-
-/// Marks the keys whose options this edition lacks. The tables are settings, so they are those of the current libraries.
-pub fn mark_newer_keys(edition: LibraryEdition, settings: &mut Map<String, Value>) {
-    if edition != LibraryEdition::V2 {
-        return;
-    }
-    let newer = &table_options(BUNDLED_LIBRARIES.iter()) - &table_options(edition_libraries(LibraryEdition::V2).iter());
-    let tables = settings.get_mut(TABLES).and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut);
-    for (key, row) in tables.filter_map(|table| table.get_mut("keys")?.as_object_mut()).flatten() {
-        if row_option(key, row).is_some_and(|option| newer.contains(option)) {
-            // A route works without a backend's option, also if it is a default during an upgrade.
-            row["class"] = if row["reload"] == true { "no-effect" } else { "unsupported" }.into();
-            row["text"] = "use edition v3 of the libraries; see `haptic docs editions`".into();
-        }
     }
 }
