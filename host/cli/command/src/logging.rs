@@ -52,8 +52,11 @@ const TARGET_GROUPS: &[(&str, &[&str])] = &[
             "haptic_status",
             "haptic_admin",
             "haptic_certificates",
+            "haptic_admission",
+            "haptic_plugin_loader",
         ],
     ),
+    ("haptic_pipeline", &["haptic_pipeline", "haptic_admission", "haptic_plugin_loader"]),
     ("haptic_conformance", &["haptic_plugin_testing", "haptic_protocol_v1"]),
     ("haptic_modules", &["haptic_plugin_fetch"]),
     ("haptic_plugins", &["haptic_plugin_host"]),
@@ -189,7 +192,8 @@ mod tests {
             (
                 "haptic_controller=debug",
                 "haptic_controller=debug,haptic_stages=debug,haptic_pipeline=debug,haptic_status=debug,\
-                 haptic_admin=debug,haptic_certificates=debug,kube_client=off",
+                 haptic_admin=debug,haptic_certificates=debug,haptic_admission=debug,\
+                 haptic_plugin_loader=debug,kube_client=off",
             ),
             ("haptic_plugins::call=debug", "haptic_plugin_host::call=debug,kube_client=off"),
             ("info,kube_client=debug", "info,kube_client=debug"),
