@@ -1,4 +1,6 @@
 //! Parses arbitrary text as a JSONPath, and uses it as the name of a field.
+//!
+//! Every name must be quotable, and `remove` must remove exactly what `find` finds.
 
 #![no_main]
 

@@ -1,4 +1,7 @@
 //! Parses arbitrary text as responses of HAProxy's runtime API.
+//!
+//! A truncated response must never count as complete, file names must stay inside the file set, and a drift comparison
+//! must notice an added entry.
 
 #![no_main]
 

@@ -1,4 +1,7 @@
 //! Passes arbitrary values through the sinks, and parses the result as HAProxy does.
+//!
+//! A printed value must be exactly one HAProxy word, inside and outside quotes. A map entry must be one line of at most
+//! 16,382 bytes. Configuration and crt-list lines must stay within HAProxy's limits.
 
 #![no_main]
 

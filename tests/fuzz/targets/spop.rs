@@ -1,4 +1,6 @@
 //! Parses arbitrary bytes as SPOP frames and header blocks, and reads back what the request host encodes.
+//!
+//! A truncated frame must never count as complete, and later bytes must not change a frame.
 
 #![no_main]
 

@@ -1,4 +1,7 @@
 //! Decodes arbitrary bytes as a manifest file.
+//!
+//! UTF-16 must decode to the same text, positions must be inside the file, and every document must survive a round trip
+//! through JSON.
 
 #![no_main]
 

@@ -1,4 +1,6 @@
 //! Leaf certificates: the identities to issue, and validation of what a Secret already holds.
+//!
+//! A certificate is reissued if its data is truncated, the key does not match, the names are wrong, or no CA signed it.
 
 use std::collections::BTreeSet;
 

@@ -5,6 +5,17 @@
 //!
 //! Only one write is planned at a time. Everything is read again afterwards, because another replica may have written
 //! in between.
+//!
+//! The CA rotates in four steps:
+//!
+//! 1. The new CA is prepended to every `ca.crt` and to `caBundle`. The old CA still signs.
+//! 2. Once all bundles contain it, the issuer waits 10 minutes, or one twelfth of a certificate lifetime under two
+//!    hours.
+//! 3. The new CA signs new certificates for all Secrets, and the old CA key is deleted.
+//! 4. One certificate lifetime later, the old CA is removed from the bundles.
+//!
+//! The annotations `haptic.rs/authority-signs-from` and `haptic.rs/previous-authority-until` on the CA's Secret record
+//! the progress.
 
 use std::collections::BTreeMap;
 

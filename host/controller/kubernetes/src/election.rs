@@ -10,6 +10,9 @@
 //! An election with the same identity as the holder takes over the Lease immediately and starts a new term. This lets
 //! the next iteration in the same process continue without a gap in leadership. Its predecessor exits without releasing
 //! the Lease.
+//!
+//! `kube-lease-manager`, `kube-leader-election` and `kubert` are not used, because they cannot write an epoch together
+//! with the Lease.
 
 mod lease;
 mod observe;

@@ -6,6 +6,9 @@
 //!
 //! An API server that was restored from a backup blocks until it reaches the requested version. After a timeout, the
 //! loop therefore checks the server's current version.
+//!
+//! `kube-runtime` is not used, because it does not limit the size of a response, detect an etcd restore, or follow a
+//! change of the served versions.
 
 use std::time::Duration;
 

@@ -6,6 +6,8 @@
 //!
 //! This only selects the snapshot to render. The output for a snapshot is always the same, and a namespace moves only
 //! forward and as a whole, so a route is never deployed without a policy that was stored before it in its namespace.
+//!
+//! A render stops only between units, so other namespaces still wait for the running unit.
 
 use std::{
     collections::{BTreeSet, HashMap, VecDeque},

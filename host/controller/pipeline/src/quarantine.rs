@@ -1,5 +1,7 @@
 //! Content that HAProxy rejected. Renders exclude it until the templates produce something else, so a bad object
 //! affects only itself.
+//!
+//! HAProxy reports some errors one at a time, so each of those costs one more `haproxy -c`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

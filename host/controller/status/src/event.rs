@@ -1,4 +1,6 @@
 //! Builds Kubernetes Events.
+//!
+//! The `Recorder` of `kube-runtime` is not used, because it deduplicates only within one process and for six minutes.
 
 use haptic_pipeline::clock::Timestamp;
 use haptic_util::truncate;

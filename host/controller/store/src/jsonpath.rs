@@ -3,6 +3,9 @@
 //! Supports `metadata.labels['kubernetes.io/service-name']`, `metadata.labels.kubernetes\.io/service-name`,
 //! `spec.ports[0]` and `spec.rules[*].host`, with optional braces and an optional leading dot or `$`. Filters, ranges
 //! and `..` are rejected, because the path alone must determine an index key or an ignored field.
+//!
+//! `serde_json_path` is not used, because the Kubernetes dialect is not RFC 9535, and haptic also removes fields by
+//! path.
 
 use std::{fmt, str::FromStr};
 

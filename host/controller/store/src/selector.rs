@@ -1,4 +1,6 @@
 //! Label and field selectors. Unsupported syntax is an error, so that a selector never matches more than intended.
+//!
+//! `kube::core::Selector` is not used, because it cannot parse a selector string.
 
 use std::{fmt, str::FromStr};
 

@@ -2,6 +2,8 @@
 //!
 //! A client connects to a Unix socket, sends `NAMESPACE HEX(hash) HEX(password)\n`, and receives `valid`, `invalid` or
 //! `busy` and a newline. No part of a request is logged.
+//!
+//! A `userlist` would also make HAProxy compute every hash at each load.
 
 mod hash;
 mod scheduler;

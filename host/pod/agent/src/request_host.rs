@@ -2,6 +2,13 @@
 //!
 //! The engine edits a [`Table`] of the checks that the host must have. A supervisor task passes each edit to the host,
 //! and the whole table to a new host. A slow or dead host therefore never blocks the engine.
+//!
+//! A change of a check's settings, Secrets or plugin makes it a new check, and its routes switch to it in one command.
+//! The previous check serves the requests that have already found their route.
+//!
+//! A pod compiles a module itself only if the controller's machine code does not fit its processor or its version of
+//! haptic. It compiles one module at a time, and loads other checks meanwhile. A check fails until its module is
+//! compiled, unless only its module has changed: it then runs the previous module.
 
 mod check_file;
 mod fixed;

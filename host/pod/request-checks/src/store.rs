@@ -1,4 +1,8 @@
 //! The Valkey or Redis store that all pods share, for rate limits, sessions and the state of plugins.
+//!
+//! Keys start with `haptic:rate-limit:`, `haptic:session:`, `haptic:refresh:` or `haptic:state:`, and contain the
+//! namespace. All but the last also contain a digest. Only the store's clock is used to count, so the pods' clocks may
+//! differ.
 
 mod connect;
 mod state;

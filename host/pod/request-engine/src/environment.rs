@@ -1,4 +1,22 @@
 //! What the engine needs from its caller.
+//!
+//! Besides the maps of routes, which the crate `route-model` describes, the engine reads these:
+//!
+//! | Map | Key | Value |
+//! |---|---|---|
+//! | `shared-hosts.map` | A host | The shared Gateway that holds it, or `-` for the Ingresses |
+//! | `shared-parents.map` | The domain of an Ingress's wildcard | The same |
+//! | `shared-domains.map` | The domain of a route's wildcard | The same |
+//! | `decoded-hosts.map` | A host or a listener | Whether the other readings of a path are checked |
+//! | `closed-paths.map` | Namespace, host and path prefix | Whether that namespace's routes are closed there |
+//! | `closed-namespaces.map` | A namespace | Whether it has closed paths |
+//! | `auth-endpoints.map` | Namespace and an `auth-url` | Whether it keeps `X-Forwarded-Method` and `-Uri` |
+//! | `credentials.map` | Secret and user | A hash, or a digest that also names a user in the userlist |
+//! | `credentials.map` | `crypt` and a digest | The hash for the agent |
+//! | `credentials.map` | Secret and the SHA-256 of an API key | The consumer |
+//!
+//! `client-cas.map` maps an SNI name, alone or with the digest of its own certificate, to the Secret whose CA the
+//! crt-list entry uses. `client-ca-versions.map` has a digest of that Secret's CA and revocation list.
 
 use std::{fmt::Arguments, net::IpAddr, rc::Rc};
 

@@ -3,6 +3,9 @@
 //! The engine has no I/O. Map lookups, pattern matching and everything that waits belong to an [`Environment`]. If that
 //! returns [`Pending`], the caller obtains the result and runs the engine again from the start. A run therefore depends
 //! only on its input and on the results of the environment, and edits nothing but its own copy of the request.
+//!
+//! The engine has no recursive function, so no request can overflow a thread's stack. The parsers that it calls limit
+//! nesting: JSON to 128 levels, and patterns to 250.
 #![forbid(unsafe_code)]
 
 mod addresses;

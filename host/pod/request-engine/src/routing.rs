@@ -1,5 +1,5 @@
-//! Finds the route in the maps: plain paths, patterns, tests, weights, wildcards, closed paths, and the access control of
-//! a path's other readings. docs/development/routing.md has the formats.
+//! Finds the route in the maps: plain paths, patterns, tests, weights, wildcards, closed paths, and the access control
+//! of a path's other readings. `route.rs` in the crate `route-model` has the formats of the routes.
 
 mod candidates;
 mod ingresses;

@@ -1,6 +1,8 @@
 //! The frames of SPOP 2.0, the protocol of HAProxy's SPOE filter, without fragmentation.
 //!
 //! A fuzz target includes this file, so it imports nothing from this crate.
+//!
+//! The crate `spop` is not used, because the request host needs only four frame types, and reads them without copying.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,6 @@
 //! Strict decoding of manifests that no API server has validated.
+//!
+//! `serde` alone stops at the first error, whereas this reports all errors with their lines.
 
 use std::{
     collections::HashMap,

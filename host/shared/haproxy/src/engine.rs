@@ -1,6 +1,10 @@
 //! Provides the request engine, a Lua C module, to HAProxy.
 //!
 //! The module must match the CPU and C library of the machine, so it is part of the binary and not of a file set.
+//!
+//! If the agent's run directory is mounted `noexec`, HAProxy loads the module from the agent's memory, through
+//! `/proc/PID/fd`. The controller's `haproxy -c` inherits a sealed copy in memory, so it needs `/proc` but no
+//! executable directory.
 
 use std::{
     collections::BTreeSet,

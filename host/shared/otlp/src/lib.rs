@@ -6,6 +6,8 @@
 //!
 //! haptic builds its spans afterwards, from events and log records, so it uses no tracer. The SDK's batch processor is
 //! not used either, because it does not report how many spans it drops.
+//!
+//! The retries of `opentelemetry-otlp` do not report the cause of a failure, and forget `Retry-After` between batches.
 
 mod client;
 mod endpoint;

@@ -2,6 +2,10 @@
 //!
 //! A page has networks in order, or the first address and the digest of further pages. A lookup reads one page of each
 //! level, so its cost does not depend on what is cached.
+//!
+//! The networks are sorted, and those that another one contains are dropped. A page has 2,000 to 7,000 bytes, and the
+//! form `networks:NETWORK,NETWORK` or `index:FIRST_ADDRESS=DIGEST,FIRST_ADDRESS=DIGEST`. If a page is missing, the
+//! request gets 500.
 
 use std::{
     fmt::{self, Display, Formatter},

@@ -1,4 +1,14 @@
 //! The checks that the request host runs for a target, and their parameters in its text.
+//!
+//! | Parameter | Value |
+//! |---|---|
+//! | `checks` | The IDs, in their order |
+//! | `checks_body` | 1 if any check reads the body |
+//! | `checks_optional` | 1 if all checks may fail |
+//! | `checks_after` | The level of the first check. Only a target with a `policy` has it. |
+//! | `check_headers` | The claim headers, if the target has a `policy`. The engine removes them first. |
+//! | `check_names` | The kind of each check, for `haptic explain` |
+//! | `firewall` | The firewall's applications |
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,14 @@
 //! Long texts that the route tables store once, under their digest.
+//!
+//! A map line holds 15,000 bytes, so `@DIGEST@DIGEST…` replaces a long text. Routes with the same policy or headers
+//! share its fragments. A fragment never changes, and a candidate that refers to one starts with `??`.
+//!
+//! | Text | Stored if | Form |
+//! |---|---|---|
+//! | A parameter's value of over 128 bytes | The candidate's targets exceed 1,024 bytes | `policy=@DIGEST` |
+//! | The weighted targets | They still exceed 1,024 bytes | `>@DIGEST`, then the route's name |
+//! | A test's name or text of over 128 bytes | Tests exceed 2,048 bytes | `matches:@DIGEST`, `equals:@DIGEST:SHA256` |
+//! | A page of candidates | The line is full | `?@DIGEST^?@DIGEST` |
 
 use std::collections::BTreeMap;
 

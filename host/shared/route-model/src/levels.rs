@@ -1,4 +1,9 @@
 //! The objects around a route, which decide on a request before it. docs/routing/route-policies.md states the order.
+//!
+//! Each such object is a *level*, and has one of the policy's first `guards`. The parameter `levels` is omitted if the
+//! order cannot affect the result, as for a Gateway's address list or JWT around a plain route. The target's other
+//! parameters include what all levels contribute, so a script that does not know levels still enforces all access
+//! control and every check.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,10 @@
 //! The prefixes of whole segments that a path pattern names.
+//!
+//! | Pattern | Prefixes |
+//! |---|---|
+//! | `/api/[0-9]+/.*`, `/api(/.*)?`, `/api.*`, `(?i)/api/.*` | `/api/` |
+//! | `/(app\|web)/v1/.*` | `/app/`, `/app/v1/`, `/web/` and `/web/v1/` |
+//! | `.*\.css` | None |
 
 use std::collections::BTreeSet;
 

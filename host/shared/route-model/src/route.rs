@@ -1,4 +1,29 @@
-//! A route, and its entries in the maps. docs/development/routing.md describes the lookups.
+//! A route, and its entries in the maps.
+//!
+//! One map value determines a route's whole decision, so a route and its policy change in one runtime command. The
+//! routes of a listener are in `routes.map`, and their key is `LISTENER|HOST|PREFIX/`, or `LISTENER|HOST|PATH/?` for an
+//! exact path. `HOST` is a name, a wildcard or empty. Text from objects is percent-encoded.
+//!
+//! ```text
+//! value      candidate^candidate^…
+//! candidate  target, or ?KEY_LENGTH&test&test>WEIGHT*target!WEIGHT*target
+//! pointer    ?KEY_LENGTH&test&test>|ROUTE
+//! test       SUBJECT:NAME:OPERATOR:TEXT     method, path, header or query; equals or matches
+//! target     BACKEND|ROUTE|name=value&name=value
+//! ```
+//!
+//! Every path pattern of a listener is a candidate of its host's line `/`, where it precedes the candidates without
+//! one. That line alone orders the patterns. Each prefix that a pattern names gets a pointer, which is a candidate with
+//! the pattern's tests and no targets.
+//!
+//! Routes without a listener have targets of the same form in the maps of plain paths. Their patterns take two maps, so
+//! that one Ingress cannot fill a line that it shares with others:
+//!
+//! | Map | Key | Value |
+//! |---|---|---|
+//! | `path-regex.map` | Host and a pattern's literal start, in lower case | The objects with it, oldest first |
+//! | `path-regex-targets.map` | That key and an object | Its patterns |
+//! | `path-regex-targets.map` | Host and pattern | A target |
 
 use std::borrow::Cow;
 

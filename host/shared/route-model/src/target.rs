@@ -1,4 +1,8 @@
 //! A backend with its filters and policy, and its text `BACKEND|ROUTE|name=value&…`.
+//!
+//! The parameters are the filters, the checks, `policy` with its JSON, `levels`, and `guard=1`. The last marks a target
+//! with access control, which also applies to the other spellings of its path. The frontend applies the filters, so
+//! routes with different filters share a backend. For `timeout`, it must include the snippet `routing-backend`.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,20 @@
 //! The rows of the setting `annotation_vocabularies`, which a configuration can change and extend.
+//!
+//! The templates, `haptic migrate` and the generated reference read the same tables. The native table is generated from
+//! the declarations in this crate, and those of other controllers are written in `charts/library-sources`.
+//!
+//! | Field of a row | Meaning |
+//! |---|---|
+//! | `option` | The option that the key sets. The default is its own name. |
+//! | `form`, `values`, `pattern` | How the text is parsed: by a form, a list of texts, or a regular expression |
+//! | `min`, `max` | The limits for a number. Durations are in milliseconds. |
+//! | `class`, `text`, `difference`, `reload` | The key's documentation |
+//! | `access` | An invalid or unsupported value closes the routes. |
+//! | `harmless` | The values of an `access` key that request nothing |
+//! | `service` | The key is also read from the Service. `only` means that it is never read from the Ingress. |
+//! | `basic` | The library `ingress` reads the key and reports its errors. |
+//!
+//! An approximated key also needs a row in `host/cli/migrate/src/difference/table.yaml`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

@@ -1,4 +1,8 @@
 //! The properties that each declaration must state.
+//!
+//! The property `access` decides which options each level of policies enforces on its own, which defaults protect
+//! Gateway routes, and which keys close a route on which nothing enforces them. Every option of a request check is a
+//! restriction. A restriction does not compile unless an invalid value of its key closes the routes.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

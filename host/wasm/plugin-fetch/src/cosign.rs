@@ -5,6 +5,9 @@
 //! hints and names are not trusted.
 //!
 //! Trust rests on the key alone. Transparency logs and certificates are ignored.
+//!
+//! The crate `sigstore` is not used, because its API is unstable and it depends on `oci-client`. Keyless verification
+//! would justify switching.
 
 mod bundle;
 mod gather;

@@ -1,5 +1,7 @@
 //! A minimal OCI distribution client: manifests, blobs, referrers and pushing. It is hand-written so that
 //! [`crate::transport`] controls redirects, size limits and credentials for every request.
+//!
+//! `oci-client` follows redirects to any scheme and host, and reads a manifest of any size.
 
 mod manifest;
 pub(crate) mod push;

@@ -4,6 +4,8 @@
 //! originals block the thread where an epoch cannot interrupt it. Here, every pollable is ready, every write succeeds
 //! and every read is at EOF. Importing another WASI interface (sockets, http, …) fails the load with an error that
 //! names it.
+//!
+//! A request handler reads its data files through haptic's own interface, because pure plugins have no WASI.
 
 use std::{future, pin::Pin, sync::Arc, time::Duration};
 

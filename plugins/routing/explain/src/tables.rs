@@ -1,7 +1,4 @@
-//! Lists the candidates for a host and path in the route tables. docs/development/routing.md has the formats.
-//!
-//! A request has no port. The result therefore has every listener for the host, each with the engine's decision and with the
-//! candidates up to the first without conditions.
+//! Lists the candidates for a host and path in the route tables. `route.rs` in the crate `route-model` has the formats.
 
 use std::{collections::BTreeMap, iter::repeat};
 

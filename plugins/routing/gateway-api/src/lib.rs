@@ -1,4 +1,32 @@
-//! The filters with which the library `gateway` translates Gateway API. docs/development/routing.md lists the stages.
+//! The filters with which the library `gateway` translates Gateway API.
+//!
+//! Each stage is a snippet that calls one filter, and emits values that later stages read by key. Routes never read a
+//! Gateway object, and backends never read a route. A change of a route therefore renders only the route, any new
+//! backend, and the status of its Gateway.
+//!
+//! | Snippet | One unit per | Emits or declares |
+//! |---|---|---|
+//! | `_gateway-existing-service` | Service in haptic's namespace | The name of each Gateway's existing Service |
+//! | `gateway-class` | GatewayClass | The classes to serve |
+//! | `_gateway-early-*` | Gateway, ListenerSet, route, name | Which listeners of untrusted tenants keep their names |
+//! | `gateway-claims`, `gateway-set-claims` | Gateway, ListenerSet | Claims of ports and host names |
+//! | `gateway-pod-ports`, `gateway-own-ports` | Installation | The port that HAProxy binds for each claim |
+//! | `gateway-port` | Port of a Gateway | Its protocol and client CAs |
+//! | `gateway-listeners`, `gateway-set-listeners` | Gateway, ListenerSet | Certificates and `listeners.map` |
+//! | `gateway-*-binds`, `gateway-hops` | Port, Gateway | Bind lines, and the hop from SNI to TLS termination |
+//! | `gateway-policy` | BackendTLSPolicy | TLS settings by Service |
+//! | `_gateway-host-*` | Route, name | The names of untrusted tenants, and the candidates that end their search |
+//! | `_gateway-route` | Route | `routes.map`, the backends that it needs, and its status |
+//! | `_gateway-neighbours` | Route with a pattern or a login | Whether it has findings that depend on other routes |
+//! | `_gateway-patterns` | Route with such findings | Those findings |
+//! | `gateway-backend` | Service port, protocol and retry policy | The backend with its servers |
+//! | `_gateway-shared-*`, `_gateway-holder`, `_gateway-*-hosts` | Ingress, route, name | Holders of shared hosts |
+//! | `_gateway-moved-paths` | Route whose host the Ingresses hold | Yielding entries in their maps |
+//! | `gateway-service`, `gateway-*status` | Gateway, ListenerSet, policy | Services and statuses |
+//! | `_gateway-keep-service` | Gateway of any class | Protection for the Service of a Gateway that is not served |
+//!
+//! A yielding entry has the backend `haptic-moved`. After such a target, the engine searches the Gateway's tables, and
+//! compares a rewritten path with the guards in both sets of maps.
 //!
 //! In standalone mode, no API server has checked the types of the fields. A field whose wrong type must affect only its
 //! own rule or listener is therefore a JSON value.

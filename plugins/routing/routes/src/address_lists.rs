@@ -1,4 +1,8 @@
 //! Stores long address lists and those of ConfigMaps in the route tables, and puts references to them into options.
+//!
+//! The library `routing` emits `_address-pages` if its engine reads stored lists. Without that value, lists stay in the
+//! policy, and a ConfigMap closes its routes. The unit of a policy or an Ingress stores its own lists, and the unit
+//! `_address-list` stores each ConfigMap's list once for all Ingresses.
 
 pub(crate) mod config_maps;
 #[cfg(test)]

@@ -1,4 +1,7 @@
 //! Reads annotations into options: which table has a key, which table wins, and how defaults apply.
+//!
+//! Each value becomes a field of `Options` as soon as its key is read. Defaults, policies and canaries are combined on
+//! those fields. JSON is only the form in which options pass between units.
 
 pub(crate) mod basic;
 mod check_forms;

@@ -1,6 +1,9 @@
 //! The options that a process beside HAProxy enforces: `jwt-*`, `oidc-*`, the shared rate limit, plugins and `firewall`.
 //!
 //! The checks of an object are declared once, from its own options. They never merge with those of another object.
+//!
+//! The declaring unit is `_route-policy`, `ingress`, or `_default-checks` for the defaults. The filter requests the
+//! lookup `check`, for which `_request-checks` reads the Secrets. Routes get only the result.
 
 mod firewall;
 pub(crate) mod ingress;

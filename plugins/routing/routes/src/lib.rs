@@ -1,4 +1,16 @@
 //! The filters with which the bundled libraries translate Ingresses, annotations and RoutePolicies into the route model.
+//!
+//! An Ingress passes three stages:
+//!
+//! 1. `_annotations-reader` renders one unit per Ingress. It emits the options, and what other Ingresses of the
+//!    namespace need: TLS hosts, client CAs, canaries, and what ingress-nginx applies to a whole host. A change of
+//!    endpoints does not run it again.
+//! 2. `ingress` renders every Ingress. One translation returns the map entries of all its paths, and another the rules
+//!    and servers of each backend. The snippet declares each in a `try_part`. A failed path of an Ingress with options
+//!    is claimed for the backend `haptic-closed`. A protected Ingress first declares the same claims with `on_failure`.
+//! 3. Shared units declare the backends of authentication and mirror Services, and the userlist. Two more units compare
+//!    the paths of each Ingress whose host is contested. With `untrusted_tenants`, units before stage 2 find the owner
+//!    of each host instead.
 #![forbid(unsafe_code)]
 
 mod address_lists;

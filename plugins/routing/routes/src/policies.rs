@@ -1,4 +1,12 @@
 //! RoutePolicies. Each is read and resolved once, in its own namespace, and routes then combine the results.
+//!
+//! 1. `_route-policy` renders one unit per policy, before the annotations are read. It emits the policy's targets
+//!    without a filter, so that a policy that cannot be read still closes them. A filter then converts the fields to
+//!    native annotations, parses them with the same table, and resolves their references.
+//! 2. An Ingress lays those annotations over its own. For a rule of Gateway API, the plugin `gateway-api` passes the
+//!    names of the policies to `haptic_policy_target`, which merges them and returns the target and the backend's
+//!    variant.
+//! 3. `_route-policy-status` reports to the objects that have used the policy.
 
 pub(crate) mod filters;
 pub(crate) mod ingress;

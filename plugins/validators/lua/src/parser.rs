@@ -1,5 +1,8 @@
 //! A single-pass statement parser. It builds no syntax tree and records only what the rules need, so memory use
 //! stays a small multiple of the file size. Nesting depth is limited, as in Lua itself.
+//!
+//! `full_moon` is not used, because it needs 258 MB for 1 MB of source, and the checks of scopes and limits would
+//! remain.
 
 use std::collections::{BTreeMap, BTreeSet};
 

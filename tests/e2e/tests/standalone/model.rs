@@ -6,6 +6,13 @@
 //!
 //! `HAPTIC_MODEL_STEPS` sets the number of changes and `HAPTIC_SEED` the seed. The seed fixes the changes and the
 //! faults, but not their timing.
+//!
+//! One run has the example's libraries and plain Ingresses. Another has the chart's default libraries and `gateway`,
+//! and also changes annotations and HTTPRoutes. A third adds 260 TLS routes, so that the render gate pauses.
+//!
+//! Every other round has a fault: a stopped worker, a killed worker, master or agent, a clean restart, a rejected
+//! render, a tampered map, or connections that are kept through a reload. Permissions exist only in a cluster, so
+//! `tests/e2e/tests/charts/tolerance.rs` covers their loss.
 
 mod deployed;
 mod faults;

@@ -1,4 +1,7 @@
 //! Finds the output on which a validator fails without a verdict, by calling it with parts of the render.
+//!
+//! The search halves the output, so it works for any number of units. With each later change, it first tries the known
+//! units alone, and searches again only if the remaining output fails too.
 
 use std::{
     cell::Cell,

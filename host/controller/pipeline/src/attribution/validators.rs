@@ -1,4 +1,8 @@
 //! Converts the reports of validators into findings, and into the content to exclude.
+//!
+//! Verdicts are never cached. While a validator rejects something, each change is therefore rendered and validated at
+//! least twice. In a joined map line, the claim at the diagnostic's column is excluded. Without a column, each
+//! validation excludes one claim, youngest first, until the bad one is found.
 
 use std::{borrow::Cow, sync::Arc};
 

@@ -1,4 +1,8 @@
 //! Drift detection for the running worker: compares an agent's audit of its worker with the expected plan.
+//!
+//! A comparison also precedes a leader's first deployment to a pod. While renders fail or are held, the reload after a
+//! drift restores the last acknowledged render. A leader that has none uses the plan that the agent has stored, and
+//! cannot restore files.
 
 use haptic_agent_api::{ApplyMode, LiveBackend, LiveServer, Token, WorkerAudit};
 use haptic_haproxy::plan::Diff;

@@ -1,4 +1,15 @@
 //! Paces the full checks of a large output by their cost.
+//!
+//! During the pause after a full check, the gate runs a scoped check at most once a second.
+//!
+//! | Event | What the gate does |
+//! |---|---|
+//! | A scoped check passes | It checks the newest render in full when the pause ends. |
+//! | A scoped check finds an error in the changed output of an object | It rejects the render. |
+//! | A scoped check finds another error, or cannot cover the change | It checks the render in full at once. |
+//! | A full check does not finish | It continues with scoped checks, and tries again after another pause. |
+//!
+//! A leader's first render, a held render, and the first render for a new HAProxy version need a full check.
 
 use std::{sync::Arc, time::Duration};
 

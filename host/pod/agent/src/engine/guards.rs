@@ -1,4 +1,17 @@
 //! Extends changes to access control and to servers to the old workers, which serve one more request on each kept connection.
+//!
+//! The agent updates them before it reports a change. They get all map entries whenever a change adds or changes a
+//! guard, changes a sensitive map, or deletes or moves an entry. Their rules, backends, pattern files and TLS files
+//! never change.
+//!
+//! - A worker keeps removed guards if a section other than a backend has changed since it started, because it lacks the
+//!   rules that may replace them.
+//! - If an entry names a backend that the worker lacks, HAProxy by default uses the `default_backend` or responds with
+//!   503.
+//! - A worker is stopped if it has not loaded a changed guard's map or a changed sensitive map, if a map command fails,
+//!   or if it does not respond.
+//! - Backends with host names or with `server` lines in plain text are skipped. If the worker rejects a new server, or
+//!   if HAProxy lacks Lua, the agent only logs a warning.
 
 use std::{collections::BTreeMap, io::ErrorKind, path::PathBuf, time::Duration};
 

@@ -1,4 +1,8 @@
 //! The last keys of identity providers, which outlast the request host and the agent.
+//!
+//! Stored keys keep the time of their fetch, so they expire when they would have on the pod that fetched them. A host
+//! that receives them still fetches its own at once. Only checks of the same namespace, with the same URL or issuer,
+//! use them.
 
 mod errors;
 mod wait;

@@ -1,4 +1,8 @@
 //! Talks to the provider: the code flow, UserInfo, refresh, logout and revocation.
+//!
+//! If the ID token lacks a claim that the policy requires or passes in a header, the client also reads UserInfo, at the
+//! login and at each refresh. A signed response is verified. If UserInfo fails, so does the login, but its claims
+//! outlast one refresh at which it is unavailable.
 
 use std::{cell::LazyCell, sync::Arc};
 

@@ -1,4 +1,7 @@
 //! Lets an authentication service decide.
+//!
+//! The URL may lead back to HAProxy. Each pod therefore adds a mark to `X-Haptic-Depth`, which a client cannot compute,
+//! and ignores all other text there. It responds with 500 instead of a fourth nested request.
 
 use std::rc::Rc;
 

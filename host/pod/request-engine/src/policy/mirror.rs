@@ -1,4 +1,7 @@
 //! Copies of a request.
+//!
+//! The destination may lead back to HAProxy. A copy therefore has a mark in `X-Haptic-Copy`, which a client cannot
+//! compute.
 
 use bstr::ByteSlice as _;
 

@@ -1,4 +1,7 @@
 //! The cookies of OIDC logins. Only logins read them, and no edit of a response removes them.
+//!
+//! The engine removes them first, and passes them only to an `oidc` check. On a route without a login, it removes them
+//! once any login has a cookie domain.
 
 use bstr::ByteSlice as _;
 use route_model::Check;

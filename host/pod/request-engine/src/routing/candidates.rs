@@ -1,4 +1,8 @@
 //! The candidates of a line in the route tables: their tests, their weighted targets, and their fragments.
+//!
+//! Parsing and tests count towards the namespace's share of the thread, like patterns. A page is charged to the
+//! namespace with most of its text. A lookup that needs more than 3 MiB of lines and fragments fails, and the request
+//! gets 500.
 
 use std::rc::Rc;
 

@@ -1,4 +1,17 @@
 //! The search in the route tables of a listener.
+//!
+//! The tables apply to a bind whose name starts with `routes:`. The name identifies the socket, because the destination
+//! port changes with the PROXY protocol.
+//!
+//! 1. The most specific host name selects the listener, by the key `SOCKET|HOST` in `listeners.map`. A request never
+//!    falls through to another listener.
+//! 2. The path is looked up in `routes.map` with `/?` appended. One longest-prefix lookup then finds an exact path
+//!    first, and otherwise the longest prefix of whole segments. TLS and TCP routes use the SNI name and the path `/`.
+//! 3. If no candidate passes its tests, the search continues with shorter prefixes, then with the wildcards of the
+//!    name, and then with the empty host. With `untrusted_tenants`, a last candidate without a route in the line `/` of
+//!    a name ends the search before another tenant's wider name.
+//!
+//! A marker key that ends in `|/` shows that a socket or listener has a wildcard, so the others need no lookup for one.
 
 use std::rc::Rc;
 

@@ -1,4 +1,7 @@
 //! A connection pool for one agent.
+//!
+//! The pool of `hyper-util` is not used, because the client must close its connections on certificate rotation, and
+//! must know whether a request was sent.
 
 use std::{future::poll_fn, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 

@@ -6,6 +6,23 @@
 //!
 //! Sensitive maps hold the credentials that guards refer to. While guards change, the worker has only the credentials of
 //! both plans, so that no request passes the guard of one plan with a credential of the other.
+//!
+//! 1. Sensitive maps lose their removed and changed entries, and fragments are added. A fragment is an entry whose key
+//!    is `@` and 32 hexadecimal digits.
+//! 2. Guards are added and changed, longer keys first.
+//! 3. Other entries are added and changed, and then deleted.
+//! 4. Guards are deleted or replaced by other entries, shorter keys first. Fragments are deleted last.
+//! 5. Sensitive maps get their new and changed entries.
+//!
+//! Before steps 3 to 5, the agent waits until every thread has finished the lookups that it has begun.
+//!
+//! If no guard changes, step 1 replaces each sensitive map in one command, so a rotation fails no valid request.
+//! Otherwise, a user whose entry has changed gets 401 between steps 1 and 5. An ordered sensitive map is always
+//! replaced in step 1.
+//!
+//! While a reload is pending, all map commands wait for it if a guard may need something that it loads: a rule, a map
+//! or a backend's settings. After one change to the maps, later ones run only steps 1 and 2 until the reload if any
+//! guard changed.
 
 use std::{cmp::Reverse, sync::Arc};
 

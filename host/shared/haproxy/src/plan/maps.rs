@@ -1,4 +1,8 @@
 //! Diffs map entries.
+//!
+//! A map is replaced as a whole if a changed key or value contains a space, `;`, `\` or `<<`, or if an entry is
+//! inserted into an ordered map. If that removes a guard, or adds one that no command can, while other maps change too,
+//! no order is safe and the change needs a reload.
 
 use std::{
     cmp::Reverse,

@@ -2,6 +2,9 @@
 //!
 //! The parent sets the memory and CPU limits before it sends any input, and the child reads the whole module before it
 //! starts compiling. See [`super::service`] for how the child sandboxes itself.
+//!
+//! The child, `haptic compile-plugin`, needs no privileges, no writable directory and no system call that ordinary
+//! containers deny. If it crashes or does not start, the plugin's reason is `CompilerFailed`.
 
 use std::{
     ffi::OsString,

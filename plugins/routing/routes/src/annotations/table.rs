@@ -1,4 +1,6 @@
 //! The tables of the setting `annotation_vocabularies`, and which of them reads a key.
+//!
+//! A table's `finish` selects the step that combines keys which depend on each other. Its `defaults` are typed options.
 
 use std::collections::BTreeMap;
 
