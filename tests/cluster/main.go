@@ -1,5 +1,5 @@
 // haptic-cluster runs a real Kubernetes cluster on one machine without a container engine, for haptic's tests. See
-// docs/development/test-cluster.md.
+// docs/development/testing.md#the-test-cluster.
 package main
 
 import (

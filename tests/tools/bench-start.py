@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the cost of a start between two haptic binaries of the same profile. See docs/development/benchmarks.md."""
+"""Compares the cost of a start between two haptic binaries of the same profile. See docs/development/testing.md#benchmarks."""
 
 import argparse
 import json

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Starts or stops a local Kubernetes cluster. See docs/development/test-cluster.md.
+# Starts or stops a local Kubernetes cluster. See docs/development/testing.md#the-test-cluster.
 #
 # usage: cluster.sh up|down HAPTIC_CLUSTER HAPTIC
 #

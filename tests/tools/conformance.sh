@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the Gateway API conformance suite against the Helm chart in the test cluster. See
-# docs/development/conformance.md.
+# docs/development/testing.md#gateway-api-conformance.
 set -euo pipefail
 
 USAGE='usage: conformance.sh COMMAND

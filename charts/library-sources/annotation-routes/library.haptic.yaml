@@ -1,4 +1,4 @@
-# Turns the options of an Ingress into routes, policies and backends. docs/development/annotations.md describes the stages.
+# Turns the options of an Ingress into routes, policies and backends. docs/development/frontend.md#from-an-object-to-a-map-entry describes the stages.
 # An include inside a macro or a `call` block sees only the variables that the block names, so `visible` lists them.
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary

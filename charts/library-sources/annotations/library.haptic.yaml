@@ -1,4 +1,4 @@
-# Reads the annotations of Ingresses into typed options. docs/development/annotations.md describes the tables and the options.
+# Reads the annotations of Ingresses into typed options. docs/development/frontend.md#from-an-object-to-a-map-entry describes the tables and the options.
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:

@@ -1,5 +1,5 @@
 # Gateway API. The units are in the libraries gateway-listeners and gateway-routes. Each stage emits values for later ones, so a
-# change renders only the units that read it. docs/development/routing.md lists the stages.
+# change renders only the units that read it. docs/development/frontend.md#route-tables lists the stages.
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:

@@ -1,4 +1,4 @@
-# Routes and their filters as map data, so that changing them needs no reload. docs/development/routing.md has the formats.
+# Routes and their filters as map data, so that changing them needs no reload. docs/development/frontend.md#route-tables has the formats.
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:

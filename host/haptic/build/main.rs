@@ -13,7 +13,8 @@ use std::{
 };
 
 /// The pages of the manual outside of `docs/` and `plugins/`.
-const OTHER_PAGES: [&str; 4] = ["README.md", "SECURITY.md", "charts/haptic/README.md", "wit/README.md"];
+const OTHER_PAGES: [&str; 6] =
+    ["CHANGELOG.md", "CONTRIBUTING.md", "README.md", "SECURITY.md", "charts/haptic/README.md", "wit/README.md"];
 
 fn main() {
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));

@@ -63,7 +63,7 @@ impl InitOptions {
         let mut import = import::Import::read(&self.from)?;
         let values = values::write(&import, &self.namespace)?;
         if values.len() > values::MAX_BYTES {
-            let remedy = "for a cluster, mount the largest files, or fetch them (`haptic docs external-content`)";
+            let remedy = "for a cluster, mount the largest files, or fetch them (`haptic docs haproxy/templates#external-content`)";
             import.notes.push(format!("{VALUES_FILE} is larger than a Helm release can be, 1 MiB; {remedy}"));
         }
         let secrets = secrets::write(&import, &self.namespace)?;

@@ -126,7 +126,7 @@ fn pack(directory: &Path, output: OutputOption) -> anyhow::Result<()> {
     let manifest = library_manifest(directory);
     ensure!(
         manifest.is_file(),
-        "{} does not exist; `haptic docs templates#libraries-as-directories` shows the layout",
+        "{} does not exist; `haptic docs haproxy/writing-a-library#libraries-as-directories` shows the layout",
         manifest.display()
     );
     let scan = DirectorySource::open([manifest])?.scan();

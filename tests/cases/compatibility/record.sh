@@ -41,7 +41,7 @@ list_metrics() {
       print $2 (typed ? " " $3 : "")
       for (i = split($(3 + typed), labels, ", "); i > 0; i--) print $2 "{" labels[i] "}"
     }
-  ' "$checkout/docs/reference/metrics.md" "$checkout/docs/operations/request-host.md"
+  ' "$checkout/docs/reference/metrics.md"
 }
 
 list_conditions() {

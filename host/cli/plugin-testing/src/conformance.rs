@@ -1,7 +1,7 @@
 //! Conformance checks of the plugin contract.
 //!
 //! A check is a named function from a [`Context`] to an outcome with a message. [`CONFORMANCE_CHECKS`] lists them.
-//! `docs/reference/plugin-tests.md` explains each one, and a test keeps the two in sync.
+//! `docs/plugins/testing.md` explains each one, and a test keeps the two in sync.
 
 mod answers;
 mod config;
@@ -422,18 +422,10 @@ mod tests {
 
     #[test]
     fn documentation_lists_exactly_the_existing_checks() {
-        let text = include_str!("../../../../docs/reference/plugin-tests.md");
+        let text = include_str!("../../../../docs/plugins/testing.md");
         let documented: BTreeSet<_> =
-            text.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |").map(|(name, _)| name)).collect();
-        let names: BTreeSet<_> = CONFORMANCE_CHECKS.iter().map(|check| check.name).collect();
-        assert_eq!(documented, names);
-        for check in CONFORMANCE_CHECKS {
-            assert!(
-                text.contains(check.claim),
-                "docs/reference/plugin-tests.md lacks the claim of `{}`: {}",
-                check.name,
-                check.claim
-            );
-        }
+            text.lines().filter_map(|line| line.strip_prefix("- `")?.split_once("`: ")).collect();
+        let checks: BTreeSet<_> = CONFORMANCE_CHECKS.iter().map(|check| (check.name, check.claim)).collect();
+        assert_eq!(documented, checks);
     }
 }

@@ -1,4 +1,4 @@
-//! The route list for validators, which docs/reference/route-list.md specifies.
+//! The route list for validators, which docs/plugins/routes.md#the-route-list specifies.
 //!
 //! The plugin `explain` reads the routes from the maps, so the list has those of any library. Three things outlast a run,
 //! so that the cost of a change follows its size: the lines, the list that the validators saw last, and the routes that

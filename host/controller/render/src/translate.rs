@@ -1,5 +1,5 @@
 //! `translate`, which lets a pure filter read objects and make declarations.
-//! docs/reference/libraries.md has the protocol.
+//! docs/haproxy/writing-a-library.md has the protocol.
 
 mod lookups;
 

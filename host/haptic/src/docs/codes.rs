@@ -27,8 +27,7 @@ struct CodeEntry {
 }
 
 /// The pages whose tables have codes or reasons in their first column.
-const PAGES: [&str; 3] =
-    ["docs/reference/findings.md", "docs/reference/conditions.md", "docs/reference/plugin-sources.md"];
+const PAGES: [&str; 3] = ["docs/reference/findings.md", "docs/reference/conditions.md", "docs/plugins/README.md"];
 
 pub(super) fn all() -> BTreeSet<&'static str> {
     let pages = PAGES.iter().filter_map(|path| Page::at(path));

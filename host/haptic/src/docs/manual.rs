@@ -36,8 +36,10 @@ pub(super) struct ListedPage {
 
 const INDEX: &str = "docs/README.md";
 /// The topics of the pages that their path would not name well.
-const TOPICS: [(&str, &str); 5] = [
+const TOPICS: [(&str, &str); 7] = [
     (INDEX, "index"),
+    ("CHANGELOG.md", "changelog"),
+    ("CONTRIBUTING.md", "contributing"),
     ("README.md", "overview"),
     ("SECURITY.md", "security"),
     ("charts/haptic/README.md", "values"),

@@ -1,4 +1,4 @@
-//! Derives HAProxy's default size from the container's limits. `docs/operations/sizing.md` has the measurements.
+//! Derives HAProxy's default size from the container's limits. `docs/operations/sizing.md` has the formula.
 
 use haptic_util::cgroup;
 pub use haptic_util::cgroup::Limits;

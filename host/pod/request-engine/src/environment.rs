@@ -137,7 +137,7 @@ pub enum EngineError {
     Proxy,
 }
 
-/// The maps that the engine reads. docs/development/routing.md has their formats.
+/// The maps that the engine reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MapName {
     PathExact,

@@ -473,7 +473,7 @@ mod tests {
     /// Keeps the user-facing table of reasons in sync with the enum.
     #[test]
     fn documentation_lists_exactly_the_known_reasons() {
-        let text = include_str!("../../../../docs/reference/plugin-sources.md");
+        let text = include_str!("../../../../docs/plugins/README.md");
         let (_, table) = text.split_once("| Reason | Meaning | Action |").unwrap_or_default();
         let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
         let named: BTreeSet<String> = rows.filter_map(|row| Some(row.split('`').nth(1)?.to_owned())).collect();

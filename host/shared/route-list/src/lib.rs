@@ -1,4 +1,4 @@
-//! The route list for validators, a released format that docs/reference/route-list.md specifies.
+//! The route list for validators, a released format that docs/plugins/routes.md#the-route-list specifies.
 //!
 //! The plugin `explain` reads each [`Route`] from the maps. The controller adds its [`Owner`] and its [`Tls`] state, and
 //! writes the [`Line`]. No field has the value of a header or of a Secret.

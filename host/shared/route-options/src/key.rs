@@ -21,7 +21,7 @@ use serde_json::{Map, Value};
 
 use crate::FormName;
 
-/// A row of any table. `docs/development/annotations.md` describes the fields.
+/// A row of any table.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Key {

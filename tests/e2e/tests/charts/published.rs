@@ -101,8 +101,8 @@ async fn the_pushed_release_verifies_and_runs_in_podman() -> Result<()> {
 
 /// Follows the manual, which downloads the release's files to `work`. Another key and a changed file must fail it.
 fn check_signatures(work: &Path, registry: &str) -> Result<()> {
-    let page = root().join("docs/operations/releases.md");
-    let text = fs::read_to_string(&page)?;
+    let page = root().join("docs/start/binary.md");
+    let text = crate::quickstart::section(&fs::read_to_string(&page)?, "Signed releases")?.replace("\n### ", "\n## ");
     let cosign = tool("cosign");
     let oras = tool("oras");
     let follow = |title: &str| {

@@ -131,7 +131,7 @@ fn without_numbers(text: &str) -> String {
 #[ignore = "make test"]
 async fn status_page_guide_matches_the_output_of_explain() -> Result<()> {
     let shop = Shop::open().await?;
-    let guide = repository_path("docs/operations/status-page.md");
+    let guide = repository_path("docs/operations/troubleshooting.md");
     let guide = fs::read_to_string(&guide).with_context(|| format!("read {}", guide.display()))?;
     let mut shown = 0;
     for example in guide.split("```\n$ haptic explain DIR ").skip(1) {

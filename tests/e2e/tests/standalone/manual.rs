@@ -43,7 +43,14 @@ fn the_list_has_every_page_once_with_its_own_topic() -> Result<()> {
     let listed = list["pages"].as_array().context("no pages")?;
     let column = |name: &str| listed.iter().filter_map(|page| page[name].as_str()).collect::<BTreeSet<_>>();
     assert_eq!((column("topic").len(), column("path").len()), (listed.len(), listed.len()));
-    let outside = ["SECURITY.md", "charts/haptic/README.md", "plugins/validators/maps/README.md", "wit/README.md"];
+    let outside = [
+        "CHANGELOG.md",
+        "CONTRIBUTING.md",
+        "SECURITY.md",
+        "charts/haptic/README.md",
+        "plugins/validators/maps/README.md",
+        "wit/README.md",
+    ];
     for path in pages()?.iter().map(String::as_str).chain(outside) {
         assert!(column("path").contains(path), "{path} is not listed");
     }
@@ -73,6 +80,7 @@ fn a_page_is_found_by_topic_path_old_topic_or_last_part() -> Result<()> {
         ("guards", "docs/routing/access-control.md"),
         ("rate-limits", "docs/routing/rate-limits.md"),
         ("docs/ingress.md", "docs/routing/ingress.md"),
+        ("release-notes", "CHANGELOG.md"),
     ] {
         let page = json(&[name])?;
         assert_eq!(page["path"], path, "{name}");
@@ -113,7 +121,7 @@ fn an_unknown_topic_fails_with_suggestions() -> Result<()> {
         ("RouteClosd", "\n  haptic docs RouteClosed\n"),
         ("ingress#clas", "\n  haptic docs routing/ingress#class\n"),
         ("docs/recipes/oidcc.md", "\n  haptic docs recipes/oidc\n"),
-        ("KeepLast", "\n  haptic docs operations/isolation#keeping-the-last-good-version\n"),
+        ("KeepLast", "\n  haptic docs operations/validation#keeping-the-last-good-version\n"),
         ("routes", "\n  haptic docs reference/routes\n"),
         ("", "run `haptic docs`"),
         ("\u{1b}[2Jqqqqqq", "`\\u{1b}[2Jqqqqqq`"),

@@ -88,19 +88,19 @@ fn sha256(path: &Path) -> Result<String> {
     Ok(hex::encode(Sha256::digest(fs::read(path).with_context(|| format!("read {}", path.display()))?)))
 }
 
-/// Runs all commands of a guide and of the page that it continues on, with a real registry and a real HAProxy.
-async fn run_guide(guide: &str) -> Result<()> {
+/// Runs the guide in one language, with a real registry and a real HAProxy. `language` is the heading of its section.
+async fn run_guide(language: &str) -> Result<()> {
     let author = Author::new()?;
     let network = Network::claim()?;
     let directory = RegistryStorage::new((network.address(1), PORT).into(), RegistryAccess::Open)?;
     let _registry = directory.start().await?;
     let image = directory.image("acme/line-length:1.0.0");
-    let pages = repository_path("docs/plugins");
-    let read = |page: &str| fs::read_to_string(pages.join(page)).with_context(|| format!("read {page}"));
-    let workflow = read("workflow.md")?.replace("127.0.0.1", &network.address(2).to_string());
-    let page = read(guide)?;
-    let (before, after) = page.split_once("](workflow.md)").context("the guide does not link to workflow.md")?;
-    let guide = Guide::parse(Path::new(&format!("{guide} with workflow.md")), &format!("{before}\n{workflow}{after}"))?;
+    let path = repository_path("docs/plugins/writing.md");
+    let page = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
+    let steps = sections(&page, &["Create the project", language, "Build and test", "Publish", "Load the plugin"])?
+        .replace("--language rust", &format!("--language {}", language.to_lowercase()))
+        .replace("127.0.0.1", &network.address(2).to_string());
+    let guide = Guide::parse(&path, &steps)?;
     let binaries = binary().parent().context("the haptic binary has no parent directory")?.to_owned();
     let search =
         env::join_paths([binaries].into_iter().chain(env::split_paths(&env::var_os("PATH").context("PATH")?)))?;
@@ -116,22 +116,31 @@ async fn run_guide(guide: &str) -> Result<()> {
     Ok(())
 }
 
+/// Joins the sections of a page in the order of `headings`.
+fn sections(page: &str, headings: &[&str]) -> Result<String> {
+    let find = |heading: &&str| {
+        let section = page.split("\n## ").find_map(|section| section.strip_prefix(heading)?.strip_prefix('\n'));
+        section.with_context(|| format!("the guide has no section `{heading}`"))
+    };
+    headings.iter().map(find).collect()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-tools, long"]
 async fn rust_guide_works() -> Result<()> {
-    run_guide("rust.md").await
+    run_guide("Rust").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-tools, long"]
 async fn python_guide_works() -> Result<()> {
-    run_guide("python.md").await
+    run_guide("Python").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-tools, long"]
 async fn javascript_guide_works() -> Result<()> {
-    run_guide("javascript.md").await
+    run_guide("JavaScript").await
 }
 
 /// Builds the templates of the contracts that the guides do not cover, and tests them with `--quick`. The guides create

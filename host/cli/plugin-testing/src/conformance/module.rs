@@ -31,8 +31,7 @@ pub(super) fn imports(ctx: &Context<'_>) -> TestOutcome {
     if !inspection.refused_imports.is_empty() {
         let names = inspection.refused_imports.join("`, `");
         return TestOutcome::fail(format!(
-            "the plugin imports `{names}`, which is not allowed; use only `haptic:plugin/{{types,files,logging,secrets,\
-             http}}` and plain WASI"
+            "the plugin imports `{names}`, which is not allowed; use only `haptic:plugin/*` and plain WASI"
         ));
     }
     match (inspection.pure, ctx.probe.project.purity) {

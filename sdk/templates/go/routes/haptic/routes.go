@@ -1,6 +1,6 @@
 package haptic
 
-// This file reads the route list. `haptic docs route-list` describes its fields. One that the list omits has its zero
+// This file reads the route list. `haptic docs plugins/routes` describes its fields. One that the list omits has its zero
 // value. The list may gain fields, which are ignored, and values.
 
 import (

@@ -1,4 +1,4 @@
-// The route list: every route of a render, with its effective policy. `haptic docs route-list` describes the fields.
+// The route list: every route of a render, with its effective policy. `haptic docs plugins/routes` describes the fields.
 //
 // A field that the list omits is empty, false or undefined. The list may gain fields and values.
 

@@ -17,7 +17,8 @@ async fn go_plugins_work() -> Result<()> {
     runtime_works_in_the_sandbox()?;
     if is_long_run() {
         other_contracts("go", &NATIVE_TEST)?;
-        run_guide("go.md").await?;
+        run_guide("Go").await?;
+        request_template_works()?;
     }
     Ok(())
 }
@@ -81,5 +82,16 @@ fn go_request_handler_uses_the_whole_contract() -> Result<()> {
     fs::write(author.at("large"), "x".repeat(500_000))?;
     let collected = run("collect", &["--grant", "clock", "--secret", "keys/large=@large"])?;
     ensure!(collected.contains("collected: true"), "{collected}");
+    Ok(())
+}
+
+fn request_template_works() -> Result<()> {
+    let author = Author::new()?;
+    author.run_ok(&["new", "min-version", "--language", "go", "--contract", "request", "."])?;
+    author.run_ok(&["build"])?;
+    let request = ["--request", "https://shop.example/cart", "--header", "x-client-version: 3"];
+    let ran = author.run_ok(&[&["run", ".", "--settings", r#"{"minVersion": 2}"#], &request[..]].concat())?;
+    ensure!(ran.out.contains("request: set x-verified-version: 3"), "{}", ran.out);
+    author.run_ok(&["test"])?;
     Ok(())
 }
