@@ -7,8 +7,8 @@ use haptic_model::{Finding, FindingCode, ObjectRef};
 use super::{
     backends,
     difference::{Catalog, Difference},
+    findings::{CLOSED, LESS_PROTECTED, is_rejection},
     hosts,
-    report::{CLOSED, LESS_PROTECTED, is_rejection},
     served::Served,
     vocabulary::{Class, HAPROXYTECH, KeyReport},
 };

@@ -7,7 +7,10 @@ use haptic_store::RawObject;
 use haptic_util::json::items;
 use serde_json::Value;
 
-use super::input::{MigrationInput, boolean, qualified_name};
+use super::{
+    input::{MigrationInput, boolean},
+    objects::qualified_name,
+};
 
 /// The default of `--controller-class`.
 pub(crate) const DEFAULT_CONTROLLER_CLASS: &str = "k8s.io/ingress-nginx";

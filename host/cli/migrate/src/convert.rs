@@ -28,11 +28,13 @@ use serde_json::{Value, json};
 
 use self::{cluster::Simulation, document::Document, surroundings::Surroundings};
 use super::{
-    Current, ObjectSource, Replacement, Scope,
-    input::{MigrationInput, split_name},
-    namespaced_name,
+    findings::{CLOSED, LESS_PROTECTED, is_rejection},
+    ingress,
+    input::MigrationInput,
+    migration::{Current, Replacement},
+    object_source::{ObjectSource, Scope, namespaced_name},
+    objects::{object_name, split_name},
     render::{Preview, Rendering},
-    report, selection,
 };
 
 /// Write Gateway API objects and RoutePolicies for Ingresses, and show the requests that they handle differently.
@@ -147,7 +149,7 @@ impl ConvertOptions {
         for finding in before.findings.iter().chain(&more_findings) {
             findings.entry(finding.object.clone()).or_default().push(finding);
         }
-        let read = |ingress: &selection::Ingress| {
+        let read = |ingress: &ingress::Ingress| {
             let own = findings.get(&Some(ingress.object.reference())).map_or(&[][..], Vec::as_slice);
             read_ingress(ingress, &selected, before, own)
         };
@@ -169,7 +171,7 @@ fn configuration(current: &mut Current<'_>, document: &mut Document) -> anyhow::
     let Some(config) = configuration.configs.first() else {
         let Replacement { preview, settings, mut findings, vocabularies, .. } = current.replace()?;
         vocabularies.check()?;
-        findings.retain(|finding| finding.reason() == report::LESS_PROTECTED);
+        findings.retain(|finding| finding.reason() == LESS_PROTECTED);
         let note = "These objects need the chart values that `haptic migrate` prints for the same input.";
         document.notes.push(note.to_owned());
         let is_unread = match vocabularies.nginx_prefix() {
@@ -197,7 +199,7 @@ fn existing(object: &RawObject) -> Existing {
 }
 
 fn read_ingress(
-    ingress: &selection::Ingress,
+    ingress: &ingress::Ingress,
     selected: &BTreeSet<ObjectName>,
     before: &Rendering,
     findings: &[&Finding],
@@ -208,15 +210,15 @@ fn read_ingress(
     let mut remarks = Remarks::default();
     let mut is_unprotected = false;
     // The cause of a closed route can be a warning, such as that about a missing Secret.
-    let is_closed = findings.iter().any(|finding| finding.reason() == report::CLOSED);
+    let is_closed = findings.iter().any(|finding| finding.reason() == CLOSED);
     for finding in findings {
-        if report::is_rejection(finding) || (is_closed && finding.code == FindingCode::UnresolvedReference) {
+        if is_rejection(finding) || (is_closed && finding.code == FindingCode::UnresolvedReference) {
             let hint = finding.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
             remarks.unconverted.insert(format!("{}{hint}", finding.message));
         } else if ["IgnoredAnnotation", "InvalidValue"].contains(&finding.reason()) {
             remarks.notes.insert(finding.message.clone());
         }
-        is_unprotected |= finding.reason() == report::LESS_PROTECTED;
+        is_unprotected |= finding.reason() == LESS_PROTECTED;
     }
     let mut hosts = ingress.hosts();
     hosts.extend(hosts.is_empty().then_some(""));
@@ -231,8 +233,4 @@ fn read_ingress(
         is_unprotected,
         remarks,
     })
-}
-
-fn object_name(object: &RawObject) -> ObjectName {
-    ObjectName::new(&object.namespace, &object.name)
 }

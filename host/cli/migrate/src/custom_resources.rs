@@ -9,8 +9,8 @@ use haptic_util::json::{items, text};
 use serde_json::Value;
 
 use super::{
-    gateways::{Extension, MIDDLEWARE},
-    input::object,
+    extensions::{Extension, MIDDLEWARE},
+    objects::object,
 };
 
 #[derive(Default)]

@@ -7,9 +7,9 @@ use regex::{Regex, RegexBuilder};
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
 use super::{
+    findings::{LESS_PROTECTED, finding},
+    ingress::Ingress,
     input::table,
-    report::{LESS_PROTECTED, finding},
-    selection::Ingress,
     served::{Served, Target},
 };
 

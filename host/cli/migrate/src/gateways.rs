@@ -8,17 +8,17 @@ use std::{
 use haptic_command::{
     foreign_policies::{ForeignPolicy, Purpose, Targets},
     gateway_api::{self, GROUP, finding_about},
-    route_policy,
 };
-use haptic_model::{Finding, FindingCode, ObjectRef, Severity};
+use haptic_model::{Finding, FindingCode, Severity};
 use haptic_store::RawObject;
-use haptic_util::json::{items, text};
-use serde_json::Value;
+use haptic_util::json::text;
 
 use super::{
+    extensions::{Extension, MIDDLEWARE},
+    findings::{LESS_PROTECTED, finding},
+    ingress::Ingress,
     input::MigrationInput,
-    report::{LESS_PROTECTED, finding},
-    selection::{Ingress, Selection},
+    selection::Selection,
 };
 
 /// The selected GatewayClasses, Gateways, ListenerSets and routes.
@@ -29,15 +29,6 @@ pub(crate) struct Gateways<'a> {
     pub(crate) classes: BTreeSet<String>,
 }
 
-/// An `ExtensionRef` filter.
-pub(crate) struct Extension {
-    /// The path of the filter within its route.
-    field: String,
-    pub(crate) group: String,
-    pub(crate) object: ObjectRef,
-}
-
-pub(crate) const MIDDLEWARE: &str = "Middleware";
 const MIDDLEWARES_ANNOTATION: &str = "traefik.ingress.kubernetes.io/router.middlewares";
 
 // === impl Gateways ===
@@ -153,30 +144,4 @@ fn ignored(ingress: &Ingress, subject: &str, purpose: &Purpose) -> Finding {
     let (severity, reason) =
         if purpose.may_restrict { (Severity::Error, LESS_PROTECTED) } else { (Severity::Warning, "IgnoredPolicy") };
     finding(ingress, severity, reason, format!("haptic ignores {subject}")).hint(purpose.advice())
-}
-
-// === impl Extension ===
-
-impl Extension {
-    /// Returns the filters of a route that name another kind than RoutePolicy.
-    pub(crate) fn foreign(route: &RawObject) -> Vec<Self> {
-        let mut found = Vec::new();
-        let mut add = |path: &str, owner: &Value| {
-            for (index, filter) in items(&owner["filters"]).iter().enumerate() {
-                let [group, kind, name] = ["group", "kind", "name"].map(|field| text(&filter["extensionRef"][field]));
-                if filter["type"] == "ExtensionRef" && (group, kind) != (haptic_api::GROUP, route_policy::KIND) {
-                    let object = ObjectRef::new(kind, &route.namespace, name);
-                    found.push(Self { field: format!("{path}.filters[{index}]"), group: group.to_owned(), object });
-                }
-            }
-        };
-        for (index, rule) in items(&route.value()["spec"]["rules"]).iter().enumerate() {
-            let path = format!("spec.rules[{index}]");
-            add(&path, rule);
-            for (index, backend) in items(&rule["backendRefs"]).iter().enumerate() {
-                add(&format!("{path}.backendRefs[{index}]"), backend);
-            }
-        }
-        found
-    }
 }

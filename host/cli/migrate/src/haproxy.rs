@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use super::{
     controller::flags,
-    input::{MigrationInput, qualified_name},
+    input::MigrationInput,
+    objects::qualified_name,
     selection::DEFAULT_CLASS_ANNOTATION,
     vocabulary::{HAPROXY_INGRESS, HAPROXYTECH},
 };

@@ -3,15 +3,17 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
-use haptic_command::{foreign_policies::is_foreign_group, route_policy};
-use haptic_config::ConfigObjects;
-use haptic_editions::BundledLibrary;
+use haptic_command::foreign_policies::is_foreign_group;
 use haptic_kubernetes::{Access, Api, ApiError, Limits, Objects, connect};
-use haptic_model::{Finding, SourceLocation};
+use haptic_model::Finding;
+use haptic_pipeline::config::{BundledLibrary, ConfigObjects};
 use haptic_store::RawObject;
 use serde_json::Value;
 
-use super::custom_resources::CustomResources;
+use super::{
+    custom_resources::CustomResources,
+    objects::{is_route_policy, object, qualified_name, texts},
+};
 
 /// The objects that the report is based on.
 #[derive(Default)]
@@ -169,30 +171,10 @@ impl Resource {
     }
 }
 
-/// Creates an object that comes from no file. Returns `None` if it has no type or no name.
-pub(crate) fn object(value: &Value) -> Option<Arc<RawObject>> {
-    let namespace = value["metadata"]["namespace"].as_str().unwrap_or_default();
-    RawObject::new(value, namespace, SourceLocation { file: "".into(), line: 0, column: 0 }).map(Arc::new)
-}
-
-pub(crate) fn is_route_policy(object: &RawObject) -> bool {
-    *object.api_version == *route_policy::API_VERSION && *object.kind == *route_policy::KIND
-}
-
 /// Parses a table that is compiled into the binary.
 pub(crate) fn table<T: serde::de::DeserializeOwned>(yaml: &str) -> Vec<T> {
     let document = haptic_api::yaml::read(yaml).expect("the table is YAML").pop().expect("the table is not empty");
     serde_json::from_value(document.into_value()).expect("the table has valid rows")
-}
-
-pub(crate) fn qualified_name(object: &RawObject) -> String {
-    format!("{}/{}", object.namespace, object.name)
-}
-
-/// Returns the entries of a map of strings, such as annotations.
-pub(crate) fn texts(map: &Value) -> BTreeMap<String, String> {
-    let entries = map.as_object().into_iter().flatten();
-    entries.map(|(key, value)| (key.clone(), value.as_str().unwrap_or_default().to_owned())).collect()
 }
 
 /// Parses a Boolean as ingress-nginx does.
@@ -202,14 +184,4 @@ pub(crate) fn boolean(text: &str) -> Option<bool> {
         "false" | "f" | "0" => Some(false),
         _ => None,
     }
-}
-
-/// Splits `NAMESPACE/NAME`, if both parts have only the characters of a DNS name.
-pub(crate) fn split_name(text: &str) -> Option<(&str, &str)> {
-    let is_valid = |part: &str| !part.is_empty() && part.chars().all(is_name_character);
-    text.split_once('/').filter(|(namespace, name)| is_valid(namespace) && is_valid(name))
-}
-
-pub(crate) fn is_name_character(character: char) -> bool {
-    matches!(character, 'a'..='z' | '0'..='9' | '-' | '.')
 }

@@ -12,8 +12,9 @@ use haptic_store::RawObject;
 use serde_json::{Value, json};
 
 use super::{
-    input::{MigrationInput, object, qualified_name, split_name},
-    report::{CLOSED, referenced},
+    findings::{CLOSED, referenced},
+    input::MigrationInput,
+    objects::{object, qualified_name, split_name},
 };
 
 const KINDS: [&str; 2] = ["Secret", "Service"];

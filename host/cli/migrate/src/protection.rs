@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, btree_map::Entry};
 use haptic_model::{Finding, Severity};
 
 use super::{
+    control_characters::is_control,
     controller::{Controller, DEFAULT_CONTROLLER_CLASS},
+    findings::{LESS_PROTECTED, finding},
     haproxy::{GlobalKey, Globals, Installations, Product},
+    ingress::Ingress,
     input::MigrationInput,
-    report::{LESS_PROTECTED, finding},
-    selection::{Ingress, Selection},
+    selection::Selection,
     settings::{GlobalSettings, Table},
-    text::is_control,
     vocabulary::{Class, KeyReport, NGINX, Vocabularies},
 };
 

@@ -19,10 +19,12 @@ use haptic_util::json::items;
 use serde_json::{Value, json};
 
 use super::{
-    input::{MigrationInput, is_route_policy, object},
+    control_characters::printable,
+    ingress::Ingress,
+    input::MigrationInput,
+    objects::{is_route_policy, object},
     placeholders::Placeholders,
-    selection::{DEFAULT_CLASS_ANNOTATION, Ingress, Selection},
-    text::printable,
+    selection::{DEFAULT_CLASS_ANNOTATION, Selection},
     vocabulary::Vocabularies,
 };
 

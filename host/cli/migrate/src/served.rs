@@ -7,10 +7,12 @@ use serde_json::Value;
 
 use super::{
     controller::Controller,
-    input::{MigrationInput, boolean, qualified_name, texts},
+    ingress::Ingress,
+    input::{MigrationInput, boolean},
+    objects::{qualified_name, texts},
     pattern,
     protection::Protection,
-    selection::{Ingress, Selection},
+    selection::Selection,
     vocabulary::{NGINX, Vocabularies},
 };
 

@@ -18,8 +18,9 @@ use serde_json::{Map, Value, json};
 use self::{form::Form, shutdown::ShutdownValue};
 use super::{
     controller::Controller,
-    input::{MigrationInput, boolean, object, table},
-    report::{NOT_PERMITTED, finding_key, is_rejection, referenced},
+    findings::{NOT_PERMITTED, finding_key, is_rejection, referenced},
+    input::{MigrationInput, boolean, table},
+    objects::object,
     selection::Selection,
     vocabulary::{Class, KeyReport, Vocabularies},
 };

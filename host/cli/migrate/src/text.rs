@@ -3,6 +3,7 @@
 use haptic_model::Severity;
 
 use super::{
+    control_characters::printable,
     difference::Difference,
     report::{Affected, FindingReport, IngressReport, MigrationVerdict, Report, Summary},
     vocabulary::{Class, KeyReport},
@@ -46,21 +47,6 @@ pub(crate) fn values(report: &Report) -> anyhow::Result<String> {
 pub(crate) fn json(report: &Report) -> anyhow::Result<String> {
     // JSON allows some control characters in strings, and the serializer does not escape those.
     Ok(serde_json::to_string_pretty(report)?.lines().map(|line| printable(line) + "\n").collect())
-}
-
-/// Escapes the characters that could move the cursor or reorder a line, in the notation of JSON and YAML.
-pub(crate) fn printable(text: &str) -> String {
-    text.chars()
-        .map(
-            |character| {
-                if is_control(character) { format!("\\u{:04x}", u32::from(character)) } else { character.to_string() }
-            },
-        )
-        .collect()
-}
-
-pub(crate) fn is_control(character: char) -> bool {
-    character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 fn joined(lines: &[String]) -> String {

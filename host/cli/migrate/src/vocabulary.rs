@@ -13,11 +13,7 @@ use route_options::Key;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{
-    controller::Controller,
-    input::{MigrationInput, texts},
-    selection::{Ingress, Selection},
-};
+use super::{controller::Controller, ingress::Ingress, input::MigrationInput, objects::texts, selection::Selection};
 
 /// The vocabularies that the objects need.
 pub(crate) struct Vocabularies {

@@ -9,8 +9,8 @@ use anyhow::ensure;
 use haptic_convert::ObjectName;
 use haptic_util::json::{items, text};
 
-use super::{document::Document, object_name};
-use crate::{Current, render::INGRESS_CONTROLLER, selection::Ingress};
+use super::document::Document;
+use crate::{ingress::Ingress, migration::Current, objects::object_name, render::INGRESS_CONTROLLER};
 
 /// The chart's default class.
 const OWN_CLASS: &str = "haptic";

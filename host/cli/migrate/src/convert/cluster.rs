@@ -13,11 +13,12 @@ use haptic_store::RawObject;
 use haptic_util::json::text;
 use serde_json::{Value, json};
 
-use super::{effects::Inspector, object_name, surroundings::Surroundings};
+use super::{effects::Inspector, surroundings::Surroundings};
 use crate::{
-    input::{MigrationInput, is_route_policy, object},
+    ingress::Ingress,
+    input::MigrationInput,
+    objects::{is_route_policy, object, object_name},
     render::{Preview, Rendering},
-    selection::Ingress,
 };
 
 pub(super) struct Simulation<'a> {

@@ -3,7 +3,7 @@
 use haptic_convert::{Converted, Remarks};
 use serde::Serialize;
 
-use crate::text::printable;
+use crate::control_characters::printable;
 
 #[derive(Default, Serialize)]
 pub(super) struct Document {

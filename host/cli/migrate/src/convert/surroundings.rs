@@ -15,10 +15,7 @@ use haptic_store::RawObject;
 use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
-use crate::{
-    input::{MigrationInput, object},
-    selection::Ingress,
-};
+use crate::{ingress::Ingress, input::MigrationInput, objects::object};
 
 pub(super) struct Surroundings {
     pub(super) objects: Vec<Arc<RawObject>>,

@@ -6,9 +6,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
+    control_characters::is_control,
     controller::Controller,
-    input::{MigrationInput, boolean, split_name},
-    text::is_control,
+    input::{MigrationInput, boolean},
+    objects::split_name,
 };
 
 #[derive(Clone, Copy, Default, Deserialize)]
