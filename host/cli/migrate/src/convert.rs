@@ -191,7 +191,7 @@ fn configuration(current: &mut Current<'_>, document: &mut Document) -> anyhow::
         document.unchecked.push("the HAProxy rules of your own templates; review those for Ingresses".to_owned());
     }
     let preview = Preview::new(current.input, &current.selection, configuration.clone(), offline::plugin_loader()?)?;
-    Ok((preview, spec["extraContext"].take(), current.gateways.findings(&current.selection)))
+    Ok((preview, spec["extraContext"].take(), current.gateways.findings(&current.selection.ingresses)))
 }
 
 fn existing(object: &RawObject) -> Existing {

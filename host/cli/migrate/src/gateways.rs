@@ -18,7 +18,6 @@ use super::{
     findings::{LESS_PROTECTED, finding},
     ingress::Ingress,
     input::MigrationInput,
-    selection::Selection,
 };
 
 /// The selected GatewayClasses, Gateways, ListenerSets and routes.
@@ -81,31 +80,31 @@ impl<'a> Gateways<'a> {
     /// Returns the findings about policies and routes, and about each Ingress that a policy names.
     ///
     /// A policy on a Service leaves the verdicts alone, because ingress controllers do not apply it either.
-    pub(crate) fn findings(&self, selection: &Selection) -> Vec<Finding> {
-        let ingresses: BTreeMap<_, _> =
-            selection.ingresses.iter().map(|ingress| (ingress.object.reference(), ingress)).collect();
-        let served = self.objects.iter().copied().chain(ingresses.values().map(|ingress| &*ingress.object));
+    pub(crate) fn findings(&self, ingresses: &[Ingress]) -> Vec<Finding> {
+        let by_reference: BTreeMap<_, _> =
+            ingresses.iter().map(|ingress| (ingress.object.reference(), ingress)).collect();
+        let served = self.objects.iter().copied().chain(by_reference.values().map(|ingress| &*ingress.object));
         let targets = Targets::new(served, self.input.objects_by_kind("Service").map(Arc::as_ref));
         let mut findings = self.extension_findings();
         for policy in ForeignPolicy::find(self.input.custom().filter(|object| object.group() != GROUP), &targets) {
             findings.push(policy.finding());
-            let named = policy.targets.iter().filter_map(|target| ingresses.get(&target.object));
+            let named = policy.targets.iter().filter_map(|target| by_reference.get(&target.object));
             findings
                 .extend(named.map(|target| ignored(target, &policy.object.reference().to_string(), &policy.purpose)));
         }
-        findings.extend(self.middleware_findings(selection));
+        findings.extend(self.middleware_findings(ingresses));
         findings
     }
 
     /// Reports the Middlewares that Ingresses name. One that was not read may restrict access.
-    fn middleware_findings(&self, selection: &Selection) -> Vec<Finding> {
+    fn middleware_findings(&self, ingresses: &[Ingress]) -> Vec<Finding> {
         let middlewares =
             self.input.custom().filter(|object| &*object.kind == MIDDLEWARE && object.group().starts_with("traefik."));
         let known: BTreeMap<_, _> = middlewares
             .map(|middleware| (format!("{}-{}@kubernetescrd", middleware.namespace, middleware.name), middleware))
             .collect();
         let mut findings = Vec::new();
-        for ingress in &selection.ingresses {
+        for ingress in ingresses {
             let names = ingress.annotations.get(MIDDLEWARES_ANNOTATION).into_iter().flat_map(|names| names.split(','));
             for name in names.map(str::trim).filter(|name| !name.is_empty()) {
                 let purpose = known.get(name).map_or_else(Purpose::unknown, |middleware| {

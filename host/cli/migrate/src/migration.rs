@@ -42,7 +42,7 @@ pub(crate) struct Replacement {
 impl Current<'_> {
     pub(crate) fn analyse(mut self) -> anyhow::Result<Report> {
         if self.selection.ingresses.is_empty() {
-            let findings = [self.gateways.findings(&self.selection), self.input.findings.clone()].concat();
+            let findings = [self.gateways.findings(&self.selection.ingresses), self.input.findings.clone()].concat();
             let values =
                 json!({ "libraries": ["base", "ssl", "ingress", "annotations"], "gateway": { "enabled": true } });
             return Ok(Report::new(
@@ -99,7 +99,7 @@ impl Current<'_> {
             findings = preview.render(&settings.context(), &ingresses)?.findings;
         }
         findings.extend(protection.findings(selection, &settings, &vocabularies));
-        findings.extend(self.gateways.findings(selection));
+        findings.extend(self.gateways.findings(&selection.ingresses));
         Ok(Replacement { protection, vocabularies, settings, preview, findings, notes })
     }
 }
