@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::objects::{GATEWAY_GROUP, ObjectName, POLICY_KIND};
 
 #[derive(Clone, PartialEq, Serialize)]
-pub(crate) struct Reference {
+pub(crate) struct ObjectReference {
     group: &'static str,
     kind: &'static str,
     name: String,
@@ -21,14 +21,14 @@ pub(crate) struct Reference {
 #[derive(Clone, PartialEq, Serialize)]
 pub(crate) struct BackendRef {
     #[serde(flatten)]
-    service: Reference,
+    service: ObjectReference,
     pub(crate) weight: u64,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RouteSpec {
-    pub(crate) parent_refs: Vec<Reference>,
+    pub(crate) parent_refs: Vec<ObjectReference>,
     pub(crate) hostnames: Vec<String>,
     pub(crate) rules: Vec<RouteRule>,
 }
@@ -86,7 +86,7 @@ pub(crate) enum HeaderMatch {
 #[serde(tag = "type", rename_all_fields = "camelCase")]
 pub(crate) enum Filter {
     ExtensionRef {
-        extension_ref: Reference,
+        extension_ref: ObjectReference,
     },
     RequestHeaderModifier {
         request_header_modifier: HeaderEdits,
@@ -178,17 +178,17 @@ pub(crate) struct Listener {
     pub(crate) port: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) tls: Option<ListenerTls>,
-    pub(crate) allowed_routes: Allowed,
+    pub(crate) allowed_routes: AllowedNamespaces,
 }
 
 #[derive(Serialize)]
 #[serde(tag = "mode", rename_all_fields = "camelCase")]
 pub(crate) enum ListenerTls {
-    Terminate { certificate_refs: Vec<Reference> },
+    Terminate { certificate_refs: Vec<ObjectReference> },
 }
 
 #[derive(Serialize)]
-pub(crate) struct Allowed {
+pub(crate) struct AllowedNamespaces {
     pub(crate) namespaces: Namespaces,
 }
 
@@ -200,9 +200,9 @@ pub(crate) enum Namespaces {
     Selector { selector: Value },
 }
 
-// === impl Reference ===
+// === impl ObjectReference ===
 
-impl Reference {
+impl ObjectReference {
     /// Creates a reference from an object in the namespace `from`.
     pub(crate) fn new(kind: &'static str, target: &ObjectName, from: &str) -> Self {
         let group = match kind {
@@ -223,7 +223,7 @@ impl Reference {
 
 impl BackendRef {
     pub(crate) fn new(service: &str, port: u64) -> Self {
-        Self { service: Reference { port: Some(port), ..Reference::local("Service", service) }, weight: 1 }
+        Self { service: ObjectReference { port: Some(port), ..ObjectReference::local("Service", service) }, weight: 1 }
     }
 }
 
@@ -231,7 +231,7 @@ impl BackendRef {
 
 impl Filter {
     pub(crate) fn policy(name: &str) -> Self {
-        Self::ExtensionRef { extension_ref: Reference::local(POLICY_KIND, name) }
+        Self::ExtensionRef { extension_ref: ObjectReference::local(POLICY_KIND, name) }
     }
 
     /// Returns whether its rule must have exactly one match.

@@ -12,30 +12,33 @@ use std::collections::{BTreeMap, BTreeSet};
 use haptic_util::json::text;
 use serde_json::Value;
 
-pub use self::effects::{Difference, Effects};
+pub use self::effects::{RequestDifference, RequestEffects};
 use self::{
-    hosts::Hosts,
-    probes::{Draws, Probe},
+    hosts::HostIndex,
+    probes::{Probe, RandomOrder},
 };
-use crate::{Deletion, Fidelity, Installation, ORDERED_HINT, ObjectName, Output, Source, gateways::HTTP_PORT};
+use crate::{
+    DeletionOrder, Fidelity, GeneratedObjects, ORDERED_HINT, ObjectName, SourceIngress, TargetInstallation,
+    gateways::HTTP_PORT,
+};
 
 /// The objects of the input, which can be rendered in any state of the move.
-pub trait Cluster {
+pub trait ClusterSimulator {
     /// Renders a state, and returns the effects of the inputs for `haptic_explain_effects`. The requests of one batch
     /// share their lookups.
-    fn observe(&mut self, state: &State<'_>, batches: Vec<Vec<Value>>) -> anyhow::Result<Observation>;
+    fn observe(&mut self, state: &MigrationState<'_>, batches: Vec<Vec<Value>>) -> anyhow::Result<SimulationResult>;
 }
 
 /// The changes to the objects of the input.
 #[derive(Default)]
-pub struct State<'a> {
+pub struct MigrationState<'a> {
     pub applied: Vec<&'a Value>,
     /// The Ingresses.
     pub deleted: BTreeSet<&'a ObjectName>,
 }
 
-pub struct Observation {
-    pub effects: Vec<Effects>,
+pub struct SimulationResult {
+    pub effects: Vec<RequestEffects>,
     /// The findings that the input does not have.
     pub findings: Vec<ObjectFinding>,
 }
@@ -46,15 +49,15 @@ pub struct ObjectFinding {
     pub message: String,
 }
 
-pub(crate) struct Check<'a> {
-    installation: &'a Installation,
-    hosts: Hosts,
-    requests: Vec<Request>,
+pub(crate) struct SafetyCheck<'a> {
+    installation: &'a TargetInstallation,
+    hosts: HostIndex,
+    requests: Vec<BaselineRequest>,
 }
 
-struct Request {
+struct BaselineRequest {
     probe: Probe,
-    before: Effects,
+    before: RequestEffects,
     /// The Ingress that has the request before the move.
     ingress: Option<usize>,
     /// Whether a similar request could be denied, for example one with another address or header.
@@ -62,33 +65,33 @@ struct Request {
 }
 
 /// A restricted request that passes while some Ingresses are deleted.
-struct Opening<'a> {
-    request: &'a Request,
-    after: Effects,
+struct ExposedRequest<'a> {
+    request: &'a BaselineRequest,
+    after: RequestEffects,
     deleted: BTreeSet<usize>,
 }
 
 /// The Ingresses that must be left as they are, each with the first request that shows why.
-type Rejections = BTreeMap<usize, (String, Difference)>;
+type Rejections = BTreeMap<usize, (String, RequestDifference)>;
 
 const BATCH: usize = 16;
 
-impl<'a> Check<'a> {
+impl<'a> SafetyCheck<'a> {
     pub(crate) fn new(
-        sources: &[Source],
-        installation: &'a Installation,
-        cluster: &mut dyn Cluster,
+        sources: &[SourceIngress],
+        installation: &'a TargetInstallation,
+        cluster: &mut dyn ClusterSimulator,
     ) -> anyhow::Result<Self> {
-        let hosts = Hosts::new(sources);
+        let hosts = HostIndex::new(sources);
         let probes = probes::all(sources, installation, &hosts);
-        let inputs = probes.iter().map(|probe| (probe, probe.input(Draws::AsIs, None)));
-        let effects = cluster.observe(&State::default(), batches(inputs))?.effects;
+        let inputs = probes.iter().map(|probe| (probe, probe.input(RandomOrder::Original, None)));
+        let effects = cluster.observe(&MigrationState::default(), batches(inputs))?.effects;
         let by_name: BTreeMap<_, _> = sources.iter().map(|source| source.ingress.name.to_string()).zip(0..).collect();
         let may_deny: Vec<_> = sources.iter().map(|source| source.outline.may_deny()).collect();
-        let request = |(probe, before): (Probe, Effects)| {
+        let request = |(probe, before): (Probe, RequestEffects)| {
             let ingress: Option<usize> = by_name.get(&before.route).copied();
             let is_guarded = before.has_access_control() || ingress.is_some_and(|index| may_deny[index]);
-            Request { probe, before, ingress, is_guarded }
+            BaselineRequest { probe, before, ingress, is_guarded }
         };
         Ok(Self { installation, hosts, requests: probes.into_iter().zip(effects).map(request).collect() })
     }
@@ -100,9 +103,9 @@ impl<'a> Check<'a> {
     /// Records the findings and differences of an output. Returns `false` if it has left more Ingresses as they are.
     pub(crate) fn run(
         &self,
-        sources: &mut [Source],
-        output: &Output,
-        cluster: &mut dyn Cluster,
+        sources: &mut [SourceIngress],
+        output: &GeneratedObjects,
+        cluster: &mut dyn ClusterSimulator,
     ) -> anyhow::Result<bool> {
         if !sources.iter().any(|source| source.is_converted) {
             return Ok(true);
@@ -114,7 +117,7 @@ impl<'a> Check<'a> {
         let is_safe = rejections.is_empty();
         for (index, (reason, difference)) in rejections {
             let source = &mut sources[index];
-            let findings = std::mem::take(&mut source.attempt.unconverted);
+            let findings = std::mem::take(&mut source.attempt_remarks.unconverted);
             source.ingress.remarks.unconverted.extend(findings);
             source.ingress.remarks.differences.push(difference);
             source.keep(format!("the whole Ingress, because {reason}"));
@@ -125,49 +128,49 @@ impl<'a> Check<'a> {
     /// Compares the state in which all converted Ingresses are deleted.
     fn check_result(
         &self,
-        sources: &mut [Source],
-        output: &Output,
-        cluster: &mut dyn Cluster,
+        sources: &mut [SourceIngress],
+        output: &GeneratedObjects,
+        cluster: &mut dyn ClusterSimulator,
     ) -> anyhow::Result<Rejections> {
         let deleted = sources.iter().filter(|source| source.is_converted).map(|source| &source.ingress.name).collect();
-        let is_affected = |request: &&Request| !self.hosts.converted(sources, &request.probe.host).is_empty();
+        let is_affected = |request: &&BaselineRequest| !self.hosts.converted(sources, &request.probe.host).is_empty();
         let requests: Vec<_> = self.requests.iter().filter(is_affected).collect();
-        let inputs = requests.iter().map(|Request { probe, ingress, .. }| {
+        let inputs = requests.iter().map(|BaselineRequest { probe, ingress, .. }| {
             let has_moved = ingress.is_some_and(|index| sources[index].is_converted);
-            let draws = if has_moved { Draws::Mirrored } else { Draws::AsIs };
-            (probe, probe.input(draws, self.socket(output, probe).as_deref()))
+            let order = if has_moved { RandomOrder::Reversed } else { RandomOrder::Original };
+            (probe, probe.input(order, self.socket(output, probe).as_deref()))
         });
-        let Observation { effects, findings } =
-            cluster.observe(&State { applied: output.objects().collect(), deleted }, batches(inputs))?;
+        let SimulationResult { effects, findings } =
+            cluster.observe(&MigrationState { applied: output.objects().collect(), deleted }, batches(inputs))?;
         self.record_findings(sources, output, findings);
         let mut rejections = Rejections::new();
         for (request, mut after) in requests.into_iter().zip(effects) {
-            let suspects = self.hosts.closest_converted(sources, &request.probe.host);
-            let owner = request.ingress.filter(|index| sources[*index].is_converted).unwrap_or(suspects[0]);
+            let candidates = self.hosts.closest_converted(sources, &request.probe.host);
+            let owner = request.ingress.filter(|index| sources[*index].is_converted).unwrap_or(candidates[0]);
             if after.remove_stream_timeout(&request.before) {
                 let note = "a stream of a GRPCRoute may be idle for as long as the setting tunnel_timeout";
-                sources[owner].attempt.notes.insert(note.to_owned());
+                sources[owner].attempt_remarks.notes.insert(note.to_owned());
             }
             let difference = request.difference(&after);
-            match self.objection(sources, output, request, &after) {
-                Some(reason) => reject(&mut rejections, suspects, reason, &difference),
+            match self.rejection_reason(sources, output, request, &after) {
+                Some(reason) => reject(&mut rejections, candidates, reason, &difference),
                 None if difference.changes.is_empty() => {}
-                None => sources[owner].attempt.differences.push(difference),
+                None => sources[owner].attempt_remarks.differences.push(difference),
             }
         }
         Ok(rejections)
     }
 
     /// Returns why a difference is not acceptable.
-    fn objection(
+    fn rejection_reason(
         &self,
-        sources: &[Source],
-        output: &Output,
-        request: &Request,
-        after: &Effects,
+        sources: &[SourceIngress],
+        output: &GeneratedObjects,
+        request: &BaselineRequest,
+        after: &RequestEffects,
     ) -> Option<&'static str> {
         let is_narrowed = self.installation.fidelity == Fidelity::PreferStandard && after.status == Some(404);
-        if request.is_opened(after, sources, output) {
+        if request.is_exposed(after, sources, output) {
             Some("a route would admit a request that is restricted now")
         } else if after.rejects_more_than(&request.before) && !is_narrowed {
             Some("a route would reject a request that is served now")
@@ -183,11 +186,11 @@ impl<'a> Check<'a> {
     /// Sends the restricted requests through the states in which only some Ingresses of their host are deleted.
     fn check_stages(
         &self,
-        sources: &mut [Source],
-        output: &Output,
-        cluster: &mut dyn Cluster,
+        sources: &mut [SourceIngress],
+        output: &GeneratedObjects,
+        cluster: &mut dyn ClusterSimulator,
     ) -> anyhow::Result<Rejections> {
-        let is_at_risk = |request: &&Request| {
+        let is_at_risk = |request: &&BaselineRequest| {
             let host = &request.probe.host;
             (request.is_guarded || request.before.is_restricted())
                 && self.hosts.is_shared(host)
@@ -195,53 +198,54 @@ impl<'a> Check<'a> {
         };
         let requests: Vec<_> = self.requests.iter().filter(is_at_risk).collect();
         let groups = stages::groups(requests.iter().map(|request| self.hosts.converted(sources, &request.probe.host)));
-        let mut openings: BTreeMap<usize, Vec<Opening<'_>>> = BTreeMap::new();
+        let mut exposed: BTreeMap<usize, Vec<ExposedRequest<'_>>> = BTreeMap::new();
         for stage in 0..groups.stage_count() {
             let deleted = groups.deleted(stage);
-            let group_of = |request: &Request| groups.find_root(self.hosts.converted(sources, &request.probe.host)[0]);
-            let sent: Vec<_> = requests.iter().filter(|request| groups.has_stage(group_of(request), stage)).collect();
-            let inputs = sent.iter().map(|request| (&request.probe, request.probe.input(Draws::AsIs, None)));
+            let find_group =
+                |request: &BaselineRequest| groups.find_group(self.hosts.converted(sources, &request.probe.host)[0]);
+            let sent: Vec<_> = requests.iter().filter(|request| groups.has_stage(find_group(request), stage)).collect();
+            let inputs = sent.iter().map(|request| (&request.probe, request.probe.input(RandomOrder::Original, None)));
             let names = deleted.iter().map(|index| &sources[*index].ingress.name).collect();
-            let state = State { applied: output.objects().collect(), deleted: names };
+            let state = MigrationState { applied: output.objects().collect(), deleted: names };
             let effects = cluster.observe(&state, batches(inputs))?.effects;
             for (request, after) in sent.into_iter().zip(effects) {
-                if request.is_opened(&after, sources, output) {
-                    let group = group_of(request);
-                    let own = deleted.iter().copied().filter(|index| groups.find_root(*index) == group).collect();
-                    openings.entry(group).or_default().push(Opening { request, after, deleted: own });
+                if request.is_exposed(&after, sources, output) {
+                    let group = find_group(request);
+                    let own = deleted.iter().copied().filter(|index| groups.find_group(*index) == group).collect();
+                    exposed.entry(group).or_default().push(ExposedRequest { request, after, deleted: own });
                 }
             }
         }
         for index in groups.sampled() {
             let remark = "some orders of deletion, because its host has many Ingresses; delete the protected ones last";
-            sources[index].attempt.unchecked.insert(remark.to_owned());
+            sources[index].attempt_remarks.unchecked.insert(remark.to_owned());
         }
         let mut rejections = Rejections::new();
-        for found in openings.values() {
+        for found in exposed.values() {
             let deleted = found.iter().map(|opening| opening.deleted.clone());
             let last = deleted.reduce(|all, next| &all & &next).and_then(|all| all.first().copied());
-            if let Some(last) = last.filter(|_| self.installation.deletion == Deletion::AsNoted) {
+            if let Some(last) = last.filter(|_| self.installation.deletion == DeletionOrder::AsNoted) {
                 let note =
                     format!("delete this Ingress after all others of its hosts, or {} passes", found[0].request.probe);
-                sources[last].attempt.notes.insert(note);
+                sources[last].attempt_remarks.notes.insert(note);
                 continue;
             }
-            for Opening { request, after, deleted } in found {
+            for ExposedRequest { request, after, deleted } in found {
                 let names: Vec<_> = deleted.iter().map(|index| sources[*index].ingress.name.to_string()).collect();
                 let state =
                     if names.is_empty() { "no Ingress".to_owned() } else { format!("only {}", names.join(", ")) };
                 let hint = last.map(|_| format!("; {ORDERED_HINT}")).unwrap_or_default();
                 let reason = format!("a restricted request would pass while {state} is deleted{hint}");
                 // While the last one stays, the others can move.
-                let suspects =
+                let candidates =
                     last.map_or_else(|| self.hosts.closest_converted(sources, &request.probe.host), |last| vec![last]);
-                reject(&mut rejections, suspects, &reason, &request.difference(after));
+                reject(&mut rejections, candidates, &reason, &request.difference(after));
             }
         }
         Ok(rejections)
     }
 
-    fn record_findings(&self, sources: &mut [Source], output: &Output, findings: Vec<ObjectFinding>) {
+    fn record_findings(&self, sources: &mut [SourceIngress], output: &GeneratedObjects, findings: Vec<ObjectFinding>) {
         let first = sources.iter().position(|source| source.is_converted);
         for ObjectFinding { kind, name, message } in findings {
             let is_object = |object: &Value| text(&object["kind"]) == kind && ObjectName::from_object(object) == name;
@@ -249,30 +253,30 @@ impl<'a> Check<'a> {
                 output.shared.iter().any(is_object) || (kind == "Gateway" && name == self.installation.gateway);
             let owner = output.by_source.iter().position(|objects| objects.iter().any(is_object));
             // A route waits for its host while an Ingress stays there.
-            let has_neighbour = |owner: &usize| self.hosts.has_staying_neighbour(sources, *owner);
+            let has_neighbour = |owner: &usize| self.hosts.shares_host_with_kept_ingress(sources, *owner);
             if owner.as_ref().is_some_and(has_neighbour) && kind.ends_with("Route") && message.contains("Ingress") {
                 continue;
             }
             if let Some(owner) = owner.or(first.filter(|_| is_shared)) {
-                sources[owner].attempt.unconverted.insert(format!("{kind} {name} has a finding: {message}"));
+                sources[owner].attempt_remarks.unconverted.insert(format!("{kind} {name} has a finding: {message}"));
             }
         }
     }
 
     /// Returns the port of the Gateway that validates the clients of a request's host.
-    fn socket(&self, output: &Output, probe: &Probe) -> Option<String> {
+    fn socket(&self, output: &GeneratedObjects, probe: &Probe) -> Option<String> {
         let wildcard = || output.own_gateways.get(&format!("*.{}", probe.host.split_once('.')?.1));
         let port = if probe.is_https { self.installation.https_port() } else { HTTP_PORT };
         output.own_gateways.get(&probe.host).or_else(wildcard).map(|gateway| format!("{gateway}:{port}"))
     }
 }
 
-impl Request {
-    fn difference(&self, after: &Effects) -> Difference {
-        Difference { request: self.probe.to_string(), changes: self.before.changes(after) }
+impl BaselineRequest {
+    fn difference(&self, after: &RequestEffects) -> RequestDifference {
+        RequestDifference { request: self.probe.to_string(), changes: self.before.changes(after) }
     }
 
-    fn is_opened(&self, after: &Effects, sources: &[Source], output: &Output) -> bool {
+    fn is_exposed(&self, after: &RequestEffects, sources: &[SourceIngress], output: &GeneratedObjects) -> bool {
         if after.admits_more_than(&self.before) {
             return true;
         } else if after.status.is_some() || after.route == self.before.route || !self.is_guarded {
@@ -280,13 +284,13 @@ impl Request {
         }
         // The effects do not show all that a login, a list or a snippet denies, so only the same options protect alike.
         let Some(own) = self.ingress.map(|index| &sources[index].outline) else { return true };
-        let of_route = output.routes.get(&after.route).into_iter().flatten().map(|index| &sources[*index]);
-        let of_ingress = sources.iter().filter(|source| source.ingress.name.to_string() == after.route);
-        !of_route.chain(of_ingress).any(|source| own.is_as_open_as(&source.outline))
+        let route_sources = output.routes.get(&after.route).into_iter().flatten().map(|index| &sources[*index]);
+        let ingress_sources = sources.iter().filter(|source| source.ingress.name.to_string() == after.route);
+        !route_sources.chain(ingress_sources).any(|source| own.is_protected_equally_by(&source.outline))
     }
 }
 
-fn reject(rejections: &mut Rejections, sources: Vec<usize>, reason: &str, difference: &Difference) {
+fn reject(rejections: &mut Rejections, sources: Vec<usize>, reason: &str, difference: &RequestDifference) {
     for index in sources {
         rejections.entry(index).or_insert_with(|| (reason.to_owned(), difference.clone()));
     }

@@ -12,8 +12,8 @@ use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
 use crate::{
-    Converted, Installation, ObjectName, Remarks,
-    objects::{GATEWAY_GROUP, Names, Originals, POLICY_KIND, PolicyFields, manifest},
+    ConvertedObjects, ObjectName, Remarks, TargetInstallation,
+    objects::{GATEWAY_GROUP, NameAllocator, OriginalObjects, POLICY_KIND, PolicyFields, manifest},
 };
 
 const API_GROUP: &str = "gateway.envoyproxy.io/";
@@ -23,7 +23,7 @@ const TARGET_FIELDS: [&str; 3] = ["targetRef", "targetRefs", "targetSelectors"];
 const MAX_TARGETS: usize = 16;
 
 /// The conversion of one policy.
-struct Reader<'a> {
+struct PolicyConverter<'a> {
     namespace: &'a str,
     /// The fields that are not converted yet.
     rest: Value,
@@ -31,8 +31,8 @@ struct Reader<'a> {
     remarks: Remarks,
 }
 
-/// The result of a [`Reader`].
-struct Reading {
+/// The result of a [`PolicyConverter`].
+struct ConvertedPolicy {
     targets: Vec<Value>,
     fields: PolicyFields,
     remarks: Remarks,
@@ -42,9 +42,9 @@ struct Reading {
 /// routes that selectors can match. `advise` returns the next step for a kind and a part of its `spec`.
 pub fn convert(
     objects: &[Value],
-    installation: &Installation,
+    installation: &TargetInstallation,
     advise: impl Fn(&str, &Value) -> String,
-) -> Vec<Converted> {
+) -> Vec<ConvertedObjects> {
     let is_foreign = |object: &&Value| {
         ![GATEWAY_GROUP, "haptic.rs"].iter().any(|group| text(&object["apiVersion"]).starts_with(group))
     };
@@ -58,10 +58,15 @@ pub fn convert(
         if !is_known {
             let unconverted = [format!("the whole policy; {}", advise(kind, &policy["spec"]))].into();
             let remarks = Remarks { unconverted, ..Remarks::default() };
-            return Converted { source, kept: true, remarks, objects: Vec::new() };
+            return ConvertedObjects { source, kept: true, remarks, objects: Vec::new() };
         }
-        let Reading { targets, fields, remarks } = read_policy(policy, &policies, objects, &advise);
-        Converted { source, kept: false, remarks, objects: route_policies(policy, &targets, &fields, installation) }
+        let ConvertedPolicy { targets, fields, remarks } = read_policy(policy, &policies, objects, &advise);
+        ConvertedObjects {
+            source,
+            kept: false,
+            remarks,
+            objects: route_policies(policy, &targets, &fields, installation),
+        }
     };
     policies.iter().map(convert).collect()
 }
@@ -72,55 +77,60 @@ fn read_policy(
     policies: &[&Value],
     objects: &[Value],
     advise: impl Fn(&str, &Value) -> String,
-) -> Reading {
+) -> ConvertedPolicy {
     let name = ObjectName::from_object(policy);
     let kind = text(&policy["kind"]);
-    let mut reader = Reader {
+    let mut converter = PolicyConverter {
         namespace: &name.namespace,
         rest: policy["spec"].clone(),
         fields: PolicyFields::default(),
         remarks: Remarks::default(),
     };
-    let targets = reader.targets(objects);
+    let targets = converter.targets(objects);
     if kind == SECURITY_KIND {
-        reader.read_security();
+        converter.read_security();
     } else {
-        reader.read_traffic();
+        converter.read_traffic();
     }
     let has_outer = policies.iter().any(|other| other["kind"] == kind && targets_gateway(&other["spec"]));
     let targets_routes = targets.iter().any(|target| target["kind"] != "Gateway");
-    if reader.take("mergeType").is_null() && has_outer && targets_routes {
-        reader
+    if converter.take("mergeType").is_null() && has_outer && targets_routes {
+        converter
             .note("the policy of the Gateway now applies to these routes too; in Envoy Gateway, this one replaced it");
     }
 
     let mut lost = BTreeSet::new();
-    let rest = without_taken("spec", &policy["spec"], &reader.rest, &mut lost);
+    let rest = without_taken("spec", &policy["spec"], &converter.rest, &mut lost);
     // Without CORS headers, browsers allow less.
     if kind == SECURITY_KIND && lost.iter().any(|field| !field.starts_with("spec.cors")) {
-        reader.close_routes();
+        converter.close_routes();
     }
     if !lost.is_empty() {
-        reader.note(&format!("for the rest, {}", advise(kind, &rest)));
+        converter.note(&format!("for the rest, {}", advise(kind, &rest)));
     }
-    reader.remarks.unconverted.extend(lost);
-    Reading { targets, fields: reader.fields, remarks: reader.remarks }
+    converter.remarks.unconverted.extend(lost);
+    ConvertedPolicy { targets, fields: converter.fields, remarks: converter.remarks }
 }
 
 /// Returns the RoutePolicies that replace a policy, each with at most [`MAX_TARGETS`] targets.
-fn route_policies(policy: &Value, targets: &[Value], fields: &PolicyFields, installation: &Installation) -> Vec<Value> {
+fn route_policies(
+    policy: &Value,
+    targets: &[Value],
+    fields: &PolicyFields,
+    installation: &TargetInstallation,
+) -> Vec<Value> {
     if fields.is_empty() {
         return Vec::new();
     }
     let name = ObjectName::from_object(policy);
     let kind = text(&policy["kind"]);
     let suffix = if kind == SECURITY_KIND { "-security" } else { "-traffic" };
-    let mut names = Names::new(installation, kind, BTreeSet::from([name.clone()]));
+    let mut names = NameAllocator::new(installation, kind, BTreeSet::from([name.clone()]));
     let write = |targets: &[Value]| {
         let spec: PolicyFields =
             [("targetRefs".to_owned(), json!(targets))].into_iter().chain(fields.clone()).collect();
         let own = names.allocate(POLICY_KIND, &name, suffix);
-        manifest(POLICY_KIND, &own, Some(Originals::new(kind, [&name])), spec)
+        manifest(POLICY_KIND, &own, Some(OriginalObjects::new(kind, [&name])), spec)
     };
     targets.chunks(MAX_TARGETS).map(write).collect()
 }
@@ -156,7 +166,7 @@ fn without_taken(path: &str, original: &Value, rest: &Value, found: &mut BTreeSe
     if remaining == json!({}) || remaining == json!([]) { Value::Null } else { remaining }
 }
 
-impl Reader<'_> {
+impl PolicyConverter<'_> {
     /// Returns the value at a path such as `jwt/providers/0/issuer`, or null.
     fn get(&self, path: &str) -> &Value {
         self.rest.pointer(&format!("/{path}")).unwrap_or(&Value::Null)

@@ -6,18 +6,22 @@ use haptic_util::json::{items, text};
 use serde_json::Value;
 
 use crate::{
-    Installation, ObjectName, Output, Source,
+    GeneratedObjects, ObjectName, SourceIngress, TargetInstallation,
     objects::{CONVERTED_FROM, POLICY_KIND},
 };
 
-pub struct Existing {
+pub struct ExistingObject {
     pub kind: String,
     pub name: ObjectName,
     pub manifest: Value,
 }
 
 /// Reports the objects that an earlier run has written for an Ingress, and that the output does not update.
-pub(crate) fn report_leftovers(sources: &mut [Source], installation: &Installation, output: &Output) {
+pub(crate) fn report_leftovers(
+    sources: &mut [SourceIngress],
+    installation: &TargetInstallation,
+    output: &GeneratedObjects,
+) {
     let written: BTreeSet<_> =
         output.objects().map(|object| (text(&object["kind"]), ObjectName::from_object(object))).collect();
     let selected = sources.iter().filter(|source| source.ingress.is_selected);
@@ -29,15 +33,15 @@ pub(crate) fn report_leftovers(sources: &mut [Source], installation: &Installati
         let originals = object.originals();
         for source in sources.iter_mut().filter(|source| originals.iter().any(|(_, name)| *name == source.ingress.name))
         {
-            let Existing { kind, name, .. } = object;
-            source.attempt.notes.insert(format!("delete {kind} {name}, which an earlier run has written"));
+            let ExistingObject { kind, name, .. } = object;
+            source.attempt_remarks.notes.insert(format!("delete {kind} {name}, which an earlier run has written"));
         }
     }
 }
 
-// === impl Existing ===
+// === impl ExistingObject ===
 
-impl Existing {
+impl ExistingObject {
     pub(crate) fn spec(&self) -> &Value {
         &self.manifest["spec"]
     }
@@ -60,15 +64,15 @@ impl Existing {
     }
 }
 
-// === impl Installation ===
+// === impl TargetInstallation ===
 
-impl Installation {
-    pub(crate) fn objects_by_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Existing> {
+impl TargetInstallation {
+    pub(crate) fn objects_by_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a ExistingObject> {
         self.existing.iter().filter(move |object| object.kind == kind)
     }
 
     /// Returns the RoutePolicies of an Ingress. Of two that set a field, the later one wins.
-    pub(crate) fn attached_policies(&self, ingress: &ObjectName, named: &str) -> Vec<&Existing> {
+    pub(crate) fn attached_policies(&self, ingress: &ObjectName, named: &str) -> Vec<&ExistingObject> {
         let own = || self.objects_by_kind(POLICY_KIND).filter(|policy| policy.name.namespace == ingress.namespace);
         let is_target = |target: &Value| target["kind"] == "Ingress" && target["name"] == ingress.name;
         let targeting = own().filter(|policy| items(&policy.spec()["targetRefs"]).iter().any(is_target));

@@ -9,25 +9,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
-use self::certificates::Certificates;
+use self::certificates::CertificateIndex;
 use crate::{
-    Installation, ObjectName, Output, Source,
-    api::{self, Allowed, ListenerTls, Namespaces, Reference},
-    metadata::{self, Carrier},
-    objects::{GATEWAY_GROUP, Names, Originals, manifest, with_wildcards},
+    GeneratedObjects, ObjectName, SourceIngress, TargetInstallation,
+    api::{self, AllowedNamespaces, ListenerTls, Namespaces, ObjectReference},
+    metadata::{self, MetadataTarget},
+    objects::{GATEWAY_GROUP, NameAllocator, OriginalObjects, manifest, with_wildcards},
 };
 
 pub(crate) const HTTP_PORT: u64 = 80;
 const MAX_LISTENERS: usize = 64;
 
-pub(crate) struct Gateways<'a> {
-    installation: &'a Installation,
+pub(crate) struct GatewayPlan<'a> {
+    installation: &'a TargetInstallation,
     /// The Gateway for each client CA.
     validating: BTreeMap<ObjectName, ObjectName>,
     /// The hosts with a client CA, each with its Gateway.
     by_host: BTreeMap<String, ObjectName>,
     /// The HTTPS listeners to write.
-    listeners: BTreeMap<ListenerKey, Listener>,
+    listeners: BTreeMap<ListenerKey, PlannedListener>,
     /// The ListenerSets of the HTTPS listeners that exist already, and that stay.
     existing: BTreeMap<ListenerKey, ObjectName>,
 }
@@ -35,7 +35,7 @@ pub(crate) struct Gateways<'a> {
 /// A Gateway and a host name.
 type ListenerKey = (ObjectName, String);
 
-struct Listener {
+struct PlannedListener {
     /// The Ingress that gets the ListenerSet.
     owner: usize,
     /// Whether that Ingress names the certificate.
@@ -54,8 +54,12 @@ pub(crate) enum Schemes {
     Https,
 }
 
-impl<'a> Gateways<'a> {
-    pub(crate) fn new(sources: &[Source], installation: &'a Installation, names: &mut Names) -> Self {
+impl<'a> GatewayPlan<'a> {
+    pub(crate) fn new(
+        sources: &[SourceIngress],
+        installation: &'a TargetInstallation,
+        names: &mut NameAllocator,
+    ) -> Self {
         let (validating, by_host, listeners) = Default::default();
         let existing = existing_listeners(sources, installation);
         let mut gateways = Self { installation, validating, by_host, listeners, existing };
@@ -97,22 +101,22 @@ impl<'a> Gateways<'a> {
     }
 
     /// Returns the `parentRefs` of a route. Its hosts have the same Gateway, and all or none of them have a listener.
-    pub(crate) fn parents(&self, hosts: &[String], namespace: &str, schemes: Schemes) -> Vec<Reference> {
-        let set_of =
+    pub(crate) fn parents(&self, hosts: &[String], namespace: &str, schemes: Schemes) -> Vec<ObjectReference> {
+        let find_listener_set =
             |key: ListenerKey| self.listeners.get(&key).map(|listener| &listener.set).or(self.existing.get(&key));
-        let sets: BTreeSet<_> = hosts.iter().filter_map(|host| set_of(self.listener_key(host)?)).collect();
-        let mut gateway = Reference::new("Gateway", self.gateway_for_host(&hosts[0]), namespace);
+        let sets: BTreeSet<_> = hosts.iter().filter_map(|host| find_listener_set(self.listener_key(host)?)).collect();
+        let mut gateway = ObjectReference::new("Gateway", self.gateway_for_host(&hosts[0]), namespace);
         if sets.is_empty() {
             return vec![gateway];
         }
         gateway.port = Some(HTTP_PORT);
         let http = (schemes != Schemes::Https).then_some(gateway);
         let https = sets.into_iter().filter(|_| schemes != Schemes::Http);
-        http.into_iter().chain(https.map(|set| Reference::new("ListenerSet", set, namespace))).collect()
+        http.into_iter().chain(https.map(|set| ObjectReference::new("ListenerSet", set, namespace))).collect()
     }
 
     /// Returns an output with the Gateways, the ListenerSets and their ReferenceGrants.
-    pub(crate) fn output(&self, sources: &[Source]) -> Output {
+    pub(crate) fn output(&self, sources: &[SourceIngress]) -> GeneratedObjects {
         let mut shared = Vec::new();
         let mut by_source = vec![Vec::new(); sources.len()];
         let mut grants = BTreeSet::new();
@@ -141,14 +145,14 @@ impl<'a> Gateways<'a> {
             });
             shared.push(manifest("ReferenceGrant", &ObjectName::new(&secret.namespace, &name), None, spec));
         }
-        Output { shared, by_source, routes: BTreeMap::new(), own_gateways: self.by_host.clone() }
+        GeneratedObjects { shared, by_source, routes: BTreeMap::new(), own_gateways: self.by_host.clone() }
     }
 
     /// Reports the steps that addresses and certificates need.
-    pub(crate) fn add_remarks(&self, sources: &mut [Source]) {
+    pub(crate) fn add_remarks(&self, sources: &mut [SourceIngress]) {
         for (index, source) in sources.iter_mut().enumerate().filter(|(_, source)| source.is_converted) {
             let ingress = &source.ingress;
-            let notes = &mut source.attempt.notes;
+            let notes = &mut source.attempt_remarks.notes;
             for (host, gateway) in source.rules.iter().filter_map(|rule| self.by_host.get_key_value(&rule.host)) {
                 notes.insert(format!(
                     "{host} moves to the address of Gateway {gateway}, which validates its clients; change its DNS record"
@@ -160,9 +164,9 @@ impl<'a> Gateways<'a> {
                      Gateway's address; set it on the Gateway too"
                 ));
             }
-            let is_own = |listener: &&Listener| listener.owner == index && listener.is_own_certificate;
+            let is_own = |listener: &&PlannedListener| listener.owner == index && listener.is_own_certificate;
             let own: Vec<_> = self.listeners.values().filter(is_own).collect();
-            for Listener { set, .. } in &own {
+            for PlannedListener { set, .. } in &own {
                 if metadata::has_issuer(ingress) {
                     notes.insert(format!(
                         "cert-manager deletes the Certificate with the Ingress; then change any annotation of \
@@ -188,7 +192,7 @@ impl<'a> Gateways<'a> {
         }
     }
 
-    fn add_validation(&mut self, host: &str, ca: &ObjectName, names: &mut Names) {
+    fn add_validation(&mut self, host: &str, ca: &ObjectName, names: &mut NameAllocator) {
         let installation = self.installation;
         let gateway = self.validating.entry(ca.clone()).or_insert_with(|| {
             // The Gateway of an earlier run has the address that DNS records name.
@@ -204,8 +208,13 @@ impl<'a> Gateways<'a> {
     }
 
     /// `users` has the hosts, each with the oldest Ingress that needs it.
-    fn add_listeners(&mut self, sources: &[Source], users: &BTreeMap<&String, usize>, names: &mut Names) {
-        let certificates = Certificates::new(sources);
+    fn add_listeners(
+        &mut self,
+        sources: &[SourceIngress],
+        users: &BTreeMap<&String, usize>,
+        names: &mut NameAllocator,
+    ) {
+        let certificates = CertificateIndex::new(sources);
         let mut sets: BTreeMap<_, (ObjectName, usize)> = BTreeMap::new();
         for (host, user) in users {
             let Some(found) = certificates.find(host, *user) else { continue };
@@ -227,7 +236,7 @@ impl<'a> Gateways<'a> {
             *count += 1;
             let set = set.clone();
             let users = BTreeSet::from([owner]);
-            self.listeners.insert(key, Listener { owner, is_own_certificate, set, secret: found.secret, users });
+            self.listeners.insert(key, PlannedListener { owner, is_own_certificate, set, secret: found.secret, users });
         }
     }
 
@@ -237,7 +246,7 @@ impl<'a> Gateways<'a> {
     }
 
     fn gateway(&self, name: &ObjectName, ca: Option<&ObjectName>) -> Value {
-        let all = || Allowed { namespaces: Namespaces::All };
+        let all = || AllowedNamespaces { namespaces: Namespaces::All };
         let listener = |protocol: &'static str, port| api::Listener {
             name: protocol.to_ascii_lowercase(),
             hostname: None,
@@ -252,23 +261,29 @@ impl<'a> Gateways<'a> {
         let class = &self.installation.gateway_class;
         let mut spec = json!({ "gatewayClassName": class, "allowedListeners": all(), "listeners": listeners });
         if let Some(ca) = ca {
-            let reference = Reference::new("Secret", ca, &name.namespace);
+            let reference = ObjectReference::new("Secret", ca, &name.namespace);
             // The policy of each rule decides on a client without a certificate, as its annotations did.
             let validation = json!({ "caCertificateRefs": [reference], "mode": "AllowInsecureFallback" });
             spec["tls"] = json!({ "frontend": { "default": { "validation": validation } } });
         }
-        manifest("Gateway", name, ca.map(|ca| Originals::new("Secret", [ca])), spec)
+        manifest("Gateway", name, ca.map(|ca| OriginalObjects::new("Secret", [ca])), spec)
     }
 
-    fn listener_set(&self, sources: &[Source], gateway: &ObjectName, listeners: &[(&String, &Listener)]) -> Value {
-        let Listener { owner, is_own_certificate, set: name, .. } = listeners[0].1;
+    fn listener_set(
+        &self,
+        sources: &[SourceIngress],
+        gateway: &ObjectName,
+        listeners: &[(&String, &PlannedListener)],
+    ) -> Value {
+        let PlannedListener { owner, is_own_certificate, set: name, .. } = listeners[0].1;
         let written: Vec<_> = listeners.iter().map(|(host, listener)| self.listener(sources, host, listener)).collect();
-        let spec = json!({ "parentRef": Reference::new("Gateway", gateway, &name.namespace), "listeners": written });
+        let spec =
+            json!({ "parentRef": ObjectReference::new("Gateway", gateway, &name.namespace), "listeners": written });
         let users = listeners.iter().flat_map(|(_, listener)| &listener.users);
-        let originals = Originals::new("Ingress", users.map(|user| &sources[*user].ingress.name));
+        let originals = OriginalObjects::new("Ingress", users.map(|user| &sources[*user].ingress.name));
         let mut set = manifest("ListenerSet", name, Some(originals), spec);
         let ingress = &sources[*owner].ingress;
-        metadata::copy(ingress, self.installation, Carrier::ListenerSet, &mut set);
+        metadata::copy(ingress, self.installation, MetadataTarget::ListenerSet, &mut set);
         if *is_own_certificate && metadata::has_issuer(ingress) {
             metadata::request_certificates(ingress, &mut set);
         }
@@ -277,26 +292,29 @@ impl<'a> Gateways<'a> {
 
     fn listener(
         &self,
-        sources: &[Source],
+        sources: &[SourceIngress],
         host: &str,
-        Listener { set, secret, users, .. }: &Listener,
+        PlannedListener { set, secret, users, .. }: &PlannedListener,
     ) -> api::Listener {
         let namespaces: BTreeSet<_> = users.iter().map(|user| &sources[*user].ingress.name.namespace).collect();
         let namespaces = if namespaces.len() == 1 { Namespaces::Same } else { Namespaces::named(namespaces) };
-        let certificate_refs = vec![Reference::new("Secret", secret, &set.namespace)];
+        let certificate_refs = vec![ObjectReference::new("Secret", secret, &set.namespace)];
         api::Listener {
             name: host.replace('*', "wildcard"),
             hostname: Some(host.to_owned()),
             protocol: "HTTPS",
             port: self.installation.https_port(),
             tls: Some(ListenerTls::Terminate { certificate_refs }),
-            allowed_routes: Allowed { namespaces },
+            allowed_routes: AllowedNamespaces { namespaces },
         }
     }
 }
 
 /// Returns the HTTPS listeners of the ListenerSets that the output does not replace.
-fn existing_listeners(sources: &[Source], installation: &Installation) -> BTreeMap<ListenerKey, ObjectName> {
+fn existing_listeners(
+    sources: &[SourceIngress],
+    installation: &TargetInstallation,
+) -> BTreeMap<ListenerKey, ObjectName> {
     let converted =
         sources.iter().filter(|source| source.is_converted).map(|source| source.ingress.name.clone()).collect();
     let mut listeners = BTreeMap::new();

@@ -1,7 +1,7 @@
 //! Converts Ingresses and the policies of Envoy Gateway to Gateway API objects and RoutePolicies.
 //!
 //! The crate does not interpret annotations. The plugin `routes` has turned them into options and routes, which a render
-//! returns as the outline of each Ingress. The caller's [`Cluster`] renders each state of the move, and an Ingress is left
+//! returns as the outline of each Ingress. The caller's [`ClusterSimulator`] renders each state of the move, and an Ingress is left
 //! as it is if any of them is unsafe.
 
 mod api;
@@ -24,17 +24,20 @@ use anyhow::Context as _;
 use serde::Serialize;
 use serde_json::Value;
 
-use self::{check::Check, fields::FieldTable, gateways::Gateways, objects::Names, outline::Outline, rules::Rule};
+use self::{
+    check::SafetyCheck, fields::FieldTable, gateways::GatewayPlan, objects::NameAllocator, outline::Outline,
+    rules::ConvertedRule,
+};
 pub use self::{
-    check::{Cluster, Difference, Effects, ObjectFinding, Observation, State},
-    existing::Existing,
+    check::{ClusterSimulator, MigrationState, ObjectFinding, RequestDifference, RequestEffects, SimulationResult},
+    existing::ExistingObject,
     objects::ObjectName,
 };
 
 const ORDERED_HINT: &str = "--ordered converts it if one order of deletion is safe";
 
 /// An Ingress that haptic serves, and what its render has shown.
-pub struct Ingress {
+pub struct InputIngress {
     pub name: ObjectName,
     /// Whether its manifest has no namespace, as in a chart or a Kustomize base.
     pub is_namespace_implied: bool,
@@ -52,7 +55,7 @@ pub struct Ingress {
 }
 
 /// The installation that gets the converted objects.
-pub struct Installation {
+pub struct TargetInstallation {
     /// The Gateway that shares the address of the Ingresses.
     pub gateway: ObjectName,
     pub gateway_class: String,
@@ -60,9 +63,9 @@ pub struct Installation {
     pub settings: Value,
     /// The `spec.ports` of each Service.
     pub service_ports: BTreeMap<ObjectName, Value>,
-    pub existing: Vec<Existing>,
+    pub existing: Vec<ExistingObject>,
     pub fidelity: Fidelity,
-    pub deletion: Deletion,
+    pub deletion: DeletionOrder,
 }
 
 /// How an option is written if a standard field has nearly its effect.
@@ -74,21 +77,21 @@ pub enum Fidelity {
 
 /// The order in which the converted Ingresses are deleted.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Deletion {
+pub enum DeletionOrder {
     AnyOrder,
     AsNoted,
 }
 
 pub struct Conversion {
     /// The shared objects, and then those of each selected Ingress by its name.
-    pub converted: Vec<Converted>,
+    pub converted: Vec<ConvertedObjects>,
     /// The number of requests that were compared.
     pub requests: usize,
 }
 
 /// The objects for one Ingress or policy, or those that all of them share.
 #[derive(Serialize)]
-pub struct Converted {
+pub struct ConvertedObjects {
     /// The kind and the name of the original, such as `Ingress shop/web`. It is empty for the shared objects.
     pub source: String,
     /// Whether the original must stay, because nothing replaces it.
@@ -102,7 +105,7 @@ pub struct Converted {
 #[derive(Clone, Default, Serialize)]
 pub struct Remarks {
     pub unconverted: BTreeSet<String>,
-    pub differences: Vec<Difference>,
+    pub differences: Vec<RequestDifference>,
     /// The states that the check has skipped.
     pub unchecked: BTreeSet<String>,
     /// The steps and effects that no request shows.
@@ -110,21 +113,21 @@ pub struct Remarks {
 }
 
 /// An Ingress with its rules.
-struct Source {
-    ingress: Ingress,
+struct SourceIngress {
+    ingress: InputIngress,
     outline: Outline,
     /// The rules of the Ingress on its own.
-    own_rules: Vec<Rule>,
+    own_rules: Vec<ConvertedRule>,
     /// Whether routes replace it.
     is_converted: bool,
     /// Its rules beside those of the other converted Ingresses.
-    rules: Vec<Rule>,
+    rules: Vec<ConvertedRule>,
     /// The remarks that depend on which other Ingresses are converted.
-    attempt: Remarks,
+    attempt_remarks: Remarks,
 }
 
 /// The converted objects, and which Ingress each one comes from.
-struct Output {
+struct GeneratedObjects {
     shared: Vec<Value>,
     /// The objects of each source.
     by_source: Vec<Vec<Value>>,
@@ -137,12 +140,12 @@ struct Output {
 /// Converts the selected Ingresses. Fails if an outline or the table of options has another format than that of the
 /// bundled libraries, or if the cluster cannot be rendered.
 pub fn convert(
-    ingresses: Vec<Ingress>,
-    installation: &Installation,
-    cluster: &mut dyn Cluster,
+    ingresses: Vec<InputIngress>,
+    installation: &TargetInstallation,
+    cluster: &mut dyn ClusterSimulator,
 ) -> anyhow::Result<Conversion> {
     let mut sources = read(ingresses, installation).context("reading the routes of the Ingresses")?;
-    let check = Check::new(&sources, installation, cluster)?;
+    let check = SafetyCheck::new(&sources, installation, cluster)?;
     // Each failed attempt leaves at least one more Ingress as it is.
     loop {
         let Some(output) = write(&mut sources, installation) else { continue };
@@ -153,7 +156,10 @@ pub fn convert(
 }
 
 /// Returns the sources, the oldest first.
-fn read(mut ingresses: Vec<Ingress>, installation: &Installation) -> Result<Vec<Source>, serde_json::Error> {
+fn read(
+    mut ingresses: Vec<InputIngress>,
+    installation: &TargetInstallation,
+) -> Result<Vec<SourceIngress>, serde_json::Error> {
     ingresses.sort_by_cached_key(|ingress| {
         let created = ingress.metadata["creationTimestamp"].as_str().map(str::to_owned);
         (created.is_none(), created, ingress.name.clone())
@@ -161,11 +167,17 @@ fn read(mut ingresses: Vec<Ingress>, installation: &Installation) -> Result<Vec<
     let mut sources = Vec::new();
     for mut ingress in ingresses {
         let outline: Option<Outline> = ingress.outline.take().map(serde_json::from_value).transpose()?;
-        let (own_rules, rules, attempt) = Default::default();
+        let (own_rules, rules, attempt_remarks) = Default::default();
         let is_converted = ingress.is_selected;
         let is_served = outline.is_some();
-        let mut source =
-            Source { ingress, outline: outline.unwrap_or_default(), own_rules, is_converted, rules, attempt };
+        let mut source = SourceIngress {
+            ingress,
+            outline: outline.unwrap_or_default(),
+            own_rules,
+            is_converted,
+            rules,
+            attempt_remarks,
+        };
         if !is_served {
             source.keep("the whole Ingress, which the current edition of the bundled libraries does not serve");
         }
@@ -176,17 +188,17 @@ fn read(mut ingresses: Vec<Ingress>, installation: &Installation) -> Result<Vec<
 }
 
 /// Returns `None` if it has found another Ingress that must be left as it is.
-fn write(sources: &mut [Source], installation: &Installation) -> Option<Output> {
+fn write(sources: &mut [SourceIngress], installation: &TargetInstallation) -> Option<GeneratedObjects> {
     for source in &mut *sources {
-        source.attempt = Remarks::default();
+        source.attempt_remarks = Remarks::default();
         source.rules = if source.is_converted { source.own_rules.clone() } else { Vec::new() };
     }
     if !rules::overlaps::resolve(sources, installation) {
         return None;
     }
     let originals = sources.iter().filter(|source| source.is_converted).map(|source| &source.ingress.name);
-    let mut names = Names::new(installation, "Ingress", originals.cloned().collect());
-    let gateways = Gateways::new(sources, installation, &mut names);
+    let mut names = NameAllocator::new(installation, "Ingress", originals.cloned().collect());
+    let gateways = GatewayPlan::new(sources, installation, &mut names);
     let mut output = gateways.output(sources);
     routes::add(sources, installation, &gateways, &mut names, &mut output);
     gateways.add_remarks(sources);
@@ -194,30 +206,39 @@ fn write(sources: &mut [Source], installation: &Installation) -> Option<Output> 
     Some(output)
 }
 
-fn finish(sources: Vec<Source>, output: Output) -> Vec<Converted> {
-    let convert = |(source, mut objects): (Source, Vec<Value>)| {
-        let Source { ingress: Ingress { name, is_namespace_implied, mut remarks, .. }, is_converted, attempt, .. } =
-            source;
+fn finish(sources: Vec<SourceIngress>, output: GeneratedObjects) -> Vec<ConvertedObjects> {
+    let convert = |(source, mut objects): (SourceIngress, Vec<Value>)| {
+        let SourceIngress {
+            ingress: InputIngress { name, is_namespace_implied, mut remarks, .. },
+            is_converted,
+            attempt_remarks,
+            ..
+        } = source;
         if !is_converted {
             // These describe routes that are not written.
             remarks.notes.clear();
         }
-        remarks.extend(attempt);
+        remarks.extend(attempt_remarks);
         if is_namespace_implied {
             objects.iter_mut().for_each(metadata::remove_namespace);
         }
-        Converted { source: format!("Ingress {name}"), kept: !is_converted, remarks, objects }
+        ConvertedObjects { source: format!("Ingress {name}"), kept: !is_converted, remarks, objects }
     };
     let selected = sources.into_iter().zip(output.by_source).filter(|(source, _)| source.ingress.is_selected);
     let mut all: Vec<_> = selected.map(convert).collect();
-    all.push(Converted { source: String::new(), kept: false, remarks: Remarks::default(), objects: output.shared });
+    all.push(ConvertedObjects {
+        source: String::new(),
+        kept: false,
+        remarks: Remarks::default(),
+        objects: output.shared,
+    });
     all.sort_by(|a, b| a.source.cmp(&b.source));
     all
 }
 
-// === impl Source ===
+// === impl SourceIngress ===
 
-impl Source {
+impl SourceIngress {
     /// Leaves the Ingress as it is, because this part of it cannot be converted.
     fn keep(&mut self, part: impl Into<String>) {
         self.is_converted = false;
@@ -225,9 +246,9 @@ impl Source {
     }
 }
 
-// === impl Output ===
+// === impl GeneratedObjects ===
 
-impl Output {
+impl GeneratedObjects {
     fn objects(&self) -> impl Iterator<Item = &Value> {
         self.shared.iter().chain(self.by_source.iter().flatten())
     }

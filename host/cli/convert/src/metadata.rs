@@ -3,7 +3,7 @@
 use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
-use crate::{Ingress, Installation};
+use crate::{InputIngress, TargetInstallation};
 
 /// The starts of the keys with which a tool marks its own objects. It would prune a copy that its source lacks.
 const TRACKING: [&str; 12] = [
@@ -42,14 +42,19 @@ const DNS_PREFIXES: [&str; 2] = ["external-dns.alpha.kubernetes.io/", "external-
 
 /// The objects that get different annotations.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Carrier {
+pub(crate) enum MetadataTarget {
     Route,
     ListenerSet,
     Policy,
 }
 
 /// Adds the labels and annotations of an Ingress, except those of cert-manager.
-pub(crate) fn copy(ingress: &Ingress, installation: &Installation, carrier: Carrier, object: &mut Value) {
+pub(crate) fn copy(
+    ingress: &InputIngress,
+    installation: &TargetInstallation,
+    target: MetadataTarget,
+    object: &mut Value,
+) {
     let is_live = !ingress.metadata["uid"].is_null();
     for (key, value) in ingress.metadata["labels"].as_object().into_iter().flatten() {
         if !is_tracking(key) && (key != INSTANCE_LABEL || !is_live) {
@@ -57,13 +62,13 @@ pub(crate) fn copy(ingress: &Ingress, installation: &Installation, carrier: Carr
         }
     }
     for (key, value) in &ingress.annotations {
-        let key = match (dns_name(key), carrier) {
-            (Some("target"), Carrier::Route) | (Some(_), Carrier::Policy) => continue,
+        let key = match (dns_name(key), target) {
+            (Some("target"), MetadataTarget::Route) | (Some(_), MetadataTarget::Policy) => continue,
             (Some("ingress-hostname-source"), _) => key.replace("/ingress-", "/gateway-"),
             (Some(_), _) => key.clone(),
             (None, _) if is_tracking(key) || is_for_certificates(key) || is_converted(key, installation) => continue,
             // The filters of external-dns also apply to ListenerSets, and a policy needs only those of a GitOps tool.
-            (None, Carrier::Policy) if !key.contains("argoproj.io/") && !key.contains("fluxcd.io/") => continue,
+            (None, MetadataTarget::Policy) if !key.contains("argoproj.io/") && !key.contains("fluxcd.io/") => continue,
             (None, _) => key.clone(),
         };
         object["metadata"]["annotations"][key] = json!(value);
@@ -71,7 +76,7 @@ pub(crate) fn copy(ingress: &Ingress, installation: &Installation, carrier: Carr
 }
 
 /// Makes a ListenerSet request the certificates of an Ingress, which cert-manager deletes with the Ingress.
-pub(crate) fn request_certificates(ingress: &Ingress, set: &mut Value) {
+pub(crate) fn request_certificates(ingress: &InputIngress, set: &mut Value) {
     for (key, value) in ingress.annotations.iter().filter(|(key, _)| key.starts_with(CERTIFICATE_PREFIX)) {
         set["metadata"]["annotations"][key] = json!(value);
     }
@@ -79,17 +84,17 @@ pub(crate) fn request_certificates(ingress: &Ingress, set: &mut Value) {
     set["metadata"]["annotations"][format!("{SOLVER_PREFIX}http01-parentreffallback")] = json!("true");
 }
 
-pub(crate) fn has_issuer(ingress: &Ingress) -> bool {
+pub(crate) fn has_issuer(ingress: &InputIngress) -> bool {
     ISSUERS.iter().any(|key| ingress.annotations.contains_key(*key))
 }
 
 /// Returns whether cert-manager uses its default issuer, which it does only for Ingresses.
-pub(crate) fn has_default_issuer(ingress: &Ingress) -> bool {
+pub(crate) fn has_default_issuer(ingress: &InputIngress) -> bool {
     !has_issuer(ingress) && ingress.annotations.get(DEFAULT_ISSUER).is_some_and(|value| value == "true")
 }
 
 /// Returns the key with which the Ingress names the target of its DNS records.
-pub(crate) fn dns_target(ingress: &Ingress) -> Option<&String> {
+pub(crate) fn dns_target(ingress: &InputIngress) -> Option<&String> {
     ingress.annotations.keys().find(|key| dns_name(key) == Some("target"))
 }
 
@@ -112,7 +117,7 @@ fn is_for_certificates(key: &str) -> bool {
 }
 
 /// Returns whether an annotation is for an ingress controller, so that the rules and policies replace it.
-fn is_converted(key: &str, installation: &Installation) -> bool {
+fn is_converted(key: &str, installation: &TargetInstallation) -> bool {
     let tables = || installation.settings["annotation_vocabularies"].as_object().into_iter().flatten();
     let Some((prefix, _)) = key.rsplit_once('/') else {
         return tables().any(|(_, table)| !table["keys"][key].is_null());

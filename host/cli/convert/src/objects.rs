@@ -6,7 +6,7 @@ use haptic_util::json::text;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use crate::Installation;
+use crate::TargetInstallation;
 
 pub(crate) const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 pub(crate) const POLICY_KIND: &str = "RoutePolicy";
@@ -25,19 +25,24 @@ pub struct ObjectName {
 }
 
 /// The objects that a converted one replaces.
-pub(crate) struct Originals<'a> {
+pub(crate) struct OriginalObjects<'a> {
     pub(crate) kind: &'a str,
     pub(crate) names: BTreeSet<&'a ObjectName>,
 }
 
 /// The names that are in use.
-pub(crate) struct Names {
+pub(crate) struct NameAllocator {
     taken: BTreeSet<(String, ObjectName)>,
     /// Only an original's own objects get its name.
     reserved: BTreeSet<ObjectName>,
 }
 
-pub(crate) fn manifest(kind: &str, name: &ObjectName, originals: Option<Originals<'_>>, spec: impl Serialize) -> Value {
+pub(crate) fn manifest(
+    kind: &str,
+    name: &ObjectName,
+    originals: Option<OriginalObjects<'_>>,
+    spec: impl Serialize,
+) -> Value {
     let version = if kind == POLICY_KIND { "haptic.rs/v1alpha1".to_owned() } else { format!("{GATEWAY_GROUP}/v1") };
     let mut metadata = json!({ "name": name.name, "namespace": name.namespace });
     if let Some(originals) = originals {
@@ -70,9 +75,9 @@ impl fmt::Display for ObjectName {
     }
 }
 
-// === impl Originals ===
+// === impl OriginalObjects ===
 
-impl<'a> Originals<'a> {
+impl<'a> OriginalObjects<'a> {
     pub(crate) fn new(kind: &'a str, names: impl IntoIterator<Item = &'a ObjectName>) -> Self {
         Self { kind, names: names.into_iter().collect() }
     }
@@ -86,11 +91,11 @@ impl<'a> Originals<'a> {
     }
 }
 
-// === impl Names ===
+// === impl NameAllocator ===
 
-impl Names {
+impl NameAllocator {
     /// An earlier run's objects for these originals are updated, so their names are free.
-    pub(crate) fn new(installation: &Installation, kind: &str, originals: BTreeSet<ObjectName>) -> Self {
+    pub(crate) fn new(installation: &TargetInstallation, kind: &str, originals: BTreeSet<ObjectName>) -> Self {
         let others = installation.existing.iter().filter(|object| !object.comes_from(kind, &originals));
         let taken = others.map(|object| (object.kind.clone(), object.name.clone())).collect();
         Self { taken, reserved: originals }

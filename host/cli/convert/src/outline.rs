@@ -13,7 +13,7 @@ const NATIVE_TABLE: &str = "haptic";
 
 #[derive(Default, Deserialize)]
 pub(crate) struct Outline {
-    pub(crate) plan: Plan,
+    pub(crate) plan: IngressPlan,
     /// The options of the Ingress itself.
     pub(crate) plain: Options,
     /// The options of the setting `default_annotations`.
@@ -28,13 +28,13 @@ pub(crate) struct Outline {
 }
 
 #[derive(Default, Deserialize)]
-pub(crate) struct Plan {
-    pub(crate) paths: Vec<Path>,
-    pub(crate) annotated: Option<Annotated>,
+pub(crate) struct IngressPlan {
+    pub(crate) paths: Vec<PlannedPath>,
+    pub(crate) annotated: Option<AnnotatedPlan>,
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Annotated {
+pub(crate) struct AnnotatedPlan {
     pub(crate) targets: Vec<Target>,
     /// The routes that no path asks for, such as redirects.
     pub(crate) routes: Vec<ImplicitRoute>,
@@ -43,7 +43,7 @@ pub(crate) struct Annotated {
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Path {
+pub(crate) struct PlannedPath {
     pub(crate) field: String,
     pub(crate) backend: Value,
     pub(crate) route: Selector,
@@ -64,7 +64,7 @@ pub(crate) struct Selector {
 
 #[derive(Deserialize)]
 pub(crate) struct PathTarget {
-    /// The position in [`Annotated::targets`], or `None` if the path is closed.
+    /// The position in [`AnnotatedPlan::targets`], or `None` if the path is closed.
     pub(crate) index: Option<usize>,
     /// The settings of the backend. Equal numbers stand for equal settings.
     pub(crate) variant: Option<usize>,
@@ -138,7 +138,7 @@ impl Outline {
     }
 
     /// Returns whether another Ingress has every option with which this one controls access.
-    pub(crate) fn is_as_open_as(&self, other: &Self) -> bool {
+    pub(crate) fn is_protected_equally_by(&self, other: &Self) -> bool {
         let mut own =
             self.plain.iter().filter(|(option, _)| self.roles.get(*option).is_some_and(|role| *role != Role::Limit));
         own.all(|(option, value)| other.plain.by_name(option) == Some(value))
@@ -153,11 +153,11 @@ impl Outline {
         self.plan.annotated.as_ref().map_or(&[], |annotated| &annotated.routes)
     }
 
-    pub(crate) fn path_target(&self, path: &Path) -> Option<&Target> {
+    pub(crate) fn path_target(&self, path: &PlannedPath) -> Option<&Target> {
         self.plan.annotated.as_ref()?.targets.get(path.target.as_ref()?.index?)
     }
 
-    pub(crate) fn path_options<'a>(&'a self, path: &'a Path) -> &'a Options {
+    pub(crate) fn path_options<'a>(&'a self, path: &'a PlannedPath) -> &'a Options {
         path.target.as_ref().and_then(|target| target.options.as_ref()).unwrap_or(&self.plain)
     }
 }

@@ -7,14 +7,14 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use route_options::OptionName;
 use serde_json::json;
 
-use self::policies::Policies;
+use self::policies::PolicyBuilder;
 use crate::{
-    Fidelity, Installation, Output, Source,
+    Fidelity, GeneratedObjects, SourceIngress, TargetInstallation,
     api::{Filter, PathMatch, Redirect, RouteMatch, RouteRule, RouteSpec},
-    gateways::{Gateways, Schemes},
-    metadata::{self, Carrier},
-    objects::{Names, Originals, manifest},
-    rules::Rule,
+    gateways::{GatewayPlan, Schemes},
+    metadata::{self, MetadataTarget},
+    objects::{NameAllocator, OriginalObjects, manifest},
+    rules::ConvertedRule,
 };
 
 /// The limits of the schema. Sixteen rules with eight matches each are the most that a route can have.
@@ -25,41 +25,41 @@ const DEFAULTS_ANNOTATION: &str = "haptic.rs/ingress-defaults";
 
 /// A rule with the filters that name its policies.
 #[derive(Clone, PartialEq)]
-struct Written {
+struct SourcedRule {
     source: usize,
-    rule: Rule,
+    rule: ConvertedRule,
 }
 
 /// The hosts that have the same rules.
-struct Group {
+struct HostGroup {
     hosts: Vec<String>,
-    rules: Vec<Written>,
+    rules: Vec<SourcedRule>,
     /// The status with which another route redirects their HTTP requests.
     https_redirect: Option<u64>,
 }
 
-struct Writer<'a> {
-    sources: &'a [Source],
-    installation: &'a Installation,
-    gateways: &'a Gateways<'a>,
-    names: &'a mut Names,
-    output: &'a mut Output,
+struct RouteWriter<'a> {
+    sources: &'a [SourceIngress],
+    installation: &'a TargetInstallation,
+    gateways: &'a GatewayPlan<'a>,
+    names: &'a mut NameAllocator,
+    output: &'a mut GeneratedObjects,
 }
 
 pub(crate) fn add(
-    sources: &[Source],
-    installation: &Installation,
-    gateways: &Gateways<'_>,
-    names: &mut Names,
-    output: &mut Output,
+    sources: &[SourceIngress],
+    installation: &TargetInstallation,
+    gateways: &GatewayPlan<'_>,
+    names: &mut NameAllocator,
+    output: &mut GeneratedObjects,
 ) {
     let redirects = standard_redirects(sources, installation, gateways);
     // Patterns rank by the age of their route and then by their order, so those that compete share a route.
     let mut pattern_owners = BTreeMap::new();
-    let mut by_host: BTreeMap<_, Vec<Written>> = BTreeMap::new();
-    let mut policies = Policies::new(sources);
+    let mut by_host: BTreeMap<_, Vec<SourcedRule>> = BTreeMap::new();
+    let mut policies = PolicyBuilder::new(sources);
     for (index, source) in sources.iter().enumerate() {
-        let https = |rule: &Rule| {
+        let https = |rule: &ConvertedRule| {
             let wanted = rule.action.https_redirect.filter(|_| !redirects.contains_key(&rule.host));
             source.outline.redirect_override(wanted, gateways.has_listener(&rule.host))
         };
@@ -70,22 +70,22 @@ pub(crate) fn add(
                 owner = *pattern_owners.entry((&source.ingress.name.namespace, host.clone())).or_insert(index);
             }
             let kind = if rule.fits_grpc_route() { "GRPCRoute" } else { "HTTPRoute" };
-            by_host.entry((owner, kind, host)).or_default().push(Written { source: index, rule });
+            by_host.entry((owner, kind, host)).or_default().push(SourcedRule { source: index, rule });
         }
     }
     policies.write(installation, output);
-    let mut groups: BTreeMap<_, Vec<Group>> = BTreeMap::new();
+    let mut groups: BTreeMap<_, Vec<HostGroup>> = BTreeMap::new();
     for ((owner, kind, host), rules) in by_host {
         let rules = merged(rules);
         let https_redirect = redirects.get(&host).copied();
-        let place = (gateways.gateway_for_host(&host), gateways.has_listener(&host), https_redirect);
-        let known = groups.entry((owner, kind, place)).or_default();
+        let attachment = (gateways.gateway_for_host(&host), gateways.has_listener(&host), https_redirect);
+        let known = groups.entry((owner, kind, attachment)).or_default();
         match known.iter_mut().find(|group| group.rules == rules && group.hosts.len() < MAX_HOSTS) {
             Some(group) => group.hosts.push(host),
-            None => known.push(Group { hosts: vec![host], rules, https_redirect }),
+            None => known.push(HostGroup { hosts: vec![host], rules, https_redirect }),
         }
     }
-    let mut writer = Writer { sources, installation, gateways, names, output };
+    let mut writer = RouteWriter { sources, installation, gateways, names, output };
     for ((owner, kind, _), groups) in groups {
         for group in &groups {
             writer.write(owner, kind, group);
@@ -98,9 +98,9 @@ pub(crate) fn add(
 /// That filter would loop behind a load balancer that terminates TLS. It takes all paths, so a host with several
 /// Ingresses would not be safe while it is half moved.
 fn standard_redirects(
-    sources: &[Source],
-    installation: &Installation,
-    gateways: &Gateways<'_>,
+    sources: &[SourceIngress],
+    installation: &TargetInstallation,
+    gateways: &GatewayPlan<'_>,
 ) -> BTreeMap<String, u64> {
     let mut redirects = BTreeMap::new();
     if installation.fidelity == Fidelity::Exact || installation.is_behind_proxy() {
@@ -125,12 +125,12 @@ fn standard_redirects(
 }
 
 /// Orders the rules with patterns by their precedence, and joins neighbours that do the same.
-fn merged(mut rules: Vec<Written>) -> Vec<Written> {
-    rules.sort_by_key(|placed| {
-        (placed.rule.origin, Reverse(placed.rule.has_pattern().then_some(placed.rule.path.len())))
+fn merged(mut rules: Vec<SourcedRule>) -> Vec<SourcedRule> {
+    rules.sort_by_key(|sourced| {
+        (sourced.rule.origin, Reverse(sourced.rule.has_pattern().then_some(sourced.rule.path.len())))
     });
-    rules.dedup_by(|Written { rule: next, source }, earlier| {
-        let Written { rule: previous, source: previous_source } = earlier;
+    rules.dedup_by(|SourcedRule { rule: next, source }, earlier| {
+        let SourcedRule { rule: previous, source: previous_source } = earlier;
         let is_joined = (&next.action, &next.header, &*source)
             == (&previous.action, &previous.header, &*previous_source)
             && previous.matches.len() + next.matches.len() <= MAX_MATCHES
@@ -143,11 +143,11 @@ fn merged(mut rules: Vec<Written>) -> Vec<Written> {
     rules
 }
 
-// === impl Writer ===
+// === impl RouteWriter ===
 
-impl Writer<'_> {
-    fn write(&mut self, owner: usize, kind: &str, group: &Group) {
-        let Source { ingress, outline, .. } = &self.sources[owner];
+impl RouteWriter<'_> {
+    fn write(&mut self, owner: usize, kind: &str, group: &HostGroup) {
+        let SourceIngress { ingress, outline, .. } = &self.sources[owner];
         let spec = |schemes, rules| RouteSpec {
             parent_refs: self.gateways.parents(&group.hosts, &ingress.name.namespace, schemes),
             hostnames: group.hosts.clone(),
@@ -157,14 +157,14 @@ impl Writer<'_> {
         for rules in group.rules.chunks(MAX_RULES) {
             let name = self.names.allocate(kind, &ingress.name, "");
             let originals =
-                Originals::new("Ingress", rules.iter().map(|placed| &self.sources[placed.source].ingress.name));
-            self.output.routes.insert(format!("{kind}/{name}"), rules.iter().map(|written| written.source).collect());
-            let rules = rules.iter().map(|written| written.rule.write(kind)).collect();
+                OriginalObjects::new("Ingress", rules.iter().map(|sourced| &self.sources[sourced.source].ingress.name));
+            self.output.routes.insert(format!("{kind}/{name}"), rules.iter().map(|sourced| sourced.source).collect());
+            let rules = rules.iter().map(|sourced| sourced.rule.write(kind)).collect();
             let mut route = manifest(kind, &name, Some(originals), spec(schemes, rules));
             if let Some((table, _)) = outline.inherited() {
                 route["metadata"]["annotations"][DEFAULTS_ANNOTATION] = json!(table);
             }
-            metadata::copy(ingress, self.installation, Carrier::Route, &mut route);
+            metadata::copy(ingress, self.installation, MetadataTarget::Route, &mut route);
             self.output.by_source[owner].push(route);
         }
         if let Some(status_code) = group.https_redirect {
@@ -177,17 +177,17 @@ impl Writer<'_> {
                 ..RouteRule::default()
             };
             let name = self.names.allocate("HTTPRoute", &ingress.name, "-https-redirect");
-            let originals = Originals::new("Ingress", [&ingress.name]);
+            let originals = OriginalObjects::new("Ingress", [&ingress.name]);
             let mut route = manifest("HTTPRoute", &name, Some(originals), spec(Schemes::Http, vec![rule]));
-            metadata::copy(ingress, self.installation, Carrier::Route, &mut route);
+            metadata::copy(ingress, self.installation, MetadataTarget::Route, &mut route);
             self.output.by_source[owner].push(route);
         }
     }
 }
 
-// === impl Rule ===
+// === impl ConvertedRule ===
 
-impl Rule {
+impl ConvertedRule {
     fn fits_grpc_route(&self) -> bool {
         self.action.is_grpc
             && self.action.timeouts.is_none()

@@ -12,19 +12,19 @@ use route_model::{Match, PathType, Rule as Directive, Target};
 use route_options::OptionName;
 use serde_json::{Value, json};
 
-use self::{options::Settled, snippets::Snippets};
+use self::{options::ConvertedOptions, snippets::Snippets};
 use crate::{
-    Deletion, Existing, Fidelity, Installation, ORDERED_HINT, ObjectName, Remarks, Source,
+    DeletionOrder, ExistingObject, Fidelity, ORDERED_HINT, ObjectName, Remarks, SourceIngress, TargetInstallation,
     api::{BackendRef, Filter, HeaderMatch, PathMatch, Timeouts},
     fields::FieldTable,
     matches,
     objects::PolicyFields,
     options::Options,
-    outline::{ImplicitRoute, Outline, Path},
+    outline::{ImplicitRoute, Outline, PlannedPath},
 };
 
 #[derive(Clone, Default, PartialEq)]
-pub(crate) struct Rule {
+pub(crate) struct ConvertedRule {
     pub(crate) host: String,
     pub(crate) matches: Vec<PathMatch>,
     /// The header that every match also requires.
@@ -36,13 +36,13 @@ pub(crate) struct Rule {
     restricts_access: bool,
     /// Whether its pattern competes with that of another Ingress, so that both must be in one route.
     pub(crate) shares_route: bool,
-    pub(crate) origin: Origin,
-    pub(crate) action: Action,
+    pub(crate) origin: RuleOrigin,
+    pub(crate) action: RuleAction,
 }
 
 /// The reason for a rule. Of two rules for the same requests, the one with the earlier reason wins.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Origin {
+pub(crate) enum RuleOrigin {
     #[default]
     Path,
     DefaultBackend,
@@ -54,7 +54,7 @@ pub(crate) enum Origin {
 
 /// What a rule does with its requests.
 #[derive(Clone, Default, PartialEq)]
-pub(crate) struct Action {
+pub(crate) struct RuleAction {
     pub(crate) backends: Vec<BackendRef>,
     pub(crate) filters: Vec<Filter>,
     pub(crate) timeouts: Option<Timeouts>,
@@ -67,25 +67,25 @@ pub(crate) struct Action {
 }
 
 /// The conversion of one Ingress.
-struct Reader<'a> {
+struct IngressConverter<'a> {
     namespace: &'a str,
     outline: &'a Outline,
-    installation: &'a Installation,
+    installation: &'a TargetInstallation,
     table: &'a FieldTable,
     snippets: Snippets<'a>,
     /// The RoutePolicies of the Ingress.
-    policies: Vec<&'a Existing>,
+    policies: Vec<&'a ExistingObject>,
     remarks: Remarks,
     /// Whether routes can replace the Ingress without opening or closing a path.
     is_convertible: bool,
 }
 
 /// Reads the rules of each selected Ingress, or leaves it as it is.
-pub(crate) fn read_all(sources: &mut [Source], installation: &Installation, table: &FieldTable) {
+pub(crate) fn read_all(sources: &mut [SourceIngress], installation: &TargetInstallation, table: &FieldTable) {
     for index in 0..sources.len() {
-        let Source { ingress, outline, is_converted: true, .. } = &sources[index] else { continue };
+        let SourceIngress { ingress, outline, is_converted: true, .. } = &sources[index] else { continue };
         let named = ingress.annotations.get("haptic.rs/route-policy").map_or("", String::as_str);
-        let mut reader = Reader {
+        let mut converter = IngressConverter {
             namespace: &ingress.name.namespace,
             outline,
             installation,
@@ -96,10 +96,10 @@ pub(crate) fn read_all(sources: &mut [Source], installation: &Installation, tabl
             is_convertible: true,
         };
         if ingress.is_unprotected {
-            reader.give_up("the access control that `haptic migrate` reports as missing".to_owned());
+            converter.report_blocker("the access control that `haptic migrate` reports as missing".to_owned());
         }
-        let rules = reader.rules();
-        let Reader { remarks, is_convertible, .. } = reader;
+        let rules = converter.rules();
+        let IngressConverter { remarks, is_convertible, .. } = converter;
         let source = &mut sources[index];
         source.ingress.remarks.extend(remarks);
         source.own_rules = rules;
@@ -107,25 +107,28 @@ pub(crate) fn read_all(sources: &mut [Source], installation: &Installation, tabl
     }
 }
 
-fn for_hosts(rules: &[Rule], hosts: &[String]) -> Vec<Rule> {
-    hosts.iter().flat_map(|host| rules.iter().map(|rule| Rule { host: host.clone(), ..rule.clone() })).collect()
+fn for_hosts(rules: &[ConvertedRule], hosts: &[String]) -> Vec<ConvertedRule> {
+    hosts
+        .iter()
+        .flat_map(|host| rules.iter().map(|rule| ConvertedRule { host: host.clone(), ..rule.clone() }))
+        .collect()
 }
 
-// === impl Rule ===
+// === impl ConvertedRule ===
 
-impl Rule {
+impl ConvertedRule {
     pub(crate) fn has_pattern(&self) -> bool {
         self.matches.iter().any(PathMatch::is_pattern)
     }
 }
 
-// === impl Reader ===
+// === impl IngressConverter ===
 
-impl<'a> Reader<'a> {
-    fn rules(&mut self) -> Vec<Rule> {
+impl<'a> IngressConverter<'a> {
+    fn rules(&mut self) -> Vec<ConvertedRule> {
         let outline = self.outline;
         if outline.is_passthrough {
-            self.give_up("TLS passthrough, which no listener on the ports of the Ingresses supports".to_owned());
+            self.report_blocker("TLS passthrough, which no listener on the ports of the Ingresses supports".to_owned());
             return Vec::new();
         } else if outline.is_canary {
             self.remarks.notes.insert("the route of its main Ingress has this canary".to_owned());
@@ -133,15 +136,19 @@ impl<'a> Reader<'a> {
         let mut rules: Vec<_> = outline.plan.paths.iter().flat_map(|path| self.read_path(path)).collect();
         rules.extend(outline.implicit_routes().iter().flat_map(|route| self.read_implicit_route(route)));
         if rules.iter().any(|rule| rule.host.is_empty()) {
-            self.give_up(
+            self.report_blocker(
                 "the rules without a host, which a route serves only for the hosts of other routes".to_owned(),
             );
         }
         if self.snippets.protects_neighbour() {
             let effect = "its server snippet also protects the other Ingresses of its hosts";
             match self.installation.deletion {
-                Deletion::AnyOrder => self.give_up(format!("the whole Ingress, because {effect}; {ORDERED_HINT}")),
-                Deletion::AsNoted => self.remarks.notes.extend([format!("delete this Ingress last, because {effect}")]),
+                DeletionOrder::AnyOrder => {
+                    self.report_blocker(format!("the whole Ingress, because {effect}; {ORDERED_HINT}"))
+                }
+                DeletionOrder::AsNoted => {
+                    self.remarks.notes.extend([format!("delete this Ingress last, because {effect}")])
+                }
             }
         }
         for policy in self.policies.iter().filter(|policy| !policy.spec()["targetRefs"].is_null()) {
@@ -153,11 +160,11 @@ impl<'a> Reader<'a> {
         rules
     }
 
-    fn read_path(&mut self, path: &Path) -> Vec<Rule> {
+    fn read_path(&mut self, path: &PlannedPath) -> Vec<ConvertedRule> {
         let matching = &path.route.matching;
         let target = self.outline.path_target(path);
         if self.outline.is_closed || (path.target.is_some() && target.is_none()) {
-            self.give_up("its options, because haptic closes the Ingress".to_owned());
+            self.report_blocker("its options, because haptic closes the Ingress".to_owned());
             return Vec::new();
         }
         let restricts_access = path.target.as_ref().is_some_and(|target| target.restricts_access);
@@ -165,31 +172,31 @@ impl<'a> Reader<'a> {
             // haptic skips the path of the Ingress too, but may close others for it.
             let part = format!("{}: {}", path.field, text(&problem["message"]));
             self.is_convertible &= !restricts_access;
-            self.lose(part);
+            self.report_unconverted(part);
             return Vec::new();
         }
         let options = self.outline.path_options(path);
-        let mut settled = Settled::new(options, target);
+        let mut converted = ConvertedOptions::new(options, target);
         // A narrower match would leave the requests of a protected path to another rule.
         let may_narrow = self.installation.fidelity == Fidelity::PreferStandard && !restricts_access;
-        let matching = &may_narrow.then(|| settled.narrow_to_prefix(matching)).flatten().unwrap_or(matching.clone());
+        let matching = &may_narrow.then(|| converted.narrow_to_prefix(matching)).flatten().unwrap_or(matching.clone());
         // Only the field `appProtocol` would make a backend use another protocol.
         if options.get(OptionName::BackendProtocol).is_some_and(|protocol| protocol == "http")
             && self.service_ports(&path.backend["service"]).iter().all(|port| port["appProtocol"].is_null())
         {
-            settled.take(OptionName::BackendProtocol);
+            converted.take(OptionName::BackendProtocol);
         }
-        let needs_groups = settled.reads_groups();
-        let mut action = self.action(settled, matching);
+        let needs_groups = converted.reads_groups();
+        let mut action = self.action(converted, matching);
         if !action.filters.iter().any(|filter| matches!(filter, Filter::RequestRedirect { .. })) {
             action.backends.extend(self.backend(&path.backend["service"], &path.field, options));
         }
         let Some(mut matches) = matches::convert(matching, needs_groups) else {
-            self.give_up(format!("the pattern {}, whose syntax Gateway API lacks", matching.path));
+            self.report_blocker(format!("the pattern {}, whose syntax Gateway API lacks", matching.path));
             return Vec::new();
         };
         let stem = matching.lookup().path.to_ascii_lowercase();
-        let rule = Rule { path: matching.path.clone(), stem, restricts_access, ..Rule::default() };
+        let rule = ConvertedRule { path: matching.path.clone(), stem, restricts_access, ..ConvertedRule::default() };
         if matching.kind == PathType::Regex && matches.iter().any(PathMatch::is_pattern) {
             let note = "a path that matches a pattern in only one of its readings, such as one with %0A or %2F.., can get 400 or 403";
             self.remarks.notes.insert(note.to_owned());
@@ -202,11 +209,11 @@ impl<'a> Reader<'a> {
             matches = matches::convert(&Match { path: stem.to_owned(), ..Match::default() }, false).unwrap_or(matches);
         }
         let origin = match matching.kind {
-            _ if path.route.yields => Origin::Implicit,
-            PathType::Default => Origin::DefaultBackend,
-            _ => Origin::Path,
+            _ if path.route.yields => RuleOrigin::Implicit,
+            PathType::Default => RuleOrigin::DefaultBackend,
+            _ => RuleOrigin::Path,
         };
-        let rule = Rule { matches, origin, action, ..rule };
+        let rule = ConvertedRule { matches, origin, action, ..rule };
         let canary = path
             .target
             .as_ref()
@@ -214,10 +221,12 @@ impl<'a> Reader<'a> {
             .and_then(|(planned, target)| planned.canary.as_ref().zip(target.policy.canary.as_ref()));
         let Some(((service, variant), canary)) = canary else { return for_hosts(&[rule], &path.route.hosts) };
         if *variant != path.target.as_ref().and_then(|target| target.variant) {
-            self.lose("the canary's own settings for load balancing and affinity".to_owned());
+            self.report_unconverted("the canary's own settings for load balancing and affinity".to_owned());
         }
         if options.has(OptionName::AffinityCookie) && canary.header.as_ref().or(canary.cookie.as_ref()).is_some() {
-            self.lose("the precedence of the affinity cookie over the canary's header and cookie".to_owned());
+            self.report_unconverted(
+                "the precedence of the affinity cookie over the canary's header and cookie".to_owned(),
+            );
         }
         if options.has(OptionName::LikeNginx) {
             self.remarks.notes.insert("the canary gets its requests even while it has no ready endpoint".to_owned());
@@ -226,12 +235,15 @@ impl<'a> Reader<'a> {
         for_hosts(&canary::split(rule, canary, backend), &path.route.hosts)
     }
 
-    fn read_implicit_route(&mut self, ImplicitRoute { selector, targets: [target] }: &ImplicitRoute) -> Vec<Rule> {
+    fn read_implicit_route(
+        &mut self,
+        ImplicitRoute { selector, targets: [target] }: &ImplicitRoute,
+    ) -> Vec<ConvertedRule> {
         let mut matching = selector.matching.clone();
         let action = match &target.policy.rules[..] {
             _ if matching.kind == PathType::Root => {
                 let root = self.outline.plain.get(OptionName::AppRoot).cloned().unwrap_or_default();
-                self.reply(target, &[(OptionName::AppRoot, root)])
+                self.redirect_action(target, &[(OptionName::AppRoot, root)])
             }
             [Directive::Return { status, text }] if !selector.yields || matching.kind == PathType::Prefix => {
                 // The redirect to a path with a slash takes nothing below it.
@@ -239,32 +251,32 @@ impl<'a> Reader<'a> {
                 let filter = filters::redirect(*status, text).filter(|_| target.filters.nginx.is_none());
                 filter.map_or_else(
                     || {
-                        self.reply(
+                        self.redirect_action(
                             target,
                             &[(OptionName::Redirect, json!(text)), (OptionName::RedirectCode, json!(status))],
                         )
                     },
-                    |filter| Action { filters: vec![filter], ..self.reply(target, &[]) },
+                    |filter| RuleAction { filters: vec![filter], ..self.redirect_action(target, &[]) },
                 )
             }
-            _ if *target == Target::new(&target.backend) => Action::default(),
-            _ => self.action(Settled::new(&self.outline.plain, Some(target)), &matching),
+            _ if *target == Target::new(&target.backend) => RuleAction::default(),
+            _ => self.action(ConvertedOptions::new(&self.outline.plain, Some(target)), &matching),
         };
-        let mut rule = Rule {
+        let mut rule = ConvertedRule {
             matches: matches::convert(&matching, false).unwrap_or_default(),
-            origin: Origin::Implicit,
+            origin: RuleOrigin::Implicit,
             action,
-            ..Rule::default()
+            ..ConvertedRule::default()
         };
         if selector.yields && matching.kind == PathType::Default {
-            rule.origin = Origin::NotFound;
+            rule.origin = RuleOrigin::NotFound;
             rule.action.is_grpc = false;
         }
         for_hosts(&[rule], &selector.hosts)
     }
 
     /// Returns the action of a route that only redirects. Few of its controller's defaults apply to it.
-    fn reply(&self, target: &Target, redirect: &[(OptionName, Value)]) -> Action {
+    fn redirect_action(&self, target: &Target, redirect: &[(OptionName, Value)]) -> RuleAction {
         let inherited = self.outline.inherited().map(|(_, options)| options);
         let hsts = target.filters.hsts.as_deref().or(self.installation.settings["hsts"].as_str());
         let wanted = [
@@ -280,7 +292,7 @@ impl<'a> Reader<'a> {
         }
         let fields =
             options.iter().filter_map(|(option, value)| self.table.field(option.as_str(), value, self.namespace));
-        Action { fields: fields.collect(), https_redirect: Some(false), ..Action::default() }
+        RuleAction { fields: fields.collect(), https_redirect: Some(false), ..RuleAction::default() }
     }
 
     /// Returns the reference to a Service. Unlike an Ingress, a route needs the number of its port.
@@ -288,7 +300,7 @@ impl<'a> Reader<'a> {
         let name = text(&service["name"]);
         let wanted = &service["port"];
         if name.is_empty() {
-            self.give_up(format!("the backend of {field}, which is not a Service"));
+            self.report_blocker(format!("the backend of {field}, which is not a Service"));
             return None;
         }
         let ports = self.service_ports(service);
@@ -300,7 +312,7 @@ impl<'a> Reader<'a> {
         let found = find("port", "number").or(find("name", "name")).or_else(by_target);
         let Some(port) = found.map(|port| &port["port"]).or(wanted.get("number")).and_then(Value::as_u64) else {
             let port = text(&wanted["name"]);
-            self.give_up(format!(
+            self.report_blocker(format!(
                 "the port {port} of Service {name}, whose number is unknown; add the Service to the input"
             ));
             return None;
@@ -321,13 +333,13 @@ impl<'a> Reader<'a> {
     }
 
     /// Reports a part that the routes lack.
-    fn lose(&mut self, part: String) {
+    fn report_unconverted(&mut self, part: String) {
         self.remarks.unconverted.insert(part);
     }
 
     /// Reports a part without which the Ingress must stay.
-    fn give_up(&mut self, part: String) {
+    fn report_blocker(&mut self, part: String) {
         self.is_convertible = false;
-        self.lose(part);
+        self.report_unconverted(part);
     }
 }

@@ -6,18 +6,18 @@ use haptic_model::{Finding, FindingCode, ObjectRef};
 
 use super::{
     backends,
-    difference::{Catalog, Difference},
+    difference::{BehaviourDifference, DifferenceCatalog},
     findings::{CLOSED, LESS_PROTECTED, is_rejection},
     hosts,
-    served::Served,
-    vocabulary::{Class, HAPROXYTECH, KeyReport},
+    served::ServedIngress,
+    vocabulary::{HAPROXYTECH, KeyReport, SupportClass},
 };
 
 /// Each list is ordered by harm.
 pub(crate) struct Analysis {
     /// The differences that apply to every Ingress of a controller.
-    pub(crate) general: Vec<Difference>,
-    pub(crate) by_ingress: BTreeMap<ObjectRef, Vec<Difference>>,
+    pub(crate) general: Vec<BehaviourDifference>,
+    pub(crate) by_ingress: BTreeMap<ObjectRef, Vec<BehaviourDifference>>,
 }
 
 /// Parts of the warnings about things that the controllers treat in the same way.
@@ -35,11 +35,11 @@ const SAME_RESULT: [&str; 7] = [
 
 impl Analysis {
     /// Adds the differences that have a reason to `findings`.
-    pub(crate) fn new(all: &[Served<'_>], settings: &[KeyReport], findings: &mut Vec<Finding>) -> Self {
-        let catalog = Catalog::new();
+    pub(crate) fn new(all: &[ServedIngress<'_>], settings: &[KeyReport], findings: &mut Vec<Finding>) -> Self {
+        let catalog = DifferenceCatalog::new();
         let by_object: BTreeMap<_, _> =
             all.iter().map(|served| (Some(served.ingress.object.reference()), served)).collect();
-        let mut by_ingress: BTreeMap<_, Vec<Difference>> = BTreeMap::new();
+        let mut by_ingress: BTreeMap<_, Vec<BehaviourDifference>> = BTreeMap::new();
         for finding in findings.iter() {
             if let Some(served) = by_object.get(&finding.object).filter(|served| changes_a_response(finding, served)) {
                 let difference = to_difference(finding, served, &catalog);
@@ -68,17 +68,17 @@ impl Analysis {
     }
 }
 
-fn general(all: &[Served<'_>], settings: &[KeyReport], catalog: &Catalog) -> Vec<Difference> {
-    let mut general: Vec<Difference> = Vec::new();
+fn general(all: &[ServedIngress<'_>], settings: &[KeyReport], catalog: &DifferenceCatalog) -> Vec<BehaviourDifference> {
+    let mut general: Vec<BehaviourDifference> = Vec::new();
     let examples: BTreeMap<_, _> =
         all.iter().rev().map(|difference| ((difference.library, &difference.ingress.class), difference)).collect();
     for difference in examples.values().flat_map(|example| catalog.controller_differences(example)) {
         if !general.iter().any(|other| other.id == difference.id) {
-            general.push(Difference { reason: None, ..difference });
+            general.push(BehaviourDifference { reason: None, ..difference });
         }
     }
     for (setting, example) in
-        settings.iter().filter(|setting| setting.class == Class::Unsupported).zip(all.iter().take(1).cycle())
+        settings.iter().filter(|setting| setting.class == SupportClass::Unsupported).zip(all.iter().take(1).cycle())
     {
         let fields = [("key", &*setting.key), ("detail", setting.detail.as_deref().unwrap_or_default())];
         general.push(catalog.named("unsupported-setting", &example.target(), &fields));
@@ -88,7 +88,7 @@ fn general(all: &[Served<'_>], settings: &[KeyReport], catalog: &Catalog) -> Vec
 }
 
 /// Returns whether the controller does something else than a finding describes. An unknown finding counts as such.
-fn changes_a_response(finding: &Finding, served: &Served<'_>) -> bool {
+fn changes_a_response(finding: &Finding, served: &ServedIngress<'_>) -> bool {
     let has = |part: &str| finding.message.contains(part);
     if finding.code == FindingCode::RouteConflict {
         // The other two controllers also give a contested route or host to the older Ingress.
@@ -105,7 +105,7 @@ fn changes_a_response(finding: &Finding, served: &Served<'_>) -> bool {
     !is_same
 }
 
-fn to_difference(finding: &Finding, served: &Served<'_>, catalog: &Catalog) -> Difference {
+fn to_difference(finding: &Finding, served: &ServedIngress<'_>, catalog: &DifferenceCatalog) -> BehaviourDifference {
     let id = match finding.reason() {
         CLOSED => "closed",
         LESS_PROTECTED => "global-protection",
@@ -115,5 +115,5 @@ fn to_difference(finding: &Finding, served: &Served<'_>, catalog: &Catalog) -> D
         _ => "not-applied",
     };
     let difference = catalog.named(id, &served.target(), &[("message", &finding.message)]);
-    Difference { hint: finding.hint.clone(), reason: Some(finding.reason().to_owned()), ..difference }
+    BehaviourDifference { hint: finding.hint.clone(), reason: Some(finding.reason().to_owned()), ..difference }
 }

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{
-    difference::Catalog,
-    hosts::{Found, by_controller},
-    served::Served,
+    difference::DifferenceCatalog,
+    hosts::{IngressDifference, by_controller},
+    served::ServedIngress,
     vocabulary::{HAPROXY_INGRESS, HAPROXYTECH, NGINX},
 };
 
@@ -26,8 +26,8 @@ const HAPROXY_INGRESS_KEYS: &str = "backend-protocol secure-backends secure-crt-
     timeout-connect timeout-queue timeout-server timeout-tunnel health-check-uri service-upstream config-backend \
     config-backend-early config-backend-late";
 
-pub(crate) fn differences<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<Found<'a>> {
-    let mut by_port: BTreeMap<_, Vec<&Served<'_>>> = BTreeMap::new();
+pub(crate) fn differences<'a>(all: &'a [ServedIngress<'a>], catalog: &DifferenceCatalog) -> Vec<IngressDifference<'a>> {
+    let mut by_port: BTreeMap<_, Vec<&ServedIngress<'_>>> = BTreeMap::new();
     for served in all.iter().filter(|served| !served.is_on("standalone-backend") && !served.is_canary()) {
         for (_, path) in served.ingress.routes() {
             let port = (&served.ingress.object.namespace, service_name(path));
@@ -68,21 +68,21 @@ pub(crate) fn differences<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<F
 }
 
 /// Finds the paths that a canary covers only in ingress-nginx, because they have the Service port of its main path.
-fn paths_without_canary<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<Found<'a>> {
-    let place = |served: &Served<'_>, host: &str, path: &Value| {
+fn paths_without_canary<'a>(all: &'a [ServedIngress<'a>], catalog: &DifferenceCatalog) -> Vec<IngressDifference<'a>> {
+    let path_key = |served: &ServedIngress<'_>, host: &str, path: &Value| {
         (served.ingress.object.namespace.to_string(), host.to_owned(), path["path"].to_string())
     };
     let mut canaries = BTreeMap::new();
     for canary in all.iter().filter(|served| served.is_canary()) {
-        canaries.extend(canary.ingress.routes().map(|(host, path)| (place(canary, host, path), canary)));
+        canaries.extend(canary.ingress.routes().map(|(host, path)| (path_key(canary, host, path), canary)));
     }
     let mut canary_by_port = BTreeMap::new();
     let mut uncovered = Vec::new();
     for served in all.iter().filter(|served| served.library == NGINX && !served.is_canary()) {
         for (host, path) in served.ingress.routes() {
             let port = (&served.ingress.object.namespace, service_name(path));
-            match canaries.get(&place(served, host, path)) {
-                Some(canary) if canary.has_controller_of(served) => {
+            match canaries.get(&path_key(served, host, path)) {
+                Some(canary) if canary.has_same_controller(served) => {
                     canary_by_port.insert(port, *canary);
                 }
                 _ => uncovered.push((port, served, served.path_target(host, path))),
@@ -91,7 +91,7 @@ fn paths_without_canary<'a>(all: &'a [Served<'a>], catalog: &Catalog) -> Vec<Fou
     }
     let mut found = Vec::new();
     for (port, served, target) in uncovered {
-        if let Some(canary) = canary_by_port.get(&port).filter(|canary| canary.has_controller_of(served)) {
+        if let Some(canary) = canary_by_port.get(&port).filter(|canary| canary.has_same_controller(served)) {
             found.push((served, catalog.named("canary-of-service", &target, &[("other", &canary.name())])));
         }
     }

@@ -24,7 +24,7 @@ const CONFIG_MAP_SUFFIXES: [&str; 2] = ["ingress-nginx-controller", "nginx-ingre
 
 /// One installation of ingress-nginx. Either part may be unknown.
 #[derive(Default)]
-pub(crate) struct Controller {
+pub(crate) struct NginxInstallation {
     /// The Deployment or DaemonSet, as `KIND NAMESPACE/NAME`.
     pub(crate) workload: Option<String>,
     /// The ConfigMap that was read, as `NAMESPACE/NAME`.
@@ -37,9 +37,9 @@ pub(crate) struct Controller {
     minor_version: Option<u32>,
 }
 
-// === impl Controller ===
+// === impl NginxInstallation ===
 
-impl Controller {
+impl NginxInstallation {
     /// Finds the installation that uses `config_map`, or else the one that serves `classes`.
     pub(crate) fn find(input: &MigrationInput, classes: &[String], config_map: Option<&str>) -> anyhow::Result<Self> {
         let workloads = input.objects_by_kind("Deployment").chain(input.objects_by_kind("DaemonSet"));

@@ -4,7 +4,7 @@ mod classes;
 mod cluster;
 mod document;
 mod effects;
-mod surroundings;
+mod supporting_objects;
 mod unchecked;
 
 use std::{
@@ -20,21 +20,23 @@ use haptic_command::{
     offline,
     output::{self, OutputOption},
 };
-use haptic_convert::{Deletion, Existing, Fidelity, Ingress, Installation, ObjectName, Remarks, envoy};
+use haptic_convert::{
+    DeletionOrder, ExistingObject, Fidelity, InputIngress, ObjectName, Remarks, TargetInstallation, envoy,
+};
 use haptic_model::{Finding, FindingCode};
 use haptic_store::RawObject;
 use haptic_util::json::items;
 use serde_json::{Value, json};
 
-use self::{cluster::Simulation, document::Document, surroundings::Surroundings};
+use self::{cluster::Simulation, document::ConversionDocument, supporting_objects::SupportingObjects};
 use super::{
     findings::{CLOSED, LESS_PROTECTED, is_rejection},
-    ingress,
+    ingress::ParsedIngress,
     input::MigrationInput,
-    migration::{Current, Replacement},
-    object_source::{ObjectSource, Scope, namespaced_name},
+    migration::{Migration, ReplacementConfig},
+    object_source::{ObjectSource, ReadScope, namespaced_name},
     objects::{object_name, split_name},
-    render::{Preview, Rendering},
+    render::{PreviewRender, PreviewRenderer},
 };
 
 /// Write Gateway API objects and RoutePolicies for Ingresses, and show the requests that they handle differently.
@@ -81,7 +83,7 @@ const SETTINGS: [&str; 6] = [
 
 impl ConvertOptions {
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        let input = self.source.read(Scope::WithConfiguration)?;
+        let input = self.source.read(ReadScope::WithConfiguration)?;
         // An invalid file may have the Ingress that protects a path.
         if failure::has_errors(&input.findings) {
             return Err(UnusableInput(input.findings).into());
@@ -89,7 +91,7 @@ impl ConvertOptions {
         offline::print_findings(&input.findings);
         let custom: Vec<_> = input.custom().map(RawObject::value).collect();
         let (namespace, name) = split_name(&self.gateway).context("--gateway is not NAMESPACE/NAME")?;
-        let mut installation = Installation {
+        let mut installation = TargetInstallation {
             gateway: ObjectName::new(namespace, name),
             gateway_class: self.gateway_class.clone(),
             settings: Value::Null,
@@ -99,15 +101,17 @@ impl ConvertOptions {
                 .collect(),
             existing: input.custom().map(existing).collect(),
             fidelity: if self.prefer_standard { Fidelity::PreferStandard } else { Fidelity::Exact },
-            deletion: if self.ordered { Deletion::AsNoted } else { Deletion::AnyOrder },
+            deletion: if self.ordered { DeletionOrder::AsNoted } else { DeletionOrder::AnyOrder },
         };
         let advise = |kind: &str, spec: &Value| Purpose::from_spec(kind, spec).advice();
-        let mut document =
-            Document { converted: envoy::convert(&custom, &installation, advise), ..Document::default() };
+        let mut document = ConversionDocument {
+            converted: envoy::convert(&custom, &installation, advise),
+            ..ConversionDocument::default()
+        };
         if input.objects_by_kind("Ingress").next().is_some() {
-            let mut current = self.source.select(&input)?;
-            if !current.selection.ingresses.is_empty() {
-                self.convert(&mut current, &mut installation, &mut document)?;
+            let mut migration = self.source.select(&input)?;
+            if !migration.selection.ingresses.is_empty() {
+                self.convert(&mut migration, &mut installation, &mut document)?;
             }
         }
         anyhow::ensure!(
@@ -121,12 +125,12 @@ impl ConvertOptions {
 
     fn convert(
         &self,
-        current: &mut Current<'_>,
-        installation: &mut Installation,
-        document: &mut Document,
+        migration: &mut Migration<'_>,
+        installation: &mut TargetInstallation,
+        document: &mut ConversionDocument,
     ) -> anyhow::Result<()> {
-        let selected = classes::select(current, &self.source.classes, document)?;
-        let (mut preview, mut context, more_findings) = configuration(current, document)?;
+        let selected = classes::select(migration, &self.source.classes, document)?;
+        let (mut preview, mut context, more_findings) = configuration(migration, document)?;
         let mut shared = items(&context["shared_gateways"]).to_vec();
         if !shared.contains(&json!(self.gateway)) {
             let note =
@@ -135,13 +139,13 @@ impl ConvertOptions {
             shared.push(json!(self.gateway));
         }
         context["shared_gateways"] = shared.into();
-        let input = current.input;
-        let served = &current.selection.ingresses;
+        let input = migration.input;
+        let served = &migration.selection.ingresses;
         // The simulation has all policies, because the output may replace some.
         preview.policies.clear();
         preview.placeholders.cover_partial_input();
-        let surroundings = Surroundings::new(input, served, installation, &mut context);
-        let mut simulation = Simulation::new(preview, context, &surroundings, input, served, installation)?;
+        let supporting_objects = SupportingObjects::new(input, served, installation, &mut context);
+        let mut simulation = Simulation::new(preview, context, &supporting_objects, input, served, installation)?;
         let before = simulation.before();
         installation.settings =
             SETTINGS.into_iter().map(|name| (name, before.prepared.renderer.setting(name))).collect();
@@ -149,7 +153,7 @@ impl ConvertOptions {
         for finding in before.findings.iter().chain(&more_findings) {
             findings.entry(finding.object.clone()).or_default().push(finding);
         }
-        let read = |ingress: &ingress::Ingress| {
+        let read = |ingress: &ParsedIngress| {
             let own = findings.get(&Some(ingress.object.reference())).map_or(&[][..], Vec::as_slice);
             read_ingress(ingress, &selected, before, own)
         };
@@ -157,7 +161,7 @@ impl ConvertOptions {
         let conversion = haptic_convert::convert(ingresses, installation, &mut simulation)?;
         document.unchecked.extend(unchecked::kinds(input));
         document.unchecked.extend(unchecked::objects("Secrets", simulation.missing_secrets()));
-        document.unchecked.extend(unchecked::objects("Services", &surroundings.missing_services));
+        document.unchecked.extend(unchecked::objects("Services", &supporting_objects.missing_services));
         document.notes.extend(simulation.plugin_failures);
         document.requests = conversion.requests;
         document.converted.splice(..0, conversion.converted);
@@ -166,17 +170,20 @@ impl ConvertOptions {
 }
 
 /// Returns the configuration that serves the Ingresses, its settings, and the findings that no render has.
-fn configuration(current: &mut Current<'_>, document: &mut Document) -> anyhow::Result<(Preview, Value, Vec<Finding>)> {
-    let MigrationInput { configuration, .. } = current.input;
+fn configuration(
+    migration: &mut Migration<'_>,
+    document: &mut ConversionDocument,
+) -> anyhow::Result<(PreviewRenderer, Value, Vec<Finding>)> {
+    let MigrationInput { configuration, .. } = migration.input;
     let Some(config) = configuration.configs.first() else {
-        let Replacement { preview, settings, mut findings, vocabularies, .. } = current.replace()?;
+        let ReplacementConfig { preview, settings, mut findings, vocabularies, .. } = migration.derive_config()?;
         vocabularies.check()?;
         findings.retain(|finding| finding.reason() == LESS_PROTECTED);
         let note = "These objects need the chart values that `haptic migrate` prints for the same input.";
         document.notes.push(note.to_owned());
         let is_unread = match vocabularies.nginx_prefix() {
-            Some(_) => current.controller.config_map.is_none(),
-            None => current.installations.is_empty(),
+            Some(_) => migration.controller.config_map.is_none(),
+            None => migration.installations.is_empty(),
         };
         if is_unread {
             let part = "the settings, because the ConfigMap of the controller was not read, and neither was an HAProxyTemplateConfig";
@@ -190,20 +197,21 @@ fn configuration(current: &mut Current<'_>, document: &mut Document) -> anyhow::
     {
         document.unchecked.push("the HAProxy rules of your own templates; review those for Ingresses".to_owned());
     }
-    let preview = Preview::new(current.input, &current.selection, configuration.clone(), offline::plugin_loader()?)?;
-    Ok((preview, spec["extraContext"].take(), current.gateways.findings(&current.selection.ingresses)))
+    let preview =
+        PreviewRenderer::new(migration.input, &migration.selection, configuration.clone(), offline::plugin_loader()?)?;
+    Ok((preview, spec["extraContext"].take(), migration.gateways.findings(&migration.selection.ingresses)))
 }
 
-fn existing(object: &RawObject) -> Existing {
-    Existing { kind: object.kind.to_string(), name: object_name(object), manifest: object.value() }
+fn existing(object: &RawObject) -> ExistingObject {
+    ExistingObject { kind: object.kind.to_string(), name: object_name(object), manifest: object.value() }
 }
 
 fn read_ingress(
-    ingress: &ingress::Ingress,
+    ingress: &ParsedIngress,
     selected: &BTreeSet<ObjectName>,
-    before: &Rendering,
+    before: &PreviewRender,
     findings: &[&Finding],
-) -> anyhow::Result<Ingress> {
+) -> anyhow::Result<InputIngress> {
     let name = object_name(&ingress.object);
     let file = before.rendered.files.get(format!("general/outline_{}_{}", name.namespace, name.name).as_str());
     let outline = file.map(|file| serde_json::from_slice(&file.content)).transpose()?;
@@ -222,7 +230,7 @@ fn read_ingress(
     }
     let mut hosts = ingress.hosts();
     hosts.extend(hosts.is_empty().then_some(""));
-    Ok(Ingress {
+    Ok(InputIngress {
         is_selected: selected.contains(&name),
         name,
         is_namespace_implied: ingress.object.is_namespace_implied,

@@ -9,7 +9,7 @@ use haptic_util::json::{items, text};
 use serde_json::Value;
 
 use super::{
-    extensions::{Extension, MIDDLEWARE},
+    extensions::{ExtensionFilter, MIDDLEWARE},
     objects::object,
 };
 
@@ -64,7 +64,7 @@ impl CustomResources {
                 for object in values.iter().filter_map(object) {
                     if gateway_api::has_parents(&object) {
                         extensions.extend(
-                            Extension::foreign(&object)
+                            ExtensionFilter::foreign(&object)
                                 .into_iter()
                                 .map(|extension| (extension.group, extension.object.kind)),
                         );

@@ -8,16 +8,16 @@ use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
 use super::{
     findings::{LESS_PROTECTED, finding},
-    ingress::Ingress,
+    ingress::ParsedIngress,
     input::table,
-    served::{Served, Target},
+    served::{ExampleUrl, ServedIngress},
 };
 
 /// A request, with its result before and after the migration.
 #[derive(Clone, Serialize)]
-pub(crate) struct Difference {
+pub(crate) struct BehaviourDifference {
     pub(crate) id: String,
-    pub(crate) harm: Harm,
+    pub(crate) harm: Impact,
     /// The method, the URL and the circumstances.
     pub(crate) request: String,
     pub(crate) old: String,
@@ -35,7 +35,7 @@ pub(crate) struct Difference {
 /// The effect of a difference, from worst to least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Harm {
+pub(crate) enum Impact {
     /// A request that was denied passes.
     Exposure,
     /// A request that succeeded fails, or reaches another Service.
@@ -47,19 +47,19 @@ pub(crate) enum Harm {
 }
 
 /// The known differences.
-pub(crate) struct Catalog(Vec<Row>);
+pub(crate) struct DifferenceCatalog(Vec<DifferenceRow>);
 
 /// A row of the table. `difference/table.yaml` describes the fields.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Row {
+struct DifferenceRow {
     id: String,
     #[serde(default)]
     libraries: Vec<String>,
     when: Option<BTreeMap<String, Condition>>,
     #[serde(default)]
     unless: BTreeMap<String, Condition>,
-    harm: Harm,
+    harm: Impact,
     request: String,
     old: String,
     new: String,
@@ -70,40 +70,41 @@ struct Row {
 /// A regular expression for a trimmed value, which ignores case.
 struct Condition(Regex);
 
-// === impl Catalog ===
+// === impl DifferenceCatalog ===
 
-impl Catalog {
+impl DifferenceCatalog {
     pub(crate) fn new() -> Self {
         Self(table(include_str!("difference/table.yaml")))
     }
 
     /// Returns the differences that the Ingress's own annotations cause.
-    pub(crate) fn ingress_differences(&self, served: &Served<'_>) -> Vec<Difference> {
+    pub(crate) fn ingress_differences(&self, served: &ServedIngress<'_>) -> Vec<BehaviourDifference> {
         self.matching(served, |name| served.get(name), |name| served.own(name).is_some())
             .filter(|difference| !difference.keys.is_empty())
             .collect()
     }
 
     /// Returns the differences that the controller's settings and defaults cause, with `example` for the URLs.
-    pub(crate) fn controller_differences(&self, example: &Served<'_>) -> Vec<Difference> {
+    pub(crate) fn controller_differences(&self, example: &ServedIngress<'_>) -> Vec<BehaviourDifference> {
         let global = |name: &str| example.global(name.trim_start_matches("global:"));
         self.matching(example, global, |name| global(name).is_some()).collect()
     }
 
     /// Returns a difference that depends on several objects. `fields` fill the placeholders of its texts.
-    pub(crate) fn named(&self, id: &str, target: &Target, fields: &[(&str, &str)]) -> Difference {
+    pub(crate) fn named(&self, id: &str, target: &ExampleUrl, fields: &[(&str, &str)]) -> BehaviourDifference {
         let row = self.0.iter().find(|row| row.id == id && row.when.is_none()).expect("the table has the row");
         row.describe(target, fields)
     }
 
     fn matching<'a>(
         &self,
-        served: &Served<'_>,
+        served: &ServedIngress<'_>,
         value: impl Fn(&str) -> Option<&'a str>,
         is_cause: impl Fn(&str) -> bool,
-    ) -> impl Iterator<Item = Difference> {
-        let applies =
-            |row: &&Row| row.libraries.is_empty() || row.libraries.iter().any(|library| library == served.library);
+    ) -> impl Iterator<Item = BehaviourDifference> {
+        let applies = |row: &&DifferenceRow| {
+            row.libraries.is_empty() || row.libraries.iter().any(|library| library == served.library)
+        };
         self.0.iter().filter(applies).filter_map(move |row| {
             let text = |names: &str| names.split('|').find_map(&value).unwrap_or_default();
             let holds = |(names, condition): (&String, &Condition)| condition.0.is_match(text(names));
@@ -113,22 +114,22 @@ impl Catalog {
             }
             let names = when.keys().flat_map(|names| names.split('|')).filter(|name| is_cause(name));
             let keys = names.map(|name| name.rsplit(':').next().unwrap_or(name).to_owned()).collect();
-            Some(Difference { keys, ..row.describe(&served.target(), &[]) })
+            Some(BehaviourDifference { keys, ..row.describe(&served.target(), &[]) })
         })
     }
 }
 
-// === impl Row ===
+// === impl DifferenceRow ===
 
-impl Row {
-    fn describe(&self, target: &Target, fields: &[(&str, &str)]) -> Difference {
+impl DifferenceRow {
+    fn describe(&self, target: &ExampleUrl, fields: &[(&str, &str)]) -> BehaviourDifference {
         let url = target.url();
-        let Target { host, path, .. } = target;
+        let ExampleUrl { host, path, .. } = target;
         let fill = |text: &String| {
             let own = [("url", &*url), ("host", &**host), ("path", &**path)];
             own.iter().chain(fields).fold(text.clone(), |text, (name, field)| text.replace(&format!("<{name}>"), field))
         };
-        Difference {
+        BehaviourDifference {
             id: self.id.clone(),
             harm: self.harm,
             request: fill(&self.request),
@@ -141,11 +142,11 @@ impl Row {
     }
 }
 
-// === impl Difference ===
+// === impl BehaviourDifference ===
 
-impl Difference {
+impl BehaviourDifference {
     /// Returns the same as a finding, if its row has a reason. Losing a protection is an error.
-    pub(crate) fn finding(&self, ingress: &Ingress) -> Option<Finding> {
+    pub(crate) fn finding(&self, ingress: &ParsedIngress) -> Option<Finding> {
         let reason = self.reason.as_deref()?;
         let severity = if reason == LESS_PROTECTED { Severity::Error } else { Severity::Warning };
         let message = format!("{}. Before: {}. With haptic: {}", self.request, self.old, self.new);
@@ -153,9 +154,9 @@ impl Difference {
     }
 }
 
-// === impl Harm ===
+// === impl Impact ===
 
-impl Harm {
+impl Impact {
     pub(crate) fn label(self) -> &'static str {
         match self {
             Self::Exposure => "exposure",
@@ -184,7 +185,7 @@ mod tests {
     /// Without a row, an Ingress with such a key would get the verdict `works`.
     #[test]
     fn every_approximated_key_has_a_row() {
-        let catalog = Catalog::new();
+        let catalog = DifferenceCatalog::new();
         for library in ["ingress-nginx", "haproxytech", "haproxy-ingress"] {
             let rows = catalog.0.iter().filter(|row| row.libraries.iter().any(|known| known == library));
             let names = rows.flat_map(|row| row.when.iter().flatten()).flat_map(|(names, _)| names.split(['|', ':']));
@@ -199,7 +200,7 @@ mod tests {
 
     #[test]
     fn every_row_names_a_request() {
-        for row in Catalog::new().0 {
+        for row in DifferenceCatalog::new().0 {
             let method = row.request.split(' ').next().unwrap_or_default();
             assert!(["GET", "POST", "OPTIONS"].contains(&method) && row.request.contains('<'), "{}", row.id);
         }

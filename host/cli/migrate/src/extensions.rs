@@ -7,7 +7,7 @@ use haptic_util::json::{items, text};
 use serde_json::Value;
 
 /// An `ExtensionRef` filter.
-pub(crate) struct Extension {
+pub(crate) struct ExtensionFilter {
     /// The path of the filter within its route.
     pub(crate) field: String,
     pub(crate) group: String,
@@ -16,9 +16,9 @@ pub(crate) struct Extension {
 
 pub(crate) const MIDDLEWARE: &str = "Middleware";
 
-// === impl Extension ===
+// === impl ExtensionFilter ===
 
-impl Extension {
+impl ExtensionFilter {
     /// Returns the filters of a route that name another kind than RoutePolicy.
     pub(crate) fn foreign(route: &RawObject) -> Vec<Self> {
         let mut found = Vec::new();

@@ -3,7 +3,7 @@
 use haptic_model::{Finding, FindingCode, Severity};
 
 use super::{
-    ingress::Ingress,
+    ingress::ParsedIngress,
     objects::{is_name_character, split_name},
 };
 
@@ -34,7 +34,7 @@ pub(crate) fn is_rejection(finding: &Finding) -> bool {
 }
 
 /// Creates a finding that only this command reports.
-pub(crate) fn finding(ingress: &Ingress, severity: Severity, reason: &str, message: String) -> Finding {
+pub(crate) fn finding(ingress: &ParsedIngress, severity: Severity, reason: &str, message: String) -> Finding {
     let finding = Finding::warning(FindingCode::TemplateWarning, message).about(Some(ingress.object.reference()));
     Finding { severity, reason: Some(reason.into()), ..finding }
 }

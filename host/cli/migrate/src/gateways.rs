@@ -14,14 +14,14 @@ use haptic_store::RawObject;
 use haptic_util::json::text;
 
 use super::{
-    extensions::{Extension, MIDDLEWARE},
+    extensions::{ExtensionFilter, MIDDLEWARE},
     findings::{LESS_PROTECTED, finding},
-    ingress::Ingress,
+    ingress::ParsedIngress,
     input::MigrationInput,
 };
 
 /// The selected GatewayClasses, Gateways, ListenerSets and routes.
-pub(crate) struct Gateways<'a> {
+pub(crate) struct GatewaySelection<'a> {
     input: &'a MigrationInput,
     objects: Vec<&'a RawObject>,
     /// The names of the selected classes that have a Gateway.
@@ -30,9 +30,9 @@ pub(crate) struct Gateways<'a> {
 
 const MIDDLEWARES_ANNOTATION: &str = "traefik.ingress.kubernetes.io/router.middlewares";
 
-// === impl Gateways ===
+// === impl GatewaySelection ===
 
-impl<'a> Gateways<'a> {
+impl<'a> GatewaySelection<'a> {
     /// Selects the Gateways of the `wanted` classes with their routes, or all if there are none.
     pub(crate) fn select(input: &'a MigrationInput, wanted: &[String]) -> Self {
         let is_wanted = |class: &str| wanted.is_empty() || wanted.iter().any(|name| name == class);
@@ -80,7 +80,7 @@ impl<'a> Gateways<'a> {
     /// Returns the findings about policies and routes, and about each Ingress that a policy names.
     ///
     /// A policy on a Service leaves the verdicts alone, because ingress controllers do not apply it either.
-    pub(crate) fn findings(&self, ingresses: &[Ingress]) -> Vec<Finding> {
+    pub(crate) fn findings(&self, ingresses: &[ParsedIngress]) -> Vec<Finding> {
         let by_reference: BTreeMap<_, _> =
             ingresses.iter().map(|ingress| (ingress.object.reference(), ingress)).collect();
         let served = self.objects.iter().copied().chain(by_reference.values().map(|ingress| &*ingress.object));
@@ -97,7 +97,7 @@ impl<'a> Gateways<'a> {
     }
 
     /// Reports the Middlewares that Ingresses name. One that was not read may restrict access.
-    fn middleware_findings(&self, ingresses: &[Ingress]) -> Vec<Finding> {
+    fn middleware_findings(&self, ingresses: &[ParsedIngress]) -> Vec<Finding> {
         let middlewares =
             self.input.custom().filter(|object| &*object.kind == MIDDLEWARE && object.group().starts_with("traefik."));
         let known: BTreeMap<_, _> = middlewares
@@ -121,7 +121,7 @@ impl<'a> Gateways<'a> {
             self.input.custom().map(|object| ((object.group(), object.reference()), object)).collect();
         let mut findings = Vec::new();
         for route in &self.objects {
-            for Extension { field, group, object } in Extension::foreign(route) {
+            for ExtensionFilter { field, group, object } in ExtensionFilter::foreign(route) {
                 let message = format!(
                     "{field} names {object} of {group}, which haptic does not support, so its requests get 500"
                 );
@@ -139,7 +139,7 @@ impl<'a> Gateways<'a> {
     }
 }
 
-fn ignored(ingress: &Ingress, subject: &str, purpose: &Purpose) -> Finding {
+fn ignored(ingress: &ParsedIngress, subject: &str, purpose: &Purpose) -> Finding {
     let (severity, reason) =
         if purpose.may_restrict { (Severity::Error, LESS_PROTECTED) } else { (Severity::Warning, "IgnoredPolicy") };
     finding(ingress, severity, reason, format!("haptic ignores {subject}")).hint(purpose.advice())

@@ -16,17 +16,17 @@ use super::{
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Product {
+pub(crate) enum HaproxyProduct {
     Haproxytech,
     HaproxyIngress,
 }
 
 /// The installations of both controllers.
-pub(crate) struct Installations(Vec<Installation>);
+pub(crate) struct HaproxyInstallations(Vec<HaproxyInstallation>);
 
 /// The keys that a controller applies to every Ingress of one class.
-pub(crate) struct Globals {
-    pub(crate) product: Product,
+pub(crate) struct ClassSettings {
+    pub(crate) product: HaproxyProduct,
     /// The Deployment or DaemonSet, as `KIND NAMESPACE/NAME`.
     pub(crate) workload: Option<String>,
     /// The controller's ConfigMap as `NAMESPACE/NAME`, if it was read.
@@ -43,17 +43,17 @@ pub(crate) struct GlobalKey {
     pub(crate) config_map: String,
 }
 
-struct Installation {
-    product: Product,
+struct HaproxyInstallation {
+    product: HaproxyProduct,
     namespace: String,
     workload: Option<String>,
     config_map: Option<String>,
     flags: BTreeMap<String, String>,
 }
 
-// === impl Product ===
+// === impl HaproxyProduct ===
 
-impl Product {
+impl HaproxyProduct {
     const ALL: [Self; 2] = [Self::Haproxytech, Self::HaproxyIngress];
 
     pub(crate) fn library(self) -> &'static str {
@@ -86,18 +86,18 @@ impl Product {
     }
 }
 
-// === impl Installations ===
+// === impl HaproxyInstallations ===
 
-impl Installations {
+impl HaproxyInstallations {
     /// Finds the installations by their images, or else by the names of their ConfigMaps. If `config_map` belongs to
     /// one of the products, it replaces that product's other installations.
     pub(crate) fn find(input: &MigrationInput, classes: &[String], config_map: Option<&str>) -> Self {
         let workloads = input.objects_by_kind("Deployment").chain(input.objects_by_kind("DaemonSet"));
-        let mut found: Vec<_> = workloads.filter_map(|workload| Installation::from_workload(workload)).collect();
+        let mut found: Vec<_> = workloads.filter_map(|workload| HaproxyInstallation::from_workload(workload)).collect();
         let with_workload: Vec<_> = found.iter().map(|installation| installation.product).collect();
         for object in input.objects_by_kind("ConfigMap") {
-            let product = Product::from_name(&object.name).filter(|product| !with_workload.contains(product));
-            found.extend(product.map(|product| Installation::from_config_map(product, object)));
+            let product = HaproxyProduct::from_name(&object.name).filter(|product| !with_workload.contains(product));
+            found.extend(product.map(|product| HaproxyInstallation::from_config_map(product, object)));
         }
         let Some(object) =
             input.objects_by_kind("ConfigMap").find(|object| Some(&*qualified_name(object)) == config_map)
@@ -107,12 +107,12 @@ impl Installations {
         let selected = input
             .objects_by_kind("IngressClass")
             .filter(|class| classes.is_empty() || classes.contains(&class.name.to_string()));
-        let mut products: Vec<_> = selected.map(|class| Product::from_class(&class.value())).collect();
+        let mut products: Vec<_> = selected.map(|class| HaproxyProduct::from_class(&class.value())).collect();
         products.dedup();
         let known = found.iter().position(|installation| installation.config_map.as_deref() == config_map);
         let chosen = match (known, products.as_slice()) {
             (Some(index), _) => found.swap_remove(index),
-            (None, [Some(product)]) => Installation::from_config_map(*product, object),
+            (None, [Some(product)]) => HaproxyInstallation::from_config_map(*product, object),
             (None, _) => return Self(found),
         };
         found.retain(|other| other.product != chosen.product);
@@ -129,13 +129,13 @@ impl Installations {
     }
 
     /// Returns the global keys for the Ingresses of a class, or `None` if neither controller serves them.
-    pub(crate) fn globals(&self, input: &MigrationInput, name: Option<&str>) -> anyhow::Result<Option<Globals>> {
+    pub(crate) fn globals(&self, input: &MigrationInput, name: Option<&str>) -> anyhow::Result<Option<ClassSettings>> {
         let mut classes = input.objects_by_kind("IngressClass").map(|class| class.value());
         let class = classes.find(|class| match name {
             Some(name) => class["metadata"]["name"] == name,
             None => class["metadata"]["annotations"][DEFAULT_CLASS_ANNOTATION] == "true",
         });
-        let product = class.as_ref().and_then(Product::from_class);
+        let product = class.as_ref().and_then(HaproxyProduct::from_class);
         let mut serving: Vec<_> = self.0.iter().filter(|candidate| candidate.serves(name, class.as_ref())).collect();
         // A flag can also be set through the environment, so any installation of the product may serve the class.
         if serving.is_empty() {
@@ -155,10 +155,16 @@ impl Installations {
         let Some(product) = installation.map(|found| found.product).or(product) else { return Ok(None) };
         let workload = installation.and_then(|found| found.workload.clone());
         let flags = installation.map(|found| found.flags.clone()).unwrap_or_default();
-        let mut globals =
-            Globals { product, workload, config_map: None, keys: BTreeMap::new(), flags, unread_parameters: None };
+        let mut globals = ClassSettings {
+            product,
+            workload,
+            config_map: None,
+            keys: BTreeMap::new(),
+            flags,
+            unread_parameters: None,
+        };
         globals.config_map = names.pop().filter(|name| globals.add(input, name)).map(str::to_owned);
-        if let Some(class) = class.filter(|_| product == Product::HaproxyIngress) {
+        if let Some(class) = class.filter(|_| product == HaproxyProduct::HaproxyIngress) {
             globals.add_parameters(
                 input,
                 &class["spec"]["parameters"],
@@ -169,9 +175,9 @@ impl Installations {
     }
 }
 
-// === impl Globals ===
+// === impl ClassSettings ===
 
-impl Globals {
+impl ClassSettings {
     /// Lays a ConfigMap over the keys. Returns whether it was found.
     fn add(&mut self, input: &MigrationInput, config_map: &str) -> bool {
         let Some(data) = input.config_map(config_map) else { return false };
@@ -194,15 +200,15 @@ impl Globals {
     }
 }
 
-// === impl Installation ===
+// === impl HaproxyInstallation ===
 
-impl Installation {
+impl HaproxyInstallation {
     fn from_workload(workload: &RawObject) -> Option<Self> {
         let value = workload.value();
         let (product, container) =
             items(&value["spec"]["template"]["spec"]["containers"]).iter().find_map(|container| {
                 let name = container["image"].as_str()?.split('@').next()?.rsplit('/').next()?.split(':').next()?;
-                Some((Product::from_name(name)?, container))
+                Some((HaproxyProduct::from_name(name)?, container))
             })?;
         let flags = flags(container, &workload.namespace);
         Some(Self {
@@ -214,7 +220,7 @@ impl Installation {
         })
     }
 
-    fn from_config_map(product: Product, object: &RawObject) -> Self {
+    fn from_config_map(product: HaproxyProduct, object: &RawObject) -> Self {
         let namespace = object.namespace.to_string();
         let config_map = Some(qualified_name(object));
         Self { product, namespace, workload: None, config_map, flags: BTreeMap::new() }
@@ -224,11 +230,11 @@ impl Installation {
     fn serves(&self, name: Option<&str>, class: Option<&Value>) -> bool {
         let flag = |name: &str| self.flags.get(name).map(String::as_str);
         let (own_name, suffix, takes_classless) = match self.product {
-            Product::Haproxytech => {
+            HaproxyProduct::Haproxytech => {
                 let own = flag("--ingress.class");
                 (own, own, own.is_none() || flag("--empty-ingress-class") == Some("true"))
             }
-            Product::HaproxyIngress => {
+            HaproxyProduct::HaproxyIngress => {
                 let takes_classless = flag("--watch-ingress-without-class") == Some("true");
                 (flag("--ingress-class"), flag("--controller-class"), takes_classless)
             }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::objects::texts;
 
-pub(crate) struct Ingress {
+pub(crate) struct ParsedIngress {
     pub(crate) object: Arc<RawObject>,
     pub(crate) class: Option<String>,
     pub(crate) annotations: BTreeMap<String, String>,
@@ -19,9 +19,9 @@ pub(crate) struct Ingress {
     pub(crate) created: Option<String>,
 }
 
-// === impl Ingress ===
+// === impl ParsedIngress ===
 
-impl Ingress {
+impl ParsedIngress {
     /// Returns the host and the path object of every route. The host is empty if the rule has none.
     pub(crate) fn routes(&self) -> impl Iterator<Item = (&str, &Value)> {
         items(&self.spec["rules"]).iter().flat_map(|rule| {

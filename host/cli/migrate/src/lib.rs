@@ -12,6 +12,7 @@ mod extensions;
 mod findings;
 mod gateways;
 mod haproxy;
+mod haproxy_settings;
 mod hosts;
 mod ingress;
 mod input;
@@ -20,7 +21,6 @@ mod object_source;
 mod objects;
 mod pattern;
 mod placeholders;
-mod protection;
 mod render;
 mod report;
 mod selection;
@@ -38,8 +38,8 @@ use haptic_command::{
 };
 
 use self::{
-    migration::Current,
-    object_source::{ObjectSource, Scope},
+    migration::Migration,
+    object_source::{ObjectSource, ReadScope},
 };
 
 /// Report how haptic would serve the Ingresses of ingress-nginx or another controller, and print the chart values.
@@ -59,12 +59,12 @@ pub struct MigrateOptions {
     #[command(flatten)]
     source: ObjectSource,
     /// Output format
-    #[arg(long, short, value_enum, value_name = "FORMAT", default_value_t = Format::Text)]
-    output: Format,
+    #[arg(long, short, value_enum, value_name = "FORMAT", default_value_t = ReportFormat::Text)]
+    output: ReportFormat,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Format {
+enum ReportFormat {
     /// The report, followed by the chart values
     Text,
     /// The same as one JSON object
@@ -77,27 +77,27 @@ enum Format {
 
 impl MigrateOptions {
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        let input = self.source.read(Scope::Ingresses)?;
-        let report = self.source.select(&input).and_then(Current::analyse);
+        let input = self.source.read(ReadScope::Ingresses)?;
+        let report = self.source.select(&input).and_then(Migration::analyse);
         // What the analysis lacks is probably in the invalid file, so its error would mislead.
         let is_misleading = report.is_err() && failure::has_errors(&input.findings);
         // Values that lack a file may lack the global access control.
-        let is_unsafe =
-            matches!(self.output, Format::Values) && input.findings.iter().any(haptic_command::input::is_unopened);
+        let is_unsafe = matches!(self.output, ReportFormat::Values)
+            && input.findings.iter().any(haptic_command::input::is_unopened);
         if is_misleading || is_unsafe {
             return Err(UnusableInput(input.findings).into());
         }
         // The other formats include these findings.
-        if report.is_err() || matches!(self.output, Format::Values) {
+        if report.is_err() || matches!(self.output, ReportFormat::Values) {
             offline::print_findings(&input.findings);
         }
         let report = report?;
         output::print(&match self.output {
-            Format::Text => text::report(&report)?,
-            Format::Json => text::json(&report)?,
-            Format::Values => text::values(&report)?,
+            ReportFormat::Text => text::report(&report)?,
+            ReportFormat::Json => text::json(&report)?,
+            ReportFormat::Values => text::values(&report)?,
         });
-        if !report.passes() && matches!(self.output, Format::Values) && !failure::has_errors(&input.findings) {
+        if !report.passes() && matches!(self.output, ReportFormat::Values) && !failure::has_errors(&input.findings) {
             output::print_error("error: something is unsupported or could not be checked; run with --output text");
         }
         Ok(failure::exit_code(&input.findings, report.passes()))

@@ -7,8 +7,8 @@ use haptic_command::output;
 use haptic_kubernetes::Access;
 
 use super::{
-    controller::Controller, gateways::Gateways, haproxy::Installations, input::MigrationInput, migration::Current,
-    objects::split_name, selection::Selection,
+    controller::NginxInstallation, gateways::GatewaySelection, haproxy::HaproxyInstallations, input::MigrationInput,
+    migration::Migration, objects::split_name, selection::IngressSelection,
 };
 
 #[derive(Args, Debug)]
@@ -36,7 +36,7 @@ pub(crate) struct ObjectSource {
 
 /// What is read from a cluster.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Scope {
+pub(crate) enum ReadScope {
     Ingresses,
     /// Also the configuration of haptic.
     WithConfiguration,
@@ -47,7 +47,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_mins(1);
 // === impl ObjectSource ===
 
 impl ObjectSource {
-    pub(crate) fn read(&self, scope: Scope) -> anyhow::Result<MigrationInput> {
+    pub(crate) fn read(&self, scope: ReadScope) -> anyhow::Result<MigrationInput> {
         let _progress = output::progress("reading the objects");
         let Some(path) = self.kubeconfig.clone() else {
             return MigrationInput::from_dump(&[&self.paths[..], &self.resources].concat());
@@ -57,19 +57,19 @@ impl ObjectSource {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let mut input = runtime.block_on(MigrationInput::from_cluster(&access, CONNECT_TIMEOUT, namespace))?;
         runtime.block_on(input.list_custom(&access, CONNECT_TIMEOUT))?;
-        if scope == Scope::WithConfiguration {
+        if scope == ReadScope::WithConfiguration {
             runtime.block_on(input.list_configuration(&access, CONNECT_TIMEOUT))?;
         }
         Ok(input)
     }
 
-    pub(crate) fn select<'a>(&self, input: &'a MigrationInput) -> anyhow::Result<Current<'a>> {
-        let installations = Installations::find(input, &self.classes, self.configmap.as_deref());
+    pub(crate) fn select<'a>(&self, input: &'a MigrationInput) -> anyhow::Result<Migration<'a>> {
+        let installations = HaproxyInstallations::find(input, &self.classes, self.configmap.as_deref());
         let config_map = self.configmap.as_deref().filter(|name| !installations.has_config_map(name));
-        let controller = Controller::find(input, &self.classes, config_map)?;
-        let gateways = Gateways::select(input, &self.classes);
-        let selection = Selection::new(input, &self.classes, &controller, &gateways)?;
-        Ok(Current { input, installations, controller, gateways, selection })
+        let controller = NginxInstallation::find(input, &self.classes, config_map)?;
+        let gateways = GatewaySelection::select(input, &self.classes);
+        let selection = IngressSelection::new(input, &self.classes, &controller, &gateways)?;
+        Ok(Migration { input, installations, controller, gateways, selection })
     }
 }
 

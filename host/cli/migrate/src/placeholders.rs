@@ -71,7 +71,7 @@ impl Placeholders {
 
     /// Removes the findings about references that cannot be checked, and adds placeholders for them. Returns whether
     /// any is new, in which case another render is needed.
-    pub(crate) fn absorb(&mut self, findings: &mut Vec<Finding>) -> bool {
+    pub(crate) fn add_missing(&mut self, findings: &mut Vec<Finding>) -> bool {
         let closed: BTreeSet<_> = findings
             .iter()
             .filter(|finding| finding.reason() == CLOSED)

@@ -20,16 +20,16 @@ use serde_json::{Value, json};
 
 use super::{
     control_characters::printable,
-    ingress::Ingress,
+    ingress::ParsedIngress,
     input::MigrationInput,
     objects::{is_route_policy, object},
     placeholders::Placeholders,
-    selection::{DEFAULT_CLASS_ANNOTATION, Selection},
+    selection::{DEFAULT_CLASS_ANNOTATION, IngressSelection},
     vocabulary::Vocabularies,
 };
 
 /// Everything that a render needs, except for the settings and the Ingresses.
-pub(crate) struct Preview {
+pub(crate) struct PreviewRenderer {
     /// The HAProxyTemplateConfig, and the objects that it refers to.
     configuration: ConfigObjects,
     objects: Vec<Arc<RawObject>>,
@@ -39,7 +39,7 @@ pub(crate) struct Preview {
     pub(crate) loader: PluginLoader,
 }
 
-pub(crate) struct Rendering {
+pub(crate) struct PreviewRender {
     pub(crate) rendered: Rendered,
     pub(crate) loaded: Loaded,
     pub(crate) prepared: Prepared,
@@ -92,12 +92,12 @@ impl RenderCache {
     }
 }
 
-// === impl Preview ===
+// === impl PreviewRenderer ===
 
-impl Preview {
+impl PreviewRenderer {
     pub(crate) fn new(
         input: &MigrationInput,
-        selection: &Selection,
+        selection: &IngressSelection,
         configuration: ConfigObjects,
         loader: PluginLoader,
     ) -> anyhow::Result<Self> {
@@ -121,7 +121,7 @@ impl Preview {
     }
 
     /// Renders the objects with `context` as `extraContext`.
-    pub(crate) fn render(&mut self, context: &Value, objects: &[Arc<RawObject>]) -> anyhow::Result<Rendering> {
+    pub(crate) fn render(&mut self, context: &Value, objects: &[Arc<RawObject>]) -> anyhow::Result<PreviewRender> {
         let mut candidate = self.with_context(context).candidate().map_err(failed)?;
         // Only the cluster may be able to reach a module. Without it, the routes that select the plugin are closed.
         for named in &mut candidate.plugins {
@@ -135,7 +135,11 @@ impl Preview {
     }
 
     /// Renders other objects with the same settings. Only the units whose input has changed run again.
-    pub(crate) fn update(&mut self, earlier: Rendering, objects: &[Arc<RawObject>]) -> anyhow::Result<Rendering> {
+    pub(crate) fn update(
+        &mut self,
+        earlier: PreviewRender,
+        objects: &[Arc<RawObject>],
+    ) -> anyhow::Result<PreviewRender> {
         self.execute(earlier.loaded, earlier.prepared, earlier.cache, objects)
     }
 
@@ -146,7 +150,7 @@ impl Preview {
         mut prepared: Prepared,
         mut cache: RenderCache,
         given: &[Arc<RawObject>],
-    ) -> anyhow::Result<Rendering> {
+    ) -> anyhow::Result<PreviewRender> {
         let _progress = output::progress("rendering");
         loop {
             let objects = self.objects.iter().chain(&self.policies).chain(given).cloned();
@@ -157,8 +161,8 @@ impl Preview {
                 .execute(&snapshot, DYNAMIC_BACKENDS, Exclusions::default(), &mut cache.memo, offline::now())
                 .map_err(|error| failed(error.findings))?;
             let mut findings = offline::merged(output.findings, prepared.store.findings());
-            if !self.placeholders.absorb(&mut findings) {
-                return Ok(Rendering { rendered: output.rendered, loaded, prepared, findings, cache });
+            if !self.placeholders.add_missing(&mut findings) {
+                return Ok(PreviewRender { rendered: output.rendered, loaded, prepared, findings, cache });
             }
         }
     }
@@ -188,7 +192,10 @@ impl Preview {
 }
 
 /// Returns the RoutePolicies that the selected Ingresses may have, without the targets that the preview lacks.
-fn route_policies<'a>(input: &'a MigrationInput, selection: &'a Selection) -> impl Iterator<Item = Arc<RawObject>> {
+fn route_policies<'a>(
+    input: &'a MigrationInput,
+    selection: &'a IngressSelection,
+) -> impl Iterator<Item = Arc<RawObject>> {
     input.custom().filter(|object| is_route_policy(object)).filter_map(|policy| {
         let is_selected = |target: &&Value| {
             let mut ingresses = selection.ingresses.iter().map(|ingress| &ingress.object);
@@ -197,7 +204,7 @@ fn route_policies<'a>(input: &'a MigrationInput, selection: &'a Selection) -> im
         };
         let mut value = policy.value();
         let targets: Vec<_> = items(&value["spec"]["targetRefs"]).iter().filter(is_selected).cloned().collect();
-        let names_it = |ingress: &Ingress| {
+        let names_it = |ingress: &ParsedIngress| {
             let named = ingress.annotations.get("haptic.rs/route-policy").map_or("", String::as_str);
             ingress.object.namespace == policy.namespace && named.split(',').any(|name| *name.trim() == *policy.name)
         };

@@ -7,22 +7,22 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    controller::Controller,
-    difference::{Difference, Harm},
+    controller::NginxInstallation,
+    difference::{BehaviourDifference, Impact},
     findings::{CLOSED, finding_key, is_rejection},
-    ingress::Ingress,
+    ingress::ParsedIngress,
     input::MigrationInput,
-    selection::Selection,
-    vocabulary::{Class, KeyReport, Vocabularies, strip_key_prefix},
+    selection::IngressSelection,
+    vocabulary::{KeyReport, SupportClass, Vocabularies, strip_key_prefix},
 };
 
 /// The result of the command, and the layout of its JSON output.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Report {
-    pub(crate) summary: Summary,
+pub(crate) struct MigrationReport {
+    pub(crate) summary: MigrationSummary,
     /// The differences that apply to every Ingress, ordered by harm.
-    pub(crate) differences: Vec<Difference>,
+    pub(crate) differences: Vec<BehaviourDifference>,
     /// The Deployment or DaemonSet of the controller.
     pub(crate) controller: Option<String>,
     pub(crate) config_map: Option<String>,
@@ -44,7 +44,7 @@ pub(crate) struct IngressReport {
     /// Whether routes answer 403 because their access control cannot be enforced.
     pub(crate) closed: bool,
     /// Ordered by harm.
-    pub(crate) differences: Vec<Difference>,
+    pub(crate) differences: Vec<BehaviourDifference>,
     pub(crate) keys: Vec<KeyReport>,
     pub(crate) findings: Vec<FindingReport>,
 }
@@ -67,7 +67,7 @@ pub(crate) struct FindingReport {
 }
 
 #[derive(Serialize)]
-pub(crate) struct Summary {
+pub(crate) struct MigrationSummary {
     pub(crate) ingresses: usize,
     pub(crate) works: usize,
     pub(crate) differs: usize,
@@ -78,13 +78,13 @@ pub(crate) struct Summary {
     pub(crate) keys: usize,
     pub(crate) classes: Vec<ClassCount>,
     /// The differences of single Ingresses, ordered by harm.
-    pub(crate) differences: Vec<Affected>,
+    pub(crate) differences: Vec<AffectedIngresses>,
 }
 
 /// The Ingresses that have one kind of difference.
 #[derive(Serialize)]
-pub(crate) struct Affected {
-    pub(crate) harm: Harm,
+pub(crate) struct AffectedIngresses {
+    pub(crate) harm: Impact,
     pub(crate) id: String,
     /// As `NAMESPACE/NAME`.
     pub(crate) ingresses: Vec<String>,
@@ -92,7 +92,7 @@ pub(crate) struct Affected {
 
 #[derive(Serialize)]
 pub(crate) struct ClassCount {
-    pub(crate) class: Class,
+    pub(crate) class: SupportClass,
     /// The number of Ingresses whose worst key has this class.
     pub(crate) ingresses: usize,
     pub(crate) keys: usize,
@@ -101,14 +101,14 @@ pub(crate) struct ClassCount {
 /// The starts of the findings that only list the keys of the classes `no-effect`, `unknown` and `skipped`.
 const IGNORED_KEYS: [&str; 2] = ["annotations without effect:", "annotations of another ingress controller have no"];
 
-// === impl Report ===
+// === impl MigrationReport ===
 
-impl Report {
+impl MigrationReport {
     pub(crate) fn new(
-        controller: Controller,
+        controller: NginxInstallation,
         settings: Vec<KeyReport>,
         ingresses: Vec<IngressReport>,
-        differences: Vec<Difference>,
+        differences: Vec<BehaviourDifference>,
         findings: &[Finding],
         notes: Vec<String>,
         values: Value,
@@ -126,7 +126,7 @@ impl Report {
         Self {
             controller: controller.workload,
             config_map: controller.config_map,
-            summary: Summary::new(&ingresses),
+            summary: MigrationSummary::new(&ingresses),
             differences,
             ingresses,
             settings,
@@ -138,7 +138,7 @@ impl Report {
 
     pub(crate) fn passes(&self) -> bool {
         self.summary.unsupported == 0
-            && self.settings.iter().all(|setting| setting.class != Class::Unsupported)
+            && self.settings.iter().all(|setting| setting.class != SupportClass::Unsupported)
             && self.findings.iter().all(|finding| finding.severity != Severity::Error)
     }
 }
@@ -148,16 +148,16 @@ impl Report {
 impl IngressReport {
     /// Returns a report for each Ingress, and the findings that belong to none of them.
     pub(crate) fn all(
-        selection: &Selection,
+        selection: &IngressSelection,
         findings: Vec<Finding>,
-        mut differences: BTreeMap<ObjectRef, Vec<Difference>>,
+        mut differences: BTreeMap<ObjectRef, Vec<BehaviourDifference>>,
         vocabularies: &Vocabularies,
     ) -> (Vec<Self>, Vec<Finding>) {
         let mut by_object: BTreeMap<Option<ObjectRef>, Vec<Finding>> = BTreeMap::new();
         for finding in findings {
             by_object.entry(finding.object.clone()).or_default().push(finding);
         }
-        let report = |ingress: &Ingress| {
+        let report = |ingress: &ParsedIngress| {
             let findings = by_object.remove(&Some(ingress.object.reference())).unwrap_or_default();
             let differences = differences.remove(&ingress.object.reference()).unwrap_or_default();
             Self::new(ingress, findings, differences, vocabularies)
@@ -167,30 +167,30 @@ impl IngressReport {
     }
 
     fn new(
-        ingress: &Ingress,
+        ingress: &ParsedIngress,
         mut findings: Vec<Finding>,
-        differences: Vec<Difference>,
+        differences: Vec<BehaviourDifference>,
         vocabularies: &Vocabularies,
     ) -> Self {
         let annotations = &ingress.annotations;
         let mut keys: Vec<_> = annotations.keys().filter_map(|key| vocabularies.classify(key, annotations)).collect();
-        for key in keys.iter_mut().filter(|key| key.class != Class::Unsupported) {
+        for key in keys.iter_mut().filter(|key| key.class != SupportClass::Unsupported) {
             if findings.iter().any(|finding| finding_key(finding) == Some(&*key.key) && is_rejection(finding)) {
-                key.class = Class::Unsupported;
+                key.class = SupportClass::Unsupported;
                 key.detail = None;
             }
             let is_cause = differences
                 .iter()
                 .flat_map(|difference| &difference.keys)
                 .any(|name| name == strip_key_prefix(&key.key));
-            if key.class == Class::Approximated && !is_cause {
-                key.class = Class::Supported;
+            if key.class == SupportClass::Approximated && !is_cause {
+                key.class = SupportClass::Supported;
                 key.detail = None;
             }
         }
         findings.retain(|finding| !IGNORED_KEYS.iter().any(|start| finding.message.starts_with(start)));
 
-        let has_unsupported_key = keys.iter().any(|key| key.class == Class::Unsupported);
+        let has_unsupported_key = keys.iter().any(|key| key.class == SupportClass::Unsupported);
         let closed = findings.iter().any(|finding| finding.reason() == CLOSED);
         // ingress-nginx also gives a contested route to the older Ingress.
         let is_error = |finding: &Finding| is_rejection(finding) && finding.code != FindingCode::RouteConflict;
@@ -217,7 +217,7 @@ impl IngressReport {
 /// Returns notes about the objects that could not be read.
 pub(crate) fn missing_input(
     input: &MigrationInput,
-    controller: &Controller,
+    controller: &NginxInstallation,
     vocabularies: &Vocabularies,
 ) -> Vec<String> {
     let mut notes = Vec::new();
@@ -254,9 +254,9 @@ impl FindingReport {
     }
 }
 
-// === impl Summary ===
+// === impl MigrationSummary ===
 
-impl Summary {
+impl MigrationSummary {
     fn new(ingresses: &[IngressReport]) -> Self {
         let with = |verdict| ingresses.iter().filter(|ingress| ingress.verdict == verdict).count();
         let keys = || ingresses.iter().flat_map(|ingress| &ingress.keys).map(|key| key.class);
@@ -274,7 +274,8 @@ impl Summary {
                 affected.entry(kind).or_default().push(format!("{}/{}", ingress.namespace, ingress.name));
             }
         }
-        let affected = affected.into_iter().map(|((harm, id), ingresses)| Affected { harm, id: id.clone(), ingresses });
+        let affected =
+            affected.into_iter().map(|((harm, id), ingresses)| AffectedIngresses { harm, id: id.clone(), ingresses });
         Self {
             differences: affected.collect(),
             ingresses: ingresses.len(),
@@ -284,7 +285,7 @@ impl Summary {
             closed: ingresses.iter().filter(|ingress| ingress.closed).count(),
             annotated: worst().count(),
             keys: keys().count(),
-            classes: Class::ALL.into_iter().map(count).collect(),
+            classes: SupportClass::ALL.into_iter().map(count).collect(),
         }
     }
 }

@@ -7,18 +7,18 @@ use haptic_store::RawObject;
 use serde_json::{Value, json};
 
 use super::{
-    controller::{Controller, DEFAULT_CONTROLLER_CLASS},
-    gateways::Gateways,
-    ingress::Ingress,
+    controller::{DEFAULT_CONTROLLER_CLASS, NginxInstallation},
+    gateways::GatewaySelection,
+    ingress::ParsedIngress,
     input::MigrationInput,
     objects::is_name_character,
 };
 
-pub(crate) struct Selection {
+pub(crate) struct IngressSelection {
     /// Sorted by namespace and name.
-    pub(crate) ingresses: Vec<Ingress>,
+    pub(crate) ingresses: Vec<ParsedIngress>,
     /// The Ingresses of other classes that have the controller of a selected one. haptic serves them too.
-    pub(crate) also_served: Vec<Ingress>,
+    pub(crate) also_served: Vec<ParsedIngress>,
     /// The existing IngressClasses by name.
     classes: BTreeMap<String, IngressClass>,
 }
@@ -30,20 +30,20 @@ struct IngressClass {
 
 pub(crate) const DEFAULT_CLASS_ANNOTATION: &str = "ingressclass.kubernetes.io/is-default-class";
 
-// === impl Selection ===
+// === impl IngressSelection ===
 
-impl Selection {
+impl IngressSelection {
     /// Selects the Ingresses of the `wanted` classes, or all if there are none. The selection is empty only if
     /// `gateways` is not.
     pub(crate) fn new(
         input: &MigrationInput,
         wanted: &[String],
-        controller: &Controller,
-        gateways: &Gateways<'_>,
+        controller: &NginxInstallation,
+        gateways: &GatewaySelection<'_>,
     ) -> anyhow::Result<Self> {
         let classes =
             input.objects_by_kind("IngressClass").map(|object| (object.name.to_string(), IngressClass::read(object)));
-        let ingresses = input.objects_by_kind("Ingress").map(Ingress::read).collect();
+        let ingresses = input.objects_by_kind("Ingress").map(ParsedIngress::read).collect();
         let mut selection = Self { ingresses, also_served: Vec::new(), classes: classes.collect() };
         ensure!(
             !selection.ingresses.is_empty() || gateways.exist(),
@@ -62,7 +62,7 @@ impl Selection {
             let takes_classless = controller.switch("--watch-ingress-without-class") == Some(true)
                 || wanted.iter().any(|name| selection.classes.get(name).is_some_and(|class| class.is_default));
             let is_wanted =
-                |ingress: &Ingress| ingress.class.as_ref().map_or(takes_classless, |name| wanted.contains(name));
+                |ingress: &ParsedIngress| ingress.class.as_ref().map_or(takes_classless, |name| wanted.contains(name));
             let (selected, mut others): (Vec<_>, Vec<_>) = selection.ingresses.drain(..).partition(is_wanted);
             let controllers: Vec<_> = wanted.iter().filter_map(|name| selection.class_controller(Some(name))).collect();
             others.retain(|other| {
@@ -99,31 +99,31 @@ impl Selection {
     pub(crate) fn chart_values(
         &self,
         input: &MigrationInput,
-        controller: &Controller,
+        controller: &NginxInstallation,
         notes: &mut Vec<String>,
     ) -> Value {
         let count =
             |name: Option<&str>| self.ingresses.iter().filter(|ingress| ingress.class.as_deref() == name).count();
-        let controller_of = |name: &str| {
+        let find_controller = |name: &str| {
             self.classes.get(name).map_or(controller.controller_class(), |class| class.controller.as_str())
         };
         let default = self.classes.iter().find(|(_, class)| class.is_default).map(|(name, _)| name.as_str());
         let used = self.class_names();
-        let rank = |name: &&str| (controller_of(name) == controller.controller_class(), count(Some(*name)));
+        let rank = |name: &&str| (find_controller(name) == controller.controller_class(), count(Some(*name)));
         // The class annotation may hold text that no IngressClass can have as its name.
         let names = used.iter().copied().filter(|name| name.chars().all(is_name_character));
         let main = names.max_by_key(rank).or(default).unwrap_or(controller.class_name());
-        let is_served = |name: &str| self.classes.contains_key(name) && controller_of(name) == controller_of(main);
+        let is_served = |name: &str| self.classes.contains_key(name) && find_controller(name) == find_controller(main);
 
         let are_classes_known = !input.is_unread("IngressClass");
         let create = are_classes_known && !self.classes.contains_key(main);
-        let class = json!({ "create": create, "name": main, "controller": controller_of(main) });
+        let class = json!({ "create": create, "name": main, "controller": find_controller(main) });
         let (mut extra, others): (Vec<&str>, Vec<&str>) =
             used.iter().copied().filter(|name| *name != main).partition(|name| is_served(name));
         if !are_classes_known {
             notes.push(format!(
                 "IngressClasses were not read. The values assume that the IngressClass {main} exists, with the controller {}.",
-                controller_of(main)
+                find_controller(main)
             ));
         }
         if !others.is_empty() {
@@ -151,7 +151,7 @@ impl Selection {
     }
 
     /// Reports the Ingresses that only one of ingress-nginx and haptic serves, as far as the flags show that.
-    fn class_notes(&self, input: &MigrationInput, controller: &Controller, serves_default: bool) -> Vec<String> {
+    fn class_notes(&self, input: &MigrationInput, controller: &NginxInstallation, serves_default: bool) -> Vec<String> {
         if controller.workload.is_none() {
             return Vec::new();
         }
@@ -161,7 +161,7 @@ impl Selection {
             let class = value["metadata"]["annotations"]["kubernetes.io/ingress.class"].as_str();
             class.filter(|_| value["spec"]["ingressClassName"].is_null()).map(str::to_owned)
         };
-        let is_newly_served = |ingress: &&Ingress| match annotated_class(&ingress.object) {
+        let is_newly_served = |ingress: &&ParsedIngress| match annotated_class(&ingress.object) {
             Some(class) => {
                 class != controller.class_name()
                     && self.class_controller(Some(&class)) == Some(controller.controller_class())

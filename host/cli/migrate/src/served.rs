@@ -6,18 +6,18 @@ use haptic_util::json::items;
 use serde_json::Value;
 
 use super::{
-    controller::Controller,
-    ingress::Ingress,
+    controller::NginxInstallation,
+    haproxy_settings::HaproxySettings,
+    ingress::ParsedIngress,
     input::{MigrationInput, boolean},
     objects::{qualified_name, texts},
     pattern,
-    protection::Protection,
-    selection::Selection,
+    selection::IngressSelection,
     vocabulary::{NGINX, Vocabularies},
 };
 
-pub(crate) struct Served<'a> {
-    pub(crate) ingress: &'a Ingress,
+pub(crate) struct ServedIngress<'a> {
+    pub(crate) ingress: &'a ParsedIngress,
     /// The library for the controller.
     pub(crate) library: &'static str,
     /// The controller of the Ingress's class, or else the name of the class.
@@ -28,21 +28,21 @@ pub(crate) struct Served<'a> {
 }
 
 /// The URL of a request.
-pub(crate) struct Target {
+pub(crate) struct ExampleUrl {
     has_tls: bool,
     pub(crate) host: String,
     pub(crate) path: String,
 }
 
-// === impl Served ===
+// === impl ServedIngress ===
 
-impl<'a> Served<'a> {
+impl<'a> ServedIngress<'a> {
     /// Returns each Ingress once for every library that applies to it, oldest first.
     pub(crate) fn all(
         input: &MigrationInput,
-        selection: &'a Selection,
-        controller: &Controller,
-        protection: &Protection,
+        selection: &'a IngressSelection,
+        controller: &NginxInstallation,
+        haproxy_settings: &HaproxySettings,
         vocabularies: &'a Vocabularies,
     ) -> Vec<Self> {
         let services: BTreeMap<_, _> =
@@ -50,11 +50,11 @@ impl<'a> Served<'a> {
         let mut all = Vec::new();
         for ingress in &selection.ingresses {
             let class = ingress.class.as_deref();
-            let known = protection.find_library(ingress, selection, controller);
+            let known = haproxy_settings.find_library(ingress, selection, controller);
             for library in known.map_or_else(|| vocabularies.used_libraries(ingress), |library| vec![library]) {
                 let (globals, backends) = match library {
                     NGINX => (controller.effective_settings(), BTreeSet::new()),
-                    _ => (protection.ingress_texts(ingress), ingress.services().collect()),
+                    _ => (haproxy_settings.ingress_texts(ingress), ingress.services().collect()),
                 };
                 let found = backends.iter().filter_map(|name| services.get(name));
                 let services = found.map(|service| texts(&service.value()["metadata"]["annotations"])).collect();
@@ -112,11 +112,11 @@ impl<'a> Served<'a> {
         !items(&self.ingress.spec["tls"]).is_empty()
     }
 
-    pub(crate) fn has_controller_of(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_controller(&self, other: &Self) -> bool {
         self.library == other.library && self.controller.zip(other.controller).is_none_or(|(own, other)| own == other)
     }
 
-    pub(crate) fn has_namespace_of(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_namespace(&self, other: &Self) -> bool {
         self.ingress.object.namespace == other.ingress.object.namespace
     }
 
@@ -135,18 +135,18 @@ impl<'a> Served<'a> {
     }
 
     /// Returns a URL that the first route takes.
-    pub(crate) fn target(&self) -> Target {
+    pub(crate) fn target(&self) -> ExampleUrl {
         let first_host = self.ingress.spec["rules"][0]["host"].as_str().unwrap_or_default();
         let (host, path) = self.ingress.routes().next().unwrap_or((first_host, &Value::Null));
         self.path_target(host, path)
     }
 
     /// Returns a URL that a route takes.
-    pub(crate) fn path_target(&self, host: &str, path: &Value) -> Target {
+    pub(crate) fn path_target(&self, host: &str, path: &Value) -> ExampleUrl {
         let text = path_text(path);
         let path = if self.regex_key().is_some() { pattern::example(text) } else { text.to_owned() };
         let host = if host.is_empty() { "any.example".to_owned() } else { host.replace('*', "any") };
-        Target { has_tls: self.has_tls(), host, path }
+        ExampleUrl { has_tls: self.has_tls(), host, path }
     }
 
     fn fact(&self, name: &str) -> Option<&'static str> {
@@ -172,9 +172,9 @@ fn is_longer(send: Option<&str>, read: Option<&str>) -> bool {
     seconds(send) > seconds(read).or(Some(60))
 }
 
-// === impl Target ===
+// === impl ExampleUrl ===
 
-impl Target {
+impl ExampleUrl {
     pub(crate) fn url(&self) -> String {
         format!("{}://{}{}", if self.has_tls { "https" } else { "http" }, self.host, self.path)
     }

@@ -15,14 +15,14 @@ use haptic_util::json::items;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use self::{form::Form, shutdown::ShutdownValue};
+use self::{form::SettingForm, shutdown::ShutdownValue};
 use super::{
-    controller::Controller,
+    controller::NginxInstallation,
     findings::{NOT_PERMITTED, finding_key, is_rejection, referenced},
     input::{MigrationInput, boolean, table},
     objects::object,
-    selection::Selection,
-    vocabulary::{Class, KeyReport, Vocabularies},
+    selection::IngressSelection,
+    vocabulary::{KeyReport, SupportClass, Vocabularies},
 };
 
 /// The headers in which an authenticating proxy in front, such as oauth2-proxy, names the user.
@@ -53,23 +53,23 @@ struct DefaultAnnotation {
 }
 
 /// The rows for one kind of controller, and the schemas of the settings that they refer to.
-pub(crate) struct Table {
-    rows: Vec<Row>,
+pub(crate) struct SettingsTable {
+    rows: Vec<SettingRow>,
     schemas: Map<String, Value>,
 }
 
 /// A row of the table. `settings/table.yaml` describes the fields.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Row {
+struct SettingRow {
     keys: Vec<String>,
     #[serde(default)]
     settings: Vec<String>,
     annotation: Option<String>,
     #[serde(default)]
-    form: Form,
+    form: SettingForm,
     #[serde(default)]
-    class: Class,
+    class: SupportClass,
     note: Option<String>,
     #[serde(default)]
     same: Vec<String>,
@@ -78,8 +78,12 @@ struct Row {
 // === impl GlobalSettings ===
 
 impl GlobalSettings {
-    pub(crate) fn translate(input: &MigrationInput, controller: &Controller, vocabularies: &Vocabularies) -> Self {
-        let table = Table::nginx();
+    pub(crate) fn translate(
+        input: &MigrationInput,
+        controller: &NginxInstallation,
+        vocabularies: &Vocabularies,
+    ) -> Self {
+        let table = SettingsTable::nginx();
         let mut settings = Self {
             reports: Vec::new(),
             context: json!({}),
@@ -93,7 +97,7 @@ impl GlobalSettings {
         for (key, text) in keys {
             if !settings.add(&table, key, text, controller, input, vocabularies) {
                 let detail = "haptic does not know this setting.".to_owned();
-                settings.reports.push(KeyReport::new(key, Class::Unknown, Some(detail)));
+                settings.reports.push(KeyReport::new(key, SupportClass::Unknown, Some(detail)));
             }
         }
         settings.keep_identity_headers();
@@ -117,21 +121,21 @@ impl GlobalSettings {
     /// Translates and reports one key. Returns whether the table has it.
     pub(crate) fn add(
         &mut self,
-        table: &Table,
+        table: &SettingsTable,
         key: &str,
         text: &str,
-        controller: &Controller,
+        controller: &NginxInstallation,
         input: &MigrationInput,
         vocabularies: &Vocabularies,
     ) -> bool {
         let Some(row) = table.rows.iter().find(|row| row.has(key)) else { return false };
         let text = text.trim();
         let report = if text.is_empty() || row.is_same(text) {
-            KeyReport::new(key, Class::Supported, None)
+            KeyReport::new(key, SupportClass::Supported, None)
         } else {
             let value = row.form.convert(text, controller, input);
             let applied = value.and_then(|value| self.apply(row, key, value, &table.schemas, vocabularies));
-            applied.unwrap_or_else(|reason| KeyReport::new(key, Class::Unsupported, Some(reason)))
+            applied.unwrap_or_else(|reason| KeyReport::new(key, SupportClass::Unsupported, Some(reason)))
         };
         self.reports.push(report);
         true
@@ -140,7 +144,7 @@ impl GlobalSettings {
     /// Adds the default annotation `target` for the global key `source` of an HAProxy controller.
     pub(crate) fn add_default(&mut self, source: &str, target: String, text: &str, vocabularies: &Vocabularies) {
         let classed = vocabularies.classify(&target, &[(target.clone(), text.to_owned())].into());
-        let mut report = KeyReport::new(source, Class::Supported, None);
+        let mut report = KeyReport::new(source, SupportClass::Supported, None);
         if let Some(classed) = classed {
             report.class = classed.class;
             report.detail = classed.detail;
@@ -180,7 +184,7 @@ impl GlobalSettings {
             for report in
                 self.reports.iter_mut().filter(|report| !found.is_empty() && annotation.sources.contains(&report.key))
             {
-                report.class = Class::Unsupported;
+                report.class = SupportClass::Unsupported;
                 report.detail = Some(reasons.join("; "));
                 report.values.retain(|_| is_blocking || !is_invalid);
             }
@@ -195,8 +199,8 @@ impl GlobalSettings {
     /// Enables TLS passthrough if an Ingress uses it.
     pub(crate) fn allow_passthrough(
         &mut self,
-        selection: &Selection,
-        controller: &Controller,
+        selection: &IngressSelection,
+        controller: &NginxInstallation,
         vocabularies: &Vocabularies,
         notes: &mut Vec<String>,
     ) {
@@ -221,7 +225,7 @@ impl GlobalSettings {
     pub(crate) fn share_references(
         &mut self,
         findings: &[Finding],
-        controller: &Controller,
+        controller: &NginxInstallation,
         notes: &mut Vec<String>,
     ) -> bool {
         let mut is_changed = false;
@@ -285,7 +289,7 @@ impl GlobalSettings {
     /// Stores a converted value in the targets of its row. `Null` sets nothing.
     fn apply(
         &mut self,
-        row: &Row,
+        row: &SettingRow,
         key: &str,
         value: Value,
         schemas: &Map<String, Value>,
@@ -318,7 +322,7 @@ impl GlobalSettings {
                 report.class = classed.class;
                 report.detail = classed.detail;
             }
-            if matches!(report.class, Class::Supported | Class::Approximated) {
+            if matches!(report.class, SupportClass::Supported | SupportClass::Approximated) {
                 report.values.push(format!("default_annotations[{target}]"));
                 let empty = DefaultAnnotation { text: String::new(), sources: Vec::new() };
                 let annotation = self.annotations.entry(target).or_insert(empty);
@@ -334,9 +338,9 @@ impl GlobalSettings {
     }
 }
 
-// === impl Row ===
+// === impl SettingRow ===
 
-impl Row {
+impl SettingRow {
     fn has(&self, key: &str) -> bool {
         self.keys.iter().any(|pattern| match pattern.split_once('*') {
             Some((start, end)) => key.starts_with(start) && key.ends_with(end),
@@ -349,9 +353,9 @@ impl Row {
     }
 }
 
-// === impl Table ===
+// === impl SettingsTable ===
 
-impl Table {
+impl SettingsTable {
     pub(crate) fn haproxy() -> Self {
         Self::new(include_str!("settings/haproxy.yaml"))
     }
@@ -374,20 +378,20 @@ mod tests {
 
     #[test]
     fn every_key_of_the_table_has_one_reachable_row_with_existing_targets() {
-        [Table::nginx(), Table::haproxy()].into_iter().for_each(check);
+        [SettingsTable::nginx(), SettingsTable::haproxy()].into_iter().for_each(check);
     }
 
-    fn check(Table { rows: table, schemas }: Table) {
-        let keys_of = |library: &str, vocabulary: &str| {
+    fn check(SettingsTable { rows: table, schemas }: SettingsTable) {
+        let read_keys = |library: &str, vocabulary: &str| {
             let manifest = BundledLibrary::find(library).expect("the library is bundled").object().value();
             manifest["spec"]["extraContext"]["annotation_vocabularies"][vocabulary]["keys"].clone()
         };
-        let native = keys_of("annotations", "haptic");
-        let nginx = keys_of("ingress-nginx", "ingress-nginx");
+        let native = read_keys("annotations", "haptic");
+        let nginx = read_keys("ingress-nginx", "ingress-nginx");
         for (index, row) in table.iter().enumerate() {
             for key in &row.keys {
                 assert_eq!(table.iter().position(|other| other.has(key)), Some(index), "{key} is hidden");
-                assert!(row.class == Class::Supported || row.note.is_some(), "{key} has no note");
+                assert!(row.class == SupportClass::Supported || row.note.is_some(), "{key} has no note");
                 for path in &row.settings {
                     let exists = |name| schemas.contains_key(name) || name == "annotation_vocabularies";
                     assert!(path.split('.').next().is_some_and(exists), "{key}: {path}");

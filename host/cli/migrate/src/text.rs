@@ -4,15 +4,15 @@ use haptic_model::Severity;
 
 use super::{
     control_characters::printable,
-    difference::Difference,
-    report::{Affected, FindingReport, IngressReport, MigrationVerdict, Report, Summary},
-    vocabulary::{Class, KeyReport},
+    difference::BehaviourDifference,
+    report::{AffectedIngresses, FindingReport, IngressReport, MigrationReport, MigrationSummary, MigrationVerdict},
+    vocabulary::{KeyReport, SupportClass},
 };
 
 /// The number of Ingresses that a line of the summary names.
 const NAMED: usize = 3;
 
-pub(crate) fn report(report: &Report) -> anyhow::Result<String> {
+pub(crate) fn report(report: &MigrationReport) -> anyhow::Result<String> {
     let mut lines = summary(report);
     let mut ingresses: Vec<_> = report.ingresses.iter().collect();
     ingresses.sort_by_key(|ingress| {
@@ -34,8 +34,8 @@ pub(crate) fn report(report: &Report) -> anyhow::Result<String> {
 }
 
 /// Formats the chart values, below a comment that lists the settings that they lack.
-pub(crate) fn values(report: &Report) -> anyhow::Result<String> {
-    let unsupported = report.settings.iter().filter(|setting| setting.class == Class::Unsupported);
+pub(crate) fn values(report: &MigrationReport) -> anyhow::Result<String> {
+    let unsupported = report.settings.iter().filter(|setting| setting.class == SupportClass::Unsupported);
     let mut lines: Vec<_> = unsupported
         .map(|setting| format!("# Unsupported: {}. {}", setting.key, setting.detail.as_deref().unwrap_or_default()))
         .chain(report.notes.iter().map(|note| format!("# {note}")))
@@ -44,7 +44,7 @@ pub(crate) fn values(report: &Report) -> anyhow::Result<String> {
     Ok(joined(&lines))
 }
 
-pub(crate) fn json(report: &Report) -> anyhow::Result<String> {
+pub(crate) fn json(report: &MigrationReport) -> anyhow::Result<String> {
     // JSON allows some control characters in strings, and the serializer does not escape those.
     Ok(serde_json::to_string_pretty(report)?.lines().map(|line| printable(line) + "\n").collect())
 }
@@ -69,8 +69,9 @@ fn ingress(ingress: &IngressReport) -> Vec<String> {
     lines.extend(ingress.differences.iter().flat_map(difference).chain(ingress.keys.iter().flat_map(key)));
     // A warning that repeats a difference adds nothing, but an error explains the verdict.
     let is_new = |finding: &&FindingReport| {
-        let repeats =
-            |other: &Difference| finding.message.starts_with(&other.request) || other.new.ends_with(&finding.message);
+        let repeats = |other: &BehaviourDifference| {
+            finding.message.starts_with(&other.request) || other.new.ends_with(&finding.message)
+        };
         finding.severity == Severity::Error || !ingress.differences.iter().any(repeats)
     };
     lines.extend(ingress.findings.iter().filter(is_new).flat_map(finding));
@@ -78,8 +79,8 @@ fn ingress(ingress: &IngressReport) -> Vec<String> {
     lines
 }
 
-fn difference(difference: &Difference) -> Vec<String> {
-    let Difference { id, harm, request, old, new, hint, .. } = difference;
+fn difference(difference: &BehaviourDifference) -> Vec<String> {
+    let BehaviourDifference { id, harm, request, old, new, hint, .. } = difference;
     let details = [Some(format!("before: {old}")), Some(format!("haptic: {new}"))].into_iter();
     let details = details.chain([hint.as_ref().map(|hint| format!("next step: {hint}"))]).flatten();
     [format!("  {:<13} {id}: {request}", harm.label())]
@@ -105,7 +106,7 @@ fn continuation(text: &str) -> String {
     format!("{:18}{text}", "")
 }
 
-fn summary(report: &Report) -> Vec<String> {
+fn summary(report: &MigrationReport) -> Vec<String> {
     let summary = &report.summary;
     let mut lines = vec![format!("Summary of {} Ingresses", summary.ingresses)];
     for (label, count) in [("works", summary.works), ("differs", summary.differs), ("unsupported", summary.unsupported)]
@@ -115,7 +116,7 @@ fn summary(report: &Report) -> Vec<String> {
     lines.push(format!("    closed     {}", share(summary.closed, summary.ingresses)));
     lines.push(String::new());
     lines.extend(section("Differences by harm", summary.differences.iter().map(affected)));
-    let unsupported = report.settings.iter().filter(|setting| setting.class == Class::Unsupported);
+    let unsupported = report.settings.iter().filter(|setting| setting.class == SupportClass::Unsupported);
     lines.extend(section("Unsupported settings", unsupported.map(|setting| format!("  {}", setting.key))));
     lines.push(format!(
         "Differences that apply to every Ingress: {}, listed after the Ingresses.",
@@ -125,13 +126,13 @@ fn summary(report: &Report) -> Vec<String> {
     lines
 }
 
-fn affected(Affected { harm, id, ingresses }: &Affected) -> String {
+fn affected(AffectedIngresses { harm, id, ingresses }: &AffectedIngresses) -> String {
     let (named, others) = ingresses.split_at(ingresses.len().min(NAMED));
     let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
     format!("  {:<13} {id}: {}{more}", harm.label(), named.join(", "))
 }
 
-fn classes(summary: &Summary) -> Vec<String> {
+fn classes(summary: &MigrationSummary) -> Vec<String> {
     let mut lines = Vec::new();
     if summary.keys > 0 {
         lines.push(format!(

@@ -13,7 +13,10 @@ use route_options::Key;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{controller::Controller, ingress::Ingress, input::MigrationInput, objects::texts, selection::Selection};
+use super::{
+    controller::NginxInstallation, ingress::ParsedIngress, input::MigrationInput, objects::texts,
+    selection::IngressSelection,
+};
 
 /// The vocabularies that the objects need.
 pub(crate) struct Vocabularies {
@@ -26,7 +29,7 @@ pub(crate) struct Vocabularies {
 
 /// The plugin's result for one key.
 #[derive(Default, Deserialize)]
-struct Resolution {
+struct KeyResolution {
     rank: Option<i64>,
     winner: Option<String>,
 }
@@ -46,7 +49,7 @@ struct Vocabulary {
 /// The support for a key, from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Class {
+pub(crate) enum SupportClass {
     #[default]
     Supported,
     /// Another key of the Ingress takes precedence.
@@ -62,7 +65,7 @@ pub(crate) enum Class {
 #[derive(Clone, Serialize)]
 pub(crate) struct KeyReport {
     pub(crate) key: String,
-    pub(crate) class: Class,
+    pub(crate) class: SupportClass,
     /// The difference, or the reason for the class.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) detail: Option<String>,
@@ -88,8 +91,8 @@ impl Vocabularies {
     /// For the others, their keys decide.
     pub(crate) fn used_by(
         input: &MigrationInput,
-        selection: &Selection,
-        controller: &Controller,
+        selection: &IngressSelection,
+        controller: &NginxInstallation,
         known: &[Option<&str>],
         loader: &PluginLoader,
     ) -> Self {
@@ -102,7 +105,7 @@ impl Vocabularies {
                 .map(|(ingress, _)| ingress)
         };
         let mut keys: Vec<String> = unknown().flat_map(|ingress| ingress.annotations.keys().cloned()).collect();
-        let backends: BTreeSet<_> = unknown().flat_map(Ingress::services).collect();
+        let backends: BTreeSet<_> = unknown().flat_map(ParsedIngress::services).collect();
         let may_be_nginx = unknown().next().is_some() && (controller.is_found() || selection.has_nginx_class());
         for service in
             input.objects_by_kind("Service").filter(|service| backends.contains(&(&*service.namespace, &*service.name)))
@@ -145,7 +148,7 @@ impl Vocabularies {
     }
 
     /// Returns the libraries whose keys an Ingress has, or else the one whose defaults it gets.
-    pub(crate) fn used_libraries(&self, ingress: &Ingress) -> Vec<&'static str> {
+    pub(crate) fn used_libraries(&self, ingress: &ParsedIngress) -> Vec<&'static str> {
         let foreign = || self.used.iter().filter(|vocabulary| vocabulary.library != NATIVE);
         let is_used =
             |vocabulary: &&Vocabulary| ingress.annotations.keys().any(|key| strip(&vocabulary.prefixes, key).is_some());
@@ -188,23 +191,23 @@ impl Vocabularies {
         let prefixes = || self.used.iter().flat_map(|vocabulary| &vocabulary.prefixes);
         let resolution = self.resolve(&self.used, annotations).remove(key).unwrap_or_default();
         if let Some(winner) = &resolution.winner {
-            return report(Class::Skipped, &format!("{winner} applies instead."));
+            return report(SupportClass::Skipped, &format!("{winner} applies instead."));
         }
         let Some(entry) = self.row(key, &resolution) else {
             let domain = key.split_once('/')?.0;
             return if prefixes().any(|prefix| key.starts_with(prefix)) {
-                report(Class::Unknown, "The controller of this prefix does not know the key either.")
+                report(SupportClass::Unknown, "The controller of this prefix does not know the key either.")
             } else if CONTROLLER_DOMAINS.iter().any(|end| domain.ends_with(end)) {
-                report(Class::Unknown, "No loaded library reads this key.")
+                report(SupportClass::Unknown, "No loaded library reads this key.")
             } else {
                 None
             };
         };
         let text = annotations.get(key).map(|text| text.trim().to_lowercase()).unwrap_or_default();
-        match Class::from(entry.class) {
-            Class::Supported => Some(KeyReport::new(key, Class::Supported, None)),
-            Class::Unsupported if text.is_empty() || entry.harmless.contains(&text) => {
-                report(Class::NoEffect, "This value leaves the feature off.")
+        match SupportClass::from(entry.class) {
+            SupportClass::Supported => Some(KeyReport::new(key, SupportClass::Supported, None)),
+            SupportClass::Unsupported if text.is_empty() || entry.harmless.contains(&text) => {
+                report(SupportClass::NoEffect, "This value leaves the feature off.")
             }
             class => report(class, &without_links(entry.difference.as_ref().unwrap_or(&entry.text))),
         }
@@ -220,11 +223,15 @@ impl Vocabularies {
         self.row(key, &resolution.unwrap_or_default()).is_some_and(|entry| entry.access)
     }
 
-    fn row(&self, key: &str, resolution: &Resolution) -> Option<&Key> {
+    fn row(&self, key: &str, resolution: &KeyResolution) -> Option<&Key> {
         self.used.iter().find(|vocabulary| Some(vocabulary.rank) == resolution.rank)?.keys.get(strip_key_prefix(key))
     }
 
-    fn resolve(&self, tables: &[Vocabulary], annotations: &BTreeMap<String, String>) -> BTreeMap<String, Resolution> {
+    fn resolve(
+        &self,
+        tables: &[Vocabulary],
+        annotations: &BTreeMap<String, String>,
+    ) -> BTreeMap<String, KeyResolution> {
         let reduced = |Vocabulary { rank, prefixes, fallback_prefixes, keys, .. }: &Vocabulary| {
             let rows: BTreeMap<_, _> =
                 annotations.keys().filter_map(|key| keys.get_key_value(strip_key_prefix(key))).collect();
@@ -253,7 +260,7 @@ pub(crate) fn strip_key_prefix(key: &str) -> &str {
     key.rsplit('/').next().unwrap_or(key)
 }
 
-fn bundled(controller: &Controller) -> Vec<Vocabulary> {
+fn bundled(controller: &NginxInstallation) -> Vec<Vocabulary> {
     let mut all = Vec::new();
     for library in BUNDLED_LIBRARIES.iter().filter(|library| library.text().contains("annotation_vocabularies:")) {
         let manifest = library.object().value();
@@ -278,20 +285,20 @@ fn strip<'a>(prefixes: &[String], key: &'a str) -> Option<&'a str> {
 // === impl KeyReport ===
 
 impl KeyReport {
-    pub(crate) fn new(key: &str, class: Class, detail: Option<String>) -> Self {
+    pub(crate) fn new(key: &str, class: SupportClass, detail: Option<String>) -> Self {
         Self { key: key.to_owned(), class, detail, values: Vec::new() }
     }
 }
 
-// === impl Class ===
+// === impl SupportClass ===
 
-impl Class {
+impl SupportClass {
     /// The classes in the order of the summary.
     pub(crate) const ALL: [Self; 6] =
         [Self::Supported, Self::Approximated, Self::NoEffect, Self::Unknown, Self::Skipped, Self::Unsupported];
 }
 
-impl From<route_options::Class> for Class {
+impl From<route_options::Class> for SupportClass {
     fn from(class: route_options::Class) -> Self {
         match class {
             route_options::Class::Supported => Self::Supported,
@@ -302,7 +309,7 @@ impl From<route_options::Class> for Class {
     }
 }
 
-impl fmt::Display for Class {
+impl fmt::Display for SupportClass {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
             Self::Supported => "supported",

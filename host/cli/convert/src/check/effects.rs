@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 /// What a render does with a request.
-pub struct Effects {
+pub struct RequestEffects {
     /// The name that the library gives the route.
     pub route: String,
     /// The status of the proxy's own response. `None` if a backend gets the request.
@@ -18,7 +18,7 @@ pub struct Effects {
 
 /// A request whose decision differs.
 #[derive(Clone, Serialize)]
-pub struct Difference {
+pub struct RequestDifference {
     pub request: String,
     /// Each aspect with its two values.
     pub changes: Vec<String>,
@@ -29,7 +29,7 @@ const ACCESS_CONTROL: [&str; 4] = ["authentication", "checks", "credentials", "f
 const REQUEST_HEADER: &str = "request header ";
 const TIMEOUT: &str = "response timeout";
 
-impl Effects {
+impl RequestEffects {
     pub(super) fn changes(&self, after: &Self) -> Vec<String> {
         let aspects: BTreeSet<_> = self.details.keys().chain(after.details.keys()).collect();
         let change = |aspect: &String| {

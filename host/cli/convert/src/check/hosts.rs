@@ -2,20 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Source, objects::with_wildcards};
+use crate::{SourceIngress, objects::with_wildcards};
 
 /// The Ingresses by the names of their hosts and aliases. The empty name is that of rules without a host.
-pub(super) struct Hosts(BTreeMap<String, BTreeSet<usize>>);
+pub(super) struct HostIndex(BTreeMap<String, BTreeSet<usize>>);
 
 /// Returns the names whose rules can take the requests for a host, the most specific first.
 pub(super) fn covering(host: &str) -> impl Iterator<Item = String> {
     with_wildcards(host).chain([String::new()])
 }
 
-impl Hosts {
-    pub(super) fn new(sources: &[Source]) -> Self {
+impl HostIndex {
+    pub(super) fn new(sources: &[SourceIngress]) -> Self {
         let mut hosts: BTreeMap<String, BTreeSet<usize>> = BTreeMap::new();
-        for (index, Source { ingress, outline, .. }) in sources.iter().enumerate() {
+        for (index, SourceIngress { ingress, outline, .. }) in sources.iter().enumerate() {
             for host in outline.selectors().flat_map(|selector| &selector.hosts).chain(&ingress.hosts) {
                 hosts.entry(host.clone()).or_default().insert(index);
             }
@@ -23,12 +23,12 @@ impl Hosts {
         Self(hosts)
     }
 
-    pub(super) fn converted(&self, sources: &[Source], host: &str) -> Vec<usize> {
+    pub(super) fn converted(&self, sources: &[SourceIngress], host: &str) -> Vec<usize> {
         self.all(host).into_iter().filter(|index| sources[*index].is_converted).collect()
     }
 
     /// Returns the converted Ingresses of the most specific name that has any.
-    pub(super) fn closest_converted(&self, sources: &[Source], host: &str) -> Vec<usize> {
+    pub(super) fn closest_converted(&self, sources: &[SourceIngress], host: &str) -> Vec<usize> {
         let converted =
             |all: &BTreeSet<usize>| all.iter().copied().filter(|index| sources[*index].is_converted).collect();
         let mut by_name = covering(host).filter_map(|name| self.0.get(&name)).map(converted);
@@ -40,7 +40,7 @@ impl Hosts {
     }
 
     /// Returns whether an Ingress that is not converted has one of the hosts of another.
-    pub(super) fn has_staying_neighbour(&self, sources: &[Source], source: usize) -> bool {
+    pub(super) fn shares_host_with_kept_ingress(&self, sources: &[SourceIngress], source: usize) -> bool {
         let neighbours = sources[source].rules.iter().flat_map(|rule| self.all(&rule.host));
         neighbours.into_iter().any(|index| !sources[index].is_converted)
     }

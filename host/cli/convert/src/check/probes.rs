@@ -11,19 +11,19 @@ use route_options::OptionName;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::hosts::{Hosts, covering};
-use crate::{Existing, Installation, Source, api::PathMatch, options::Options};
+use super::hosts::{HostIndex, covering};
+use crate::{ExistingObject, SourceIngress, TargetInstallation, api::PathMatch, options::Options};
 
 /// The order of the random numbers that select a backend.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Draws {
-    AsIs,
+pub(super) enum RandomOrder {
+    Original,
     /// The low numbers select the canary of an Ingress, but the first backend of a rule.
-    Mirrored,
+    Reversed,
 }
 
 /// A path of an Ingress or of an existing route.
-struct Site<'a> {
+struct ProbedPath<'a> {
     hosts: Vec<String>,
     /// The first one matches, and others are at the boundary of the match.
     samples: Vec<String>,
@@ -56,13 +56,13 @@ const MAX_NETWORKS: usize = 4;
 const MEDIAN: u64 = 500;
 
 /// Returns the requests for the hosts of the selected Ingresses, with the paths of every object that has such a host.
-pub(super) fn all(sources: &[Source], installation: &Installation, hosts: &Hosts) -> Vec<Probe> {
+pub(super) fn all(sources: &[SourceIngress], installation: &TargetInstallation, hosts: &HostIndex) -> Vec<Probe> {
     let routes = installation.objects_by_kind("HTTPRoute").chain(installation.objects_by_kind("GRPCRoute"));
-    let sites: Vec<_> = sources.iter().flat_map(sites_of_ingress).chain(routes.flat_map(sites_of_route)).collect();
-    let mut by_name: BTreeMap<&str, Vec<&Site<'_>>> = BTreeMap::new();
-    for site in &sites {
-        for host in &site.hosts {
-            by_name.entry(host).or_default().push(site);
+    let probed_paths: Vec<_> = sources.iter().flat_map(ingress_paths).chain(routes.flat_map(route_paths)).collect();
+    let mut by_name: BTreeMap<&str, Vec<&ProbedPath<'_>>> = BTreeMap::new();
+    for probed in &probed_paths {
+        for host in &probed.hosts {
+            by_name.entry(host).or_default().push(probed);
         }
     }
     let mut probes = BTreeSet::new();
@@ -71,48 +71,49 @@ pub(super) fn all(sources: &[Source], installation: &Installation, hosts: &Hosts
             continue;
         }
         let own: Vec<_> = covering(&host).filter_map(|name| by_name.get(&*name)).flatten().collect();
-        let canaries: Vec<_> = own.iter().filter_map(|site| site.canary).collect();
-        for site in own {
-            site.add_probes(&host, &canaries, &mut probes);
+        let canaries: Vec<_> = own.iter().filter_map(|probed| probed.canary).collect();
+        for probed in own {
+            probed.add_probes(&host, &canaries, &mut probes);
         }
     }
     probes.into_iter().collect()
 }
 
-fn sites_of_ingress(Source { outline, .. }: &Source) -> Vec<Site<'_>> {
+fn ingress_paths(SourceIngress { outline, .. }: &SourceIngress) -> Vec<ProbedPath<'_>> {
     let paths =
         outline.plan.paths.iter().map(|path| (&path.route, outline.path_options(path), outline.path_target(path)));
     let implicit =
         outline.implicit_routes().iter().map(|route| (&route.selector, &outline.plain, Some(&route.targets[0])));
-    let mut sites = Vec::new();
+    let mut probed_paths = Vec::new();
     for (selector, options, target) in paths.chain(implicit) {
         let mut samples = samples(&selector.matching);
         if let Some(Target { policy, .. }) = target {
             samples.extend([&policy.server, &policy.location].into_iter().flat_map(location_samples));
         }
         let canary = target.and_then(|target| target.policy.canary.as_ref());
-        sites.push(Site { hosts: selector.hosts.clone(), samples, options: Some(options), canary });
+        probed_paths.push(ProbedPath { hosts: selector.hosts.clone(), samples, options: Some(options), canary });
     }
-    sites
+    probed_paths
 }
 
-fn sites_of_route(route: &Existing) -> Vec<Site<'_>> {
+fn route_paths(route: &ExistingObject) -> Vec<ProbedPath<'_>> {
     let mut hosts: Vec<_> = items(&route.spec()["hostnames"]).iter().map(|host| text(host).to_owned()).collect();
     if hosts.is_empty() {
         hosts.push(String::new());
     }
     let matches = items(&route.spec()["rules"]).iter().flat_map(|rule| items(&rule["matches"]));
-    let site = |matching: &Value| {
-        let of_method = || format!("/{}/{}", text(&matching["method"]["service"]), text(&matching["method"]["method"]));
+    let probed = |matching: &Value| {
+        let method_path =
+            || format!("/{}/{}", text(&matching["method"]["service"]), text(&matching["method"]["method"]));
         let (kind, path) = match PathMatch::deserialize(&matching["path"]) {
             Ok(PathMatch::RegularExpression(pattern)) => (PathType::Regex, pattern),
-            _ if matching["method"].is_object() => (PathType::Prefix, of_method()),
+            _ if matching["method"].is_object() => (PathType::Prefix, method_path()),
             _ => (PathType::Prefix, text(&matching["path"]["value"]).to_owned()),
         };
         let samples = samples(&Match { kind, path, ..Match::default() });
-        Site { hosts: hosts.clone(), samples, options: None, canary: None }
+        ProbedPath { hosts: hosts.clone(), samples, options: None, canary: None }
     };
-    matches.chain([&Value::Null]).map(site).collect()
+    matches.chain([&Value::Null]).map(probed).collect()
 }
 
 /// Returns paths for the locations of an nginx snippet.
@@ -148,9 +149,9 @@ fn networks(options: &Options, list: OptionName) -> impl Iterator<Item = String>
     networks.filter_map(|network| text(network).split('/').next().map(str::to_owned))
 }
 
-// === impl Site ===
+// === impl ProbedPath ===
 
-impl Site<'_> {
+impl ProbedPath<'_> {
     /// `canaries` has those of the whole host, because a header match can win over the pattern of another path.
     fn add_probes(&self, host: &str, canaries: &[&Canary], probes: &mut BTreeSet<Probe>) {
         let no_options = Options::default();
@@ -260,8 +261,8 @@ impl Probe {
     }
 
     /// Returns the input of the filter `haptic_explain_effects`.
-    pub(super) fn input(&self, draws: Draws, socket: Option<&str>) -> Value {
-        let draw = if draws == Draws::AsIs { self.draw } else { 999 - self.draw };
+    pub(super) fn input(&self, order: RandomOrder, socket: Option<&str>) -> Value {
+        let draw = if order == RandomOrder::Original { self.draw } else { 999 - self.draw };
         json!({
             "request": {
                 "method": self.method, "isHttps": self.is_https, "authority": self.host, "host": self.host,

@@ -9,7 +9,7 @@ const MAX_EXHAUSTIVE: usize = 5;
 /// The size up to which each Ingress is checked as the first and as the last to be deleted.
 const MAX_SINGLED_OUT: usize = 15;
 
-pub(super) struct Groups {
+pub(super) struct DeletionGroups {
     /// The position of each Ingress's group.
     positions: BTreeMap<usize, usize>,
     /// The members of each group, and the deleted ones in each of its stages.
@@ -17,7 +17,7 @@ pub(super) struct Groups {
 }
 
 /// Joins the sets of Ingresses that overlap.
-pub(super) fn groups(sets: impl Iterator<Item = Vec<usize>>) -> Groups {
+pub(super) fn groups(sets: impl Iterator<Item = Vec<usize>>) -> DeletionGroups {
     let mut joined: Vec<BTreeSet<usize>> = Vec::new();
     for set in sets.collect::<BTreeSet<_>>() {
         let mut group = BTreeSet::from_iter(set.clone());
@@ -30,7 +30,7 @@ pub(super) fn groups(sets: impl Iterator<Item = Vec<usize>>) -> Groups {
         let stages = stages(&members);
         (members, stages)
     };
-    Groups { positions: positions.collect(), groups: joined.iter().map(with_stages).collect() }
+    DeletionGroups { positions: positions.collect(), groups: joined.iter().map(with_stages).collect() }
 }
 
 /// Returns the empty set, and then proper subsets.
@@ -55,8 +55,8 @@ fn stages(members: &[usize]) -> Vec<Vec<usize>> {
     stages
 }
 
-impl Groups {
-    pub(super) fn find_root(&self, member: usize) -> usize {
+impl DeletionGroups {
+    pub(super) fn find_group(&self, member: usize) -> usize {
         self.positions[&member]
     }
 
@@ -99,8 +99,8 @@ mod tests {
     #[test]
     fn a_chain_of_common_hosts_is_one_group() {
         let groups = groups([vec![0, 1], vec![2, 3], vec![1, 2], vec![4, 5]].into_iter());
-        assert_eq!(groups.find_root(0), groups.find_root(3));
-        assert_ne!(groups.find_root(0), groups.find_root(4));
+        assert_eq!(groups.find_group(0), groups.find_group(3));
+        assert_ne!(groups.find_group(0), groups.find_group(4));
         assert_eq!(groups.stage_count(), 15);
     }
 }

@@ -4,12 +4,12 @@ use haptic_util::json::{items, text};
 use route_model::regex;
 use serde_json::{Value, json};
 
-use super::Reader;
+use super::PolicyConverter;
 
 /// The algorithms of public keys. Envoy accepts each one for which the key set has a key.
 const ALGORITHMS: [&str; 9] = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"];
 
-impl Reader<'_> {
+impl PolicyConverter<'_> {
     pub(super) fn read_security(&mut self) {
         self.read_cors();
         self.read_addresses();

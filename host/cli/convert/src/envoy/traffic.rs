@@ -4,9 +4,9 @@ use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 use values::Multiples;
 
-use super::Reader;
+use super::PolicyConverter;
 
-impl Reader<'_> {
+impl PolicyConverter<'_> {
     pub(super) fn read_traffic(&mut self) {
         self.copy(
             "timeout",

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use route_options::OptionName;
 
-use crate::{ObjectName, Source, metadata, objects::with_wildcards};
+use crate::{ObjectName, SourceIngress, metadata, objects::with_wildcards};
 
-pub(super) struct Certificates<'a> {
-    sources: &'a [Source],
+pub(super) struct CertificateIndex<'a> {
+    sources: &'a [SourceIngress],
     /// The Ingresses that list a name, with their Secrets. The oldest comes first.
     listings: BTreeMap<&'a str, Vec<(usize, ObjectName)>>,
     /// The aliases and redirecting names, each with the host whose certificate it needs.
     aliases: BTreeMap<&'a str, &'a str>,
 }
 
-pub(super) struct Found {
+pub(super) struct HostCertificate {
     /// The name under which a listener can request the certificate.
     pub(super) name: String,
     pub(super) source: usize,
@@ -22,8 +22,8 @@ pub(super) struct Found {
 }
 
 /// Reports the hosts that a certificate may serve by its own names. The converter does not read certificates.
-pub(super) fn report_unlisted_hosts(source: &mut Source, has_listener: impl Fn(&str) -> bool) {
-    let Source { ingress, outline, rules, attempt, .. } = source;
+pub(super) fn report_unlisted_hosts(source: &mut SourceIngress, has_listener: impl Fn(&str) -> bool) {
+    let SourceIngress { ingress, outline, rules, attempt_remarks, .. } = source;
     // An issuer puts only the listed hosts into a certificate.
     let is_issued = metadata::has_issuer(ingress) || metadata::has_default_issuer(ingress);
     let is_nginx = outline.plain.has(OptionName::LikeNginx) && !is_issued;
@@ -32,17 +32,17 @@ pub(super) fn report_unlisted_hosts(source: &mut Source, has_listener: impl Fn(&
         return;
     };
     for host in rules.iter().map(|rule| &rule.host).filter(|host| !has_listener(host)) {
-        attempt.unconverted.insert(format!(
+        attempt_remarks.unconverted.insert(format!(
             "the certificate for {host}, which spec.tls does not list; add a listener if Secret {} is valid for it",
             certificate.secret().name
         ));
     }
 }
 
-impl<'a> Certificates<'a> {
-    pub(super) fn new(sources: &'a [Source]) -> Self {
+impl<'a> CertificateIndex<'a> {
+    pub(super) fn new(sources: &'a [SourceIngress]) -> Self {
         let mut all = Self { sources, listings: BTreeMap::new(), aliases: BTreeMap::new() };
-        for (index, Source { outline, .. }) in sources.iter().enumerate() {
+        for (index, SourceIngress { outline, .. }) in sources.iter().enumerate() {
             for certificate in &outline.certificates {
                 for host in &certificate.hosts {
                     all.listings.entry(host).or_default().push((index, certificate.secret()));
@@ -56,15 +56,15 @@ impl<'a> Certificates<'a> {
     }
 
     /// Returns the certificate for a host of the Ingress `user`.
-    pub(super) fn find(&self, host: &str, user: usize) -> Option<Found> {
-        let of_original = || {
+    pub(super) fn find(&self, host: &str, user: usize) -> Option<HostCertificate> {
+        let from_aliased_host = || {
             let found = self.find_listed(self.aliases.get(host)?, user)?;
-            Some(Found { name: host.to_owned(), ..found })
+            Some(HostCertificate { name: host.to_owned(), ..found })
         };
-        self.find_listed(host, user).or_else(of_original)
+        self.find_listed(host, user).or_else(from_aliased_host)
     }
 
-    fn find_listed(&self, host: &str, user: usize) -> Option<Found> {
+    fn find_listed(&self, host: &str, user: usize) -> Option<HostCertificate> {
         // The wildcard of a certificate stands for one label.
         let (name, listings) = with_wildcards(host).take(2).find_map(|name| self.listings.get_key_value(&*name))?;
         let namespace = &self.sources[user].ingress.name.namespace;
@@ -76,6 +76,6 @@ impl<'a> Certificates<'a> {
             other == secret && metadata::has_issuer(&self.sources[*source].ingress)
         };
         let source = listings.iter().find(requests).map_or(*first, |(source, _)| *source);
-        Some(Found { name: (*name).to_owned(), source, secret: secret.clone() })
+        Some(HostCertificate { name: (*name).to_owned(), source, secret: secret.clone() })
     }
 }

@@ -6,28 +6,28 @@ use route_options::{Effect, OptionName, field_name};
 use serde_json::json;
 
 use crate::{
-    Installation, ObjectName, Output, Source,
+    GeneratedObjects, ObjectName, SourceIngress, TargetInstallation,
     api::Filter,
-    metadata::{self, Carrier},
-    objects::{Names, Originals, POLICY_KIND, PolicyFields, manifest},
-    rules::{Origin, Rule},
+    metadata::{self, MetadataTarget},
+    objects::{NameAllocator, OriginalObjects, POLICY_KIND, PolicyFields, manifest},
+    rules::{ConvertedRule, RuleOrigin},
 };
 
 /// The policies of each namespace. Ingresses with the same options share one.
-pub(super) struct Policies<'a> {
-    sources: &'a [Source],
-    by_namespace: BTreeMap<&'a str, Vec<Policy>>,
+pub(super) struct PolicyBuilder<'a> {
+    sources: &'a [SourceIngress],
+    by_namespace: BTreeMap<&'a str, Vec<PlannedPolicy>>,
 }
 
-struct Policy {
+struct PlannedPolicy {
     name: ObjectName,
     fields: PolicyFields,
     /// The first one gets the object.
     users: BTreeSet<usize>,
 }
 
-impl<'a> Policies<'a> {
-    pub(super) fn new(sources: &'a [Source]) -> Self {
+impl<'a> PolicyBuilder<'a> {
+    pub(super) fn new(sources: &'a [SourceIngress]) -> Self {
         Self { sources, by_namespace: BTreeMap::new() }
     }
 
@@ -38,28 +38,28 @@ impl<'a> Policies<'a> {
     pub(super) fn attach(
         &mut self,
         source: usize,
-        https_redirect: impl Fn(&Rule) -> Option<bool>,
-        names: &mut Names,
-    ) -> Vec<Rule> {
-        let Source { rules, outline, .. } = &self.sources[source];
+        https_redirect: impl Fn(&ConvertedRule) -> Option<bool>,
+        names: &mut NameAllocator,
+    ) -> Vec<ConvertedRule> {
+        let SourceIngress { rules, outline, .. } = &self.sources[source];
         let mut rules = rules.clone();
         for rule in &mut rules {
             let redirect = https_redirect(rule)
                 .map(|redirects| (field_name(OptionName::HttpsRedirect.key_name()), json!(redirects)));
             rule.action.fields.extend(redirect);
-            if rule.origin == Origin::NotFound && outline.inherited().is_none() {
+            if rule.origin == RuleOrigin::NotFound && outline.inherited().is_none() {
                 // Without the defaults of an Ingress, a rule without a backend responds with 500.
                 rule.action.fields.entry(field_name(OptionName::FixedResponseStatus.key_name())).or_insert(json!(404));
             }
             rule.action.fields.sort_keys();
         }
-        rules.retain(|rule| rule.origin != Origin::NotFound || changes_not_found(rule));
+        rules.retain(|rule| rule.origin != RuleOrigin::NotFound || changes_not_found(rule));
         let common = common_fields(&rules);
         for rule in &mut rules {
             let mut own = std::mem::take(&mut rule.action.fields);
             let mut filters = Vec::new();
             own.retain(|field, _| {
-                rule.origin != Origin::NotFound || !is_for_backends(field) || common.contains_key(field)
+                rule.origin != RuleOrigin::NotFound || !is_for_backends(field) || common.contains_key(field)
             });
             if common.iter().all(|(field, value)| own.get(field) == Some(value)) {
                 own.retain(|field, _| !common.contains_key(field));
@@ -72,48 +72,50 @@ impl<'a> Policies<'a> {
     }
 
     /// Adds each policy before the other objects of its first Ingress.
-    pub(super) fn write(self, installation: &Installation, output: &mut Output) {
-        for Policy { name, fields, users } in self.by_namespace.into_values().flatten().rev() {
+    pub(super) fn write(self, installation: &TargetInstallation, output: &mut GeneratedObjects) {
+        for PlannedPolicy { name, fields, users } in self.by_namespace.into_values().flatten().rev() {
             let Some(&owner) = users.first() else { continue };
-            let originals = Originals::new("Ingress", users.iter().map(|user| &self.sources[*user].ingress.name));
+            let originals = OriginalObjects::new("Ingress", users.iter().map(|user| &self.sources[*user].ingress.name));
             let mut policy = manifest(POLICY_KIND, &name, Some(originals), fields);
-            metadata::copy(&self.sources[owner].ingress, installation, Carrier::Policy, &mut policy);
+            metadata::copy(&self.sources[owner].ingress, installation, MetadataTarget::Policy, &mut policy);
             output.by_source[owner].insert(0, policy);
         }
     }
 
     /// Returns the filter for a policy with these fields, unless there are none.
-    fn refer_to(&mut self, fields: PolicyFields, source: usize, names: &mut Names) -> Option<Filter> {
+    fn refer_to(&mut self, fields: PolicyFields, source: usize, names: &mut NameAllocator) -> Option<Filter> {
         if fields.is_empty() {
             return None;
         }
         let ingress = &self.sources[source].ingress.name;
         let policies = self.by_namespace.entry(&ingress.namespace).or_default();
         let is_shareable = !fields.keys().any(|field| field_effect(field) == Some(Effect::Stateful));
-        let fits = |policy: &&mut Policy| policy.fields == fields && (is_shareable || policy.users.contains(&source));
+        let fits =
+            |policy: &&mut PlannedPolicy| policy.fields == fields && (is_shareable || policy.users.contains(&source));
         if let Some(policy) = policies.iter_mut().find(fits) {
             policy.users.insert(source);
             return Some(Filter::policy(&policy.name.name));
         }
         let name = names.allocate(POLICY_KIND, ingress, "");
         let filter = Filter::policy(&name.name);
-        policies.push(Policy { name, fields, users: BTreeSet::from([source]) });
+        policies.push(PlannedPolicy { name, fields, users: BTreeSet::from([source]) });
         Some(filter)
     }
 }
 
 /// Returns the fields that all paths of an Ingress share.
-fn common_fields(rules: &[Rule]) -> PolicyFields {
-    let mut of_paths = rules.iter().filter(|rule| rule.origin < Origin::Implicit).map(|rule| &rule.action.fields);
-    let mut common = of_paths.next().cloned().unwrap_or_default();
-    for fields in of_paths {
+fn common_fields(rules: &[ConvertedRule]) -> PolicyFields {
+    let mut path_fields =
+        rules.iter().filter(|rule| rule.origin < RuleOrigin::Implicit).map(|rule| &rule.action.fields);
+    let mut common = path_fields.next().cloned().unwrap_or_default();
+    for fields in path_fields {
         common.retain(|field, value| fields.get(field) == Some(value));
     }
     common
 }
 
 /// Returns whether the paths that no rule has need more than the defaults of their route.
-fn changes_not_found(Rule { action, .. }: &Rule) -> bool {
+fn changes_not_found(ConvertedRule { action, .. }: &ConvertedRule) -> bool {
     !action.filters.is_empty() || !action.fields.keys().all(|field| is_for_backends(field))
 }
 

@@ -2,14 +2,14 @@
 
 use route_model::{Canary, pattern};
 
-use super::{Action, Rule};
+use super::{ConvertedRule, RuleAction};
 use crate::api::{BackendRef, HeaderMatch};
 
 /// The largest weight of a backend.
 const MAX_WEIGHT: u64 = 1_000_000;
 
 /// Returns the rules that replace that of the main Service. Those with a header come in the order of their precedence.
-pub(super) fn split(mut main: Rule, canary: &Canary, backend: Option<BackendRef>) -> Vec<Rule> {
+pub(super) fn split(mut main: ConvertedRule, canary: &Canary, backend: Option<BackendRef>) -> Vec<ConvertedRule> {
     let own = main.action.backends.clone();
     let other = Vec::from_iter(backend);
     let exact = |name: &str, value: &str| HeaderMatch::Exact { name: name.to_owned(), value: value.to_owned() };
@@ -27,9 +27,9 @@ pub(super) fn split(mut main: Rule, canary: &Canary, backend: Option<BackendRef>
     if canary.weight == 0 && choices.last().is_some_and(|(_, backends)| *backends == &own) {
         choices.pop();
     }
-    let choose = |(header, backends): (HeaderMatch, &Vec<BackendRef>)| Rule {
+    let choose = |(header, backends): (HeaderMatch, &Vec<BackendRef>)| ConvertedRule {
         header: Some(header),
-        action: Action { backends: backends.clone(), ..main.action.clone() },
+        action: RuleAction { backends: backends.clone(), ..main.action.clone() },
         ..main.clone()
     };
     let mut rules: Vec<_> = choices.into_iter().map(choose).collect();

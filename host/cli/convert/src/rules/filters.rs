@@ -15,16 +15,16 @@ const MAX_HEADERS: usize = 16;
 
 /// The message whose headers are edited.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Side {
+pub(super) enum HeaderDirection {
     Request,
     Response,
 }
 
 /// Removes the options that the returned filters replace.
 pub(super) fn header_filters(options: &mut Options) -> Vec<Filter> {
-    let request = header_edits(options, Side::Request)
+    let request = header_edits(options, HeaderDirection::Request)
         .map(|edits| Filter::RequestHeaderModifier { request_header_modifier: edits });
-    let response = header_edits(options, Side::Response)
+    let response = header_edits(options, HeaderDirection::Response)
         .map(|edits| Filter::ResponseHeaderModifier { response_header_modifier: edits });
     request.into_iter().chain(response).collect()
 }
@@ -67,13 +67,13 @@ pub(super) fn redirect(status: u16, location: &str) -> Option<Filter> {
 }
 
 /// Takes the edits of one side if a filter can hold them all.
-fn header_edits(options: &mut Options, side: Side) -> Option<HeaderEdits> {
+fn header_edits(options: &mut Options, direction: HeaderDirection) -> Option<HeaderEdits> {
     let list = |option| options.get(option).cloned().unwrap_or(json!([]));
-    let set: Vec<Header> = serde_json::from_value(list(side.set())).ok()?;
-    let mut removed: Vec<String> = serde_json::from_value(list(side.removed())).ok()?;
+    let set: Vec<Header> = serde_json::from_value(list(direction.set())).ok()?;
+    let mut removed: Vec<String> = serde_json::from_value(list(direction.removed())).ok()?;
     let mut names: Vec<_> =
         set.iter().map(|[name, _]| name).chain(&removed).map(|header| header.to_ascii_lowercase()).collect();
-    if side == Side::Request {
+    if direction == HeaderDirection::Request {
         // An option also removes the spellings with `_`, which CGI-style servers take for the same header.
         if removed.iter().any(|name| name.matches('-').count() > 1) {
             return None;
@@ -93,17 +93,17 @@ fn header_edits(options: &mut Options, side: Side) -> Option<HeaderEdits> {
     {
         return None;
     }
-    options.remove(side.set());
-    options.remove(side.removed());
+    options.remove(direction.set());
+    options.remove(direction.removed());
     Some(HeaderEdits {
         set: set.into_iter().map(|[name, value]| HeaderValue { name, value }).collect(),
         remove: removed,
     })
 }
 
-// === impl Side ===
+// === impl HeaderDirection ===
 
-impl Side {
+impl HeaderDirection {
     /// Returns the option that sets headers.
     pub(super) fn set(self) -> OptionName {
         match self {

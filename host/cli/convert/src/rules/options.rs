@@ -5,7 +5,7 @@ use route_model::{Match, Rule, Target, regex};
 use route_options::{Access, Neutral, OptionGroup, OptionName, Role, Scope};
 use serde_json::{Value, json};
 
-use super::{Action, Reader, filters, standard};
+use super::{IngressConverter, RuleAction, filters, standard};
 use crate::{
     Fidelity, ObjectName,
     api::{Filter, PathEdit, Rewrite},
@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The options of one path, and what they have led to.
-pub(super) struct Settled<'a> {
+pub(super) struct ConvertedOptions<'a> {
     pub(super) options: Options,
     /// `None` for an Ingress without options.
     target: Option<&'a Target>,
@@ -62,9 +62,9 @@ fn snippet_context(option: &str) -> Option<&'static str> {
     }
 }
 
-// === impl Settled ===
+// === impl ConvertedOptions ===
 
-impl<'a> Settled<'a> {
+impl<'a> ConvertedOptions<'a> {
     pub(super) fn new(options: &Options, target: Option<&'a Target>) -> Self {
         Self { options: options.clone(), target, path_edit: None }
     }
@@ -159,17 +159,17 @@ impl<'a> Settled<'a> {
     }
 }
 
-// === impl Reader ===
+// === impl IngressConverter ===
 
-impl Reader<'_> {
-    pub(super) fn action(&mut self, mut settled: Settled<'_>, matching: &Match) -> Action {
+impl IngressConverter<'_> {
+    pub(super) fn action(&mut self, mut converted: ConvertedOptions<'_>, matching: &Match) -> RuleAction {
         let inherited = self.outline.inherited().map(|(_, options)| options.clone()).unwrap_or_default();
-        let client_ca = self.settle(&mut settled, &inherited);
-        let Settled { mut options, path_edit, .. } = settled;
+        let client_ca = self.reduce_options(&mut converted, &inherited);
+        let ConvertedOptions { mut options, path_edit, .. } = converted;
         let effective = options.clone();
         let is_grpc =
             options.get(OptionName::BackendProtocol).is_some_and(|protocol| text(protocol).starts_with("grpc"));
-        let mut action = Action { client_ca, is_grpc, ..Action::default() };
+        let mut action = RuleAction { client_ca, is_grpc, ..RuleAction::default() };
         let provided = self.refer_to_policies(&mut options, &mut action.filters);
         let redirects = options.remove(OptionName::HttpsRedirect).is_some();
         action.https_redirect =
@@ -187,7 +187,7 @@ impl Reader<'_> {
         for (option, value) in options.iter().chain(overrides.iter()) {
             match self.table.field(option, value, self.namespace) {
                 Some(field) => action.fields.extend([field]),
-                None => self.lose_option(option, value),
+                None => self.report_unconverted_option(option, value),
             }
         }
         action.fields.sort_keys();
@@ -195,32 +195,32 @@ impl Reader<'_> {
     }
 
     /// Reduces the options to those that a route needs. Returns the client CA.
-    fn settle(&mut self, settled: &mut Settled<'_>, inherited: &Options) -> Option<ObjectName> {
+    fn reduce_options(&mut self, converted: &mut ConvertedOptions<'_>, inherited: &Options) -> Option<ObjectName> {
         let settings = &self.installation.settings;
         let roles = &self.outline.roles;
-        match settled.target {
-            Some(target) => settled.apply_target(target, settings),
-            None => _ = settled.options.get_or_set(OptionName::HttpsRedirect, settings["https_redirect"].clone()),
+        match converted.target {
+            Some(target) => converted.apply_target(target, settings),
+            None => _ = converted.options.get_or_set(OptionName::HttpsRedirect, settings["https_redirect"].clone()),
         }
-        let client_ca = settled.take_client_ca();
-        settled.remove_defaults(&self.outline.defaults, |option| {
+        let client_ca = converted.take_client_ca();
+        converted.remove_defaults(&self.outline.defaults, |option| {
             snippet_context(option).is_some() || roles.get(option) == Some(&Role::Restriction)
         });
-        self.snippets.convert(settled, &self.policies);
+        self.snippets.convert(converted, &self.policies);
         if !self.installation.is_behind_proxy() {
-            settled.take(OptionName::HstsBehindProxy);
+            converted.take(OptionName::HstsBehindProxy);
         }
-        settled.remove_unused(inherited);
-        if let prefix @ Value::String(_) = settled.take(OptionName::ForwardedPrefix) {
-            settled.append(OptionName::RequestHeaders, json!(["X-Forwarded-Prefix", prefix]));
+        converted.remove_unused(inherited);
+        if let prefix @ Value::String(_) = converted.take(OptionName::ForwardedPrefix) {
+            converted.append(OptionName::RequestHeaders, json!(["X-Forwarded-Prefix", prefix]));
         }
-        let conditions = settled.options.get_mut(OptionName::RetryOn).and_then(Value::as_array_mut);
+        let conditions = converted.options.get_mut(OptionName::RetryOn).and_then(Value::as_array_mut);
         if conditions.is_some_and(|all| all.extract_if(.., |condition| *condition == "non-idempotent").count() > 0) {
-            self.lose("the retries of requests that are not idempotent".to_owned());
+            self.report_unconverted("the retries of requests that are not idempotent".to_owned());
         }
-        if let directives @ Value::String(_) = settled.take(OptionName::BackendDirectives) {
-            let both = [text(&settled.take(OptionName::BackendSnippet)), text(&directives)].join("\n");
-            settled.set(OptionName::BackendSnippet, both.trim());
+        if let directives @ Value::String(_) = converted.take(OptionName::BackendDirectives) {
+            let both = [text(&converted.take(OptionName::BackendSnippet)), text(&directives)].join("\n");
+            converted.set(OptionName::BackendSnippet, both.trim());
         }
         client_ca
     }
@@ -249,18 +249,19 @@ impl Reader<'_> {
     }
 
     /// Reports an option without a field.
-    fn lose_option(&mut self, option: &str, value: &Value) {
+    fn report_unconverted_option(&mut self, option: &str, value: &Value) {
         if let Some(context) = snippet_context(option) {
-            return self.give_up(format!("the nginx snippet for the {context}, which no annotation has on its own"));
+            return self
+                .report_blocker(format!("the nginx snippet for the {context}, which no annotation has on its own"));
         }
         let declared = OptionName::find(option);
         let has_role = self.outline.roles.get(option).is_some_and(|role| *role != Role::Limit);
         let restricts = has_role || self.table.controls_access(option) || declared == Some(OptionName::BackendCaSecret);
         let part = format!("the option {option} with the value {value}");
         if restricts && declared.map(OptionName::access) != Some(Access::HarmlessParameter) {
-            self.give_up(format!("{part}, which may restrict access"));
+            self.report_blocker(format!("{part}, which may restrict access"));
         } else {
-            self.lose(part);
+            self.report_unconverted(part);
         }
     }
 }

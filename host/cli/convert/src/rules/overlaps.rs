@@ -4,34 +4,34 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Origin, Rule};
-use crate::{Installation, Source, api::PathMatch};
+use super::{ConvertedRule, RuleOrigin};
+use crate::{SourceIngress, TargetInstallation, api::PathMatch};
 
 /// A source, and one of its rules.
-type Position = (usize, usize);
+type RulePosition = (usize, usize);
 
 /// Returns `false` if it has left more Ingresses as they are.
-pub(crate) fn resolve(sources: &mut [Source], installation: &Installation) -> bool {
+pub(crate) fn resolve(sources: &mut [SourceIngress], installation: &TargetInstallation) -> bool {
     remove_shadowed(sources);
     let mut is_resolved = true;
     let mut copies = BTreeSet::new();
     for ((owner, index), (other, at)) in competing_patterns(sources) {
         let rule = &sources[owner].rules[index];
-        let rival = &sources[other].rules[at];
+        let competitor = &sources[other].rules[at];
         if owner == other || can_share_route(&sources[owner], &sources[other], installation) {
             // Among patterns, a header match counts before the order of the rules.
-            if rule.header.is_none() && rule.origin == Origin::Path && rule.path.len() >= rival.path.len() {
-                copies.extend(rival.header.clone().map(|header| (owner, index, header)));
+            if rule.header.is_none() && rule.origin == RuleOrigin::Path && rule.path.len() >= competitor.path.len() {
+                copies.extend(competitor.header.clone().map(|header| (owner, index, header)));
             }
             sources[owner].rules[index].shares_route |= owner != other;
             continue;
         }
         let part = format!("the precedence of {} and a path of Ingress {}", rule.path, sources[other].ingress.name);
-        if rival.restricts_access {
+        if competitor.restricts_access {
             sources[owner].keep(format!("{part}, which restricts access"));
             is_resolved = false;
         } else {
-            sources[owner].attempt.unconverted.insert(part);
+            sources[owner].attempt_remarks.unconverted.insert(part);
         }
     }
     for (owner, index, header) in copies {
@@ -40,21 +40,21 @@ pub(crate) fn resolve(sources: &mut [Source], installation: &Installation) -> bo
         let header = Some(header);
         if !rules.iter().any(|other| (&other.host, &other.path, &other.header) == (&rule.host, &rule.path, &header)) {
             let matches = rule.matches.iter().filter(|path| path.is_pattern()).cloned().collect();
-            rules.push(Rule { matches, header, ..rule.clone() });
+            rules.push(ConvertedRule { matches, header, ..rule.clone() });
         }
     }
     is_resolved
 }
 
 /// A route has one set of defaults, and a policy that targets one of its Ingresses would apply to all its rules.
-fn can_share_route(one: &Source, other: &Source, installation: &Installation) -> bool {
+fn can_share_route(one: &SourceIngress, other: &SourceIngress, installation: &TargetInstallation) -> bool {
     one.ingress.name.namespace == other.ingress.name.namespace
         && one.outline.inherited() == other.outline.inherited()
         && [one, other].iter().all(|source| installation.attached_policies(&source.ingress.name, "").is_empty())
 }
 
 /// Returns each pair of rules whose patterns may match the same request, in both orders.
-fn competing_patterns(sources: &[Source]) -> Vec<(Position, Position)> {
+fn competing_patterns(sources: &[SourceIngress]) -> Vec<(RulePosition, RulePosition)> {
     let mut by_host: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (owner, source) in sources.iter().enumerate() {
         for (index, rule) in source.rules.iter().enumerate().filter(|(_, rule)| rule.has_pattern()) {
@@ -64,8 +64,8 @@ fn competing_patterns(sources: &[Source]) -> Vec<(Position, Position)> {
     let mut pairs = Vec::new();
     for rules in by_host.values() {
         for (position, rule) in rules {
-            let competes = |(other, rival): &&(Position, &Rule)| {
-                (position.0 != other.0 || rule.path != rival.path) && rule.may_overlap(rival)
+            let competes = |(other, competitor): &&(RulePosition, &ConvertedRule)| {
+                (position.0 != other.0 || rule.path != competitor.path) && rule.may_overlap(competitor)
             };
             pairs.extend(rules.iter().filter(competes).map(|(other, _)| (*position, *other)));
         }
@@ -74,21 +74,23 @@ fn competing_patterns(sources: &[Source]) -> Vec<(Position, Position)> {
 }
 
 /// Removes the matches that another rule wins.
-fn remove_shadowed(sources: &mut [Source]) {
+fn remove_shadowed(sources: &mut [SourceIngress]) {
     let mut claimed = BTreeSet::new();
     let mut with_root = BTreeSet::new();
-    for origin in [Origin::Path, Origin::DefaultBackend, Origin::Implicit, Origin::NotFound] {
-        for Source { attempt, rules, .. } in &mut *sources {
-            for Rule { host, matches, header, .. } in rules.iter_mut().filter(|rule| rule.origin == origin) {
+    for origin in [RuleOrigin::Path, RuleOrigin::DefaultBackend, RuleOrigin::Implicit, RuleOrigin::NotFound] {
+        for SourceIngress { attempt_remarks, rules, .. } in &mut *sources {
+            for ConvertedRule { host, matches, header, .. } in rules.iter_mut().filter(|rule| rule.origin == origin) {
                 let count = matches.len();
-                if origin == Origin::Path && matches.contains(&PathMatch::root()) {
+                if origin == RuleOrigin::Path && matches.contains(&PathMatch::root()) {
                     with_root.insert(host.clone());
-                } else if origin == Origin::Implicit && with_root.contains(host) {
+                } else if origin == RuleOrigin::Implicit && with_root.contains(host) {
                     matches.retain(|path| *path != PathMatch::Exact("/".to_owned()));
                 }
                 matches.retain(|path| claimed.insert((host.clone(), path.clone(), header.clone())));
-                if origin == Origin::Path && matches.len() < count {
-                    attempt.notes.insert(format!("a path of {host} is skipped, because an earlier rule has it"));
+                if origin == RuleOrigin::Path && matches.len() < count {
+                    attempt_remarks
+                        .notes
+                        .insert(format!("a path of {host} is skipped, because an earlier rule has it"));
                 }
             }
         }
@@ -98,7 +100,7 @@ fn remove_shadowed(sources: &mut [Source]) {
     }
 }
 
-impl Rule {
+impl ConvertedRule {
     /// Returns `false` only if no path matches a pattern of both rules.
     fn may_overlap(&self, other: &Self) -> bool {
         let covers = |short: &Self, long: &Self| {

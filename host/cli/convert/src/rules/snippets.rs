@@ -5,18 +5,18 @@ use route_options::{OptionName, field_name};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::{filters::Side, options::Settled};
-use crate::{Existing, Source};
+use super::{filters::HeaderDirection, options::ConvertedOptions};
+use crate::{ExistingObject, SourceIngress};
 
 /// The snippets that can apply to the paths of one Ingress.
 pub(super) struct Snippets<'a> {
-    own: &'a Source,
+    own: &'a SourceIngress,
     /// The other Ingresses of its namespace and hosts. The server snippet of one applies to all.
-    neighbours: Vec<&'a Source>,
+    neighbours: Vec<&'a SourceIngress>,
 }
 
 #[derive(Clone, Copy)]
-struct Context {
+struct SnippetContext {
     /// The option with the translation.
     block: OptionName,
     /// The native option with the text.
@@ -25,22 +25,25 @@ struct Context {
     annotation: &'static str,
 }
 
-const SERVER: Context =
-    Context { block: OptionName::ServerBlock, snippet: OptionName::NginxServerSnippet, annotation: "server-snippet" };
-const LOCATION: Context = Context {
+const SERVER: SnippetContext = SnippetContext {
+    block: OptionName::ServerBlock,
+    snippet: OptionName::NginxServerSnippet,
+    annotation: "server-snippet",
+};
+const LOCATION: SnippetContext = SnippetContext {
     block: OptionName::LocationBlock,
     snippet: OptionName::NginxLocationSnippet,
     annotation: "configuration-snippet",
 };
-const AUTH: Context =
-    Context { block: OptionName::AuthBlock, snippet: OptionName::NginxAuthSnippet, annotation: "auth-snippet" };
+const AUTH: SnippetContext =
+    SnippetContext { block: OptionName::AuthBlock, snippet: OptionName::NginxAuthSnippet, annotation: "auth-snippet" };
 
 // === impl Snippets ===
 
 impl<'a> Snippets<'a> {
-    pub(super) fn new(sources: &'a [Source], index: usize) -> Self {
+    pub(super) fn new(sources: &'a [SourceIngress], index: usize) -> Self {
         let own = &sources[index];
-        let is_neighbour = |other: &&Source| {
+        let is_neighbour = |other: &&SourceIngress| {
             other.ingress.name.namespace == own.ingress.name.namespace
                 && other.ingress.name != own.ingress.name
                 && !other.ingress.hosts.is_disjoint(&own.ingress.hosts)
@@ -49,19 +52,19 @@ impl<'a> Snippets<'a> {
     }
 
     /// Replaces the options with the translated snippets. One remains if its text is unknown.
-    pub(super) fn convert(&self, settled: &mut Settled<'_>, policies: &[&Existing]) {
-        let blocks = [SERVER, LOCATION, AUTH].map(|context| (context, read_block(&settled.take(context.block))));
+    pub(super) fn convert(&self, converted: &mut ConvertedOptions<'_>, policies: &[&ExistingObject]) {
+        let blocks = [SERVER, LOCATION, AUTH].map(|context| (context, read_block(&converted.take(context.block))));
         // A snippet can read the variables of the others.
         let are_edits = blocks[2].1 == Block::default() && blocks.iter().all(|(_, block)| only_edits_headers(block));
         for (context, block) in blocks.into_iter().filter(|(_, block)| *block != Block::default()) {
             let field = field_name(context.snippet.key_name());
-            let of_policy = policies.iter().rev().find_map(|policy| policy.spec()[&field].as_str());
-            if are_edits && of_policy.is_none() {
-                add_edits(settled, block);
-            } else if let Some(text) = of_policy.map(str::to_owned).or_else(|| self.text(context, &block)) {
-                settled.set(context.snippet, text);
+            let policy_text = policies.iter().rev().find_map(|policy| policy.spec()[&field].as_str());
+            if are_edits && policy_text.is_none() {
+                add_edits(converted, block);
+            } else if let Some(text) = policy_text.map(str::to_owned).or_else(|| self.text(context, &block)) {
+                converted.set(context.snippet, text);
             } else {
-                settled.set(context.block, json!(block));
+                converted.set(context.block, json!(block));
             }
         }
     }
@@ -69,13 +72,13 @@ impl<'a> Snippets<'a> {
     /// Returns whether the server snippet may deny requests for the paths of another Ingress that lacks it. That
     /// Ingress keeps its paths while it exists, and no request can show all that a snippet denies.
     pub(super) fn protects_neighbour(&self) -> bool {
-        let block_of = |source: &Source| source.outline.plain.get(SERVER.block).map(read_block);
-        let own = block_of(self.own).filter(Block::may_deny);
-        own.is_some() && self.neighbours.iter().any(|neighbour| block_of(neighbour) != own)
+        let server_block = |source: &SourceIngress| source.outline.plain.get(SERVER.block).map(read_block);
+        let own = server_block(self.own).filter(Block::may_deny);
+        own.is_some() && self.neighbours.iter().any(|neighbour| server_block(neighbour) != own)
     }
 
     /// Returns the text of which a block is the translation.
-    fn text(&self, context: Context, block: &Block) -> Option<String> {
+    fn text(&self, context: SnippetContext, block: &Block) -> Option<String> {
         let own = context.find(self.own);
         if let Some((text, _)) = own.as_ref().filter(|(_, own)| own == block) {
             return Some((*text).clone());
@@ -91,11 +94,11 @@ impl<'a> Snippets<'a> {
     }
 }
 
-// === impl Context ===
+// === impl SnippetContext ===
 
-impl Context {
+impl SnippetContext {
     /// Returns the text and the translation of an Ingress's own snippet.
-    fn find(self, source: &Source) -> Option<(&String, Block)> {
+    fn find(self, source: &SourceIngress) -> Option<(&String, Block)> {
         let annotations = &source.ingress.annotations;
         let native = annotations.get(&format!("haptic.rs/{}", self.snippet.key_name()));
         let usual = annotations.get(&format!("nginx.ingress.kubernetes.io/{}", self.annotation));
@@ -115,14 +118,14 @@ fn only_edits_headers(block: &Block) -> bool {
     *block == edits && block.response.iter().all(|[operation, name, _]| operation == "set" && !name.contains('*'))
 }
 
-fn add_edits(settled: &mut Settled<'_>, block: Block) {
-    let request = block.request.into_iter().map(|[name, value]| (Side::Request, name, value));
-    let response = block.response.into_iter().map(|[_, name, value]| (Side::Response, name, value));
-    for (side, name, value) in request.chain(response) {
+fn add_edits(converted: &mut ConvertedOptions<'_>, block: Block) {
+    let request = block.request.into_iter().map(|[name, value]| (HeaderDirection::Request, name, value));
+    let response = block.response.into_iter().map(|[_, name, value]| (HeaderDirection::Response, name, value));
+    for (direction, name, value) in request.chain(response) {
         if value.is_empty() {
-            settled.append(side.removed(), json!(name));
+            converted.append(direction.removed(), json!(name));
         } else {
-            settled.append(side.set(), json!([name, value]));
+            converted.append(direction.set(), json!([name, value]));
         }
     }
 }

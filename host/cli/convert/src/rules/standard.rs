@@ -7,7 +7,7 @@ use route_model::{Match, PathType, regex};
 use route_options::OptionName;
 use serde_json::Value;
 
-use super::{Action, filters, options::Settled};
+use super::{RuleAction, filters, options::ConvertedOptions};
 use crate::{
     api::{Cors, Filter, PathEdit, Redirect, Rewrite, Timeouts},
     options::Options,
@@ -19,7 +19,7 @@ const METHODS: [&str; 9] = ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "
 const MAX_AGE: u64 = 5;
 
 /// Removes the options that it adds to the action and to the rewrite.
-pub(super) fn extract(options: &mut Options, action: &mut Action, rewrite: &mut Rewrite) {
+pub(super) fn extract(options: &mut Options, action: &mut RuleAction, rewrite: &mut Rewrite) {
     action.filters.extend(take_cors(options).map(|cors| Filter::Cors { cors }));
     // A rule cannot have both a redirect and a rewrite.
     if *rewrite == Rewrite::default()
@@ -102,7 +102,7 @@ fn take_timeout(options: &mut Options) -> Option<Timeouts> {
     Some(Timeouts { backend_request: format!("{seconds}s") })
 }
 
-impl Settled<'_> {
+impl ConvertedOptions<'_> {
     /// Returns a prefix in place of a string prefix, or of a pattern that only selects the rest of the path for a rewrite.
     pub(super) fn narrow_to_prefix(&mut self, matching: &Match) -> Option<Match> {
         let prefix = |path: &str| Match { path: path.to_owned(), ..Match::default() };

@@ -9,24 +9,24 @@ use anyhow::ensure;
 use haptic_convert::ObjectName;
 use haptic_util::json::{items, text};
 
-use super::document::Document;
-use crate::{ingress::Ingress, migration::Current, objects::object_name, render::INGRESS_CONTROLLER};
+use super::document::ConversionDocument;
+use crate::{ingress::ParsedIngress, migration::Migration, objects::object_name, render::INGRESS_CONTROLLER};
 
 /// The chart's default class.
 const OWN_CLASS: &str = "haptic";
 
 /// Reduces or extends the selection to the Ingresses that haptic serves. Returns those to convert.
 pub(super) fn select(
-    current: &mut Current<'_>,
+    migration: &mut Migration<'_>,
     wanted: &[String],
-    document: &mut Document,
+    document: &mut ConversionDocument,
 ) -> anyhow::Result<BTreeSet<ObjectName>> {
-    let controller = own_controller(current);
+    let controller = own_controller(migration);
     if wanted.is_empty() {
-        skip_other_classes(current, &controller, document)?;
+        skip_other_classes(migration, &controller, document)?;
     }
     let mut selected = BTreeSet::new();
-    for ingress in &current.selection.ingresses {
+    for ingress in &migration.selection.ingresses {
         match ingress_owner(ingress) {
             Some(owner) => document.notes.push(format!(
                 "Ingress {} is skipped, because {owner} owns it and would create it again.",
@@ -35,10 +35,10 @@ pub(super) fn select(
             None => drop(selected.insert(object_name(&ingress.object))),
         }
     }
-    let selection = &mut current.selection;
+    let selection = &mut migration.selection;
     let present: BTreeSet<_> = selection.ingresses.iter().map(|ingress| object_name(&ingress.object)).collect();
     let related: BTreeSet<_> = selection.also_served.drain(..).map(|ingress| object_name(&ingress.object)).collect();
-    for ingress in current.input.objects_by_kind("Ingress").map(Ingress::read) {
+    for ingress in migration.input.objects_by_kind("Ingress").map(ParsedIngress::read) {
         let name = object_name(&ingress.object);
         let is_served =
             related.contains(&name) || selection.class_controller(ingress.class.as_deref()) == Some(&controller);
@@ -50,35 +50,39 @@ pub(super) fn select(
 }
 
 /// Returns the `spec.controller` of the classes that haptic serves, or will serve with the values of `haptic migrate`.
-fn own_controller(current: &Current<'_>) -> String {
-    if let Some(config) = current.input.configuration.configs.first() {
+fn own_controller(migration: &Migration<'_>) -> String {
+    if let Some(config) = migration.input.configuration.configs.first() {
         let setting = config.value()["spec"]["extraContext"]["ingress_controller"].take();
         return setting.as_str().unwrap_or(INGRESS_CONTROLLER).to_owned();
     }
-    let selection = &current.selection;
+    let selection = &migration.selection;
     let controllers: BTreeSet<_> =
         selection.ingresses.iter().filter_map(|ingress| selection.class_controller(ingress.class.as_deref())).collect();
     let only = controllers.first().filter(|_| controllers.len() == 1 && selection.class_names().len() <= 1);
     let own = controllers.get(INGRESS_CONTROLLER).or(only);
-    own.copied().unwrap_or(current.controller.controller_class()).to_owned()
+    own.copied().unwrap_or(migration.controller.controller_class()).to_owned()
 }
 
-fn skip_other_classes(current: &mut Current<'_>, controller: &str, document: &mut Document) -> anyhow::Result<()> {
-    let selection = &current.selection;
+fn skip_other_classes(
+    migration: &mut Migration<'_>,
+    controller: &str,
+    document: &mut ConversionDocument,
+) -> anyhow::Result<()> {
+    let selection = &migration.selection;
     let used = selection.class_names();
     let is_own = |class: Option<&str>| selection.class_controller(class) == Some(controller);
     let has_known_class = used.iter().any(|class| is_own(Some(class)));
     // Without its IngressClass, only its name or the lack of an alternative shows that a class is the right one.
-    let usual = [OWN_CLASS, current.controller.class_name()].into_iter().find(|class| used.contains(class));
+    let usual = [OWN_CLASS, migration.controller.class_name()].into_iter().find(|class| used.contains(class));
     let assumed = usual.or(used.first().copied().filter(|_| used.len() == 1));
     let assumed = assumed.filter(|class| !has_known_class && selection.class_controller(Some(class)).is_none());
-    let takes_classless = current.controller.switch("--watch-ingress-without-class") == Some(true)
+    let takes_classless = migration.controller.switch("--watch-ingress-without-class") == Some(true)
         || (!has_known_class && selection.class_controller(None).is_none());
-    let is_served = |ingress: &Ingress| match ingress.class.as_deref() {
+    let is_served = |ingress: &ParsedIngress| match ingress.class.as_deref() {
         None => is_own(None) || takes_classless,
         class => is_own(class) || class == assumed,
     };
-    let is_guessed = |ingress: &&Ingress| is_served(ingress) && !is_own(ingress.class.as_deref());
+    let is_guessed = |ingress: &&ParsedIngress| is_served(ingress) && !is_own(ingress.class.as_deref());
     let guessed: BTreeSet<_> = selection.ingresses.iter().filter(is_guessed).map(describe_class).collect();
     if !guessed.is_empty() {
         let classes = Vec::from_iter(guessed).join(" and ");
@@ -104,16 +108,16 @@ fn skip_other_classes(current: &mut Current<'_>, controller: &str, document: &mu
     document.notes.extend(skipped.iter().map(|(class, count)| {
         format!("The Ingresses {class} ({count} here) are skipped, because haptic does not serve them. --class converts a class.")
     }));
-    current.selection.ingresses.retain(|ingress| served.contains(&object_name(&ingress.object)));
+    migration.selection.ingresses.retain(|ingress| served.contains(&object_name(&ingress.object)));
     Ok(())
 }
 
-fn describe_class(ingress: &Ingress) -> String {
+fn describe_class(ingress: &ParsedIngress) -> String {
     ingress.class.as_ref().map_or("without a class".to_owned(), |class| format!("of the class {class}"))
 }
 
 /// Returns the controller that manages an Ingress, such as cert-manager for a challenge.
-fn ingress_owner(ingress: &Ingress) -> Option<String> {
+fn ingress_owner(ingress: &ParsedIngress) -> Option<String> {
     let value = ingress.object.value();
     let owner = items(&value["metadata"]["ownerReferences"]).iter().find(|owner| owner["controller"] == true)?;
     Some(format!("{} {}", text(&owner["kind"]), text(&owner["name"])))

@@ -6,37 +6,38 @@ use std::{
 };
 
 use haptic_command::gateway_api::GROUP;
-use haptic_convert::{Cluster, Installation, ObjectFinding, ObjectName, Observation, State};
-use haptic_explain::{EffectCache, RouteTracer};
+use haptic_convert::{
+    ClusterSimulator, MigrationState, ObjectFinding, ObjectName, SimulationResult, TargetInstallation,
+};
 use haptic_model::{Finding, FindingCode};
 use haptic_store::RawObject;
 use haptic_util::json::text;
 use serde_json::{Value, json};
 
-use super::{effects::Inspector, surroundings::Surroundings};
+use super::{effects::EffectsInspector, supporting_objects::SupportingObjects};
 use crate::{
-    ingress::Ingress,
+    ingress::ParsedIngress,
     input::MigrationInput,
     objects::{is_route_policy, object, object_name},
-    render::{Preview, Rendering},
+    render::{PreviewRender, PreviewRenderer},
 };
 
 pub(super) struct Simulation<'a> {
-    preview: Preview,
+    preview: PreviewRenderer,
     context: Value,
-    surroundings: &'a Surroundings,
+    supporting_objects: &'a SupportingObjects,
     /// The Ingresses, Gateway API objects and RoutePolicies of the input, by their kind and name.
-    manifests: Manifests,
-    before: Rendering,
+    manifests: ManifestsByName,
+    before: PreviewRender,
     /// The render of the previous state, from which the next one starts.
-    latest: Option<Rendering>,
+    latest: Option<PreviewRender>,
     tracer: RouteTracer,
     cache: EffectCache,
     /// A note for each plugin that a render has skipped, because loading it or a call failed.
     pub(super) plugin_failures: BTreeSet<String>,
 }
 
-type Manifests = BTreeMap<(String, ObjectName), Value>;
+type ManifestsByName = BTreeMap<(String, ObjectName), Value>;
 
 /// The ages of objects that have none. The Ingresses come first, because the routes are written for them.
 const INGRESS_CREATED: &str = "9001-01-01T00:00:00Z";
@@ -45,18 +46,18 @@ const OUTPUT_CREATED: &str = "9003-01-01T00:00:00Z";
 
 impl<'a> Simulation<'a> {
     pub(super) fn new(
-        mut preview: Preview,
+        mut preview: PreviewRenderer,
         context: Value,
-        surroundings: &'a Surroundings,
+        supporting_objects: &'a SupportingObjects,
         input: &MigrationInput,
-        ingresses: &[Ingress],
-        installation: &Installation,
+        ingresses: &[ParsedIngress],
+        installation: &TargetInstallation,
     ) -> anyhow::Result<Self> {
         let is_served = |object: &&RawObject| {
             is_route_policy(object) || (object.group() == GROUP && &*object.kind != "GatewayClass")
         };
         let ingresses = ingresses.iter().map(|ingress| (&*ingress.object, INGRESS_CREATED));
-        let mut manifests = Manifests::new();
+        let mut manifests = ManifestsByName::new();
         for (object, created) in
             ingresses.chain(input.custom().filter(is_served).map(|object| (object, OTHERS_CREATED)))
         {
@@ -73,13 +74,13 @@ impl<'a> Simulation<'a> {
         }
         let mut with_outlines = context.clone();
         with_outlines["_ingress_outlines"] = true.into();
-        let before = preview.render(&with_outlines, &objects(surroundings, &manifests))?;
+        let before = preview.render(&with_outlines, &objects(supporting_objects, &manifests))?;
         let tracer = RouteTracer::new(&preview.loader);
         let plugin_failures = plugin_failures(&before).collect();
         Ok(Self {
             preview,
             context,
-            surroundings,
+            supporting_objects,
             manifests,
             before,
             latest: None,
@@ -90,7 +91,7 @@ impl<'a> Simulation<'a> {
     }
 
     /// Returns the render of the unchanged input.
-    pub(super) fn before(&self) -> &Rendering {
+    pub(super) fn before(&self) -> &PreviewRender {
         &self.before
     }
 
@@ -98,7 +99,7 @@ impl<'a> Simulation<'a> {
         self.preview.placeholders.secrets()
     }
 
-    fn render(&mut self, State { applied, deleted }: &State<'_>) -> anyhow::Result<Rendering> {
+    fn render(&mut self, MigrationState { applied, deleted }: &MigrationState<'_>) -> anyhow::Result<PreviewRender> {
         let mut manifests = self.manifests.clone();
         manifests.retain(|(kind, name), _| kind != "Ingress" || !deleted.contains(name));
         for manifest in applied {
@@ -108,7 +109,7 @@ impl<'a> Simulation<'a> {
             manifest["metadata"]["creationTimestamp"] = created.unwrap_or(json!(OUTPUT_CREATED));
             manifests.insert(key, manifest);
         }
-        let objects = objects(self.surroundings, &manifests);
+        let objects = objects(self.supporting_objects, &manifests);
         match self.latest.take() {
             Some(latest) => self.preview.update(latest, &objects),
             None => self.preview.render(&self.context, &objects),
@@ -116,12 +117,13 @@ impl<'a> Simulation<'a> {
     }
 }
 
-impl Cluster for Simulation<'_> {
-    fn observe(&mut self, state: &State<'_>, batches: Vec<Vec<Value>>) -> anyhow::Result<Observation> {
-        let services = &self.surroundings.services;
+impl ClusterSimulator for Simulation<'_> {
+    fn observe(&mut self, state: &MigrationState<'_>, batches: Vec<Vec<Value>>) -> anyhow::Result<SimulationResult> {
+        let services = &self.supporting_objects.services;
         if state.applied.is_empty() && state.deleted.is_empty() {
-            let effects = Inspector::new(&self.before, &self.tracer, services).effects(batches, &mut self.cache)?;
-            return Ok(Observation { effects, findings: Vec::new() });
+            let effects =
+                EffectsInspector::new(&self.before, &self.tracer, services).effects(batches, &mut self.cache)?;
+            return Ok(SimulationResult { effects, findings: Vec::new() });
         }
         let after = self.render(state)?;
         self.plugin_failures.extend(plugin_failures(&after));
@@ -133,17 +135,17 @@ impl Cluster for Simulation<'_> {
             Some(ObjectFinding { kind: object.kind.to_string(), name, message: finding.message.clone() })
         };
         let findings = after.findings.iter().filter_map(describe).collect();
-        let effects = Inspector::new(&after, &self.tracer, services).effects(batches, &mut self.cache)?;
+        let effects = EffectsInspector::new(&after, &self.tracer, services).effects(batches, &mut self.cache)?;
         self.latest = Some(after);
-        Ok(Observation { effects, findings })
+        Ok(SimulationResult { effects, findings })
     }
 }
 
-fn objects(surroundings: &Surroundings, manifests: &Manifests) -> Vec<Arc<RawObject>> {
-    surroundings.objects.iter().cloned().chain(manifests.values().filter_map(object)).collect()
+fn objects(supporting_objects: &SupportingObjects, manifests: &ManifestsByName) -> Vec<Arc<RawObject>> {
+    supporting_objects.objects.iter().cloned().chain(manifests.values().filter_map(object)).collect()
 }
 
-fn plugin_failures(rendering: &Rendering) -> impl Iterator<Item = String> {
+fn plugin_failures(rendering: &PreviewRender) -> impl Iterator<Item = String> {
     let calls = rendering.findings.iter().filter(|finding| finding.object.is_none());
     let failures =
         rendering.prepared.warnings.iter().chain(calls).filter(|finding| finding.code == FindingCode::PluginFailed);

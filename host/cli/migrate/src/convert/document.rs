@@ -1,21 +1,21 @@
 //! Prints the converted objects, each group below the comments about its original.
 
-use haptic_convert::{Converted, Remarks};
+use haptic_convert::{ConvertedObjects, Remarks};
 use serde::Serialize;
 
 use crate::control_characters::printable;
 
 #[derive(Default, Serialize)]
-pub(super) struct Document {
+pub(super) struct ConversionDocument {
     pub(super) notes: Vec<String>,
     /// The parts of the cluster that the check has not seen.
     pub(super) unchecked: Vec<String>,
     /// The number of requests that were compared.
     pub(super) requests: usize,
-    pub(super) converted: Vec<Converted>,
+    pub(super) converted: Vec<ConvertedObjects>,
 }
 
-impl Document {
+impl ConversionDocument {
     pub(super) fn has_no_difference(&self) -> bool {
         self.converted.iter().all(|converted| converted.remarks.has_no_difference())
     }
@@ -46,7 +46,7 @@ impl Document {
         let comment = |text: &str| format!("# {}\n", printable(text));
         let mut text: String = self.notes.iter().map(|note| comment(note)).collect();
         text.extend(self.unchecked.iter().map(|part| comment(&format!("NOT CHECKED: {part}"))));
-        for Converted { source, kept, remarks, objects } in &self.converted {
+        for ConvertedObjects { source, kept, remarks, objects } in &self.converted {
             let Remarks { unconverted, differences, unchecked, notes } = remarks;
             let heading = if *kept { format!("Keep {source}: nothing replaces it") } else { format!("From {source}") };
             let mut lines = Vec::from_iter((!source.is_empty()).then_some(heading));

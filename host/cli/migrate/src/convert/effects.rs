@@ -2,16 +2,16 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use haptic_convert::{Effects, ObjectName};
-use haptic_explain::{EffectCache, Explainer, RouteTracer};
+use haptic_convert::{ObjectName, RequestEffects};
+use haptic_pipeline::explain::{EffectCache, Explainer, RouteTracer};
 use haptic_store::Snapshot;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::render::Rendering;
+use crate::render::PreviewRender;
 
-pub(super) struct Inspector<'a> {
-    rendering: &'a Rendering,
+pub(super) struct EffectsInspector<'a> {
+    rendering: &'a PreviewRender,
     snapshot: Arc<Snapshot>,
     tracer: &'a RouteTracer,
     /// The Service for the address of each endpoint.
@@ -20,7 +20,7 @@ pub(super) struct Inspector<'a> {
 
 /// The result of the filter `haptic_explain_effects`.
 #[derive(Deserialize)]
-struct Decision {
+struct EngineDecision {
     route: String,
     backend: Option<String>,
     target: Option<String>,
@@ -34,18 +34,22 @@ const SERVER_ASPECTS: [&str; 3] = ["affinity", "hash key", "the defaults of ingr
 /// The keywords that only name a server.
 const IDENTIFIERS: [&str; 2] = ["guid", "cookie"];
 
-impl<'a> Inspector<'a> {
+impl<'a> EffectsInspector<'a> {
     pub(super) fn new(
-        rendering: &'a Rendering,
+        rendering: &'a PreviewRender,
         tracer: &'a RouteTracer,
         services: &'a BTreeMap<String, ObjectName>,
     ) -> Self {
         Self { rendering, snapshot: rendering.prepared.store.snapshot(), tracer, services }
     }
 
-    pub(super) fn effects(&self, batches: Vec<Vec<Value>>, cache: &mut EffectCache) -> anyhow::Result<Vec<Effects>> {
+    pub(super) fn effects(
+        &self,
+        batches: Vec<Vec<Value>>,
+        cache: &mut EffectCache,
+    ) -> anyhow::Result<Vec<RequestEffects>> {
         let _progress = haptic_command::output::progress("comparing requests");
-        let Rendering { rendered, loaded, prepared, .. } = self.rendering;
+        let PreviewRender { rendered, loaded, prepared, .. } = self.rendering;
         let renderer = &prepared.renderer;
         let sources = &loaded.candidate.sources;
         let results =
@@ -53,9 +57,10 @@ impl<'a> Inspector<'a> {
         results.into_iter().map(|result| self.describe(result)).collect()
     }
 
-    fn describe(&self, result: Value) -> anyhow::Result<Effects> {
+    fn describe(&self, result: Value) -> anyhow::Result<RequestEffects> {
         let rendered = &self.rendering.rendered;
-        let Decision { route, backend, target, mut status, location, mut details } = serde_json::from_value(result)?;
+        let EngineDecision { route, backend, target, mut status, location, mut details } =
+            serde_json::from_value(result)?;
         let server = backend
             .as_ref()
             .and_then(|name| rendered.plan.backends.get(name.as_str())?.servers.iter().find(|server| !server.disabled));
@@ -90,6 +95,6 @@ impl<'a> Inspector<'a> {
         details.retain(|aspect, _| !aspect.contains(" x-haptic-"));
         details.insert("decision".to_owned(), decision);
         // nginx has this status for a closed connection.
-        Ok(Effects { route, status: status.or(server.is_none().then_some(444)), is_reply, details })
+        Ok(RequestEffects { route, status: status.or(server.is_none().then_some(444)), is_reply, details })
     }
 }

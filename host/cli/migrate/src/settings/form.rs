@@ -7,14 +7,14 @@ use serde_json::{Value, json};
 
 use crate::{
     control_characters::is_control,
-    controller::Controller,
+    controller::NginxInstallation,
     input::{MigrationInput, boolean},
     objects::split_name,
 };
 
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Form {
+pub(super) enum SettingForm {
     /// The row only classes the key, or it takes the text as it is.
     #[default]
     Text,
@@ -63,11 +63,16 @@ const MAX_HEADER_BYTES: u64 = 256 << 10;
 /// The ports on which the chart's HAProxy pods already listen.
 const POD_PORTS: [u16; 5] = [5555, 5557, 8080, 8404, 8443];
 
-// === impl Form ===
+// === impl SettingForm ===
 
-impl Form {
+impl SettingForm {
     /// Returns the value, `Null` if nothing needs to be set, or the reason why the text cannot be translated.
-    pub(super) fn convert(self, text: &str, controller: &Controller, input: &MigrationInput) -> Result<Value, String> {
+    pub(super) fn convert(
+        self,
+        text: &str,
+        controller: &NginxInstallation,
+        input: &MigrationInput,
+    ) -> Result<Value, String> {
         let switch = || boolean(text).ok_or_else(|| expected("true or false"));
         let words = || text.split([' ', '\t', '\n', ',']).filter(|word| !word.is_empty());
         let config_map = || input.config_map(text).ok_or_else(|| format!("The ConfigMap {text} was not found."));
@@ -178,7 +183,7 @@ fn tcp_services(entries: &BTreeMap<String, String>) -> Result<Value, String> {
     Ok(services)
 }
 
-fn hsts(controller: &Controller) -> Result<String, String> {
+fn hsts(controller: &NginxInstallation) -> Result<String, String> {
     let switch = |key: &str, default| {
         controller.get(key).map_or(Some(default), boolean).ok_or_else(|| format!("{key} is neither true nor false."))
     };

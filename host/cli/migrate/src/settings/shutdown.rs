@@ -1,7 +1,7 @@
 //! The chart values with which a terminating pod waits as long as one of ingress-nginx.
 
 use super::form::nginx_seconds;
-use crate::controller::Controller;
+use crate::controller::NginxInstallation;
 
 /// The default of `worker-shutdown-timeout`.
 const WORKER_SHUTDOWN_SECONDS: u64 = 240;
@@ -20,7 +20,7 @@ pub(super) struct ShutdownValue {
 }
 
 /// Returns the values that must be longer than the chart's defaults.
-pub(super) fn values(controller: &Controller) -> Vec<ShutdownValue> {
+pub(super) fn values(controller: &NginxInstallation) -> Vec<ShutdownValue> {
     let mut values = Vec::new();
     if !controller.is_found() {
         return values;
@@ -57,7 +57,7 @@ mod tests {
             ("0", "", Some(900), vec![("drainSeconds", 900)]),
             ("", "", Some(30), vec![]),
         ] {
-            let mut controller = Controller::default();
+            let mut controller = NginxInstallation::default();
             controller.config_map = Some("edge/settings".to_owned());
             controller.grace_period = grace_period;
             controller.settings.insert("worker-shutdown-timeout".to_owned(), timeout.to_owned());

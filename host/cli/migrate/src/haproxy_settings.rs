@@ -6,19 +6,19 @@ use haptic_model::{Finding, Severity};
 
 use super::{
     control_characters::is_control,
-    controller::{Controller, DEFAULT_CONTROLLER_CLASS},
+    controller::{DEFAULT_CONTROLLER_CLASS, NginxInstallation},
     findings::{LESS_PROTECTED, finding},
-    haproxy::{GlobalKey, Globals, Installations, Product},
-    ingress::Ingress,
+    haproxy::{ClassSettings, GlobalKey, HaproxyInstallations, HaproxyProduct},
+    ingress::ParsedIngress,
     input::MigrationInput,
-    selection::Selection,
-    settings::{GlobalSettings, Table},
-    vocabulary::{Class, KeyReport, NGINX, Vocabularies},
+    selection::IngressSelection,
+    settings::{GlobalSettings, SettingsTable},
+    vocabulary::{KeyReport, NGINX, SupportClass, Vocabularies},
 };
 
 /// The global keys of each class that haptic would serve.
-pub(crate) struct Protection {
-    by_class: BTreeMap<Option<String>, Option<Globals>>,
+pub(crate) struct HaproxySettings {
+    by_class: BTreeMap<Option<String>, Option<ClassSettings>>,
     /// The class of most Ingresses. `default_annotations` applies to all classes, so it holds only this one's keys.
     main: Option<String>,
 }
@@ -43,13 +43,13 @@ const NOT_READ: &str =
     "The values lack its global keys, including any access control. Select its ConfigMap with --configmap.";
 const SEPARATE: &str = "move the key from default_annotations to the Ingresses of its class";
 
-// === impl Protection ===
+// === impl HaproxySettings ===
 
-impl Protection {
+impl HaproxySettings {
     pub(crate) fn new(
         input: &MigrationInput,
-        installations: &Installations,
-        selection: &Selection,
+        installations: &HaproxyInstallations,
+        selection: &IngressSelection,
     ) -> anyhow::Result<Self> {
         let mut by_class = BTreeMap::new();
         for ingress in selection.ingresses.iter().chain(&selection.also_served) {
@@ -67,9 +67,9 @@ impl Protection {
     /// Returns the library for the controller of an Ingress, if an IngressClass or a workload shows which it is.
     pub(crate) fn find_library(
         &self,
-        ingress: &Ingress,
-        selection: &Selection,
-        nginx: &Controller,
+        ingress: &ParsedIngress,
+        selection: &IngressSelection,
+        nginx: &NginxInstallation,
     ) -> Option<&'static str> {
         let is_nginx = match selection.class_controller(ingress.class.as_deref()) {
             Some(name) => name == nginx.controller_class() || name == DEFAULT_CONTROLLER_CLASS,
@@ -79,13 +79,13 @@ impl Protection {
     }
 
     /// Returns the global keys and the flags that apply to an Ingress.
-    pub(crate) fn ingress_texts(&self, ingress: &Ingress) -> BTreeMap<String, String> {
+    pub(crate) fn ingress_texts(&self, ingress: &ParsedIngress) -> BTreeMap<String, String> {
         let Some(globals) = self.class_globals(ingress.class.as_ref()) else { return BTreeMap::new() };
         globals.keys.iter().map(|(name, key)| (name.clone(), key.text.clone())).chain(globals.flags.clone()).collect()
     }
 
     /// Adds the main class's keys to the settings and the default annotations.
-    pub(crate) fn carry(
+    pub(crate) fn add_to_values(
         &self,
         input: &MigrationInput,
         settings: &mut GlobalSettings,
@@ -101,45 +101,50 @@ impl Protection {
         if globals.config_map.is_none() {
             notes.push(format!("The ConfigMap of {} was not found. {NOT_READ}", globals.product.library()));
         }
-        let table = Table::haproxy();
+        let table = SettingsTable::haproxy();
         for (name, key) in &globals.keys {
             let target = vocabularies.annotation_key(globals.product.library(), name);
             let is_protecting = protects(name, key, &target, vocabularies);
             // For the other controller, this key concerns the connections to backends.
-            let is_listener = name == "proxy-protocol" && globals.product == Product::Haproxytech;
+            let is_listener = name == "proxy-protocol" && globals.product == HaproxyProduct::Haproxytech;
             let row = if is_listener { "proxy-protocol-sources" } else { name };
-            if !is_protecting && settings.add(&table, row, &key.text, &Controller::default(), input, vocabularies) {
+            if !is_protecting
+                && settings.add(&table, row, &key.text, &NginxInstallation::default(), input, vocabularies)
+            {
                 settings.reports.last_mut().expect("the key has a report").key.clone_from(name);
                 continue;
             }
-            match (classify(key, &target, vocabularies), obstacle(name, key, &target, vocabularies)) {
+            match (classify(key, &target, vocabularies), unsupported_reason(name, key, &target, vocabularies)) {
                 (_, None) => settings.add_default(name, target, &key.text, vocabularies),
                 (Some(report), _)
-                    if !is_protecting && !matches!(report.class, Class::Supported | Class::Approximated) =>
+                    if !is_protecting
+                        && !matches!(report.class, SupportClass::Supported | SupportClass::Approximated) =>
                 {
                     settings.reports.push(KeyReport { key: name.clone(), ..report });
                 }
                 (_, reason) => {
-                    settings.reports.push(KeyReport::new(name, Class::Unsupported, reason.map(str::to_owned)));
+                    settings.reports.push(KeyReport::new(name, SupportClass::Unsupported, reason.map(str::to_owned)));
                 }
             }
         }
         for (flag, text) in &globals.flags {
-            settings.add(&table, flag, text, &Controller::default(), input, vocabularies);
+            settings.add(&table, flag, text, &NginxInstallation::default(), input, vocabularies);
         }
     }
 
     /// Reports the Ingresses whose global keys are not those in the values.
     pub(crate) fn findings(
         &self,
-        selection: &Selection,
+        selection: &IngressSelection,
         settings: &GlobalSettings,
         vocabularies: &Vocabularies,
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
         for ingress in selection.ingresses.iter().chain(&selection.also_served) {
             let own = self.class_globals(ingress.class.as_ref());
-            findings.extend(own.into_iter().flat_map(|globals| lost_by(ingress, globals, settings, vocabularies)));
+            findings.extend(
+                own.into_iter().flat_map(|globals| lost_access_control(ingress, globals, settings, vocabularies)),
+            );
             let Some(main) = self.class_globals(self.main.as_ref()) else { continue };
             let is_added = |name: &&String| {
                 settings.default_text(&vocabularies.annotation_key(main.product.library(), name)).is_some()
@@ -164,7 +169,7 @@ impl Protection {
     }
 
     /// Names the main class's installation in the report, unless ingress-nginx was found.
-    pub(crate) fn describe(&self, controller: &mut Controller) {
+    pub(crate) fn describe(&self, controller: &mut NginxInstallation) {
         if let Some(globals) = self.class_globals(self.main.as_ref()).filter(|_| !controller.is_found()) {
             controller.workload.clone_from(&globals.workload);
             controller.config_map =
@@ -172,14 +177,14 @@ impl Protection {
         }
     }
 
-    fn class_globals(&self, class: Option<&String>) -> Option<&Globals> {
+    fn class_globals(&self, class: Option<&String>) -> Option<&ClassSettings> {
         self.by_class.get(&class.cloned())?.as_ref()
     }
 }
 
-fn lost_by(
-    ingress: &Ingress,
-    globals: &Globals,
+fn lost_access_control(
+    ingress: &ParsedIngress,
+    globals: &ClassSettings,
     settings: &GlobalSettings,
     vocabularies: &Vocabularies,
 ) -> Vec<Finding> {
@@ -200,13 +205,13 @@ fn lost_by(
         let own = |name: &str| vocabularies.annotation_text(library, name, &ingress.annotations);
         let synonyms = SYNONYMS.into_iter().find(|names| names.contains(&name.as_str())).unwrap_or_default();
         // HAProxy Ingress lets an Ingress replace a global key, and the other controller applies both.
-        let is_replaceable = globals.product == Product::HaproxyIngress;
+        let is_replaceable = globals.product == HaproxyProduct::HaproxyIngress;
         if is_replaceable && own(name).is_some() || own(name) == Some(&*key.text) {
             continue;
         }
-        let mut rivals = synonyms.iter().skip_while(|other| is_replaceable && **other != name.as_str());
-        if let Some(rival) = rivals.find(|other| own(other).is_some_and(|text| text != key.text)) {
-            let message = format!("{applies}. With haptic the Ingress's own {rival} replaces it");
+        let mut candidates = synonyms.iter().skip_while(|other| is_replaceable && **other != name.as_str());
+        if let Some(synonym) = candidates.find(|other| own(other).is_some_and(|text| text != key.text)) {
+            let message = format!("{applies}. With haptic the Ingress's own {synonym} replaces it");
             findings.push(lost(message, "make the annotation at least as strict as the global key"));
         } else if settings.default_text(&target) != Some(&*key.text) {
             findings
@@ -222,19 +227,22 @@ fn protects(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabulari
         let code = key.text.lines().filter(|line| !line.trim_start().starts_with('#'));
         return code.flat_map(|line| line.split([' ', '\t', '.'])).any(|word| RESTRICTIONS.contains(&word));
     }
-    let is_idle = UNRELATED.contains(&name)
+    let has_no_effect = UNRELATED.contains(&name)
         || (name == "ssl-headers-prefix" && key.text == "X-SSL")
-        || classify_key(key, target, vocabularies) == Some(Class::NoEffect);
+        || classify_key(key, target, vocabularies) == Some(SupportClass::NoEffect);
     let is_listed = RELATED.iter().chain(&NOT_CARRIED).any(|start| name.starts_with(start));
-    !is_idle && (is_listed || vocabularies.restricts_access(target))
+    !has_no_effect && (is_listed || vocabularies.restricts_access(target))
 }
 
 /// Returns why a key cannot be a default annotation.
-fn obstacle(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<&'static str> {
+fn unsupported_reason(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<&'static str> {
     if is_snippet(name) {
         Some("Its directives may restrict access. Rewrite them as annotations or as a snippet of the hook `frontend`.")
     } else if NOT_CARRIED.iter().any(|start| name.starts_with(start))
-        || !matches!(classify_key(key, target, vocabularies), Some(Class::Supported | Class::Approximated))
+        || !matches!(
+            classify_key(key, target, vocabularies),
+            Some(SupportClass::Supported | SupportClass::Approximated)
+        )
     {
         Some("haptic has no default for it. `haptic docs reference/annotations` lists the keys for each Ingress.")
     } else if key.text.contains(|character| is_control(character) && character != '\n') {
@@ -246,7 +254,7 @@ fn obstacle(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabulari
     }
 }
 
-fn classify_key(key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<Class> {
+fn classify_key(key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<SupportClass> {
     classify(key, target, vocabularies).map(|report| report.class)
 }
 

@@ -10,14 +10,14 @@ use std::{
 };
 
 use haptic_command::gateway_api::GROUP;
-use haptic_convert::{Installation, ObjectName};
+use haptic_convert::{ObjectName, TargetInstallation};
 use haptic_store::RawObject;
 use haptic_util::json::{items, text};
 use serde_json::{Value, json};
 
-use crate::{ingress::Ingress, input::MigrationInput, objects::object};
+use crate::{ingress::ParsedIngress, input::MigrationInput, objects::object};
 
-pub(super) struct Surroundings {
+pub(super) struct SupportingObjects {
     pub(super) objects: Vec<Arc<RawObject>>,
     /// The Service for the address of each endpoint.
     pub(super) services: BTreeMap<String, ObjectName>,
@@ -31,12 +31,12 @@ const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
 /// The number of a named port of an unknown Service.
 const GUESSED_PORT: u16 = 80;
 
-impl Surroundings {
+impl SupportingObjects {
     /// Also adds the settings that serve these objects to `context`.
     pub(super) fn new(
         input: &MigrationInput,
-        ingresses: &[Ingress],
-        installation: &Installation,
+        ingresses: &[ParsedIngress],
+        installation: &TargetInstallation,
         context: &mut Value,
     ) -> Self {
         context["gateway_controller"] = GATEWAY_CONTROLLER.into();
@@ -84,7 +84,7 @@ impl Surroundings {
 }
 
 /// Returns the ports that the Services must have if the Ingresses are right.
-fn assumed_ports(ingresses: &[Ingress]) -> BTreeMap<ObjectName, Value> {
+fn assumed_ports(ingresses: &[ParsedIngress]) -> BTreeMap<ObjectName, Value> {
     let mut all: BTreeMap<_, Vec<Value>> = BTreeMap::new();
     for ingress in ingresses {
         let backends = ingress.routes().map(|(_, path)| &path["backend"]).chain([&ingress.spec["defaultBackend"]]);
