@@ -18,12 +18,12 @@ static PRINTED: Mutex<BTreeSet<Finding>> = Mutex::new(BTreeSet::new());
 
 /// The lines of each manifest that a finding has named. A line that may be confidential is `None`.
 #[derive(Default)]
-struct Manifests(HashMap<String, Vec<Option<String>>>);
+struct ManifestLines(HashMap<String, Vec<Option<String>>>);
 
 /// Prints findings to standard error, with errors last. Skips those that were already printed.
 pub fn print(findings: &[Finding]) {
     let renderer = if output::has_colour() { Renderer::styled() } else { Renderer::plain() };
-    let mut manifests = Manifests::default();
+    let mut manifests = ManifestLines::default();
     let mut sorted: Vec<&Finding> =
         findings.iter().filter(|finding| PRINTED.lock().insert((*finding).clone())).collect();
     sorted.sort();
@@ -90,9 +90,9 @@ fn public_lines(text: &str) -> Vec<Option<String>> {
     public
 }
 
-// === impl Manifests ===
+// === impl ManifestLines ===
 
-impl Manifests {
+impl ManifestLines {
     fn line(&mut self, location: &SourceLocation) -> Option<&str> {
         let lines = self.0.entry(location.file.to_string()).or_insert_with(|| {
             let bundled = BUNDLED_LIBRARIES

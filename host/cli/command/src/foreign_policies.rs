@@ -9,16 +9,16 @@ use haptic_model::{Finding, FindingCode, Severity};
 use haptic_store::RawObject;
 
 pub use self::{
-    fields::Purpose,
-    targets::{Target, Targets},
+    fields::PolicyPurpose,
+    targets::{PolicyTarget, ServedObjects},
 };
 use crate::gateway_api::finding_about;
 
 /// A policy that selects something that haptic serves.
 pub struct ForeignPolicy<'a> {
     pub object: &'a RawObject,
-    pub targets: BTreeSet<Target>,
-    pub purpose: Purpose,
+    pub targets: BTreeSet<PolicyTarget>,
+    pub purpose: PolicyPurpose,
 }
 
 /// The number of targets that a message names.
@@ -33,11 +33,15 @@ pub fn is_foreign_group(group: &str) -> bool {
 
 impl<'a> ForeignPolicy<'a> {
     /// Returns the policies among objects that haptic does not watch.
-    pub fn find(unwatched: impl IntoIterator<Item = &'a RawObject>, served: &Targets) -> Vec<Self> {
+    pub fn find(unwatched: impl IntoIterator<Item = &'a RawObject>, served: &ServedObjects) -> Vec<Self> {
         let read = |object: &'a RawObject| {
             let spec = &object.value()["spec"];
             let targets = served.selected_by(&object.namespace, spec);
-            (!targets.is_empty()).then(|| Self { object, targets, purpose: Purpose::from_spec(&object.kind, spec) })
+            (!targets.is_empty()).then(|| Self {
+                object,
+                targets,
+                purpose: PolicyPurpose::from_spec(&object.kind, spec),
+            })
         };
         unwatched.into_iter().filter(|object| is_foreign_group(object.group())).filter_map(read).collect()
     }

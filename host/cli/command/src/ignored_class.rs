@@ -32,11 +32,11 @@ const MAX_VERDICTS: usize = 1024;
 const MAX_NAME_BYTES: usize = 253;
 
 /// The class that an Ingress names, if any.
-type Class = Option<String>;
+type ClassName = Option<String>;
 
 /// The IngressClasses of a snapshot.
 #[derive(Default, PartialEq)]
-struct Classes {
+struct IngressClasses {
     /// The setting `ingress_controller`.
     own: String,
     /// The controller of each class.
@@ -46,15 +46,15 @@ struct Classes {
 
 /// Finds the Ingresses that have become ignored since its last call.
 #[derive(Default)]
-struct Tracker {
+struct IgnoredIngressTracker {
     snapshot: Snapshot,
-    classes: Option<Classes>,
+    classes: Option<IngressClasses>,
     /// Whether the templates serve a class that is not haptic's, as an override of `ingress-classes` may.
-    served_anyway: BTreeMap<Class, bool>,
+    served_anyway: BTreeMap<ClassName, bool>,
 }
 
 /// The ignored Ingresses of one class.
-struct Ignored {
+struct IgnoredIngresses {
     objects: Vec<ObjectRef>,
     reason: String,
     hint: String,
@@ -62,8 +62,8 @@ struct Ignored {
 
 /// Returns a warning for each ignored Ingress.
 pub fn findings(renderer: &Renderer, snapshot: &Snapshot, rendered: &Rendered) -> Vec<Finding> {
-    let ignored = Tracker::default().update(renderer, snapshot, rendered);
-    let each = |class: &Ignored| {
+    let ignored = IgnoredIngressTracker::default().update(renderer, snapshot, rendered);
+    let each = |class: &IgnoredIngresses| {
         let finding = class.finding(format!("it is ignored: {}", class.reason));
         class.objects.iter().map(|object| finding.clone().about(Some(object.clone()))).collect::<Vec<_>>()
     };
@@ -72,12 +72,16 @@ pub fn findings(renderer: &Renderer, snapshot: &Snapshot, rendered: &Rendered) -
 
 /// Returns one warning for each class with ignored Ingresses, for the objects of a whole cluster.
 pub fn summaries(renderer: &Renderer, snapshot: &Snapshot, rendered: &Rendered) -> Vec<Finding> {
-    Tracker::default().update(renderer, snapshot, rendered).iter().map(Ignored::summary).collect()
+    IgnoredIngressTracker::default()
+        .update(renderer, snapshot, rendered)
+        .iter()
+        .map(IgnoredIngresses::summary)
+        .collect()
 }
 
 /// Logs each Ingress once when it becomes ignored, until `stop` is cancelled.
 pub async fn log(overview: Overview, stop: CancellationToken) {
-    let mut tracker = Tracker::default();
+    let mut tracker = IgnoredIngressTracker::default();
     let mut interval = POLL_INTERVAL;
     loop {
         // The last pass covers a run that is shorter than the interval.
@@ -101,7 +105,7 @@ pub async fn log(overview: Overview, stop: CancellationToken) {
     }
 }
 
-fn ingress_class(ingress: &Object) -> Class {
+fn ingress_class(ingress: &Object) -> ClassName {
     let annotation = || text(ingress, &["metadata", "annotations", "kubernetes.io/ingress.class"]);
     text(ingress, &["spec", "ingressClassName"]).or_else(annotation)
 }
@@ -121,30 +125,31 @@ fn rendered_objects(rendered: &Rendered) -> BTreeSet<&ObjectRef> {
     objects
 }
 
-// === impl Tracker ===
+// === impl IgnoredIngressTracker ===
 
-impl Tracker {
+impl IgnoredIngressTracker {
     /// Visits only the changed Ingresses, unless the IngressClasses have changed or a class appears for the first time.
-    fn update(&mut self, renderer: &Renderer, snapshot: &Snapshot, rendered: &Rendered) -> Vec<Ignored> {
+    fn update(&mut self, renderer: &Renderer, snapshot: &Snapshot, rendered: &Rendered) -> Vec<IgnoredIngresses> {
         let earlier = std::mem::replace(&mut self.snapshot, snapshot.clone());
-        let before = std::mem::replace(&mut self.classes, Classes::read(renderer, snapshot));
+        let before = std::mem::replace(&mut self.classes, IngressClasses::read(renderer, snapshot));
         let Some(classes) = &self.classes else { return Vec::new() };
         let is_same = before.as_ref() == Some(classes);
         if !is_same || self.served_anyway.len() > MAX_VERDICTS {
             self.served_anyway.clear();
         }
-        let unserved = |classes: &Classes, ours: &Snapshot, theirs: &Snapshot| -> BTreeSet<(Class, ObjectRef)> {
-            let objects: Vec<Arc<Object>> = if is_same {
-                ours.changed_objects(theirs, INGRESSES)
-            } else {
-                ours.objects_by_resource(INGRESSES).cloned().collect()
+        let unserved =
+            |classes: &IngressClasses, ours: &Snapshot, theirs: &Snapshot| -> BTreeSet<(ClassName, ObjectRef)> {
+                let objects: Vec<Arc<Object>> = if is_same {
+                    ours.changed_objects(theirs, INGRESSES)
+                } else {
+                    ours.objects_by_resource(INGRESSES).cloned().collect()
+                };
+                let complete = objects.iter().filter(|object| !object.is_partial());
+                let classified = complete.map(|object| (ingress_class(object), object.reference().clone()));
+                classified.filter(|(class, _)| !classes.serves(class.as_deref())).collect()
             };
-            let complete = objects.iter().filter(|object| !object.is_partial());
-            let classified = complete.map(|object| (ingress_class(object), object.reference().clone()));
-            classified.filter(|(class, _)| !classes.serves(class.as_deref())).collect()
-        };
         let known = before.map(|before| unserved(&before, &earlier, snapshot)).unwrap_or_default();
-        let mut by_class = BTreeMap::<Class, Vec<ObjectRef>>::new();
+        let mut by_class = BTreeMap::<ClassName, Vec<ObjectRef>>::new();
         for (class, object) in unserved(classes, snapshot, &earlier).difference(&known) {
             by_class.entry(class.clone()).or_default().push(object.clone());
         }
@@ -159,9 +164,9 @@ impl Tracker {
     }
 }
 
-// === impl Classes ===
+// === impl IngressClasses ===
 
-impl Classes {
+impl IngressClasses {
     /// Returns `None` if the configuration does not use the library.
     fn read(renderer: &Renderer, snapshot: &Snapshot) -> Option<Self> {
         let mut classes = Self { own: renderer.text_setting("ingress_controller")?, ..Self::default() };
@@ -181,7 +186,7 @@ impl Classes {
         class.map_or(self.has_own_default, |class| self.controllers.get(class) == Some(&self.own))
     }
 
-    fn explain(&self, class: Option<&str>, objects: Vec<ObjectRef>) -> Ignored {
+    fn explain(&self, class: Option<&str>, objects: Vec<ObjectRef>) -> IgnoredIngresses {
         let reason = match class.map(|class| (quoted(class), self.controllers.get(class))) {
             Some((class, Some(controller))) => {
                 format!("the class {class} belongs to the controller {}", quoted(controller))
@@ -196,13 +201,13 @@ impl Classes {
                 self.own
             ),
         };
-        Ignored { objects, reason, hint }
+        IgnoredIngresses { objects, reason, hint }
     }
 }
 
-// === impl Ignored ===
+// === impl IgnoredIngresses ===
 
-impl Ignored {
+impl IgnoredIngresses {
     fn summary(&self) -> Finding {
         let listed = haptic_util::join(self.objects.iter().take(MAX_LISTED), ", ");
         let more = match self.objects.len().saturating_sub(MAX_LISTED) {

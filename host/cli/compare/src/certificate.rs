@@ -9,7 +9,7 @@ use webpki::EndEntityCert;
 use yasna::Tag;
 
 /// The issuer and subject of a certificate, in DER.
-struct Parties {
+struct IssuerAndSubject {
     issuer: Vec<u8>,
     subject: Vec<u8>,
 }
@@ -19,13 +19,13 @@ const MAX_NAMES_BYTES: usize = 120;
 
 /// Returns a text that is equal for two certificates if clients of `host` treat them alike.
 pub(crate) fn describe(der: &CertificateDer<'_>, host: &str) -> String {
-    let parties = Parties::read(der);
-    let subject = parties.as_ref().and_then(Parties::common_name).unwrap_or_default();
+    let identity = IssuerAndSubject::read(der);
+    let subject = identity.as_ref().and_then(IssuerAndSubject::common_name).unwrap_or_default();
     let parsed = EndEntityCert::try_from(der);
     let names: Vec<&str> = parsed.iter().flat_map(|parsed| parsed.valid_dns_names()).collect();
     let is_for_host = names.iter().copied().chain([subject.as_str()]).any(|name| covers(name, host));
     // Each controller, and often each of its pods, generates its own.
-    if !is_for_host && parties.is_some_and(|parties| parties.issuer == parties.subject) {
+    if !is_for_host && identity.is_some_and(|identity| identity.issuer == identity.subject) {
         return "a self-signed certificate for another name".to_owned();
     }
     let names = truncate(&join(names, " "), MAX_NAMES_BYTES);
@@ -39,9 +39,9 @@ fn covers(name: &str, host: &str) -> bool {
     }
 }
 
-// === impl Parties ===
+// === impl IssuerAndSubject ===
 
-impl Parties {
+impl IssuerAndSubject {
     /// Reads any version of X.509 (RFC 5280, section 4.1). webpki reads only version 3.
     fn read(der: &[u8]) -> Option<Self> {
         let fields = elements(elements(der)?.first()?)?;

@@ -22,7 +22,7 @@ use crate::{
     tls,
 };
 
-pub(crate) struct Client {
+pub(crate) struct ControllerClient {
     sockets: BTreeMap<Scheme, SocketAddr>,
     pace: Mutex<Interval>,
     timeout: Duration,
@@ -42,9 +42,9 @@ const CONNECT_ATTEMPTS: usize = 3;
 const MAX_HEAD_BYTES: u32 = 256 << 10;
 const MAX_HEADERS: usize = 1024;
 
-// === impl Client ===
+// === impl ControllerClient ===
 
-impl Client {
+impl ControllerClient {
     /// Resolves the address once, and selects for each scheme the first IP address that accepts a connection.
     pub(crate) async fn open(
         address: &Address,

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use crate::response::{Aspect, Observation};
+use crate::response::{Aspect, ResponseValues};
 
 /// The responses of both controllers to the repetitions of one request.
 #[derive(Debug, Default)]
-pub(crate) struct Rounds {
-    pub(crate) old: Vec<Observation>,
-    pub(crate) new: Vec<Observation>,
+pub(crate) struct RepeatedResponses {
+    pub(crate) old: Vec<ResponseValues>,
+    pub(crate) new: Vec<ResponseValues>,
 }
 
 /// The values that each controller returned for an aspect. `None` is an absent header.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Difference {
+pub(crate) struct AspectDifference {
     pub(crate) aspect: Aspect,
     pub(crate) old: BTreeSet<Option<String>>,
     pub(crate) new: BTreeSet<Option<String>>,
@@ -23,11 +23,11 @@ pub(crate) struct Difference {
 const ROUNDS_TO_DETECT_RANDOM: usize = 3;
 const SEPARATORS: [char; 5] = ['?', '&', ';', ',', ' '];
 
-// === impl Rounds ===
+// === impl RepeatedResponses ===
 
-impl Rounds {
+impl RepeatedResponses {
     /// Returns the aspects for which the controllers did not always return one value.
-    pub(crate) fn differences(&self, ignored: &[Aspect]) -> Vec<Difference> {
+    pub(crate) fn differences(&self, ignored: &[Aspect]) -> Vec<AspectDifference> {
         let all = || self.old.iter().chain(&self.new);
         let statuses: BTreeSet<_> = all().map(|observation| observation.status).collect();
         let mut aspects: BTreeSet<_> = all().flat_map(|observation| observation.values.keys()).collect();
@@ -37,7 +37,7 @@ impl Rounds {
             // Other headers are a consequence of another status.
             aspects.retain(|aspect| matches!(aspect, Aspect::Status | Aspect::Certificate | Aspect::Protocol));
         }
-        let compared = aspects.into_iter().filter(|aspect| !ignored.contains(aspect)).map(|aspect| Difference {
+        let compared = aspects.into_iter().filter(|aspect| !ignored.contains(aspect)).map(|aspect| AspectDifference {
             aspect: aspect.clone(),
             old: values(&self.old, aspect),
             new: values(&self.new, aspect),
@@ -46,16 +46,16 @@ impl Rounds {
     }
 }
 
-// === impl Difference ===
+// === impl AspectDifference ===
 
-impl Difference {
+impl AspectDifference {
     /// Returns whether the controllers never returned the same value.
     pub(crate) fn is_consistent(&self) -> bool {
         self.old.is_disjoint(&self.new)
     }
 }
 
-pub(crate) fn values(observations: &[Observation], aspect: &Aspect) -> BTreeSet<Option<String>> {
+pub(crate) fn values(observations: &[ResponseValues], aspect: &Aspect) -> BTreeSet<Option<String>> {
     let texts: Option<Vec<&str>> = observations.iter().map(|observation| observation.get(aspect)).collect();
     match texts.filter(|_| matches!(aspect, Aspect::Location | Aspect::Header(_))).and_then(|text| mask_random(&text)) {
         Some(masked) => [Some(masked)].into(),

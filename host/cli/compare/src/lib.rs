@@ -1,6 +1,6 @@
 //! Sends the same safe requests to two ingress controllers and reports where their responses differ.
 //!
-//! [`Plan`] derives the requests from Ingresses, and [`compare`] sends them. Connections go only to the two given
+//! [`RequestPlan`] derives the requests from Ingresses, and [`compare`] sends them. Connections go only to the two given
 //! addresses: a host from an Ingress appears in the Host header and in SNI, and is never resolved.
 
 mod address;
@@ -17,8 +17,8 @@ mod tls;
 pub use self::{
     address::{Address, AddressError},
     client::ConnectError,
-    plan::{Plan, sample_paths},
-    report::Report,
+    plan::{RequestPlan, sample_paths},
+    report::ComparisonReport,
     response::Aspect,
     run::{CompareError, ComparisonSettings, compare},
     tls::unverified_tls_config,

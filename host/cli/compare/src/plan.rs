@@ -10,20 +10,20 @@ use serde::Serialize;
 use serde_json::Value;
 
 pub use self::paths::sample_paths;
-use self::paths::{Reading, Samples};
+use self::paths::{PathSyntax, SamplePaths};
 use crate::request::{ComparisonRequest, Method, Protocol, Scheme};
 
 /// The requests for a set of Ingresses.
 #[derive(Debug, Default)]
-pub struct Plan {
-    targets: BTreeMap<Location, Target>,
+pub struct RequestPlan {
+    targets: BTreeMap<HostAndPath, PlannedRequests>,
     pub(crate) ingresses: usize,
-    pub(crate) skipped: BTreeSet<Skipped>,
+    pub(crate) skipped: BTreeSet<SkippedPath>,
 }
 
 /// A part of an Ingress for which there is no request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(crate) struct Skipped {
+pub(crate) struct SkippedPath {
     pub(crate) ingress: String,
     pub(crate) host: String,
     pub(crate) path: String,
@@ -31,27 +31,27 @@ pub(crate) struct Skipped {
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Location {
+struct HostAndPath {
     host: String,
     path: String,
 }
 
 #[derive(Debug, Default)]
-struct Target {
-    role: Role,
+struct PlannedRequests {
+    role: PathRole,
     ingresses: BTreeSet<String>,
     origins: BTreeSet<String>,
 }
 
 /// The reason for requesting a path. A path belongs to the Ingresses with the strongest one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum Role {
+enum PathRole {
     #[default]
     Neighbour,
     Declared,
 }
 
-struct Ingress<'a> {
+struct IngressManifest<'a> {
     name: String,
     value: &'a Value,
 }
@@ -63,12 +63,12 @@ const UNKNOWN_HOST: &str = "haptic-compare.invalid";
 const TRANSPORTS: [(Scheme, Protocol); 3] =
     [(Scheme::Http, Protocol::Http1), (Scheme::Https, Protocol::Http1), (Scheme::Https, Protocol::Http2)];
 
-// === impl Plan ===
+// === impl RequestPlan ===
 
-impl Plan {
+impl RequestPlan {
     /// Adds the requests for an Ingress.
     pub fn add(&mut self, namespace: &str, value: &Value) {
-        let ingress = Ingress { name: format!("{namespace}/{}", text(&value["metadata"]["name"])), value };
+        let ingress = IngressManifest { name: format!("{namespace}/{}", text(&value["metadata"]["name"])), value };
         let spec = &value["spec"];
         self.ingresses += 1;
         let mut roots: Vec<String> = Vec::new();
@@ -90,7 +90,7 @@ impl Plan {
         }
         for root in roots {
             match sample_host(&root) {
-                Some(host) => self.insert(&ingress, &host, "/".to_owned(), Role::Neighbour),
+                Some(host) => self.insert(&ingress, &host, "/".to_owned(), PathRole::Neighbour),
                 None => self.skip(&ingress, &root, "", "the host is not a DNS name"),
             }
         }
@@ -99,7 +99,7 @@ impl Plan {
     /// Returns each request and the Ingresses that it concerns. Every path gets GET, and a declared one also gets HEAD
     /// with an Origin.
     pub(crate) fn requests(&self) -> impl Iterator<Item = (ComparisonRequest, &BTreeSet<String>)> {
-        self.targets.iter().flat_map(|(Location { host, path }, target)| {
+        self.targets.iter().flat_map(|(HostAndPath { host, path }, target)| {
             let heads = target.origins.iter().map(|origin| (Method::Head, Some(origin)));
             [(Method::Get, None)].into_iter().chain(heads).flat_map(move |(method, origin)| {
                 TRANSPORTS.map(|(scheme, protocol)| {
@@ -112,41 +112,46 @@ impl Plan {
         })
     }
 
-    fn add_path(&mut self, ingress: &Ingress<'_>, declared_host: &str, path: &Value) {
+    fn add_path(&mut self, ingress: &IngressManifest<'_>, declared_host: &str, path: &Value) {
         let Some(host) = sample_host(declared_host) else { return };
-        let samples = Samples::for_path(text(&path["path"]), ingress.reading(path));
+        let samples = SamplePaths::for_path(text(&path["path"]), ingress.path_syntax(path));
         if samples.matching.is_empty() {
             self.skip(ingress, declared_host, text(&path["path"]), "found no request path that matches it");
         }
-        for (paths, role) in [(samples.matching, Role::Declared), (samples.neighbours, Role::Neighbour)] {
+        for (paths, role) in [(samples.matching, PathRole::Declared), (samples.neighbours, PathRole::Neighbour)] {
             for path in paths {
                 self.insert(ingress, &host, path, role);
             }
         }
     }
 
-    fn insert(&mut self, ingress: &Ingress<'_>, host: &str, path: String, role: Role) {
-        let target = self.targets.entry(Location { host: host.to_owned(), path }).or_default();
+    fn insert(&mut self, ingress: &IngressManifest<'_>, host: &str, path: String, role: PathRole) {
+        let target = self.targets.entry(HostAndPath { host: host.to_owned(), path }).or_default();
         if role > target.role {
-            *target = Target { role, ..Target::default() };
+            *target = PlannedRequests { role, ..PlannedRequests::default() };
         }
         if role == target.role {
             target.ingresses.insert(ingress.name.clone());
         }
-        if role == Role::Declared {
+        if role == PathRole::Declared {
             target.origins.extend(ingress.allowed_origin());
             target.origins.insert(format!("https://origin.{UNKNOWN_HOST}"));
         }
     }
 
-    fn skip(&mut self, ingress: &Ingress<'_>, host: &str, path: &str, reason: &'static str) {
-        self.skipped.insert(Skipped { ingress: ingress.name.clone(), host: host.into(), path: path.into(), reason });
+    fn skip(&mut self, ingress: &IngressManifest<'_>, host: &str, path: &str, reason: &'static str) {
+        self.skipped.insert(SkippedPath {
+            ingress: ingress.name.clone(),
+            host: host.into(),
+            path: path.into(),
+            reason,
+        });
     }
 }
 
-// === impl Ingress ===
+// === impl IngressManifest ===
 
-impl Ingress<'_> {
+impl IngressManifest<'_> {
     /// Returns the value of an annotation with any controller's prefix.
     fn annotation(&self, name: &str) -> Option<&str> {
         let mut annotations = self.value["metadata"]["annotations"].as_object()?.iter();
@@ -157,16 +162,16 @@ impl Ingress<'_> {
         self.annotation(name).unwrap_or_default().split([',', ' ', '\n']).filter(|item| !item.is_empty())
     }
 
-    fn reading(&self, path: &Value) -> Reading {
+    fn path_syntax(&self, path: &Value) -> PathSyntax {
         if self.annotation("use-regex") == Some("true")
             || self.annotation("rewrite-target").is_some()
             || self.annotation("path-type") == Some("regex")
         {
-            Reading::Regex
+            PathSyntax::Regex
         } else if path["pathType"] == "Exact" {
-            Reading::Literal
+            PathSyntax::Literal
         } else {
-            Reading::Either
+            PathSyntax::Either
         }
     }
 

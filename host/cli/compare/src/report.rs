@@ -8,31 +8,31 @@ use haptic_util::join;
 use serde::Serialize;
 
 use crate::{
-    Aspect, ComparisonSettings, Plan,
-    difference::{Difference, Rounds, values},
-    plan::Skipped,
+    Aspect, ComparisonSettings, RequestPlan,
+    difference::{AspectDifference, RepeatedResponses, values},
+    plan::SkippedPath,
     request::{ComparisonRequest, Scheme},
 };
 
 #[derive(Debug, Default, Serialize)]
-pub struct Report {
+pub struct ComparisonReport {
     old: String,
     new: String,
-    pub(crate) summary: Summary,
-    differences: Vec<Group>,
+    pub(crate) summary: ComparisonSummary,
+    differences: Vec<DifferenceGroup>,
     /// The aspects in which the controllers agreed in some repetitions only.
-    unstable: Vec<Group>,
+    unstable: Vec<DifferenceGroup>,
     /// The requests to which neither controller responded.
-    unanswered: Vec<Group>,
-    skipped: Vec<Skipped>,
+    unanswered: Vec<DifferenceGroup>,
+    skipped: Vec<SkippedPath>,
     notes: Vec<String>,
     #[serde(skip)]
-    groups: BTreeMap<(Verdict, Difference), Group>,
+    groups: BTreeMap<(RequestVerdict, AspectDifference), DifferenceGroup>,
 }
 
 /// Numbers of requests, without their repetitions.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct Summary {
+pub(crate) struct ComparisonSummary {
     ingresses: usize,
     pub(crate) requests: usize,
     pub(crate) same: usize,
@@ -44,7 +44,7 @@ pub(crate) struct Summary {
 
 /// The requests that differ in the same way. The values are those of the first request.
 #[derive(Debug, Serialize)]
-struct Group {
+struct DifferenceGroup {
     aspect: Aspect,
     old: Option<String>,
     new: Option<String>,
@@ -63,15 +63,15 @@ struct ReportedRequest {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Verdict {
+enum RequestVerdict {
     Different,
     Unstable,
     Unanswered,
 }
 
-// === impl Report ===
+// === impl ComparisonReport ===
 
-impl Report {
+impl ComparisonReport {
     pub fn has_differences(&self) -> bool {
         !self.differences.is_empty()
     }
@@ -80,7 +80,7 @@ impl Report {
         self.notes.push(note);
     }
 
-    pub(crate) fn new(plan: &Plan, settings: &ComparisonSettings, excluded: &[Scheme]) -> Self {
+    pub(crate) fn new(plan: &RequestPlan, settings: &ComparisonSettings, excluded: &[Scheme]) -> Self {
         let mut notes: Vec<_> =
             excluded.iter().map(|method| format!("No {} requests were sent.", method.name())).collect();
         if settings.old == settings.new {
@@ -92,7 +92,7 @@ impl Report {
         Self {
             old: settings.old.to_string(),
             new: settings.new.to_string(),
-            summary: Summary { ingresses: plan.ingresses, ..Summary::default() },
+            summary: ComparisonSummary { ingresses: plan.ingresses, ..ComparisonSummary::default() },
             skipped: plan.skipped.iter().cloned().collect(),
             notes,
             ..Self::default()
@@ -103,16 +103,17 @@ impl Report {
         &mut self,
         request: &ComparisonRequest,
         ingresses: &BTreeSet<String>,
-        rounds: &Rounds,
-        differences: Vec<Difference>,
+        rounds: &RepeatedResponses,
+        differences: Vec<AspectDifference>,
     ) {
-        let verdict =
-            |difference: &Difference| if difference.is_consistent() { Verdict::Different } else { Verdict::Unstable };
+        let verdict = |difference: &AspectDifference| {
+            if difference.is_consistent() { RequestVerdict::Different } else { RequestVerdict::Unstable }
+        };
         let mut found: Vec<_> = differences.into_iter().map(|difference| (verdict(&difference), difference)).collect();
         let status = rounds.old.iter().chain(&rounds.new).find_map(|observation| observation.status);
         self.summary.requests += 1;
         match (found.iter().map(|(verdict, _)| *verdict).min(), status) {
-            (Some(Verdict::Different), _) => self.summary.different += 1,
+            (Some(RequestVerdict::Different), _) => self.summary.different += 1,
             (Some(_), _) => self.summary.unstable += 1,
             (None, Some(status)) => {
                 self.summary.same += 1;
@@ -122,12 +123,12 @@ impl Report {
                 self.summary.unanswered += 1;
                 let old = values(&rounds.old, &Aspect::Status);
                 let new = values(&rounds.new, &Aspect::Status);
-                found.push((Verdict::Unanswered, Difference { aspect: Aspect::Status, old, new }));
+                found.push((RequestVerdict::Unanswered, AspectDifference { aspect: Aspect::Status, old, new }));
             }
         }
         for (verdict, difference) in found {
             let group = self.groups.entry((verdict, cause(&difference, request)));
-            let group = group.or_insert_with(|| Group::new(&difference, rounds));
+            let group = group.or_insert_with(|| DifferenceGroup::new(&difference, rounds));
             group.ingresses.extend(ingresses.iter().cloned());
             group.requests.push(ReportedRequest { request: request.clone(), ingresses: ingresses.clone() });
         }
@@ -136,9 +137,9 @@ impl Report {
     pub(crate) fn finish(mut self) -> Self {
         for ((verdict, _), group) in std::mem::take(&mut self.groups) {
             match verdict {
-                Verdict::Different => self.differences.push(group),
-                Verdict::Unstable => self.unstable.push(group),
-                Verdict::Unanswered => self.unanswered.push(group),
+                RequestVerdict::Different => self.differences.push(group),
+                RequestVerdict::Unstable => self.unstable.push(group),
+                RequestVerdict::Unanswered => self.unanswered.push(group),
             }
         }
         if self.summary.different == 0 && self.summary.same_by_status.keys().all(|status| *status >= 400) {
@@ -148,10 +149,10 @@ impl Report {
     }
 }
 
-// === impl Group ===
+// === impl DifferenceGroup ===
 
-impl Group {
-    fn new(difference: &Difference, rounds: &Rounds) -> Self {
+impl DifferenceGroup {
+    fn new(difference: &AspectDifference, rounds: &RepeatedResponses) -> Self {
         let is_status = difference.aspect == Aspect::Status;
         let location = |observations| alternatives(&values(observations, &Aspect::Location)).filter(|_| is_status);
         Self {
@@ -168,7 +169,7 @@ impl Group {
 
 /// Reduces a difference to what all requests with its cause share. Redirect targets tend to repeat parts of the
 /// request, so only the part in which they differ remains.
-fn cause(difference: &Difference, request: &ComparisonRequest) -> Difference {
+fn cause(difference: &AspectDifference, request: &ComparisonRequest) -> AspectDifference {
     let mut cause = difference.clone();
     if let (Aspect::Location, Some(old), Some(new)) =
         (&cause.aspect, alternatives(&cause.old), alternatives(&cause.new))

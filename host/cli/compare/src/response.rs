@@ -42,7 +42,7 @@ pub enum Aspect {
 
 /// The normalised values of one response.
 #[derive(Debug)]
-pub(crate) struct Observation {
+pub(crate) struct ResponseValues {
     pub(crate) status: Option<u16>,
     pub(crate) values: BTreeMap<Aspect, String>,
 }
@@ -72,9 +72,9 @@ const HEADERS: [(&str, Normalise); 17] = [
 /// Each proxy has its own values for these on its error pages and redirects.
 const ONLY_ON_SUCCESS: [&str; 2] = ["cache-control", "content-type"];
 
-// === impl Observation ===
+// === impl ResponseValues ===
 
-impl Observation {
+impl ResponseValues {
     /// Reads the standard aspects and the `extra` headers.
     pub(crate) fn new(request: &ComparisonRequest, result: Result<Response, Failure>, extra: &[Aspect]) -> Self {
         let Response { head, protocol, certificate } = match result {

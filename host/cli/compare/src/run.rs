@@ -6,11 +6,11 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 
 use crate::{
-    Address, Aspect, ConnectError, Plan, Report,
-    client::Client,
-    difference::{Difference, Rounds},
+    Address, Aspect, ComparisonReport, ConnectError, RequestPlan,
+    client::ControllerClient,
+    difference::{AspectDifference, RepeatedResponses},
     request::{ComparisonRequest, Scheme},
-    response::Observation,
+    response::ResponseValues,
 };
 
 #[derive(Debug)]
@@ -47,10 +47,10 @@ pub enum CompareError {
 
 struct Comparison<'a> {
     settings: &'a ComparisonSettings,
-    old: Client,
-    new: Client,
+    old: ControllerClient,
+    new: ControllerClient,
     /// The differences that have lasted for `MAX_ROUNDS`. Other requests need only one repetition to confirm them.
-    confirmed: Mutex<BTreeSet<Difference>>,
+    confirmed: Mutex<BTreeSet<AspectDifference>>,
 }
 
 const CONCURRENT_REQUESTS: usize = 8;
@@ -59,10 +59,10 @@ const MAX_ROUNDS: usize = 6;
 
 /// Sends the requests of `plan` to both controllers. Calls `progress` with the finished and the total number.
 pub async fn compare(
-    plan: &Plan,
+    plan: &RequestPlan,
     settings: &ComparisonSettings,
     progress: impl Fn(usize, usize),
-) -> Result<Report, CompareError> {
+) -> Result<ComparisonReport, CompareError> {
     let is_compared = |aspect: &Aspect| aspect.is_standard() || settings.headers.contains(aspect);
     if let Some(aspect) = settings.ignored.iter().find(|ignored| **ignored == Aspect::Status || !is_compared(ignored)) {
         return Err(CompareError::NotIgnorable(aspect.clone()));
@@ -74,7 +74,7 @@ pub async fn compare(
         return Err(if schemes.is_empty() { CompareError::NoScheme } else { CompareError::NoRequest });
     }
     let comparison = &Comparison::open(settings, &schemes).await?;
-    let mut report = Report::new(plan, settings, &excluded);
+    let mut report = ComparisonReport::new(plan, settings, &excluded);
     let mut responding = BTreeSet::new();
     let repeated = stream::iter(&requests)
         .map(async |(request, ingresses)| comparison.repeat(request).await.map(|rounds| (request, ingresses, rounds)));
@@ -104,7 +104,7 @@ impl<'a> Comparison<'a> {
     async fn open(settings: &'a ComparisonSettings, schemes: &[Scheme]) -> Result<Self, CompareError> {
         let spacing = (Duration::from_secs(1) / settings.rate.get()).max(Duration::from_nanos(1));
         let open = async |side, address| {
-            let client = Client::open(address, schemes, spacing, settings.timeout).await;
+            let client = ControllerClient::open(address, schemes, spacing, settings.timeout).await;
             client.map_err(|error| CompareError::Unreachable(side, error))
         };
         let old = open("old", &settings.old).await?;
@@ -113,18 +113,18 @@ impl<'a> Comparison<'a> {
     }
 
     /// Sends a request to both controllers until they agree or their differences are confirmed.
-    async fn repeat(&self, request: &ComparisonRequest) -> Result<Rounds, CompareError> {
-        let observe = async |side, client: &Client| {
+    async fn repeat(&self, request: &ComparisonRequest) -> Result<RepeatedResponses, CompareError> {
+        let observe = async |side, client: &ControllerClient| {
             let result = client.send(request).await.map_err(|error| CompareError::Unreachable(side, error))?;
-            Ok::<_, CompareError>(Observation::new(request, result, &self.settings.headers))
+            Ok::<_, CompareError>(ResponseValues::new(request, result, &self.settings.headers))
         };
-        let mut rounds = Rounds::default();
+        let mut rounds = RepeatedResponses::default();
         for round in 1..=MAX_ROUNDS {
             let (old, new) = tokio::try_join!(observe("old", &self.old), observe("new", &self.new))?;
             rounds.old.push(old);
             rounds.new.push(new);
             let mut differences = rounds.differences(&self.settings.ignored);
-            differences.retain(Difference::is_consistent);
+            differences.retain(AspectDifference::is_consistent);
             let mut confirmed = self.confirmed.lock();
             if round == MAX_ROUNDS {
                 confirmed.extend(differences);

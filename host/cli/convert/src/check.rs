@@ -221,16 +221,18 @@ impl<'a> SafetyCheck<'a> {
             sources[index].attempt_remarks.unchecked.insert(remark.to_owned());
         }
         let mut rejections = Rejections::new();
-        for found in exposed.values() {
-            let deleted = found.iter().map(|opening| opening.deleted.clone());
+        for exposures in exposed.values() {
+            let deleted = exposures.iter().map(|exposure| exposure.deleted.clone());
             let last = deleted.reduce(|all, next| &all & &next).and_then(|all| all.first().copied());
             if let Some(last) = last.filter(|_| self.installation.deletion == DeletionOrder::AsNoted) {
-                let note =
-                    format!("delete this Ingress after all others of its hosts, or {} passes", found[0].request.probe);
+                let note = format!(
+                    "delete this Ingress after all others of its hosts, or {} passes",
+                    exposures[0].request.probe
+                );
                 sources[last].attempt_remarks.notes.insert(note);
                 continue;
             }
-            for ExposedRequest { request, after, deleted } in found {
+            for ExposedRequest { request, after, deleted } in exposures {
                 let names: Vec<_> = deleted.iter().map(|index| sources[*index].ingress.name.to_string()).collect();
                 let state =
                     if names.is_empty() { "no Ingress".to_owned() } else { format!("only {}", names.join(", ")) };

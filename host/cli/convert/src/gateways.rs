@@ -217,17 +217,17 @@ impl<'a> GatewayPlan<'a> {
         let certificates = CertificateIndex::new(sources);
         let mut sets: BTreeMap<_, (ObjectName, usize)> = BTreeMap::new();
         for (host, user) in users {
-            let Some(found) = certificates.find(host, *user) else { continue };
+            let Some(certificate) = certificates.find(host, *user) else { continue };
             let gateway = self.gateway_for_host(host).clone();
-            let is_own_certificate = sources[found.source].is_converted;
+            let is_own_certificate = sources[certificate.source].is_converted;
             // A wildcard listener admits only the namespaces that are known now, and so would block a later run. An
             // issuer needs it, and rejects a certificate for both a wildcard and a host below it.
-            let is_issued = is_own_certificate && metadata::has_issuer(&sources[found.source].ingress);
-            let key = (gateway, if is_issued { found.name } else { (*host).clone() });
+            let is_issued = is_own_certificate && metadata::has_issuer(&sources[certificate.source].ingress);
+            let key = (gateway, if is_issued { certificate.name } else { (*host).clone() });
             if self.listeners.contains_key(&key) || self.existing.contains_key(&key) {
                 continue;
             }
-            let owner = if is_own_certificate { found.source } else { *user };
+            let owner = if is_own_certificate { certificate.source } else { *user };
             let mut allocate = || (names.allocate("ListenerSet", &sources[owner].ingress.name, ""), 0);
             let (set, count) = sets.entry((owner, key.0.clone(), is_own_certificate)).or_insert_with(&mut allocate);
             if *count == MAX_LISTENERS {
@@ -236,7 +236,8 @@ impl<'a> GatewayPlan<'a> {
             *count += 1;
             let set = set.clone();
             let users = BTreeSet::from([owner]);
-            self.listeners.insert(key, PlannedListener { owner, is_own_certificate, set, secret: found.secret, users });
+            self.listeners
+                .insert(key, PlannedListener { owner, is_own_certificate, set, secret: certificate.secret, users });
         }
     }
 

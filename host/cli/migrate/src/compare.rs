@@ -10,7 +10,7 @@ use haptic_command::{
     offline,
     output::{self, OutputOption},
 };
-use haptic_compare::{Address, Aspect, ComparisonSettings, Plan, compare};
+use haptic_compare::{Address, Aspect, ComparisonSettings, RequestPlan, compare};
 use haptic_kubernetes::Access;
 use serde_json::Value;
 
@@ -99,7 +99,7 @@ impl CompareOptions {
     }
 
     /// Derives the requests for the selected Ingresses, and a note if that excludes some without a class.
-    fn plan(&self, input: &MigrationInput) -> anyhow::Result<(Plan, Option<String>)> {
+    fn plan(&self, input: &MigrationInput) -> anyhow::Result<(RequestPlan, Option<String>)> {
         ensure!(input.objects_by_kind("Ingress").next().is_some(), "found no Ingress; check the path or --context");
         let is_wanted = |class: &str| self.classes.iter().any(|wanted| wanted == class);
         let classes = || input.objects_by_kind("IngressClass").filter(|class| is_wanted(&class.name));
@@ -108,7 +108,7 @@ impl CompareOptions {
         });
         let mut unknown: Vec<_> =
             self.classes.iter().filter(|name| classes().all(|class| *class.name != ***name)).collect();
-        let mut plan = Plan::default();
+        let mut plan = RequestPlan::default();
         let mut classless = 0;
         for object in input.objects_by_kind("Ingress") {
             let ingress = object.value();

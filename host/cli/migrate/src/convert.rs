@@ -16,7 +16,7 @@ use anyhow::Context as _;
 use clap::Args;
 use haptic_command::{
     failure::{self, UnusableInput},
-    foreign_policies::Purpose,
+    foreign_policies::PolicyPurpose,
     offline,
     output::{self, OutputOption},
 };
@@ -103,7 +103,7 @@ impl ConvertOptions {
             fidelity: if self.prefer_standard { Fidelity::PreferStandard } else { Fidelity::Exact },
             deletion: if self.ordered { DeletionOrder::AsNoted } else { DeletionOrder::AnyOrder },
         };
-        let advise = |kind: &str, spec: &Value| Purpose::from_spec(kind, spec).advice();
+        let advise = |kind: &str, spec: &Value| PolicyPurpose::from_spec(kind, spec).advice();
         let mut document = ConversionDocument {
             converted: envoy::convert(&custom, &installation, advise),
             ..ConversionDocument::default()

@@ -6,7 +6,7 @@ use std::{
 };
 
 use haptic_command::{
-    foreign_policies::{ForeignPolicy, Purpose, Targets},
+    foreign_policies::{ForeignPolicy, PolicyPurpose, ServedObjects},
     gateway_api::{self, GROUP, finding_about},
 };
 use haptic_model::{Finding, FindingCode, Severity};
@@ -84,7 +84,7 @@ impl<'a> GatewaySelection<'a> {
         let by_reference: BTreeMap<_, _> =
             ingresses.iter().map(|ingress| (ingress.object.reference(), ingress)).collect();
         let served = self.objects.iter().copied().chain(by_reference.values().map(|ingress| &*ingress.object));
-        let targets = Targets::new(served, self.input.objects_by_kind("Service").map(Arc::as_ref));
+        let targets = ServedObjects::new(served, self.input.objects_by_kind("Service").map(Arc::as_ref));
         let mut findings = self.extension_findings();
         for policy in ForeignPolicy::find(self.input.custom().filter(|object| object.group() != GROUP), &targets) {
             findings.push(policy.finding());
@@ -107,8 +107,8 @@ impl<'a> GatewaySelection<'a> {
         for ingress in ingresses {
             let names = ingress.annotations.get(MIDDLEWARES_ANNOTATION).into_iter().flat_map(|names| names.split(','));
             for name in names.map(str::trim).filter(|name| !name.is_empty()) {
-                let purpose = known.get(name).map_or_else(Purpose::unknown, |middleware| {
-                    Purpose::from_spec(&middleware.kind, &middleware.value()["spec"])
+                let purpose = known.get(name).map_or_else(PolicyPurpose::unknown, |middleware| {
+                    PolicyPurpose::from_spec(&middleware.kind, &middleware.value()["spec"])
                 });
                 findings.push(ignored(ingress, &format!("Traefik's Middleware {name}"), &purpose));
             }
@@ -127,8 +127,8 @@ impl<'a> GatewaySelection<'a> {
                 );
                 let extension = known.get(&(group.as_str(), object));
                 let hint = extension
-                    .map_or_else(Purpose::unknown, |extension| {
-                        Purpose::from_spec(&extension.kind, &extension.value()["spec"])
+                    .map_or_else(PolicyPurpose::unknown, |extension| {
+                        PolicyPurpose::from_spec(&extension.kind, &extension.value()["spec"])
                     })
                     .advice();
                 let finding = Finding::error(FindingCode::InvalidValue, message).hint(hint);
@@ -139,7 +139,7 @@ impl<'a> GatewaySelection<'a> {
     }
 }
 
-fn ignored(ingress: &ParsedIngress, subject: &str, purpose: &Purpose) -> Finding {
+fn ignored(ingress: &ParsedIngress, subject: &str, purpose: &PolicyPurpose) -> Finding {
     let (severity, reason) =
         if purpose.may_restrict { (Severity::Error, LESS_PROTECTED) } else { (Severity::Warning, "IgnoredPolicy") };
     finding(ingress, severity, reason, format!("haptic ignores {subject}")).hint(purpose.advice())

@@ -19,7 +19,7 @@ use thiserror::Error;
 use crate::{
     Project,
     case::JsonCall,
-    probe::{self, Base, Probe},
+    probe::{self, ConfiguredPlugin, PluginUnderTest},
     report::micros,
     request::Handler,
     sample::{self, FilterSample, RequestSample, Sample, VariedFile},
@@ -55,7 +55,7 @@ pub struct BenchOptions {
 /// Benchmark results for one plugin.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Costs {
+pub struct BenchResults {
     pub plugin: String,
     /// The haptic version.
     pub haptic: &'static str,
@@ -65,13 +65,13 @@ pub struct Costs {
     /// The plugin's timeout per call. A measured call may exceed it.
     #[serde(rename = "timeoutMicros", serialize_with = "micros")]
     pub timeout: Duration,
-    pub rows: Vec<Cost>,
+    pub rows: Vec<BenchRow>,
 }
 
 /// One row of the benchmark table.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Cost {
+pub struct BenchRow {
     /// The measured operation, e.g. `check a file, 1 MiB`.
     pub what: String,
     pub runs: usize,
@@ -107,12 +107,12 @@ pub enum BenchError {
 }
 
 /// Benchmarks a plugin. Blocks for seconds to minutes. Results from a debug build of the host are not meaningful.
-pub fn bench(project: &Project, options: &BenchOptions) -> Result<Costs, BenchError> {
+pub fn bench(project: &Project, options: &BenchOptions) -> Result<BenchResults, BenchError> {
     let read = |path: &PathBuf| fs::read(path).map_err(|source| BenchError::Read { path: path.clone(), source });
     let bytes = read(&project.module)?;
     let input = options.input.as_ref().map(read).transpose()?;
     let module_bytes = bytes.len() as u64;
-    let probe = Probe::new(project, bytes, options.cache_dir.clone())?;
+    let probe = PluginUnderTest::new(project, bytes, options.cache_dir.clone())?;
     let base = probe.base().map_err(BenchError::Load)?;
     let compilations = if module_bytes > LARGE_MODULE_BYTES { 1 } else { COMPILE_RUNS };
     let mut rows = vec![compile(&probe, &base, options, compilations)?, load(&probe, &base, options)?];
@@ -152,7 +152,7 @@ pub fn bench(project: &Project, options: &BenchOptions) -> Result<Costs, BenchEr
         rows.extend(requests(&base, &sample).map_err(BenchError::Handler)?);
     }
     let is_handler = base.plugin.contracts() == [Contract::Request];
-    Ok(Costs {
+    Ok(BenchResults {
         plugin: project.name.clone(),
         haptic: env!("CARGO_PKG_VERSION"),
         runtime: RUNTIME,
@@ -162,18 +162,18 @@ pub fn bench(project: &Project, options: &BenchOptions) -> Result<Costs, BenchEr
     })
 }
 
-// === impl Costs ===
+// === impl BenchResults ===
 
-impl Costs {
+impl BenchResults {
     /// Formats the results as a table for a terminal.
     pub fn text(&self) -> String {
         table::text(self)
     }
 }
 
-// === impl Cost ===
+// === impl BenchRow ===
 
-impl Cost {
+impl BenchRow {
     fn from_times(description: impl Into<String>, mut times: Vec<Duration>) -> Self {
         times.sort_unstable();
         let at = |percent: usize| {
@@ -191,18 +191,27 @@ impl Cost {
 }
 
 /// Measures compilation, with a new host for each run. The first run fills the cache for [`load`].
-fn compile(probe: &Probe<'_>, base: &Base<'_>, options: &BenchOptions, runs: usize) -> Result<Cost, BenchError> {
+fn compile(
+    probe: &PluginUnderTest<'_>,
+    base: &ConfiguredPlugin<'_>,
+    options: &BenchOptions,
+    runs: usize,
+) -> Result<BenchRow, BenchError> {
     let mut times = Vec::new();
     for run in 1..=runs {
         let host = PluginHost::new((run == 1).then(|| options.scratch.clone()))?;
         let time = probe.load_in(&host, base.config).map_err(|error| BenchError::Load(Arc::new(error)))?.compile_time();
         times.push(time);
     }
-    Ok(Cost::from_times("compile", times))
+    Ok(BenchRow::from_times("compile", times))
 }
 
 /// Measures a complete load from the compilation cache, with a new host for each run.
-fn load(probe: &Probe<'_>, base: &Base<'_>, options: &BenchOptions) -> Result<Cost, BenchError> {
+fn load(
+    probe: &PluginUnderTest<'_>,
+    base: &ConfiguredPlugin<'_>,
+    options: &BenchOptions,
+) -> Result<BenchRow, BenchError> {
     let mut times = Vec::new();
     for _ in 0..COMPILE_RUNS * MIN_RUNS {
         let host = PluginHost::new(Some(options.scratch.clone()))?;
@@ -212,7 +221,7 @@ fn load(probe: &Probe<'_>, base: &Base<'_>, options: &BenchOptions) -> Result<Co
         }
         times.push(plugin.load_time());
     }
-    Ok(Cost::from_times("load from the cache", times))
+    Ok(BenchRow::from_times("load from the cache", times))
 }
 
 /// Repeats the varied file to `length` bytes. A route list is rounded up to whole copies, because a cut one is invalid.
@@ -224,7 +233,7 @@ fn scaled(sample: &Sample, length: usize) -> Vec<u8> {
     }
 }
 
-fn call(description: &str, sample: &Sample, content: Vec<u8>) -> Cost {
+fn call(description: &str, sample: &Sample, content: Vec<u8>) -> BenchRow {
     let subject = sample.with_content(content);
     let limits = Limits { timeout: BENCH_TIMEOUT, ..sample.plugin.limits() };
     let mut last = None;
@@ -246,7 +255,7 @@ fn call(description: &str, sample: &Sample, content: Vec<u8>) -> Cost {
 }
 
 /// Measures a filter call twice: executed by the instance, and served from the result cache.
-fn filter(sample: &FilterSample) -> Result<[Cost; 2], BenchError> {
+fn filter(sample: &FilterSample) -> Result<[BenchRow; 2], BenchError> {
     let call = sample.call.json();
     let name = format!("{} ({})", sample.call.filter, sample.name);
     let mut direct = sample.plugin.direct_filters().expect("a filter sample belongs to a plugin that exports filters");
@@ -259,7 +268,7 @@ fn filter(sample: &FilterSample) -> Result<[Cost; 2], BenchError> {
 }
 
 /// Measures the start of an instance, and each request of a case in an instance that has already handled it.
-fn requests(base: &Base<'_>, sample: &RequestSample) -> Result<Vec<Cost>, StartError> {
+fn requests(base: &ConfiguredPlugin<'_>, sample: &RequestSample) -> Result<Vec<BenchRow>, StartError> {
     let RequestSample { name, environment, requests } = sample;
     let start = || Handler::start(&base.plugin, environment);
     let mut rows = vec![repeated(&format!("start, request handler ({name})"), || probe::time(start).1)];
@@ -282,7 +291,7 @@ fn requests(base: &Base<'_>, sample: &RequestSample) -> Result<Vec<Cost>, StartE
     Ok(rows)
 }
 
-fn measured_filter(description: &str, session: &mut dyn FilterSession, call: &JsonCall) -> Cost {
+fn measured_filter(description: &str, session: &mut dyn FilterSession, call: &JsonCall) -> BenchRow {
     // The first call also creates the instance, so it is not measured.
     let ended = match session.call(call.borrowed()) {
         Ok(_) => "answered".to_owned(),
@@ -297,11 +306,11 @@ fn measured_filter(description: &str, session: &mut dyn FilterSession, call: &Js
     cost
 }
 
-fn repeated(description: &str, mut once: impl FnMut() -> Duration) -> Cost {
+fn repeated(description: &str, mut once: impl FnMut() -> Duration) -> BenchRow {
     let started = Instant::now();
     let mut times = Vec::new();
     while times.len() < MIN_RUNS || (times.len() < MAX_RUNS && started.elapsed() < TIME_PER_ROW) {
         times.push(once());
     }
-    Cost::from_times(description, times)
+    BenchRow::from_times(description, times)
 }

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use thiserror::Error;
 
-use crate::case::expected::Expected;
+use crate::case::expected::ExpectedResult;
 
 pub(crate) use files::CaseFiles;
 pub use files::{FindOwner, RenderedManifests};
@@ -53,7 +53,7 @@ pub struct UnreadableCase {
 
 #[derive(Clone, Debug)]
 pub(crate) enum CaseKind {
-    Document { document: Box<Document>, files: CaseFiles },
+    Document { document: Box<CaseDocument>, files: CaseFiles },
     Transcript(Transcript),
     Requests(Box<RequestDocument>),
 }
@@ -61,7 +61,7 @@ pub(crate) enum CaseKind {
 /// A `case.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub(crate) struct Document {
+pub(crate) struct CaseDocument {
     description: String,
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub(crate) config: Value,
@@ -72,7 +72,7 @@ pub(crate) struct Document {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) calls: Vec<Call>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    expect: Option<Expected>,
+    expect: Option<ExpectedResult>,
     /// HAProxy's own verdict on the file. Only other test suites read it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     haproxy: Option<Value>,
@@ -89,7 +89,7 @@ pub(crate) struct Call {
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub(crate) named: Map<String, Value>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    expect: Option<Expected>,
+    expect: Option<ExpectedResult>,
 }
 
 /// An error reading or writing a case.
@@ -206,9 +206,9 @@ impl Case {
     }
 }
 
-// === impl Document ===
+// === impl CaseDocument ===
 
-impl Document {
+impl CaseDocument {
     /// Builds the validator's input from the files of the case.
     pub(crate) fn subject(&self, source: &CaseFiles, contract: Contract) -> Result<Subject, String> {
         let files = source.get().ok_or("the manifests are not rendered; run the case with `haptic plugin test`")?;
@@ -255,12 +255,12 @@ fn parse_requests(path: &Path, text: &str) -> Result<RequestDocument, CaseError>
     Ok(document)
 }
 
-fn parse_document(path: &Path, text: &str) -> Result<Document, CaseError> {
-    let document: Document =
+fn parse_document(path: &Path, text: &str) -> Result<CaseDocument, CaseError> {
+    let document: CaseDocument =
         serde_json::from_str(text).map_err(|source| CaseError::Decode { path: path.to_owned(), source })?;
     let invalid = |description: String| CaseError::Invalid { path: path.to_owned(), what: description };
     if let Some(expect) = &document.expect {
-        expect.check(expected::Place::Case).map_err(invalid)?;
+        expect.check(expected::ExpectationLevel::Case).map_err(invalid)?;
         if !document.calls.is_empty() {
             return Err(invalid("a case with `calls` must set `expect` on each call, not on the case".to_owned()));
         }
@@ -268,7 +268,7 @@ fn parse_document(path: &Path, text: &str) -> Result<Document, CaseError> {
     for (index, call) in document.calls.iter().enumerate() {
         if let Some(expect) = &call.expect {
             expect
-                .check(expected::Place::Call)
+                .check(expected::ExpectationLevel::Call)
                 .map_err(|description| invalid(format!("call {}: {description}", index + 1)))?;
         }
     }

@@ -1,7 +1,7 @@
 //! Conformance checks of the plugin contract.
 //!
-//! A check is a named function from a [`Context`] to an outcome with a message. [`CONFORMANCE_CHECKS`] lists them.
-//! `docs/plugins/testing.md` explains each one, and a test keeps the two in sync.
+//! A check is a named function from a [`CheckContext`] to an outcome with a message. [`CONFORMANCE_CHECKS`] lists them.
+//! `docs/reference/plugin-tests.md` explains each one, and a test keeps the two in sync.
 
 mod answers;
 mod config;
@@ -22,7 +22,7 @@ pub(crate) use mutate::filled;
 
 use crate::{
     Thoroughness,
-    probe::{self, Base, Probe},
+    probe::{self, ConfiguredPlugin, PluginUnderTest},
     report::{CaseCost, TestOutcome},
     sample::{self, FilterSample, RequestSample, Sample},
 };
@@ -32,13 +32,13 @@ pub struct ConformanceCheck {
     pub name: &'static str,
     /// The property that the check verifies.
     pub claim: &'static str,
-    applies: Applies,
-    run: fn(&Context<'_>) -> TestOutcome,
+    applies: Applicability,
+    run: fn(&CheckContext<'_>) -> TestOutcome,
 }
 
 /// The plugins that a check applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Applies {
+enum Applicability {
     /// Every module, even one that fails to load.
     Module,
     Plugin,
@@ -52,21 +52,21 @@ enum Applies {
 }
 
 /// The input of every check.
-pub(crate) struct Context<'p> {
-    probe: &'p Probe<'p>,
+pub(crate) struct CheckContext<'p> {
+    probe: &'p PluginUnderTest<'p>,
     thoroughness: Thoroughness,
     /// The measured costs of the author's cases.
     costs: &'p [CaseCost],
-    loaded: Result<Ready, String>,
+    loaded: Result<CheckFixture, String>,
 }
 
 /// A loaded plugin, with the sample requests that the checks start from.
-struct Ready {
+struct CheckFixture {
     /// The plugin with the project's config, or else with the first case config that it accepts.
     base: Arc<LoadedPlugin>,
     samples: Vec<Sample>,
     /// The result for each sample.
-    answers: Vec<ProbeResult>,
+    results: Vec<ProbeResult>,
     /// Small mutations of the samples, with their results.
     mutations: Vec<(String, Subject, ProbeResult)>,
     filters: Vec<FilterSample>,
@@ -78,213 +78,233 @@ pub const CONFORMANCE_CHECKS: &[ConformanceCheck] = &[
     ConformanceCheck::new(
         "loads",
         "The component compiles, links, starts and accepts its config.",
-        Applies::Module,
+        Applicability::Module,
         module::loads,
     ),
     ConformanceCheck::new(
         "imports",
         "The component imports only allowed interfaces.",
-        Applies::Module,
+        Applicability::Module,
         module::imports,
     ),
     ConformanceCheck::new(
         "generation",
         "The component targets a supported generation of `haptic:plugin`.",
-        Applies::Module,
+        Applicability::Module,
         module::generation,
     ),
-    ConformanceCheck::new("cases", "Every exported contract has a test case.", Applies::Plugin, module::cases),
+    ConformanceCheck::new("cases", "Every exported contract has a test case.", Applicability::Plugin, module::cases),
     ConformanceCheck::new(
         "config-unknown-field",
         "An unknown config field is rejected.",
-        Applies::RenderTime,
+        Applicability::RenderTime,
         config::unknown_field,
     ),
     ConformanceCheck::new(
         "config-wrong-types",
         "Config values of the wrong type are rejected without a trap.",
-        Applies::RenderTime,
+        Applicability::RenderTime,
         config::wrong_types,
     ),
     ConformanceCheck::new(
         "verdict",
         "The verdict matches the reported errors and warnings.",
-        Applies::Validator,
+        Applicability::Validator,
         answers::verdict,
     ),
     ConformanceCheck::new(
         "positions",
         "Every finding points into a file of the request.",
-        Applies::Validator,
+        Applicability::Validator,
         answers::positions,
     ),
     ConformanceCheck::new(
         "messages",
         "Every message is non-empty, printable text.",
-        Applies::Validator,
+        Applicability::Validator,
         answers::messages,
     ),
     ConformanceCheck::new(
         "repeat",
         "The same request produces the same report, in this host and in another.",
-        Applies::Validator,
+        Applicability::Validator,
         answers::repeat,
     ),
     ConformanceCheck::new(
         "order",
         "Earlier requests and other configs do not affect a report.",
-        Applies::Validator,
+        Applicability::Validator,
         answers::order,
     ),
     ConformanceCheck::new(
         "parallel",
         "Concurrent calls produce the same reports as sequential calls.",
-        Applies::Validator,
+        Applicability::Validator,
         answers::parallel,
     ),
     ConformanceCheck::new(
         "clock",
         "The request's `now` is the only clock, and any value of it is handled.",
-        Applies::Validator,
+        Applicability::Validator,
         answers::clock,
     ),
-    ConformanceCheck::new("empty-input", "An empty file is handled.", Applies::Validator, inputs::empty),
-    ConformanceCheck::new("one-byte", "A one-byte file is handled.", Applies::Validator, inputs::one_byte),
-    ConformanceCheck::new("not-utf8", "A file that is not UTF-8 is handled.", Applies::Validator, inputs::not_utf8),
+    ConformanceCheck::new("empty-input", "An empty file is handled.", Applicability::Validator, inputs::empty),
+    ConformanceCheck::new("one-byte", "A one-byte file is handled.", Applicability::Validator, inputs::one_byte),
+    ConformanceCheck::new(
+        "not-utf8",
+        "A file that is not UTF-8 is handled.",
+        Applicability::Validator,
+        inputs::not_utf8,
+    ),
     ConformanceCheck::new(
         "control-characters",
         "NUL and control characters are handled.",
-        Applies::Validator,
+        Applicability::Validator,
         inputs::control_characters,
     ),
-    ConformanceCheck::new("long-line", "A very long line is handled.", Applies::Validator, inputs::long_line),
-    ConformanceCheck::new("truncated", "A truncated file is handled.", Applies::Validator, inputs::truncated),
-    ConformanceCheck::new("bit-flips", "A file with flipped bits is handled.", Applies::Validator, inputs::bit_flips),
-    ConformanceCheck::new("line-ends", "Other line endings are handled.", Applies::Validator, inputs::line_ends),
-    ConformanceCheck::new("duplicated", "Duplicated content is handled.", Applies::Validator, inputs::duplicated),
+    ConformanceCheck::new("long-line", "A very long line is handled.", Applicability::Validator, inputs::long_line),
+    ConformanceCheck::new("truncated", "A truncated file is handled.", Applicability::Validator, inputs::truncated),
+    ConformanceCheck::new(
+        "bit-flips",
+        "A file with flipped bits is handled.",
+        Applicability::Validator,
+        inputs::bit_flips,
+    ),
+    ConformanceCheck::new("line-ends", "Other line endings are handled.", Applicability::Validator, inputs::line_ends),
+    ConformanceCheck::new("duplicated", "Duplicated content is handled.", Applicability::Validator, inputs::duplicated),
     ConformanceCheck::new(
         "data-files-absent",
         "A request without its data files is handled.",
-        Applies::Validator,
+        Applicability::Validator,
         inputs::data_files_absent,
     ),
     ConformanceCheck::new(
         "huge-input",
         "Input at the size limit is handled, or stopped by a named limit.",
-        Applies::Validator,
+        Applicability::Validator,
         limits::huge_input,
     ),
     ConformanceCheck::new(
         "over-input-limit",
         "Input over the size limit is never treated as fully read.",
-        Applies::Validator,
+        Applicability::Validator,
         limits::over_input_limit,
     ),
     ConformanceCheck::new(
         "cancellation",
         "A call that exceeds its deadline is stopped, and the next call is unaffected.",
-        Applies::Validator,
+        Applicability::Validator,
         limits::cancellation,
     ),
     ConformanceCheck::new(
         "filter-declarations",
         "Every filter has a valid name and documentation.",
-        Applies::Filters,
+        Applicability::Filters,
         filters::declarations,
     ),
     ConformanceCheck::new(
         "filter-purity",
         "A filter's result depends only on its arguments.",
-        Applies::Filters,
+        Applicability::Filters,
         filters::purity,
     ),
     ConformanceCheck::new(
         "filter-unknown-name",
         "A call to an undeclared filter is rejected.",
-        Applies::Filters,
+        Applicability::Filters,
         filters::unknown_name,
     ),
     ConformanceCheck::new(
         "filter-arguments",
         "Arguments of the wrong type or number are rejected without failing the render.",
-        Applies::Filters,
+        Applicability::Filters,
         filters::arguments,
     ),
     ConformanceCheck::new(
         "filter-not-json",
         "An argument that is not JSON never causes a trap.",
-        Applies::Filters,
+        Applicability::Filters,
         filters::not_json,
     ),
     ConformanceCheck::new(
         "filter-deep-json",
         "Deeply nested and large arguments never cause a trap.",
-        Applies::Filters,
+        Applicability::Filters,
         filters::deep_json,
     ),
     ConformanceCheck::new(
         "request-configure",
         "The handler accepts the settings of a case, also without its grants.",
-        Applies::Handler,
+        Applicability::Handler,
         requests::configure,
     ),
     ConformanceCheck::new(
         "request-unknown-field",
         "An unknown field in the config or the settings is rejected.",
-        Applies::ConfiguredHandler,
+        Applicability::ConfiguredHandler,
         requests::unknown_field,
     ),
     ConformanceCheck::new(
         "request-wrong-types",
         "Config and settings of the wrong type are rejected without a trap.",
-        Applies::ConfiguredHandler,
+        Applicability::ConfiguredHandler,
         requests::wrong_types,
     ),
     ConformanceCheck::new(
         "request-targets",
         "Unusual methods, targets, hosts and clients are handled.",
-        Applies::ConfiguredHandler,
+        Applicability::ConfiguredHandler,
         requests::targets,
     ),
     ConformanceCheck::new(
         "request-headers",
         "Missing, repeated and malformed headers are handled.",
-        Applies::ConfiguredHandler,
+        Applicability::ConfiguredHandler,
         requests::headers,
     ),
     ConformanceCheck::new(
         "request-bodies",
         "Malformed and incomplete bodies are handled.",
-        Applies::ConfiguredHandler,
+        Applicability::ConfiguredHandler,
         requests::bodies,
     ),
     ConformanceCheck::new(
         "request-claims",
         "Missing claims and claims of any type are handled.",
-        Applies::ConfiguredHandler,
+        Applicability::ConfiguredHandler,
         requests::claims,
     ),
     ConformanceCheck::new(
         "request-responses",
         "Any status, malformed response headers and a missing context are handled.",
-        Applies::ConfiguredHandler,
+        Applicability::ConfiguredHandler,
         requests::responses,
     ),
     ConformanceCheck::new(
         "request-grants",
         "A missing Secret or data file, a full state and a failing HTTP call are handled.",
-        Applies::ConfiguredHandler,
+        Applicability::ConfiguredHandler,
         requests::grants,
     ),
     ConformanceCheck::new(
         "request-state",
         "Earlier requests do not affect a decision.",
-        Applies::ConfiguredHandler,
+        Applicability::ConfiguredHandler,
         requests::state,
     ),
-    ConformanceCheck::new("request-leak", "An instance stops growing.", Applies::ConfiguredHandler, requests::leak),
-    ConformanceCheck::new("time", "Every case finishes well within the timeout.", Applies::Plugin, limits::time),
-    ConformanceCheck::new("memory", "Every case stays well within the memory limit.", Applies::Plugin, limits::memory),
+    ConformanceCheck::new(
+        "request-leak",
+        "An instance stops growing.",
+        Applicability::ConfiguredHandler,
+        requests::leak,
+    ),
+    ConformanceCheck::new("time", "Every case finishes well within the timeout.", Applicability::Plugin, limits::time),
+    ConformanceCheck::new(
+        "memory",
+        "Every case stays well within the memory limit.",
+        Applicability::Plugin,
+        limits::memory,
+    ),
 ];
 
 // === impl ConformanceCheck ===
@@ -293,8 +313,8 @@ impl ConformanceCheck {
     const fn new(
         name: &'static str,
         claim: &'static str,
-        applies: Applies,
-        run: fn(&Context<'_>) -> TestOutcome,
+        applies: Applicability,
+        run: fn(&CheckContext<'_>) -> TestOutcome,
     ) -> Self {
         Self { name, claim, applies, run }
     }
@@ -303,29 +323,31 @@ impl ConformanceCheck {
     /// handlers share few checks with validators and filters.
     pub(crate) fn is_listed_for(&self, contracts: &[Contract]) -> bool {
         match self.applies {
-            Applies::Module | Applies::Plugin => true,
-            Applies::RenderTime | Applies::Validator | Applies::Filters => contracts != [Contract::Request],
-            Applies::Handler | Applies::ConfiguredHandler => contracts.contains(&Contract::Request),
+            Applicability::Module | Applicability::Plugin => true,
+            Applicability::RenderTime | Applicability::Validator | Applicability::Filters => {
+                contracts != [Contract::Request]
+            }
+            Applicability::Handler | Applicability::ConfiguredHandler => contracts.contains(&Contract::Request),
         }
     }
 
-    pub(crate) fn run(&self, ctx: &Context<'_>) -> TestOutcome {
+    pub(crate) fn run(&self, ctx: &CheckContext<'_>) -> TestOutcome {
         let contracts = ctx.probe.contracts();
         let filters = contracts.contains(&Contract::TemplateFilter);
         let validator = contracts.iter().any(|contract| contract.is_validator());
         let handler = contracts.contains(&Contract::Request);
         match (self.applies, &ctx.loaded) {
-            (Applies::Module, _) => (self.run)(ctx),
+            (Applicability::Module, _) => (self.run)(ctx),
             (_, Err(_)) => TestOutcome::skip("the plugin failed to load"),
-            (Applies::Validator, _) if !validator => TestOutcome::skip("the plugin exports no validator"),
-            (Applies::Filters, _) if !filters => TestOutcome::skip("the plugin exports no filters"),
-            (Applies::RenderTime, _) if !validator && !filters => {
+            (Applicability::Validator, _) if !validator => TestOutcome::skip("the plugin exports no validator"),
+            (Applicability::Filters, _) if !filters => TestOutcome::skip("the plugin exports no filters"),
+            (Applicability::RenderTime, _) if !validator && !filters => {
                 TestOutcome::skip("the plugin exports no validator and no filters")
             }
-            (Applies::Handler | Applies::ConfiguredHandler, _) if !handler => {
+            (Applicability::Handler | Applicability::ConfiguredHandler, _) if !handler => {
                 TestOutcome::skip("the plugin exports no request handler")
             }
-            (Applies::ConfiguredHandler, Ok(Ready { requests: Err(_), .. })) => {
+            (Applicability::ConfiguredHandler, Ok(CheckFixture { requests: Err(_), .. })) => {
                 TestOutcome::skip("the plugin accepts the settings of no case")
             }
             _ => (self.run)(ctx),
@@ -333,16 +355,16 @@ impl ConformanceCheck {
     }
 }
 
-// === impl Context ===
+// === impl CheckContext ===
 
-impl<'p> Context<'p> {
-    pub(crate) fn new(probe: &'p Probe<'p>, thoroughness: Thoroughness, costs: &'p [CaseCost]) -> Self {
-        let loaded = probe.base().map(|base| Ready::new(probe, &base)).map_err(|error| error.reason.to_string());
+impl<'p> CheckContext<'p> {
+    pub(crate) fn new(probe: &'p PluginUnderTest<'p>, thoroughness: Thoroughness, costs: &'p [CaseCost]) -> Self {
+        let loaded = probe.base().map(|base| CheckFixture::new(probe, &base)).map_err(|error| error.reason.to_string());
         Self { probe, thoroughness, costs, loaded }
     }
 
     /// Returns the loaded plugin. Panics in a check that also applies to modules that fail to load.
-    fn ready(&self) -> &Ready {
+    fn fixture(&self) -> &CheckFixture {
         self.loaded.as_ref().expect("this check only runs on a loaded plugin")
     }
 
@@ -352,13 +374,13 @@ impl<'p> Context<'p> {
     }
 }
 
-// === impl Ready ===
+// === impl CheckFixture ===
 
-impl Ready {
-    fn new(probe: &Probe<'_>, base: &Base<'_>) -> Self {
+impl CheckFixture {
+    fn new(probe: &PluginUnderTest<'_>, base: &ConfiguredPlugin<'_>) -> Self {
         let samples = sample::samples(probe, base);
         let filters = sample::filter_samples(probe, base);
-        let answers =
+        let results =
             samples.iter().map(|sample| probe::validate(&sample.plugin, &sample.validator_request())).collect();
         let mutations = samples
             .iter()
@@ -371,7 +393,7 @@ impl Ready {
             })
             .collect();
         let requests = sample::request_samples(probe, base);
-        Self { base: Arc::clone(&base.plugin), samples, answers, mutations, filters, requests }
+        Self { base: Arc::clone(&base.plugin), samples, results, mutations, filters, requests }
     }
 }
 

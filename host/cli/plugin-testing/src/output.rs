@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use quick_junit::{NonSuccessKind, SerializeError, TestCase, TestCaseStatus, TestSuite};
 use thiserror::Error;
 
-use crate::report::{CaseCost, Group, ModuleFacts, PluginTestResult, Report, Status, Summary};
+use crate::report::{CaseCost, ModuleFacts, PluginTestResult, Status, TestGroup, TestReport, TestSummary};
 
 /// An error serializing a report.
 #[derive(Debug, Error)]
@@ -13,13 +13,13 @@ use crate::report::{CaseCost, Group, ModuleFacts, PluginTestResult, Report, Stat
 pub struct OutputError(#[from] SerializeError);
 
 /// Formats a report for a terminal: module details, one line per case and check, costs, and the summary.
-pub fn text(report: &Report) -> String {
+pub fn text(report: &TestReport) -> String {
     let mut text = format!("plugin {}\n", report.plugin);
     match &report.module {
         Some(module) => facts(&mut text, module),
         None => text.push_str("  the module is not a component\n"),
     }
-    for (group, title) in [(Group::Case, "cases"), (Group::Check, "checks")] {
+    for (group, title) in [(TestGroup::Case, "cases"), (TestGroup::Check, "checks")] {
         let results: Vec<_> = report.results.iter().filter(|result| result.group == group).collect();
         if results.is_empty() {
             continue;
@@ -35,15 +35,15 @@ pub fn text(report: &Report) -> String {
         }
     }
     costs(&mut text, &report.costs);
-    let Summary { passed, warned, failed, skipped } = report.summary;
+    let TestSummary { passed, warned, failed, skipped } = report.summary;
     let _ = writeln!(text, "\n{passed} passed, {warned} warned, {failed} failed, {skipped} skipped");
     text
 }
 
 /// Formats a report as JUnit XML, with one suite for the cases and one for the checks.
-pub fn junit(report: &Report) -> Result<String, OutputError> {
+pub fn junit(report: &TestReport) -> Result<String, OutputError> {
     let mut document = quick_junit::Report::new(format!("haptic plugin test {}", report.plugin));
-    for (group, title) in [(Group::Case, "cases"), (Group::Check, "checks")] {
+    for (group, title) in [(TestGroup::Case, "cases"), (TestGroup::Check, "checks")] {
         let mut suite = TestSuite::new(format!("{} {title}", report.plugin));
         for result in report.results.iter().filter(|result| result.group == group) {
             let mut case = TestCase::new(result.name.as_str(), status(result));
@@ -116,7 +116,7 @@ mod tests {
 
     use super::*;
 
-    fn report() -> Report {
+    fn report() -> TestReport {
         let result = |group, name: &str, status, says: &str| PluginTestResult {
             group,
             name: name.to_owned(),
@@ -125,11 +125,11 @@ mod tests {
             elapsed: Duration::from_micros(1500),
         };
         let results = vec![
-            result(Group::Case, "good", Status::Passed, "result as expected"),
-            result(Group::Case, "bad", Status::Failed, "unexpected result:\n- result <valid>\n+ result error"),
-            result(Group::Check, "loads", Status::Passed, "auxiliary-file validator"),
-            result(Group::Check, "config-unknown-field", Status::Warned, "unknown field ignored"),
-            result(Group::Check, "filter-purity", Status::Skipped, "the plugin exports no filters"),
+            result(TestGroup::Case, "good", Status::Passed, "result as expected"),
+            result(TestGroup::Case, "bad", Status::Failed, "unexpected result:\n- result <valid>\n+ result error"),
+            result(TestGroup::Check, "loads", Status::Passed, "auxiliary-file validator"),
+            result(TestGroup::Check, "config-unknown-field", Status::Warned, "unknown field ignored"),
+            result(TestGroup::Check, "filter-purity", Status::Skipped, "the plugin exports no filters"),
         ];
         let module = ModuleFacts {
             bytes: 1234,
@@ -144,12 +144,12 @@ mod tests {
             memory_bytes: 1 << 20,
             input_bytes: 77,
         };
-        Report {
+        TestReport {
             has_file_errors: false,
             plugin: "maps".to_owned(),
             haptic: "0.1.0",
             module: Some(module),
-            summary: Summary::from_results(&results),
+            summary: TestSummary::from_results(&results),
             results,
             costs: vec![cost],
         }

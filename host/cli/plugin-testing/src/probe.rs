@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::{
     Project,
-    retry::{self, Timed},
+    retry::{self, TimedResult},
 };
 
 /// Number of attempts to load the plugin. A busy machine can make its start miss the wall-clock deadline.
@@ -27,27 +27,27 @@ const TRIES: usize = 3;
 const MEASURES: usize = 3;
 
 /// The component under test, loaded once per config in a shared host.
-pub(crate) struct Probe<'p> {
+pub(crate) struct PluginUnderTest<'p> {
     pub(crate) project: &'p Project,
     pub(crate) bytes: Vec<u8>,
     /// An error if the component does not compile.
     pub(crate) inspection: Result<Inspection, LoadErrorReason>,
     host: PluginHost,
     cache_dir: Option<PathBuf>,
-    loaded: Mutex<BTreeMap<String, Loaded>>,
+    loaded: Mutex<BTreeMap<String, LoadResult>>,
 }
 
 /// A loaded plugin and its config.
-pub(crate) struct Base<'p> {
+pub(crate) struct ConfiguredPlugin<'p> {
     pub(crate) config: &'p Value,
     pub(crate) plugin: Arc<LoadedPlugin>,
 }
 
-pub(crate) type Loaded = Result<Arc<LoadedPlugin>, Arc<LoadError>>;
+pub(crate) type LoadResult = Result<Arc<LoadedPlugin>, Arc<LoadError>>;
 
-// === impl Probe ===
+// === impl PluginUnderTest ===
 
-impl<'p> Probe<'p> {
+impl<'p> PluginUnderTest<'p> {
     pub(crate) fn new(project: &'p Project, bytes: Vec<u8>, cache_dir: Option<PathBuf>) -> Result<Self, HostError> {
         let host = PluginHost::new(cache_dir.clone())?;
         let mut probe = Self {
@@ -65,7 +65,7 @@ impl<'p> Probe<'p> {
     }
 
     /// Loads the plugin with `config`, or returns the cached result.
-    pub(crate) fn load(&self, config: &Value) -> Loaded {
+    pub(crate) fn load(&self, config: &Value) -> LoadResult {
         let key = config.to_string();
         if let Some(loaded) = self.loaded.lock().get(&key) {
             return loaded.clone();
@@ -76,8 +76,8 @@ impl<'p> Probe<'p> {
 
     /// Loads the plugin with the project's config, falling back to the configs of the cases. If none is accepted,
     /// returns the error for the project's config.
-    pub(crate) fn base(&self) -> Result<Base<'p>, Arc<LoadError>> {
-        let with = |config: &'p Value| self.load(config).map(|plugin| Base { config, plugin });
+    pub(crate) fn base(&self) -> Result<ConfiguredPlugin<'p>, Arc<LoadError>> {
+        let with = |config: &'p Value| self.load(config).map(|plugin| ConfiguredPlugin { config, plugin });
         with(&self.project.config).or_else(|error| {
             let mut configs = self.project.cases.iter().filter_map(crate::Case::config);
             configs.find_map(|config| with(config).ok()).ok_or(error)
@@ -126,7 +126,7 @@ impl<'p> Probe<'p> {
 pub(crate) fn validate(plugin: &LoadedPlugin, validator_request: &ValidatorRequest<'_>) -> ProbeResult {
     let limits = plugin.limits();
     let call = |timeout| plugin.probe(validator_request, Limits { timeout, ..limits });
-    let Timed { mut result, elapsed } = retry::within(limits.timeout, call, timed_out);
+    let TimedResult { mut result, elapsed } = retry::within(limits.timeout, call, timed_out);
     result.report.elapsed = result.report.elapsed.min(elapsed);
     result
 }
@@ -149,7 +149,7 @@ pub(crate) fn call(filters: &mut DirectFilters, call: FilterCall<'_>) -> (Result
         Err(FilterError::Failed(failure)) => matches!(failure.kind, PluginFailureKind::Timeout { .. }),
         _ => false,
     };
-    let Timed { result, elapsed } =
+    let TimedResult { result, elapsed } =
         retry::within(filters.timeout(), |timeout| filters.call_within(call, timeout), timed_out);
     (result, elapsed)
 }

@@ -8,13 +8,13 @@ use serde::Serialize;
 /// The results of a test run, in presentation order.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Report {
+pub struct TestReport {
     pub plugin: String,
     /// The haptic version that ran the plugin.
     pub haptic: &'static str,
     /// `None` if the module is not a component.
     pub module: Option<ModuleFacts>,
-    pub summary: Summary,
+    pub summary: TestSummary,
     /// The author's cases, then the checks.
     pub results: Vec<PluginTestResult>,
     /// One row per case. Empty if the plugin fails to load.
@@ -37,7 +37,7 @@ pub struct ModuleFacts {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Summary {
+pub struct TestSummary {
     pub passed: usize,
     pub warned: usize,
     pub failed: usize,
@@ -48,7 +48,7 @@ pub struct Summary {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PluginTestResult {
-    pub group: Group,
+    pub group: TestGroup,
     pub name: String,
     pub status: Status,
     /// A description of the result, including the fix for a failure. May span several lines.
@@ -59,7 +59,7 @@ pub struct PluginTestResult {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Group {
+pub enum TestGroup {
     /// A case written by the plugin author.
     Case,
     /// A conformance check.
@@ -98,9 +98,9 @@ pub(crate) struct TestOutcome {
     pub(crate) says: String,
 }
 
-// === impl Report ===
+// === impl TestReport ===
 
-impl Report {
+impl TestReport {
     /// Returns whether no case or check failed.
     pub fn passed(&self) -> bool {
         self.summary.failed == 0
@@ -121,9 +121,9 @@ impl From<&Inspection> for ModuleFacts {
     }
 }
 
-// === impl Summary ===
+// === impl TestSummary ===
 
-impl Summary {
+impl TestSummary {
     pub(crate) fn from_results(results: &[PluginTestResult]) -> Self {
         let count = |status| results.iter().filter(|result| result.status == status).count();
         Self {

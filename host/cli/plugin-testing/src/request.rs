@@ -17,9 +17,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 pub(crate) use canned::CannedCall;
-pub(crate) use contexts::Contexts;
+pub(crate) use contexts::PendingContexts;
 pub use decision::{DecisionText, EditText, EditsText, ResponseText};
-pub(crate) use handler::{Environment, Handled, Handler};
+pub(crate) use handler::{Handler, HandlerEnvironment, HandlerResult};
 
 const DEFAULT_CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 const DEFAULT_ROUTE: &str = "test";

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use haptic_plugin_host::{GUARANTEED_CPU_DIVISOR, thread_cpu_time};
 
 /// The result of a call and its duration, which for a repeated call excludes the wait for a CPU.
-pub(crate) struct Timed<T> {
+pub(crate) struct TimedResult<T> {
     pub(crate) result: T,
     pub(crate) elapsed: Duration,
 }
@@ -19,16 +19,16 @@ pub(crate) fn within<T>(
     timeout: Duration,
     mut call: impl FnMut(Duration) -> T,
     timed_out: impl Fn(&T) -> bool,
-) -> Timed<T> {
+) -> TimedResult<T> {
     let started = Instant::now();
-    let first = Timed { result: call(timeout), elapsed: started.elapsed() };
+    let first = TimedResult { result: call(timeout), elapsed: started.elapsed() };
     if !timed_out(&first.result) {
         return first;
     }
     let cpu_before = thread_cpu_time();
     let result = call(timeout.saturating_mul(GUARANTEED_CPU_DIVISOR));
     let elapsed = thread_cpu_time().saturating_sub(cpu_before);
-    if timed_out(&result) || elapsed > timeout { first } else { Timed { result, elapsed } }
+    if timed_out(&result) || elapsed > timeout { first } else { TimedResult { result, elapsed } }
 }
 
 #[cfg(test)]
@@ -38,7 +38,7 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_millis(100);
 
     /// Runs a call that times out at first, and then finishes after `work` of CPU time.
-    fn repeat_with(work: Duration) -> Timed<Option<Duration>> {
+    fn repeat_with(work: Duration) -> TimedResult<Option<Duration>> {
         let call = |deadline| {
             (deadline > TIMEOUT).then(|| {
                 let until = thread_cpu_time() + work;
@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn repetition_counts_if_its_cpu_time_is_within_the_timeout() {
-        let Timed { result, elapsed } = repeat_with(TIMEOUT / 10);
+        let TimedResult { result, elapsed } = repeat_with(TIMEOUT / 10);
         assert_eq!(result, Some(4 * TIMEOUT));
         assert!((TIMEOUT / 10..=TIMEOUT).contains(&elapsed), "{elapsed:?}");
     }

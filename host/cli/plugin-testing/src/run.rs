@@ -9,14 +9,14 @@ use thiserror::Error;
 use crate::{
     CONFORMANCE_CHECKS, Project,
     case::{Expectations, UnreadableCase},
-    conformance::Context,
-    probe::{self, Probe},
-    report::{Group, ModuleFacts, PluginTestResult, Report, Summary, TestOutcome},
+    conformance::CheckContext,
+    probe::{self, PluginUnderTest},
+    report::{ModuleFacts, PluginTestResult, TestGroup, TestOutcome, TestReport, TestSummary},
 };
 
 /// Options for [`run()`].
 #[derive(Clone, Debug, Default)]
-pub struct Options {
+pub struct TestRunOptions {
     /// Runs only the cases and checks whose name contains this string.
     pub filter: Option<String>,
     pub thoroughness: Thoroughness,
@@ -47,7 +47,7 @@ pub enum RunError {
 }
 
 /// Runs all cases and checks. Blocks for seconds to minutes. Plugin failures are returned in the report.
-pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
+pub fn run(project: &Project, options: &TestRunOptions) -> Result<TestReport, RunError> {
     let chosen = |name: &str| options.filter.as_ref().is_none_or(|filter| name.contains(filter.as_str()));
     let cases: Vec<_> = project.cases.iter().filter(|case| chosen(&case.name)).collect();
     let unreadable: Vec<_> = project.unreadable_cases.iter().filter(|case| chosen(&case.name)).collect();
@@ -64,11 +64,11 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
     }
     let bytes =
         fs::read(&project.module).map_err(|source| RunError::Module { path: project.module.clone(), source })?;
-    let probe = Probe::new(project, bytes, options.cache_dir.clone())?;
+    let probe = PluginUnderTest::new(project, bytes, options.cache_dir.clone())?;
     let mut has_file_errors = !unreadable.is_empty();
     let mut results = Vec::new();
     for UnreadableCase { name, error } in unreadable {
-        results.push(result(Group::Case, name, TestOutcome::fail(error), Duration::ZERO));
+        results.push(result(TestGroup::Case, name, TestOutcome::fail(error), Duration::ZERO));
     }
     let mut costs = Vec::new();
     let expectations = if options.bless { Expectations::Write } else { Expectations::Compare };
@@ -84,10 +84,10 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
                 TestOutcome::fail(ErrorChain(&error).to_string())
             }
         };
-        results.push(result(Group::Case, &case.name, outcome, elapsed));
+        results.push(result(TestGroup::Case, &case.name, outcome, elapsed));
     }
     if !checks.is_empty() {
-        let ctx = Context::new(&probe, options.thoroughness, &costs);
+        let ctx = CheckContext::new(&probe, options.thoroughness, &costs);
         let contracts = probe.contracts();
         // If the filter matches only checks for another kind of plugin, report them as skipped.
         if checks.iter().any(|check| check.is_listed_for(&contracts)) {
@@ -95,20 +95,25 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
         }
         for check in checks {
             let (outcome, elapsed) = probe::time(|| check.run(&ctx));
-            results.push(result(Group::Check, check.name, outcome, elapsed));
+            results.push(result(TestGroup::Check, check.name, outcome, elapsed));
         }
     }
-    Ok(Report {
+    Ok(TestReport {
         plugin: project.name.clone(),
         haptic: env!("CARGO_PKG_VERSION"),
         module: probe.inspection.as_ref().ok().map(ModuleFacts::from),
-        summary: Summary::from_results(&results),
+        summary: TestSummary::from_results(&results),
         results,
         costs,
         has_file_errors,
     })
 }
 
-fn result(group: Group, name: &str, TestOutcome { status, says }: TestOutcome, elapsed: Duration) -> PluginTestResult {
+fn result(
+    group: TestGroup,
+    name: &str,
+    TestOutcome { status, says }: TestOutcome,
+    elapsed: Duration,
+) -> PluginTestResult {
     PluginTestResult { group, name: name.to_owned(), status, says, elapsed }
 }

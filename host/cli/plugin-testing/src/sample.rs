@@ -14,8 +14,8 @@ use serde_json::Value;
 
 use crate::{
     case::{Call, CaseKind, file},
-    probe::{Base, Probe},
-    request::{Environment, Handler, RequestText},
+    probe::{ConfiguredPlugin, PluginUnderTest},
+    request::{Handler, HandlerEnvironment, RequestText},
 };
 
 /// The route list of a generic request.
@@ -55,13 +55,13 @@ pub(crate) struct FilterSample {
 /// The inputs of a request handler that accepts its config and settings.
 pub(crate) struct RequestSample {
     pub(crate) name: String,
-    pub(crate) environment: Environment,
+    pub(crate) environment: HandlerEnvironment,
     /// Never empty.
     pub(crate) requests: Vec<haptic_request_api::CheckRequest>,
 }
 
 /// Collects the validator requests of all cases whose config the plugin accepts.
-pub(crate) fn samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<Sample> {
+pub(crate) fn samples(probe: &PluginUnderTest<'_>, base: &ConfiguredPlugin<'_>) -> Vec<Sample> {
     let exported = probe.contracts();
     let mut samples = Vec::new();
     for case in &probe.project.cases {
@@ -112,7 +112,7 @@ pub(crate) fn samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<Sample> {
 }
 
 /// Collects the filter calls of all cases whose config the plugin accepts.
-pub(crate) fn filter_samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<FilterSample> {
+pub(crate) fn filter_samples(probe: &PluginUnderTest<'_>, base: &ConfiguredPlugin<'_>) -> Vec<FilterSample> {
     let mut samples = Vec::new();
     for case in &probe.project.cases {
         let CaseKind::Document { document, .. } = case.kind() else { continue };
@@ -138,7 +138,10 @@ pub(crate) fn filter_samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<FilterSa
 }
 
 /// Collects the cases that a request handler accepts, or else a generic one. Returns none for other plugins.
-pub(crate) fn request_samples(probe: &Probe<'_>, base: &Base<'_>) -> Result<Vec<RequestSample>, StartError> {
+pub(crate) fn request_samples(
+    probe: &PluginUnderTest<'_>,
+    base: &ConfiguredPlugin<'_>,
+) -> Result<Vec<RequestSample>, StartError> {
     let mut samples = Vec::new();
     if base.plugin.request_module().is_none() {
         return Ok(samples);
@@ -152,11 +155,11 @@ pub(crate) fn request_samples(probe: &Probe<'_>, base: &Base<'_>) -> Result<Vec<
     }
     if samples.is_empty() {
         let grants = probe.project.request.grants.to_grants();
-        let environment = Environment {
+        let environment = HandlerEnvironment {
             config: base.config.clone(),
             grants,
             data: probe.project.request.data.clone(),
-            ..Environment::default()
+            ..HandlerEnvironment::default()
         };
         Handler::start(&base.plugin, &environment)?;
         let request = RequestText { url: "https://shop.example/".to_owned(), ..RequestText::default() };
@@ -180,7 +183,7 @@ pub(crate) fn largest_of_each(samples: &[Sample]) -> Vec<&Sample> {
 }
 
 /// Builds a generic request that suits any validator.
-fn plain(base: &Base<'_>, contract: Contract, routes: Option<RouteListVersion>) -> Sample {
+fn plain(base: &ConfiguredPlugin<'_>, contract: Contract, routes: Option<RouteListVersion>) -> Sample {
     let text = "# a plain file\nglobal\n  maxconn 100\n\ndefaults\n  mode http\n";
     let path = if contract == Contract::RenderedOutput { CONFIG_PATH } else { "general/plain.txt" };
     let path = FilePath::new(path).expect("the path is valid");

@@ -10,12 +10,12 @@ use haptic_command::{
 };
 use haptic_plugin_testing::bench;
 
-use crate::{module, test::Target};
+use crate::{module, test::PluginLocation};
 
 #[derive(Args, Debug)]
-pub struct BenchOptions {
+pub struct BenchArguments {
     #[command(flatten)]
-    target: Target,
+    target: PluginLocation,
     /// Measure validation of this file or route list instead of inputs of several sizes generated from the cases
     #[arg(long, value_name = "FILE")]
     input: Option<PathBuf>,
@@ -23,9 +23,9 @@ pub struct BenchOptions {
     output: OutputOption,
 }
 
-// === impl BenchOptions ===
+// === impl BenchArguments ===
 
-impl BenchOptions {
+impl BenchArguments {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let (project, cache_dir) = self.target.open()?;
         module::warn_if_stale(&project.module);

@@ -26,7 +26,7 @@ use haptic_util::AtomicFile;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::{module, project::Project, snippet::Snippet, tools_dir};
+use crate::{module, project::ProjectDirectory, snippet::PluginManifestSnippet, tools_dir};
 
 #[derive(Args, Debug)]
 pub struct BuildOptions {
@@ -69,7 +69,7 @@ enum BuildOutcome {
 
 impl BuildOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let Project { dir, manifest } = Project::open(&self.dir)?;
+        let ProjectDirectory { dir, manifest } = ProjectDirectory::open(&self.dir)?;
         let dir = dir.canonicalize().with_context(|| format!("resolving {}", dir.display()))?;
         let pure = self.pure || manifest.pure;
         let grants = manifest.request.clone().unwrap_or_default().grants;
@@ -100,7 +100,7 @@ impl BuildOptions {
         output::print_error(&format!("built {path}"));
         let result = json!({ "path": path });
         let module = PluginModule { file: Some(haptic_api::FileModule { path }), ..PluginModule::default() };
-        let snippet = Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None };
+        let snippet = PluginManifestSnippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None };
         snippet.print(self.output, "", result)?;
         Ok(ExitCode::SUCCESS)
     }

@@ -6,7 +6,7 @@ use clap::Args;
 use haptic_command::{exit, output::OutputOption};
 use haptic_plugin_host::Inspection;
 
-use crate::{module, project::Project};
+use crate::{module, project::ProjectDirectory};
 
 #[derive(Args, Debug)]
 pub struct InspectOptions {
@@ -22,7 +22,7 @@ pub struct InspectOptions {
 impl InspectOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let Self { plugin, output } = self;
-        let path = if plugin.is_dir() { Project::open(&plugin)?.module() } else { plugin };
+        let path = if plugin.is_dir() { ProjectDirectory::open(&plugin)?.module() } else { plugin };
         let inspection = module::inspect(&path.display().to_string(), &module::read(&path)?)?;
         output.print(&inspection, || text(&inspection))?;
         let loads = inspection.refused_imports.is_empty() && inspection.generation.is_some();

@@ -33,7 +33,7 @@ pub enum PluginCommand {
     /// Run a plugin's test cases and the conformance checks
     Test(test::TestOptions),
     /// Measure a plugin's compile time, call latency and memory use
-    Bench(bench::BenchOptions),
+    Bench(bench::BenchArguments),
     /// Push a component or a data file to an OCI registry and print its manifest
     Push(push::PushOptions),
     /// Fetch and verify a published module, and print its HAProxyPlugin manifest

@@ -6,7 +6,7 @@ use anyhow::{Context as _, bail};
 use haptic_command::{failure::NegativeResult, logging, output, plugin_host};
 use haptic_plugin_host::{Inspection, PluginHost};
 
-use crate::{project::Project, staleness};
+use crate::{project::ProjectDirectory, staleness};
 
 /// A module of this size takes seconds to compile. Any in Go, Python or JavaScript is larger.
 const LARGE_MODULE_BYTES: usize = 3_000_000;
@@ -18,7 +18,7 @@ pub(crate) fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
 }
 
 pub(crate) fn read_without_warning(path: &Path) -> anyhow::Result<Vec<u8>> {
-    match (fs::read(path), Project::from_module(path)) {
+    match (fs::read(path), ProjectDirectory::from_module(path)) {
         (Err(error), Some(project)) if error.kind() == io::ErrorKind::NotFound => {
             bail!("{} does not exist; run `{}` first", path.display(), project.build_command())
         }
@@ -28,7 +28,7 @@ pub(crate) fn read_without_warning(path: &Path) -> anyhow::Result<Vec<u8>> {
 
 /// Warns if the component belongs to a project whose source changed after the build.
 pub(crate) fn warn_if_stale(path: &Path) {
-    let Some(project) = Project::from_module(path) else { return };
+    let Some(project) = ProjectDirectory::from_module(path) else { return };
     let Some(source) = staleness::newer_source(&project) else { return };
     let warning = format!("{} is older than {}; run `{}`", path.display(), source.display(), project.build_command());
     if logging::logs_errors_as_json() {

@@ -7,15 +7,15 @@ use haptic_plugin_testing::manifest::{MANIFEST, Manifest};
 
 const NEXT_STEP: &str = "specify a project directory, or create one with `haptic plugin new`";
 
-pub(crate) struct Project {
+pub(crate) struct ProjectDirectory {
     /// The directory as the user typed it. It is empty for the parent of a relative path.
     pub(crate) dir: PathBuf,
     pub(crate) manifest: Manifest,
 }
 
-// === impl Project ===
+// === impl ProjectDirectory ===
 
-impl Project {
+impl ProjectDirectory {
     pub(crate) fn open(dir: &Path) -> anyhow::Result<Self> {
         ensure!(dir.is_dir(), "{} is not a directory; {NEXT_STEP}", dir.display());
         let manifest =

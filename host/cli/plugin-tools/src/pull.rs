@@ -15,8 +15,8 @@ use serde_json::json;
 
 use crate::{
     login, module,
-    snippet::{Snippet, builtin_manifest, manifest_from_annotations},
-    source::{Module, Origin, Verification},
+    snippet::{PluginManifestSnippet, builtin_manifest, manifest_from_annotations},
+    source::{Module, ModuleOrigin, Verification},
 };
 
 #[derive(Args, Debug)]
@@ -41,16 +41,16 @@ impl PullOptions {
         let Module { name, bytes, origin } = Module::open(&plugin, &verification).await?;
         let path = out.unwrap_or_else(|| format!("{name}.wasm").into());
         let (module, cosign_key, annotations) = match origin {
-            Origin::Image { image, cosign_key, annotations } => {
+            ModuleOrigin::Image { image, cosign_key, annotations } => {
                 let oci = OciModule { image: image.to_string(), pull_secret: None };
                 (PluginModule { oci: Some(oci), ..PluginModule::default() }, cosign_key, Some(annotations))
             }
-            Origin::BuiltIn => {
+            ModuleOrigin::BuiltIn => {
                 let absolute = std::path::absolute(&path).with_context(|| format!("resolving {}", path.display()))?;
                 let file = FileModule { path: absolute.display().to_string() };
                 (PluginModule { file: Some(file), ..PluginModule::default() }, None, None)
             }
-            Origin::Project(_) | Origin::File => {
+            ModuleOrigin::Project(_) | ModuleOrigin::File => {
                 bail!("{plugin} is already on this machine; specify an OCI reference or a built-in plugin")
             }
         };
@@ -74,7 +74,8 @@ impl PullOptions {
             .as_ref()
             .map_or("", |_| "# The grants are those that the publisher asks for. Review them.\n");
         let result = json!({ "path": path.display().to_string(), "signatureVerified": cosign_key.is_some() });
-        Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key }.print(format, heading, result)?;
+        PluginManifestSnippet { manifest: &manifest, inspection: &inspection, module, cosign_key }
+            .print(format, heading, result)?;
         Ok(ExitCode::SUCCESS)
     }
 }

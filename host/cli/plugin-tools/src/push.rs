@@ -22,8 +22,8 @@ use serde_json::json;
 
 use crate::{
     login, module,
-    project::Project,
-    snippet::{Snippet, default_manifest, manifest_annotations},
+    project::ProjectDirectory,
+    snippet::{PluginManifestSnippet, default_manifest, manifest_annotations},
 };
 
 /// The environment variable with the password for `--username`.
@@ -85,7 +85,7 @@ impl PushOptions {
         );
         let oci = OciModule { image: self.image.to_string(), pull_secret: None };
         let module = PluginModule { oci: Some(oci), ..PluginModule::default() };
-        let snippet = Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None };
+        let snippet = PluginManifestSnippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None };
         snippet.print(self.output, &heading, json!({ "image": image }))?;
         Ok(ExitCode::SUCCESS)
     }
@@ -141,7 +141,7 @@ impl PushOptions {
 /// Returns the component's path and its manifest, which is synthesized for a bare component file.
 fn component(plugin: &Path) -> anyhow::Result<(PathBuf, Manifest)> {
     if plugin.is_dir() {
-        let project = Project::open(plugin)?;
+        let project = ProjectDirectory::open(plugin)?;
         return Ok((project.module(), project.manifest));
     }
     let name = plugin.file_stem().unwrap_or_default().to_string_lossy().into_owned();

@@ -34,7 +34,7 @@ use crate::{
     login, module,
     serve::{self, ValidatorContract},
     snippet::builtin_manifest,
-    source::{Module, Origin, Verification},
+    source::{Module, ModuleOrigin, Verification},
 };
 
 /// Shows all of the plugin's own log messages, but not its failures, which are printed as findings.
@@ -118,13 +118,15 @@ impl RunOptions {
         logging::start_with_default(LogFormat::Text, LOG_FILTER);
         let Module { name, bytes, origin } = Module::open(&self.plugin, &self.verification).await?;
         let request = match &origin {
-            Origin::Project(manifest) => manifest.request.clone().unwrap_or_default(),
-            Origin::BuiltIn => builtin_manifest(name.clone())?.request.unwrap_or_else(ManifestRequest::without_project),
+            ModuleOrigin::Project(manifest) => manifest.request.clone().unwrap_or_default(),
+            ModuleOrigin::BuiltIn => {
+                builtin_manifest(name.clone())?.request.unwrap_or_else(ManifestRequest::without_project)
+            }
             _ => ManifestRequest::without_project(),
         };
         let routes = match &origin {
             _ if self.routes => Some(RouteListVersion::V1),
-            Origin::Project(manifest) => manifest.routes,
+            ModuleOrigin::Project(manifest) => manifest.routes,
             _ => None,
         };
         let settings = self.settings(origin);
@@ -142,7 +144,7 @@ impl RunOptions {
             let now = self.now.map_or_else(offline::now, Now);
             let validator = validator::Validator { plugin: &plugin, requested: self.contract, routes, now };
             if self.manifests.is_empty() {
-                files::Inputs { files: &self.files, data: &self.data, base: self.base.as_deref() }
+                files::InputFiles { files: &self.files, data: &self.data, base: self.base.as_deref() }
                     .validate(&validator)?
             } else {
                 tokio::task::block_in_place(|| manifests::validate(&validator, &self.manifests, &self.files))?
@@ -172,9 +174,9 @@ impl RunOptions {
     }
 
     /// Returns the project's settings, overridden by the flags.
-    fn settings(&self, origin: Origin) -> PluginSettings {
+    fn settings(&self, origin: ModuleOrigin) -> PluginSettings {
         let (purity, limits, config) = match origin {
-            Origin::Project(manifest) => (manifest.purity(), manifest.limits, manifest.config),
+            ModuleOrigin::Project(manifest) => (manifest.purity(), manifest.limits, manifest.config),
             _ => (Purity::Wasi, ManifestLimits::default(), Map::new()),
         };
         let flags = self.limits.unwrap_or_default();

@@ -21,7 +21,7 @@ use haptic_plugin_testing::manifest::ManifestLimits;
 use haptic_protocol_v1::serve::{Clock, Service, Socket, Timeouts, serve};
 use serde_json::{Map, Value};
 
-use crate::{module, project::Project};
+use crate::{module, project::ProjectDirectory};
 
 #[derive(Args, Debug)]
 pub struct ServeOptions {
@@ -103,9 +103,10 @@ impl ServeOptions {
             }
             file => (self.project.as_ref(), file.clone()),
         };
-        let project = dir.map(|dir| Project::open(dir)).transpose()?;
-        let path =
-            file.or_else(|| project.as_ref().map(Project::module)).context("specify a project or a component")?;
+        let project = dir.map(|dir| ProjectDirectory::open(dir)).transpose()?;
+        let path = file
+            .or_else(|| project.as_ref().map(ProjectDirectory::module))
+            .context("specify a project or a component")?;
         let bytes = module::read(&path)?;
         let manifest = project.map(|project| project.manifest);
         let from_manifest = manifest.as_ref().map(|manifest| (manifest.config.clone(), manifest.limits));

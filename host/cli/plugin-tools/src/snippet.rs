@@ -11,7 +11,7 @@ use haptic_plugin_testing::manifest::{Language, Manifest, ManifestLimits, Manife
 use serde_json::{Value, json};
 
 /// A component and the source from which the controller loads it.
-pub(crate) struct Snippet<'a> {
+pub(crate) struct PluginManifestSnippet<'a> {
     pub(crate) manifest: &'a Manifest,
     pub(crate) inspection: &'a Inspection,
     pub(crate) module: PluginModule,
@@ -76,9 +76,9 @@ pub(crate) fn default_manifest(name: String) -> Manifest {
     }
 }
 
-// === impl Snippet ===
+// === impl PluginManifestSnippet ===
 
-impl Snippet<'_> {
+impl PluginManifestSnippet<'_> {
     /// Prints the HAProxyPlugin as YAML below `heading`, or as JSON together with the fields of `result`.
     pub(crate) fn print(self, format: OutputOption, heading: &str, mut result: Value) -> anyhow::Result<()> {
         let hints = self.hints()?;

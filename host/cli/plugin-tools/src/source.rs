@@ -31,10 +31,10 @@ pub(crate) struct Verification {
 pub(crate) struct Module {
     pub(crate) name: String,
     pub(crate) bytes: Bytes,
-    pub(crate) origin: Origin,
+    pub(crate) origin: ModuleOrigin,
 }
 
-pub(crate) enum Origin {
+pub(crate) enum ModuleOrigin {
     Project(Box<Manifest>),
     File,
     BuiltIn,
@@ -77,20 +77,20 @@ impl Module {
         if let Some(manifest) = path.is_dir().then(|| Manifest::read(path)).transpose()?.flatten() {
             let bytes = module::read(&path.join(manifest.module()))?;
             let name = manifest.name.clone();
-            return Ok(Some(Self { name, bytes: bytes.into(), origin: Origin::Project(Box::new(manifest)) }));
+            return Ok(Some(Self { name, bytes: bytes.into(), origin: ModuleOrigin::Project(Box::new(manifest)) }));
         }
         if let Some(bytes) = built_in.get(plugin) {
             return Ok(Some(Self {
                 name: plugin.to_owned(),
                 bytes: Bytes::from_static(bytes),
-                origin: Origin::BuiltIn,
+                origin: ModuleOrigin::BuiltIn,
             }));
         }
         ensure!(!path.is_dir(), "{plugin} contains no {MANIFEST}; specify a project directory or a .wasm file");
         if path.exists() || path.extension().is_some_and(|extension| extension == "wasm") {
             let bytes = module::read(path)?;
             let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-            return Ok(Some(Self { name, bytes: bytes.into(), origin: Origin::File }));
+            return Ok(Some(Self { name, bytes: bytes.into(), origin: ModuleOrigin::File }));
         }
         ensure!(
             names_a_registry(plugin),
@@ -113,7 +113,7 @@ impl Module {
         Ok(Self {
             name,
             bytes: pulled.module,
-            origin: Origin::Image { image: pulled.image, cosign_key, annotations: pulled.annotations },
+            origin: ModuleOrigin::Image { image: pulled.image, cosign_key, annotations: pulled.annotations },
         })
     }
 }

@@ -11,7 +11,7 @@ use std::{
 
 use haptic_plugin_testing::manifest::{Language, MANIFEST, Manifest};
 
-use crate::project::Project;
+use crate::project::ProjectDirectory;
 
 /// Directories in which every file can be an input of the build.
 const SOURCE_DIRS: [&str; 2] = ["src", "wit"];
@@ -20,14 +20,14 @@ const SOURCE_DIRS: [&str; 2] = ["src", "wit"];
 const OTHER_DIRS: [&str; 6] = ["benches", "cases", "dist", "examples", "target", "tests"];
 
 /// Returns the newest source that is newer than the module. Files that cannot be read are left for the build to report.
-pub(crate) fn newer_source(project: &Project) -> Option<PathBuf> {
+pub(crate) fn newer_source(project: &ProjectDirectory) -> Option<PathBuf> {
     let modified = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
     let built = modified(&project.module())?;
     let sources = sources(project).into_iter().filter_map(|path| Some((modified(&path)?, path)));
     sources.max().filter(|(changed, _)| *changed > built).map(|(_, path)| path)
 }
 
-fn sources(Project { dir, manifest }: &Project) -> Vec<PathBuf> {
+fn sources(ProjectDirectory { dir, manifest }: &ProjectDirectory) -> Vec<PathBuf> {
     let mut sources = Vec::new();
     // The builds follow symlinks, which can form a loop.
     let mut visited = HashSet::new();

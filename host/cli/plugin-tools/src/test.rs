@@ -10,16 +10,16 @@ use std::{
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use haptic_api::RouteListVersion;
-use haptic_command::{exit, offline::example::Example, output, plugin_host};
+use haptic_command::{exit, offline::example::ExampleRender, output, plugin_host};
 use haptic_model::traits::Diagnostic;
-use haptic_plugin_testing::{Options, Project, RenderedManifests, Report, Thoroughness, junit, run, text};
+use haptic_plugin_testing::{Project, RenderedManifests, TestReport, TestRunOptions, Thoroughness, junit, run, text};
 
 use crate::module;
 
 #[derive(Args, Debug)]
 pub struct TestOptions {
     #[command(flatten)]
-    target: Target,
+    target: PluginLocation,
     /// Output format
     #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     output: TestOutput,
@@ -39,7 +39,7 @@ pub struct TestOptions {
 
 /// The plugin to test or to measure.
 #[derive(Args, Debug)]
-pub(crate) struct Target {
+pub(crate) struct PluginLocation {
     /// Project directory with a plugin.yaml (or only cases/, with --module), or a component file without cases
     #[arg(default_value = ".", value_name = "DIR|FILE")]
     plugin: PathBuf,
@@ -61,7 +61,7 @@ enum TestOutput {
 impl TestOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let (project, cache_dir) = self.target.open()?;
-        let options = Options {
+        let options = TestRunOptions {
             filter: self.filter,
             thoroughness: if self.quick { Thoroughness::Quick } else { Thoroughness::Full },
             bless: self.bless,
@@ -88,7 +88,7 @@ impl TestOptions {
 // === impl TestOutput ===
 
 impl TestOutput {
-    fn write(self, report: &Report) -> anyhow::Result<String> {
+    fn write(self, report: &TestReport) -> anyhow::Result<String> {
         Ok(match self {
             Self::Text => text(report),
             Self::Json => serde_json::to_string_pretty(report)? + "\n",
@@ -97,9 +97,9 @@ impl TestOutput {
     }
 }
 
-// === impl Target ===
+// === impl PluginLocation ===
 
-impl Target {
+impl PluginLocation {
     /// Opens the project and renders its manifests. Returns it with the directory of the compilation cache.
     pub(crate) fn open(&self) -> anyhow::Result<(Project, Option<PathBuf>)> {
         let mut project = match &self.module {
@@ -123,7 +123,7 @@ impl Target {
 
 fn render(directory: &Path, routes: Option<RouteListVersion>) -> Result<RenderedManifests, String> {
     let failed = |cause: String| format!("rendering {} failed:\n{cause}", directory.display());
-    let Example { input, warnings, .. } = Example::render(&[directory.to_owned()], routes)
+    let ExampleRender { input, warnings, .. } = ExampleRender::render(&[directory.to_owned()], routes)
         .map_err(|error| failed(format!("{error:#}")))?
         .map_err(|findings| failed(haptic_util::join(&findings, "\n")))?;
     let files = input.files();

@@ -21,7 +21,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use self::{connection::Connection, stats::Stats};
+use self::{connection::ClientConnection, stats::Stats};
 pub use self::{
     service::{Clock, Service},
     socket::{Socket, SocketError},
@@ -110,7 +110,7 @@ async fn accept(
             at_capacity_tx.send_replace(false);
             slot
         };
-        let connection = Connection::new(stream, Arc::clone(shared));
+        let connection = ClientConnection::new(stream, Arc::clone(shared));
         connections.spawn(async move {
             connection.run().await;
             drop(slot);

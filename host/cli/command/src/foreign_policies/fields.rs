@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 /// What a policy does, as far as its names show.
-pub struct Purpose {
+pub struct PolicyPurpose {
     pub may_restrict: bool,
     /// Each known field with its counterpart.
     counterparts: BTreeSet<(String, &'static str)>,
@@ -64,9 +64,9 @@ const EXCEPTIONS: [(&str, &str, &str); 2] = [
     ("timeout timeouts", "requestReceivedTimeout", "the settings `client_timeout` and `request_timeout`"),
 ];
 
-// === impl Purpose ===
+// === impl PolicyPurpose ===
 
-impl Purpose {
+impl PolicyPurpose {
     pub fn from_spec(kind: &str, spec: &Value) -> Self {
         let fields: Vec<_> = entries(spec).filter(|(name, _)| !TARGETS.contains(name)).collect();
         // Without CORS headers, browsers allow less. A policy without fields may deny everything, as Istio's does.
@@ -145,7 +145,7 @@ mod tests {
             (json!({ "tls": { "minVersion": "1.3" } }), "`minimum_tls_version`"),
             (json!({ "proxyProtocol": {} }), "`proxy_protocol_sources`"),
         ] {
-            let advice = Purpose::from_spec("Policy", &spec).advice();
+            let advice = PolicyPurpose::from_spec("Policy", &spec).advice();
             assert!(advice.contains(expected), "{advice}");
         }
     }

@@ -11,16 +11,16 @@ use crate::gateway_api;
 
 /// The objects that haptic serves, and the Services behind them.
 #[derive(Default)]
-pub struct Targets(BTreeMap<ObjectRef, Candidate>);
+pub struct ServedObjects(BTreeMap<ObjectRef, TargetCandidate>);
 
-struct Candidate {
+struct TargetCandidate {
     group: String,
     labels: Value,
 }
 
 /// A served object, or one of its listeners, rules or ports.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub struct Target {
+pub struct PolicyTarget {
     pub object: ObjectRef,
     section: String,
 }
@@ -28,9 +28,9 @@ pub struct Target {
 /// The label of a Gateway's pods, by which Istio's policies can select it.
 const GATEWAY_LABEL: &str = "gateway.networking.k8s.io/gateway-name";
 
-// === impl Targets ===
+// === impl ServedObjects ===
 
-impl Targets {
+impl ServedObjects {
     /// `all` supplies the labels of the Services.
     pub fn new<'a>(
         served: impl IntoIterator<Item = &'a RawObject>,
@@ -40,10 +40,10 @@ impl Targets {
         for object in served {
             let mut value = object.value();
             for service in services(&object.namespace, &value["spec"]) {
-                targets.insert(service, Candidate { group: String::new(), labels: Value::Null });
+                targets.insert(service, TargetCandidate { group: String::new(), labels: Value::Null });
             }
             let labels = value["metadata"]["labels"].take();
-            targets.insert(object.reference(), Candidate { group: object.group().to_owned(), labels });
+            targets.insert(object.reference(), TargetCandidate { group: object.group().to_owned(), labels });
         }
         for service in all.into_iter().filter(|object| &*object.kind == "Service" && object.group().is_empty()) {
             if let Some(target) = targets.get_mut(&service.reference()) {
@@ -54,17 +54,18 @@ impl Targets {
     }
 
     /// Returns the targets of a policy in `namespace`.
-    pub(super) fn selected_by(&self, namespace: &str, spec: &Value) -> BTreeSet<Target> {
+    pub(super) fn selected_by(&self, namespace: &str, spec: &Value) -> BTreeSet<PolicyTarget> {
         let mut selected = BTreeSet::new();
         let mut add = |object: &ObjectRef, reference: &Value| {
-            selected.insert(Target { object: object.clone(), section: text(&reference["sectionName"]).to_owned() });
+            selected
+                .insert(PolicyTarget { object: object.clone(), section: text(&reference["sectionName"]).to_owned() });
         };
         for reference in items(&spec["targetRefs"]).iter().chain([&spec["targetRef"]]) {
             let kind = text(&reference["kind"]);
             let namespace =
                 if kind == "GatewayClass" { "" } else { gateway_api::referenced_namespace(reference, namespace) };
             let object = ObjectRef::new(kind, namespace, text(&reference["name"]));
-            if self.0.get(&object).is_some_and(|candidate| candidate.has_group_of(reference)) {
+            if self.0.get(&object).is_some_and(|candidate| candidate.matches_group(reference)) {
                 add(&object, reference);
             }
         }
@@ -73,7 +74,7 @@ impl Targets {
             for (object, candidate) in &self.0 {
                 let is_in_scope =
                     *object.kind == *text(&selector["kind"]) && (!is_local || *object.namespace == *namespace);
-                if is_in_scope && candidate.has_group_of(selector) && candidate.has_labels_of(selector) {
+                if is_in_scope && candidate.matches_group(selector) && candidate.matches_labels(selector) {
                     add(object, selector);
                 }
             }
@@ -103,16 +104,16 @@ fn services(namespace: &str, spec: &Value) -> Vec<ObjectRef> {
     references.chain(backends.map(|backend| &backend["service"])).filter_map(service).collect()
 }
 
-// === impl Candidate ===
+// === impl TargetCandidate ===
 
-impl Candidate {
+impl TargetCandidate {
     /// An empty group matches too, because each implementation has its own default.
-    fn has_group_of(&self, reference: &Value) -> bool {
+    fn matches_group(&self, reference: &Value) -> bool {
         let group = text(&reference["group"]);
         group.is_empty() || group == self.group || (group == "core" && self.group.is_empty())
     }
 
-    fn has_labels_of(&self, selector: &Value) -> bool {
+    fn matches_labels(&self, selector: &Value) -> bool {
         let holds = |expression: &Value| {
             let label = &self.labels[text(&expression["key"])];
             match text(&expression["operator"]) {
@@ -128,9 +129,9 @@ impl Candidate {
     }
 }
 
-// === impl Target ===
+// === impl PolicyTarget ===
 
-impl std::fmt::Display for Target {
+impl std::fmt::Display for PolicyTarget {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { object, section } = self;
         match &*object.kind {

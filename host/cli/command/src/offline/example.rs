@@ -19,7 +19,7 @@ use crate::{failure::has_errors, ignored_class, input};
 const DEFAULTS: &str = include_str!("example/defaults.yaml");
 
 /// The render of an author's manifests.
-pub struct Example {
+pub struct ExampleRender {
     pub input: ValidatorInput,
     /// The findings of the render. They explain why an object has no route.
     pub warnings: Vec<Finding>,
@@ -27,9 +27,9 @@ pub struct Example {
     pub store: Store,
 }
 
-// === impl Example ===
+// === impl ExampleRender ===
 
-impl Example {
+impl ExampleRender {
     /// Renders the manifests without their own validators. Returns all findings if any is an error. This blocks.
     pub fn render(paths: &[PathBuf], routes: Option<RouteListVersion>) -> anyhow::Result<Result<Self, Vec<Finding>>> {
         let scan = input::scan(paths)?;

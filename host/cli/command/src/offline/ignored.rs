@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{Objects, route_policies::is_misplaced};
 use crate::{
-    foreign_policies::{ForeignPolicy, Targets},
+    foreign_policies::{ForeignPolicy, ServedObjects},
     gateway_api::{self, GROUP, finding_about},
 };
 
@@ -19,7 +19,7 @@ const NAME_A_GATEWAY: &str = "name a Gateway in spec.parentRefs";
 pub fn foreign_policies(objects: &Objects<'_>, rendered: &Rendered, settings: &Value) -> Vec<Finding> {
     let served = served(rendered);
     let is_served = |object: &&RawObject| served.contains(&object.reference()) && objects.is_watched(object);
-    let targets = Targets::new(objects.all().filter(is_served), objects.all());
+    let targets = ServedObjects::new(objects.all().filter(is_served), objects.all());
     let unwatched = objects.all().filter(|object| !objects.is_watched(object) && !is_misplaced(object));
     let finding = |policy: &ForeignPolicy<'_>| match policy.finding() {
         finding if !policy.purpose.may_restrict => finding,
@@ -75,14 +75,14 @@ pub fn orphans(objects: &Objects<'_>, rendered: &Rendered) -> Vec<Finding> {
 
 /// Reports the Gateways and routes if no library reads them, unless the manifests show that they are another controller's.
 pub fn without_library(objects: &Objects<'_>) -> Vec<Finding> {
-    let of_gateway_api = || objects.all().filter(|object| object.group() == GROUP);
+    let gateway_api_objects = || objects.all().filter(|object| object.group() == GROUP);
     let classes: Vec<_> =
-        of_gateway_api().filter(|reference| &*reference.kind == "GatewayClass").map(RawObject::value).collect();
+        gateway_api_objects().filter(|reference| &*reference.kind == "GatewayClass").map(RawObject::value).collect();
     let is_own = |class: &Value| class["spec"]["controllerName"].as_str().is_some_and(|name| name.contains("haptic"));
     if !classes.is_empty() && !classes.iter().any(is_own) {
         return Vec::new();
     }
-    let unread = of_gateway_api().filter(|reference| {
+    let unread = gateway_api_objects().filter(|reference| {
         (&*reference.kind == "Gateway" || gateway_api::has_parents(reference)) && !objects.is_watched(reference)
     });
     let finding =

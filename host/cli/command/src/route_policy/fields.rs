@@ -13,7 +13,7 @@ use values::{DURATION_PATTERN, SIZE_PATTERN};
 use super::messages::EXPECTED;
 
 /// An option with a native key.
-struct Field {
+struct PolicyField {
     option: OptionName,
     key: NativeKey,
 }
@@ -53,13 +53,13 @@ const BYTES: &str =
 
 /// Returns the name and the schema of each field. `forms` is the setting `annotation_forms`.
 pub(super) fn all(forms: &Value) -> Vec<(String, Value)> {
-    let field = |&option: &OptionName| Some((option.key_name(), Field { option, key: option.native_key()? }));
+    let field = |&option: &OptionName| Some((option.key_name(), PolicyField { option, key: option.native_key()? }));
     let fields: BTreeMap<_, _> = OptionName::ALL.iter().filter_map(field).collect();
     let is_key = |name: &str| fields.contains_key(name);
     fields.iter().map(|(name, field)| (field_name(name), field.described_schema(forms, is_key))).collect()
 }
 
-impl Field {
+impl PolicyField {
     fn described_schema(&self, forms: &Value, is_key: impl Fn(&str) -> bool) -> Value {
         let mut schema = self.schema();
         let expected = self.expected(forms);

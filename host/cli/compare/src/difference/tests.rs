@@ -6,9 +6,10 @@ fn compare(old: &[&str], new: &[&str]) -> Vec<(Aspect, bool)> {
     let observation = |text: &&str| {
         let words = || text.split(' ');
         let values = [Aspect::Status, Aspect::Location].into_iter().zip(words().map(str::to_owned)).collect();
-        Observation { status: words().next().and_then(|status| status.parse().ok()), values }
+        ResponseValues { status: words().next().and_then(|status| status.parse().ok()), values }
     };
-    let rounds = Rounds { old: old.iter().map(observation).collect(), new: new.iter().map(observation).collect() };
+    let rounds =
+        RepeatedResponses { old: old.iter().map(observation).collect(), new: new.iter().map(observation).collect() };
     rounds
         .differences(&[])
         .into_iter()

@@ -11,7 +11,7 @@ use super::SAMPLE;
 
 /// Percent-encoded request paths.
 #[derive(Debug, Default)]
-pub(super) struct Samples {
+pub(super) struct SamplePaths {
     pub(super) matching: Vec<String>,
     /// Paths at the boundary of the rule, where controllers tend to disagree.
     pub(super) neighbours: Vec<String>,
@@ -19,7 +19,7 @@ pub(super) struct Samples {
 
 /// How a controller reads the path of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reading {
+pub(super) enum PathSyntax {
     Literal,
     Regex,
     /// Another Ingress of the host, or a global setting, can turn on regular expressions.
@@ -48,24 +48,24 @@ const MAX_PATH_BYTES: usize = 2048;
 
 /// Returns request paths that a path or a pattern matches, and then those at its boundary.
 pub fn sample_paths(path: &str, is_pattern: bool) -> Vec<String> {
-    let Samples { matching, neighbours } =
-        Samples::for_path(path, if is_pattern { Reading::Regex } else { Reading::Literal });
+    let SamplePaths { matching, neighbours } =
+        SamplePaths::for_path(path, if is_pattern { PathSyntax::Regex } else { PathSyntax::Literal });
     [matching, neighbours].concat()
 }
 
-// === impl Samples ===
+// === impl SamplePaths ===
 
-impl Samples {
-    pub(super) fn for_path(path: &str, reading: Reading) -> Self {
+impl SamplePaths {
+    pub(super) fn for_path(path: &str, syntax: PathSyntax) -> Self {
         let path = if path.is_empty() { "/" } else { path };
         let mut samples = Self::default();
-        if reading == Reading::Literal || !path.contains(METACHARACTERS) {
+        if syntax == PathSyntax::Literal || !path.contains(METACHARACTERS) {
             samples.matching.extend(encode(path.as_bytes()));
         } else {
             samples.matching = regex_samples(path).unwrap_or_default();
             let prefix = path.trim_start_matches('^').split(METACHARACTERS).next().unwrap_or_default();
             samples.neighbours.extend(encode(prefix.trim_end_matches('.').as_bytes()));
-            if reading == Reading::Either {
+            if syntax == PathSyntax::Either {
                 samples.neighbours.extend(encode(path.as_bytes()));
             }
         }

@@ -7,15 +7,15 @@ fn ingress(name: &str, host: &str, path: &str, annotations: Value) -> Value {
     json!({ "metadata": { "name": name, "annotations": annotations }, "spec": { "rules": [rule] } })
 }
 
-fn plan(ingresses: &[Value]) -> Plan {
-    let mut plan = Plan::default();
+fn plan(ingresses: &[Value]) -> RequestPlan {
+    let mut plan = RequestPlan::default();
     for ingress in ingresses {
         plan.add("shop", ingress);
     }
     plan
 }
 
-fn locations(plan: &Plan) -> Vec<String> {
+fn locations(plan: &RequestPlan) -> Vec<String> {
     plan.targets.keys().map(|location| format!("{}{}", location.host, location.path)).collect()
 }
 
@@ -75,9 +75,9 @@ fn regular_expressions_get_paths_that_match() {
         (".*", &["/", "/a"]),
         ("/(a{2000}){2000}", &[]),
     ] {
-        assert_eq!(Samples::for_path(pattern, Reading::Regex).matching, expected, "{pattern}");
+        assert_eq!(SamplePaths::for_path(pattern, PathSyntax::Regex).matching, expected, "{pattern}");
     }
-    assert!(Samples::for_path("/a(b)", Reading::Either).neighbours.contains(&"/a(b)".to_owned()));
+    assert!(SamplePaths::for_path("/a(b)", PathSyntax::Either).neighbours.contains(&"/a(b)".to_owned()));
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn what_has_no_request_is_listed() {
 
 #[test]
 fn a_path_cannot_add_a_query_or_a_header() {
-    assert_eq!(Samples::for_path("/ü?a#b c\r\n", Reading::Literal).matching, ["/%C3%BC%3Fa%23b%20c%0D%0A"]);
+    assert_eq!(SamplePaths::for_path("/ü?a#b c\r\n", PathSyntax::Literal).matching, ["/%C3%BC%3Fa%23b%20c%0D%0A"]);
 }
 
 #[test]

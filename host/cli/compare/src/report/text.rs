@@ -2,14 +2,14 @@
 
 use haptic_util::{join, truncate};
 
-use super::{Group, Report};
+use super::{ComparisonReport, DifferenceGroup};
 
 pub(super) const ABSENT: &str = "(absent)";
 const MAX_VALUE_BYTES: usize = 1000;
 
-// === impl Report ===
+// === impl ComparisonReport ===
 
-impl Report {
+impl ComparisonReport {
     pub fn text(&self) -> String {
         let summary = &self.summary;
         let statuses = summary.same_by_status.iter().map(|(status, count)| format!("{count} with {status}"));
@@ -47,9 +47,9 @@ impl Report {
     }
 }
 
-// === impl Group ===
+// === impl DifferenceGroup ===
 
-impl Group {
+impl DifferenceGroup {
     fn lines(&self, title: &str) -> Vec<String> {
         let mut lines = Vec::new();
         for (side, value, location) in [("old", &self.old, &self.old_location), ("new", &self.new, &self.new_location)]

@@ -2,14 +2,14 @@
 
 use std::{fmt::Write as _, time::Duration};
 
-use crate::bench::{Cost, Costs};
+use crate::bench::{BenchResults, BenchRow};
 
-pub(super) fn text(costs: &Costs) -> String {
-    let Costs { plugin, haptic, runtime, module_bytes, timeout, rows } = costs;
+pub(super) fn text(costs: &BenchResults) -> String {
+    let BenchResults { plugin, haptic, runtime, module_bytes, timeout, rows } = costs;
     let mut text = format!("plugin {plugin}, {module_bytes} bytes, on haptic {haptic} with {runtime}\n\n");
     let width = rows.iter().map(|row| row.what.chars().count()).max().unwrap_or(0);
     let _ = writeln!(text, "{:<width$}      median         p99     n      memory  ended", "");
-    for Cost { what: description, runs, median, p99, memory_bytes, ended } in rows {
+    for BenchRow { what: description, runs, median, p99, memory_bytes, ended } in rows {
         let memory = memory_bytes.map_or_else(|| "-".to_owned(), |bytes| format!("{} KiB", bytes >> 10));
         let over = if ended.is_some() && median > timeout {
             format!(", over the timeout of {timeout:?}")
@@ -47,7 +47,7 @@ mod tests {
 
     #[test]
     fn aligns_rows_with_column_headers() {
-        let row = |description: &str, nanos, memory_bytes, ended: Option<&str>| Cost {
+        let row = |description: &str, nanos, memory_bytes, ended: Option<&str>| BenchRow {
             what: description.to_owned(),
             runs: 5,
             median: Duration::from_nanos(nanos),
@@ -55,7 +55,7 @@ mod tests {
             memory_bytes,
             ended: ended.map(str::to_owned),
         };
-        let costs = Costs {
+        let costs = BenchResults {
             plugin: "maps".to_owned(),
             haptic: "0.1.0",
             runtime: "wasmtime 48.0.8",

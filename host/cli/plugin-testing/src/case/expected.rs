@@ -36,7 +36,7 @@ pub(super) trait Expectation: PartialEq {
 /// Exactly one of: a report, a rejected config, a filter result, a rejected filter call, or a plugin error.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Expected {
+pub(super) struct ExpectedResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     result: Option<ResponseVerdict>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -71,14 +71,14 @@ struct ExpectedFinding {
 
 /// The level of `case.json` at which an `expect` is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum ExpectationLevel {
     Case,
     Call,
 }
 
-// === impl Expected ===
+// === impl ExpectedResult ===
 
-impl Expected {
+impl ExpectedResult {
     pub(super) fn report(report: &RawReport, rendered: Option<&RenderedManifests>) -> Self {
         let result = match report.verdict {
             haptic_plugin_host::ProbeVerdict::Valid => ResponseVerdict::Valid,
@@ -120,40 +120,40 @@ impl Expected {
         }
     }
 
-    /// Checks that exactly one complete expectation is set, and that it is allowed at `place`.
-    pub(super) fn check(&self, place: Place) -> Result<(), String> {
+    /// Checks that exactly one complete expectation is set, and that it is allowed at `level`.
+    pub(super) fn check(&self, level: ExpectationLevel) -> Result<(), String> {
         let report = [self.result.is_some(), self.warnings.is_some(), self.errors.is_some()];
         if report.contains(&true) && report.contains(&false) {
             return Err("`expect` needs `result`, `warnings` and `errors` to describe a report".to_owned());
         }
-        if !self.warnings.iter().chain(&self.errors).flatten().all(ExpectedFinding::has_one_place) {
+        if !self.warnings.iter().chain(&self.errors).flatten().all(ExpectedFinding::has_one_location) {
             return Err(
                 "a finding needs `path`, `line` and `column`, or in a case with manifests only `object` or `path`"
                     .to_owned(),
             );
         }
         let present_fields = [
-            (report[0], Place::Case),
-            (self.config_refused.is_some(), Place::Case),
-            (self.failed.is_some(), place),
-            (self.answer.is_some(), Place::Call),
-            (self.refused.is_some(), Place::Call),
+            (report[0], ExpectationLevel::Case),
+            (self.config_refused.is_some(), ExpectationLevel::Case),
+            (self.failed.is_some(), level),
+            (self.answer.is_some(), ExpectationLevel::Call),
+            (self.refused.is_some(), ExpectationLevel::Call),
         ];
-        let present_fields: Vec<Place> =
-            present_fields.into_iter().filter(|(present_fields, _)| *present_fields).map(|(_, place)| place).collect();
-        match (present_fields.as_slice(), place) {
-            ([only], _) if *only == place => Ok(()),
-            (_, Place::Case) => {
+        let present_fields: Vec<ExpectationLevel> =
+            present_fields.into_iter().filter(|(present_fields, _)| *present_fields).map(|(_, level)| level).collect();
+        match (present_fields.as_slice(), level) {
+            ([only], _) if *only == level => Ok(()),
+            (_, ExpectationLevel::Case) => {
                 Err("`expect` must contain exactly one of: a report, `config_refused`, `failed`".to_owned())
             }
-            (_, Place::Call) => {
+            (_, ExpectationLevel::Call) => {
                 Err("`expect` of a call must contain exactly one of: `answer`, `refused`, `failed`".to_owned())
             }
         }
     }
 }
 
-impl Expectation for Expected {
+impl Expectation for ExpectedResult {
     fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if let Some(result) = self.result {
@@ -185,7 +185,7 @@ impl ExpectedFinding {
         diagnostics.iter().map(finding).collect()
     }
 
-    fn has_one_place(&self) -> bool {
+    fn has_one_location(&self) -> bool {
         match (&self.object, &self.path) {
             (Some(_), None) => self.line.is_none() && self.column.is_none(),
             (None, Some(_)) => self.line.is_some() == self.column.is_some(),
@@ -244,27 +244,30 @@ mod tests {
 
     use super::*;
 
-    fn expected(json: &str) -> Expected {
+    fn expected(json: &str) -> ExpectedResult {
         serde_json::from_str(json).unwrap()
     }
 
     #[test]
     fn accepts_only_one_complete_expectation() {
-        assert_eq!(expected(r#"{"result":"valid","warnings":[],"errors":[]}"#).check(Place::Case), Ok(()));
-        assert_eq!(expected(r#"{"answer":null}"#).check(Place::Call), Ok(()));
-        assert_eq!(expected(r#"{"failed":"x"}"#).check(Place::Call), Ok(()));
-        assert_eq!(expected(r#"{"failed":"x"}"#).check(Place::Case), Ok(()));
-        for (json, place) in [
-            (r#"{"result":"valid"}"#, Place::Case),
-            (r#"{"result":"error","warnings":[],"errors":[{"message":"m"}]}"#, Place::Case),
-            (r#"{"result":"error","warnings":[],"errors":[{"object":"a","line":1,"message":"m"}]}"#, Place::Case),
-            (r#"{"answer":1}"#, Place::Case),
-            (r#"{"config_refused":"x","failed":"y"}"#, Place::Case),
-            (r#"{"answer":1,"refused":"y"}"#, Place::Call),
-            (r#"{"config_refused":"x"}"#, Place::Call),
-            ("{}", Place::Call),
+        assert_eq!(expected(r#"{"result":"valid","warnings":[],"errors":[]}"#).check(ExpectationLevel::Case), Ok(()));
+        assert_eq!(expected(r#"{"answer":null}"#).check(ExpectationLevel::Call), Ok(()));
+        assert_eq!(expected(r#"{"failed":"x"}"#).check(ExpectationLevel::Call), Ok(()));
+        assert_eq!(expected(r#"{"failed":"x"}"#).check(ExpectationLevel::Case), Ok(()));
+        for (json, level) in [
+            (r#"{"result":"valid"}"#, ExpectationLevel::Case),
+            (r#"{"result":"error","warnings":[],"errors":[{"message":"m"}]}"#, ExpectationLevel::Case),
+            (
+                r#"{"result":"error","warnings":[],"errors":[{"object":"a","line":1,"message":"m"}]}"#,
+                ExpectationLevel::Case,
+            ),
+            (r#"{"answer":1}"#, ExpectationLevel::Case),
+            (r#"{"config_refused":"x","failed":"y"}"#, ExpectationLevel::Case),
+            (r#"{"answer":1,"refused":"y"}"#, ExpectationLevel::Call),
+            (r#"{"config_refused":"x"}"#, ExpectationLevel::Call),
+            ("{}", ExpectationLevel::Call),
         ] {
-            assert!(expected(json).check(place).is_err(), "{json}");
+            assert!(expected(json).check(level).is_err(), "{json}");
         }
     }
 

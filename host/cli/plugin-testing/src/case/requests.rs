@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::{
     manifest::{MANIFEST, ManifestGrants, ManifestRequest},
-    request::{CannedCall, Environment, RequestText},
+    request::{CannedCall, HandlerEnvironment, RequestText},
 };
 
 /// A `case.json` with `requests` or `settings`.
@@ -63,7 +63,7 @@ impl RequestDocument {
     }
 
     /// Returns what the plugin gets. Fails if the project's `request` would not let it have that in production.
-    pub(crate) fn inputs(&self, project: &ManifestRequest) -> Result<(Environment, Vec<CheckRequest>), String> {
+    pub(crate) fn inputs(&self, project: &ManifestRequest) -> Result<(HandlerEnvironment, Vec<CheckRequest>), String> {
         let grants = self.grants.as_ref().unwrap_or(&project.grants);
         let place =
             if self.grants.is_some() { "of the case".to_owned() } else { format!("under `request` in {MANIFEST}") };
@@ -91,7 +91,7 @@ impl RequestDocument {
                 project.body_bytes
             ));
         }
-        let environment = Environment {
+        let environment = HandlerEnvironment {
             config: self.config.clone(),
             settings: self.settings.clone(),
             grants: grants.to_grants(),

@@ -11,14 +11,14 @@ use serde_json::Value;
 
 use crate::{
     case::{
-        Call, Case, CaseError, CaseFiles, CaseKind, Document, RequestDocument, Transcript,
-        expected::{EffectLines, Expectation, Expected},
+        Call, Case, CaseDocument, CaseError, CaseFiles, CaseKind, RequestDocument, Transcript,
+        expected::{EffectLines, Expectation, ExpectedResult},
         requests::Rejection,
         write_text,
     },
-    probe::{self, Probe},
+    probe::{self, PluginUnderTest},
     report::{CaseCost, Status, TestOutcome},
-    request::{Contexts, Handled, Handler},
+    request::{Handler, HandlerResult, PendingContexts},
 };
 
 /// The result of running a case.
@@ -29,7 +29,7 @@ pub(crate) struct CaseRun {
 }
 
 /// The result of one request, or the description of a failure that a case cannot expect.
-type RequestOutcome = Result<Expected, String>;
+type RequestOutcome = Result<ExpectedResult, String>;
 
 /// Whether results are compared with the expectations or overwrite them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,13 +43,13 @@ pub(crate) enum Expectations {
 impl Case {
     /// Runs the case. With [`Expectations::Write`], saves the results as the new expectations. Fails only if that write
     /// fails.
-    pub(crate) fn run(&self, probe: &Probe<'_>, expectations: Expectations) -> Result<CaseRun, CaseError> {
-        let mut cost = Cost { case: &self.name, cost: None };
+    pub(crate) fn run(&self, probe: &PluginUnderTest<'_>, expectations: Expectations) -> Result<CaseRun, CaseError> {
+        let mut cost = CostRecorder { case: &self.name, cost: None };
         let contract = match self.contract(&probe.contracts()) {
             Ok(contract) => contract,
             Err(reason) => return Ok(CaseRun { outcome: TestOutcome::fail(reason), cost: None }),
         };
-        let mut comparison = Comparison { expectations, mismatches: Vec::new(), matched: 0 };
+        let mut comparison = CaseComparison { expectations, mismatches: Vec::new(), matched: 0 };
         let blessed = match &self.kind {
             CaseKind::Document { document, files } => {
                 let mut document = document.clone();
@@ -97,31 +97,31 @@ impl Case {
 }
 
 /// Collects the mismatches of one case.
-struct Comparison {
+struct CaseComparison {
     expectations: Expectations,
     mismatches: Vec<String>,
     matched: usize,
 }
 
 /// Collects the cost of the calls in one case.
-struct Cost<'a> {
+struct CostRecorder<'a> {
     case: &'a str,
     cost: Option<CaseCost>,
 }
 
 fn validate(
-    probe: &Probe<'_>,
-    document: &Document,
+    probe: &PluginUnderTest<'_>,
+    document: &CaseDocument,
     files: &CaseFiles,
     contract: Contract,
-    cost: &mut Cost<'_>,
+    cost: &mut CostRecorder<'_>,
 ) -> RequestOutcome {
     let subject = document.subject(files, contract)?;
     let plugin = match probe.load(&document.config) {
         Ok(plugin) => plugin,
         Err(error) => {
             return match &error.reason {
-                LoadErrorReason::Config { message } => Ok(Expected::config_refused(message.clone())),
+                LoadErrorReason::Config { message } => Ok(ExpectedResult::config_refused(message.clone())),
                 reason => Err(format!("the plugin failed to load with this config: {reason}")),
             };
         }
@@ -129,14 +129,19 @@ fn validate(
     let result = probe::measure(&plugin, &subject.validator_request(document.clock()));
     cost.add(result.report.elapsed, result.memory_bytes, result.input_bytes);
     match (result.report.failure.map(|failure| failure.kind), result.raw) {
-        (None, Some(raw)) => Ok(Expected::report(&raw, files.rendered())),
-        (Some(PluginFailureKind::Reported { message }), _) => Ok(Expected::failed(message)),
+        (None, Some(raw)) => Ok(ExpectedResult::report(&raw, files.rendered())),
+        (Some(PluginFailureKind::Reported { message }), _) => Ok(ExpectedResult::failed(message)),
         (Some(kind), _) => Err(format!("the plugin {kind}")),
         (None, None) => unreachable!("a call without a failure has a report"),
     }
 }
 
-fn calls(probe: &Probe<'_>, document: &mut Document, comparison: &mut Comparison, cost: &mut Cost<'_>) {
+fn calls(
+    probe: &PluginUnderTest<'_>,
+    document: &mut CaseDocument,
+    comparison: &mut CaseComparison,
+    cost: &mut CostRecorder<'_>,
+) {
     let loaded = probe.load(&document.config);
     let mut filters = loaded.as_ref().ok().and_then(LoadedPlugin::direct_filters);
     for (index, call) in document.calls.iter_mut().enumerate() {
@@ -146,12 +151,12 @@ fn calls(probe: &Probe<'_>, document: &mut Document, comparison: &mut Comparison
                 let call = call.json();
                 let (response, elapsed) = probe::call(filters, call.borrowed());
                 cost.add(elapsed, filters.memory_bytes(), 0);
-                Expected::filter(response)
+                ExpectedResult::filter(response)
             }
             (None, Err(error)) => match &error.reason {
                 // The wording must match the SDK's unit tests, which run the same cases.
                 LoadErrorReason::Config { message } => {
-                    Ok(Expected::failed(format!("the plugin rejected its config: {message}")))
+                    Ok(ExpectedResult::failed(format!("the plugin rejected its config: {message}")))
                 }
                 reason => Err(format!("the plugin failed to load with this config: {reason}")),
             },
@@ -162,10 +167,10 @@ fn calls(probe: &Probe<'_>, document: &mut Document, comparison: &mut Comparison
 }
 
 fn requests(
-    probe: &Probe<'_>,
+    probe: &PluginUnderTest<'_>,
     document: &mut RequestDocument,
-    comparison: &mut Comparison,
-    cost: &mut Cost<'_>,
+    comparison: &mut CaseComparison,
+    cost: &mut CostRecorder<'_>,
 ) -> Result<(), String> {
     let (environment, requests) = document.inputs(&probe.project.request)?;
     let plugin = probe.base().map_err(|error| format!("the plugin failed to load: {}", error.reason))?.plugin;
@@ -182,7 +187,7 @@ fn requests(
     if document.expect.take().is_some() && comparison.expectations == Expectations::Compare {
         return Err("the case expects `config_refused`, but the plugin accepted its config and settings".to_owned());
     }
-    let mut contexts = Contexts::default();
+    let mut contexts = PendingContexts::default();
     for ((text, mut request), number) in document.requests.iter_mut().zip(requests).zip(1..) {
         let place = format!("request {number}: ");
         if request.response.is_some() && !handler.has_response_phase() {
@@ -193,7 +198,7 @@ fn requests(
             let context = head.context.clone().map_or(kept, String::into_bytes);
             request.response = Some(ResponseHead { context, ..head.to_head() });
         }
-        let Handled { result, effects, context, elapsed, unlisted_call } =
+        let HandlerResult { result, effects, context, elapsed, unlisted_call } =
             handler.handle(&request, probe.project.request.timeout());
         if request.response.is_none() {
             contexts.keep(&request, context);
@@ -214,11 +219,11 @@ fn requests(
 }
 
 fn exchanges(
-    probe: &Probe<'_>,
+    probe: &PluginUnderTest<'_>,
     transcript: &mut Transcript,
     contract: Contract,
-    comparison: &mut Comparison,
-    cost: &mut Cost<'_>,
+    comparison: &mut CaseComparison,
+    cost: &mut CostRecorder<'_>,
 ) {
     let count = transcript.exchanges.len();
     for (index, exchange) in transcript.exchanges.iter_mut().enumerate() {
@@ -237,8 +242,8 @@ fn exchanges(
                 }),
         };
         let blessed = response.as_ref().ok().cloned();
-        let mut expected = exchange.response.clone().map(Expected::response);
-        comparison.record(place, &mut expected, response.map(Expected::response));
+        let mut expected = exchange.response.clone().map(ExpectedResult::response);
+        comparison.record(place, &mut expected, response.map(ExpectedResult::response));
         if comparison.expectations == Expectations::Write {
             exchange.response = blessed;
         }
@@ -280,9 +285,9 @@ impl JsonCall {
     }
 }
 
-// === impl Comparison ===
+// === impl CaseComparison ===
 
-impl Comparison {
+impl CaseComparison {
     fn record<E: Expectation>(&mut self, place: String, expect: &mut Option<E>, outcome: Result<E, String>) {
         let actual = match outcome {
             Ok(actual) => actual,
@@ -320,9 +325,9 @@ impl Comparison {
     }
 }
 
-// === impl Cost ===
+// === impl CostRecorder ===
 
-impl Cost<'_> {
+impl CostRecorder<'_> {
     /// Records a call. The cost of a case is the maximum over its calls.
     fn add(&mut self, elapsed: std::time::Duration, memory_bytes: u64, input_bytes: u64) {
         let cost = self.cost.get_or_insert_with(|| CaseCost {

@@ -7,7 +7,7 @@ use haptic_plugin_host::{ProbeResult, ProbeVerdict, RawReport};
 use haptic_protocol_v1::Subject;
 
 use crate::{
-    conformance::{Context, fingerprint, problem, summarize_problems},
+    conformance::{CheckContext, fingerprint, problem, summarize_problems},
     probe,
     report::TestOutcome,
     sample::Sample,
@@ -16,7 +16,7 @@ use crate::{
 /// Number of concurrent callers.
 const THREADS: usize = 4;
 
-pub(super) fn verdict(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn verdict(ctx: &CheckContext<'_>) -> TestOutcome {
     check_reports(
         ctx,
         "derive the verdict from the errors and warnings, or build the report with the SDK",
@@ -39,7 +39,7 @@ pub(super) fn verdict(ctx: &Context<'_>) -> TestOutcome {
     )
 }
 
-pub(super) fn positions(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn positions(ctx: &CheckContext<'_>) -> TestOutcome {
     check_reports(
         ctx,
         "count lines by LF and columns in bytes, both starting at 1, or use 0 for an unknown position",
@@ -47,7 +47,7 @@ pub(super) fn positions(ctx: &Context<'_>) -> TestOutcome {
     )
 }
 
-pub(super) fn messages(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn messages(ctx: &CheckContext<'_>) -> TestOutcome {
     check_reports(ctx, "describe the problem and its fix, and escape any bytes quoted from the file", |report, _| {
         findings(report).find_map(|Diagnostic { path, line, column, message }| {
             let place = format!("the finding at {path}:{line}:{column}");
@@ -60,11 +60,11 @@ pub(super) fn messages(ctx: &Context<'_>) -> TestOutcome {
     })
 }
 
-pub(super) fn repeat(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn repeat(ctx: &CheckContext<'_>) -> TestOutcome {
     let times = ctx.pick(10, 3);
-    let ready = ctx.ready();
+    let fixture = ctx.fixture();
     let mut problems = Vec::new();
-    for (sample, response) in ready.samples.iter().zip(&ready.answers) {
+    for (sample, response) in fixture.samples.iter().zip(&fixture.results) {
         let again = (0..times).map(|_| probe::validate(&sample.plugin, &sample.validator_request()));
         problems.extend(differs(sample, response, again, "repeated in a fresh instance"));
         match ctx.probe.load_in_new_host(&sample.config) {
@@ -78,39 +78,39 @@ pub(super) fn repeat(ctx: &Context<'_>) -> TestOutcome {
         }
     }
     determinism_outcome(&problems, || {
-        format!("{} requests, each {times} times in this host and once in another", ready.samples.len())
+        format!("{} requests, each {times} times in this host and once in another", fixture.samples.len())
     })
 }
 
-pub(super) fn order(ctx: &Context<'_>) -> TestOutcome {
-    let ready = ctx.ready();
+pub(super) fn order(ctx: &CheckContext<'_>) -> TestOutcome {
+    let fixture = ctx.fixture();
     let mut problems = Vec::new();
-    for (sample, response) in ready.samples.iter().zip(&ready.answers).rev() {
+    for (sample, response) in fixture.samples.iter().zip(&fixture.results).rev() {
         // Interleave unrelated requests: an empty file, then the same module with another config.
         let nothing = sample.with_content(Vec::new());
         probe::validate(&sample.plugin, &nothing.validator_request(sample.now));
-        if let Some(other) = ready.samples.iter().find(|other| other.config != sample.config) {
+        if let Some(other) = fixture.samples.iter().find(|other| other.config != sample.config) {
             probe::validate(&other.plugin, &other.validator_request());
         }
         let again = std::iter::once(probe::validate(&sample.plugin, &sample.validator_request()));
         problems.extend(differs(sample, response, again, "repeated after other requests"));
     }
     determinism_outcome(&problems, || {
-        format!("{} requests in reverse order, interleaved with others", ready.samples.len())
+        format!("{} requests in reverse order, interleaved with others", fixture.samples.len())
     })
 }
 
-pub(super) fn parallel(ctx: &Context<'_>) -> TestOutcome {
-    let ready = ctx.ready();
+pub(super) fn parallel(ctx: &CheckContext<'_>) -> TestOutcome {
+    let fixture = ctx.fixture();
     let rounds = ctx.pick(4, 1);
     let run_all = |offset: usize| {
         let mut problems = Vec::new();
         for round in 0..rounds {
-            for index in 0..ready.samples.len() {
-                let index = (index + offset + round) % ready.samples.len();
-                let sample = &ready.samples[index];
+            for index in 0..fixture.samples.len() {
+                let index = (index + offset + round) % fixture.samples.len();
+                let sample = &fixture.samples[index];
                 let again = std::iter::once(probe::validate(&sample.plugin, &sample.validator_request()));
-                problems.extend(differs(sample, &ready.answers[index], again, "run concurrently with other calls"));
+                problems.extend(differs(sample, &fixture.results[index], again, "run concurrently with other calls"));
             }
         }
         problems
@@ -119,16 +119,18 @@ pub(super) fn parallel(ctx: &Context<'_>) -> TestOutcome {
         let threads: Vec<_> = (0..THREADS).map(|thread| scope.spawn(move || run_all(thread))).collect();
         threads.into_iter().flat_map(|thread| thread.join().expect("a caller thread panicked")).collect()
     });
-    determinism_outcome(&problems, || format!("{} calls in {THREADS} threads", ready.samples.len() * rounds * THREADS))
+    determinism_outcome(&problems, || {
+        format!("{} calls in {THREADS} threads", fixture.samples.len() * rounds * THREADS)
+    })
 }
 
-pub(super) fn clock(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn clock(ctx: &CheckContext<'_>) -> TestOutcome {
     const DAY: u64 = 86_400;
-    let ready = ctx.ready();
+    let fixture = ctx.fixture();
     let mut problems = Vec::new();
     let mut depends_on_now = false;
     let started = Instant::now();
-    for (sample, response) in ready.samples.iter().zip(&ready.answers) {
+    for (sample, response) in fixture.samples.iter().zip(&fixture.results) {
         // The wall clock has advanced since the first result.
         let later = std::iter::once(probe::validate(&sample.plugin, &sample.validator_request()));
         problems.extend(differs(sample, response, later, "repeated later with the same `now`"));
@@ -146,11 +148,15 @@ pub(super) fn clock(ctx: &Context<'_>) -> TestOutcome {
 }
 
 /// Applies a check to the raw report of every case and of its small mutations.
-fn check_reports(ctx: &Context<'_>, hint: &str, wrong: impl Fn(&RawReport, &Subject) -> Option<String>) -> TestOutcome {
-    let ready = ctx.ready();
-    let cases = ready.samples.iter().zip(&ready.answers);
+fn check_reports(
+    ctx: &CheckContext<'_>,
+    hint: &str,
+    wrong: impl Fn(&RawReport, &Subject) -> Option<String>,
+) -> TestOutcome {
+    let fixture = ctx.fixture();
+    let cases = fixture.samples.iter().zip(&fixture.results);
     let cases = cases.map(|(sample, result)| (format!("case `{}`", sample.name), &sample.subject, result));
-    let near = ready.mutations.iter().map(|(description, subject, result)| (description.clone(), subject, result));
+    let near = fixture.mutations.iter().map(|(description, subject, result)| (description.clone(), subject, result));
     let mut reports = 0;
     let mut problems = Vec::new();
     for (description, subject, result) in cases.chain(near) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use haptic_plugin_host::LoadErrorReason;
 use serde_json::{Map, Value, json};
 
-use crate::{conformance::Context, report::TestOutcome};
+use crate::{conformance::CheckContext, report::TestOutcome};
 
 /// A field name that no plugin uses.
 pub(super) const UNKNOWN: &str = "noSuchFieldInAnyPlugin";
@@ -13,7 +13,7 @@ pub(super) const UNKNOWN: &str = "noSuchFieldInAnyPlugin";
 /// Maximum number of fields to test. Each is tested with every invalid value.
 const MAX_FIELDS: usize = 100;
 
-pub(super) fn unknown_field(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn unknown_field(ctx: &CheckContext<'_>) -> TestOutcome {
     let Some(mut config) = configs(ctx).into_iter().next() else {
         return TestOutcome::skip("the plugin accepts no config object");
     };
@@ -36,7 +36,7 @@ pub(super) fn unknown_field(ctx: &Context<'_>) -> TestOutcome {
     }
 }
 
-pub(super) fn wrong_types(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn wrong_types(ctx: &CheckContext<'_>) -> TestOutcome {
     let InvalidConfigs { variants, skipped_fields } = invalid_configs(&configs(ctx));
     let mut rejected = 0;
     for config in &variants {
@@ -92,7 +92,7 @@ pub(super) fn invalid_configs(configs: &[Map<String, Value>]) -> InvalidConfigs 
 }
 
 /// Returns the distinct configs of the project and its cases that the plugin accepts.
-fn configs(ctx: &Context<'_>) -> Vec<Map<String, Value>> {
+fn configs(ctx: &CheckContext<'_>) -> Vec<Map<String, Value>> {
     let project = ctx.probe.project;
     let cases = project.cases.iter().filter_map(crate::Case::config);
     let mut configs: Vec<Map<String, Value>> = Vec::new();

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::{
     case::Call,
-    conformance::{Context, summarize_problems},
+    conformance::{CheckContext, summarize_problems},
     probe,
     report::TestOutcome,
     sample::FilterSample,
@@ -35,8 +35,8 @@ enum CallResult {
     Broken(String),
 }
 
-pub(super) fn declarations(ctx: &Context<'_>) -> TestOutcome {
-    let filters = ctx.ready().base.filters();
+pub(super) fn declarations(ctx: &CheckContext<'_>) -> TestOutcome {
+    let filters = ctx.fixture().base.filters();
     if filters.is_empty() {
         return TestOutcome::fail(
             "the plugin exports template-filters but declares no filter; declare one, or remove the export",
@@ -61,18 +61,18 @@ pub(super) fn declarations(ctx: &Context<'_>) -> TestOutcome {
     summarize(&problems, "", || names.join(", "))
 }
 
-pub(super) fn purity(ctx: &Context<'_>) -> TestOutcome {
-    let samples = &ctx.ready().filters;
+pub(super) fn purity(ctx: &CheckContext<'_>) -> TestOutcome {
+    let samples = &ctx.fixture().filters;
     let mut problems = Vec::new();
     let first: Vec<CallResult> =
         samples.iter().map(|sample| call_in_new_instance(sample, sample.call.json().borrowed())).collect();
     let mut compare = |index: usize, result: CallResult, how: &str| {
         if let CallResult::Broken(problem) = &result {
-            problems.push(format!("{}: the plugin {problem}", place(&samples[index])));
+            problems.push(format!("{}: the plugin {problem}", describe_sample(&samples[index])));
         } else if result != first[index] {
             problems.push(format!(
                 "{} {how} returned a different result:\n- {:?}\n+ {result:?}",
-                place(&samples[index]),
+                describe_sample(&samples[index]),
                 first[index]
             ));
         }
@@ -117,8 +117,8 @@ pub(super) fn purity(ctx: &Context<'_>) -> TestOutcome {
     )
 }
 
-pub(super) fn unknown_name(ctx: &Context<'_>) -> TestOutcome {
-    let base = &ctx.ready().base;
+pub(super) fn unknown_name(ctx: &CheckContext<'_>) -> TestOutcome {
+    let base = &ctx.fixture().base;
     let Some(mut filters) = base.direct_filters() else { return TestOutcome::skip("the plugin exports no filters") };
     for value in [json!("10.0.0.1"), json!(null)] {
         match call_once(&mut filters, Call::plain(UNKNOWN, value).json().borrowed()) {
@@ -138,12 +138,12 @@ pub(super) fn unknown_name(ctx: &Context<'_>) -> TestOutcome {
     TestOutcome::pass("refused")
 }
 
-pub(super) fn arguments(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn arguments(ctx: &CheckContext<'_>) -> TestOutcome {
     let mut problems = Vec::new();
     let mut lenient = Vec::new();
     let mut rejected = 0;
     let mut accepted = 0;
-    for sample in one_of_each(&ctx.ready().filters) {
+    for sample in one_of_each(&ctx.fixture().filters) {
         let accepts = matches!(call_in_new_instance(sample, sample.call.json().borrowed()), CallResult::Returned(_));
         for (description, surplus, call) in invalid_calls(&sample.call) {
             let describe = |problem: &str| format!("`{}` with {description}: the plugin {problem}", call.filter);
@@ -174,9 +174,9 @@ pub(super) fn arguments(ctx: &Context<'_>) -> TestOutcome {
     )
 }
 
-pub(super) fn not_json(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn not_json(ctx: &CheckContext<'_>) -> TestOutcome {
     let mut problems = Vec::new();
-    for sample in one_of_each(&ctx.ready().filters) {
+    for sample in one_of_each(&ctx.fixture().filters) {
         let call = sample.call.json().borrowed().filter.to_owned();
         let value = sample.call.value.to_string();
         let text = "{no json".to_owned();
@@ -196,7 +196,7 @@ pub(super) fn not_json(ctx: &Context<'_>) -> TestOutcome {
     summarize(&problems, "; return `failed` or `refused`", || "never trapped".to_owned())
 }
 
-pub(super) fn deep_json(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn deep_json(ctx: &CheckContext<'_>) -> TestOutcome {
     let nested = |open: &str, inner: &str, close: &str| format!("{}{inner}{}", open.repeat(DEPTH), close.repeat(DEPTH));
     let values = [
         ("deeply nested lists", nested("[", "1", "]")),
@@ -206,7 +206,7 @@ pub(super) fn deep_json(ctx: &Context<'_>) -> TestOutcome {
         ("a number of 10,000 digits", "9".repeat(10_000)),
     ];
     let mut problems = Vec::new();
-    for sample in one_of_each(&ctx.ready().filters) {
+    for sample in one_of_each(&ctx.fixture().filters) {
         for (description, value) in &values {
             let call = FilterCall { filter: &sample.call.filter, value, positional: &[], named: &[] };
             if let CallResult::Broken(problem) = call_in_new_instance(sample, call) {
@@ -284,7 +284,7 @@ fn count_arguments(call: &Call) -> usize {
     call.positional.len() + call.named.len()
 }
 
-fn place(sample: &FilterSample) -> String {
+fn describe_sample(sample: &FilterSample) -> String {
     format!("case `{}`: `{}` of {}", sample.name, sample.call.filter, sample.call.value)
 }
 

@@ -8,7 +8,7 @@ use haptic_protocol_v1::Subject;
 
 use crate::{
     case::file,
-    conformance::{Context, mutate, problem, summarize_problems},
+    conformance::{CheckContext, mutate, problem, summarize_problems},
     probe,
     report::TestOutcome,
     sample::Sample,
@@ -18,7 +18,7 @@ use crate::{
 const MAX_VARIANTS: usize = 512;
 const MAX_VARIANTS_QUICK: usize = 96;
 
-pub(super) fn empty(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn empty(ctx: &CheckContext<'_>) -> TestOutcome {
     run_variants(ctx, |sample, _| {
         let nothing = |other: &File| Some(file(&other.path, &bytes::Bytes::new()));
         vec![
@@ -28,7 +28,7 @@ pub(super) fn empty(ctx: &Context<'_>) -> TestOutcome {
     })
 }
 
-pub(super) fn one_byte(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn one_byte(ctx: &CheckContext<'_>) -> TestOutcome {
     let step = ctx.pick(1, 16);
     run_variants(ctx, |sample, quota| {
         let bytes = generate_bytes(quota, step);
@@ -45,37 +45,37 @@ fn generate_bytes(quota: SampleQuota, step: usize) -> impl Iterator<Item = u8> {
     (0..=u8::MAX).skip(quota.index % step).step_by(step)
 }
 
-pub(super) fn not_utf8(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn not_utf8(ctx: &CheckContext<'_>) -> TestOutcome {
     run_variants(ctx, |sample, _| changed(sample, mutate::not_utf8(sample.content())))
 }
 
-pub(super) fn control_characters(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn control_characters(ctx: &CheckContext<'_>) -> TestOutcome {
     run_variants(ctx, |sample, _| changed(sample, mutate::control_characters(sample.content())))
 }
 
-pub(super) fn long_line(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn long_line(ctx: &CheckContext<'_>) -> TestOutcome {
     let samples = ctx.pick(4, 1);
     run_variants_limited(ctx, samples, |sample, _| changed(sample, mutate::long_lines(sample.content())))
 }
 
-pub(super) fn truncated(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn truncated(ctx: &CheckContext<'_>) -> TestOutcome {
     run_variants(ctx, |sample, quota| changed(sample, mutate::truncated(sample.content(), quota.share)))
 }
 
-pub(super) fn bit_flips(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn bit_flips(ctx: &CheckContext<'_>) -> TestOutcome {
     run_variants(ctx, |sample, quota| changed(sample, mutate::bit_flips(sample.content(), quota.share)))
 }
 
-pub(super) fn line_ends(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn line_ends(ctx: &CheckContext<'_>) -> TestOutcome {
     run_variants(ctx, |sample, _| changed(sample, mutate::line_ends(sample.content())))
 }
 
-pub(super) fn duplicated(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn duplicated(ctx: &CheckContext<'_>) -> TestOutcome {
     run_variants(ctx, |sample, _| changed(sample, mutate::duplicated(sample.content())))
 }
 
-pub(super) fn data_files_absent(ctx: &Context<'_>) -> TestOutcome {
-    if ctx.ready().samples.iter().all(|sample| sample.subject.data().is_empty()) {
+pub(super) fn data_files_absent(ctx: &CheckContext<'_>) -> TestOutcome {
+    if ctx.fixture().samples.iter().all(|sample| sample.subject.data().is_empty()) {
         return TestOutcome::skip("no case has data files");
     }
     run_variants(ctx, |sample, _| {
@@ -106,16 +106,19 @@ struct SampleQuota {
 }
 
 /// Runs the variants of every sample and fails if any of them breaks the plugin.
-fn run_variants(ctx: &Context<'_>, variants: impl Fn(&Sample, SampleQuota) -> Vec<(String, Subject)>) -> TestOutcome {
+fn run_variants(
+    ctx: &CheckContext<'_>,
+    variants: impl Fn(&Sample, SampleQuota) -> Vec<(String, Subject)>,
+) -> TestOutcome {
     run_variants_limited(ctx, usize::MAX, variants)
 }
 
 fn run_variants_limited(
-    ctx: &Context<'_>,
+    ctx: &CheckContext<'_>,
     max_samples: usize,
     variants: impl Fn(&Sample, SampleQuota) -> Vec<(String, Subject)>,
 ) -> TestOutcome {
-    let samples: Vec<&Sample> = distinct(&ctx.ready().samples).into_iter().take(max_samples).collect();
+    let samples: Vec<&Sample> = distinct(&ctx.fixture().samples).into_iter().take(max_samples).collect();
     let share = share(ctx.pick(MAX_VARIANTS, MAX_VARIANTS_QUICK), samples.len());
     let mut calls = 0;
     let mut plugin_errors = 0;

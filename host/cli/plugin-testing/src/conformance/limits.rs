@@ -7,7 +7,7 @@ use haptic_plugin_host::{Limits, ProbeResult};
 
 use crate::{
     case::CaseKind,
-    conformance::{Context, fingerprint, mutate, summarize_problems},
+    conformance::{CheckContext, fingerprint, mutate, summarize_problems},
     probe,
     report::{CaseCost, TestOutcome},
     sample::{Sample, largest_of_each},
@@ -23,9 +23,9 @@ const MEMORY_WARN_PERCENT: u64 = 80;
 /// Input size for the cancellation check, large enough that the call can be interrupted at several points.
 const CANCELLATION_INPUT_BYTES: usize = 256 << 10;
 
-pub(super) fn huge_input(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn huge_input(ctx: &CheckContext<'_>) -> TestOutcome {
     let mut summary = Vec::new();
-    for sample in largest_of_each(&ctx.ready().samples) {
+    for sample in largest_of_each(&ctx.fixture().samples) {
         let length = max_content_len(sample, ctx.probe.limits().input_bytes);
         let subject = sample.with_content(mutate::filled(sample.content(), length));
         let result = sample.plugin.probe(&subject.validator_request(sample.now), ctx.probe.limits());
@@ -48,10 +48,10 @@ pub(super) fn huge_input(ctx: &Context<'_>) -> TestOutcome {
     TestOutcome::pass(summary.join("; "))
 }
 
-pub(super) fn over_input_limit(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn over_input_limit(ctx: &CheckContext<'_>) -> TestOutcome {
     let limit = ctx.probe.limits().input_bytes;
     let mut summary = Vec::new();
-    for sample in largest_of_each(&ctx.ready().samples) {
+    for sample in largest_of_each(&ctx.fixture().samples) {
         let length = usize::try_from(limit).unwrap_or(usize::MAX).saturating_add(1);
         let subject = sample.with_content(mutate::filled(sample.content(), length));
         let result = sample.plugin.probe(&subject.validator_request(sample.now), ctx.probe.limits());
@@ -74,12 +74,12 @@ pub(super) fn over_input_limit(ctx: &Context<'_>) -> TestOutcome {
     TestOutcome::pass(summary.join("; "))
 }
 
-pub(super) fn cancellation(ctx: &Context<'_>) -> TestOutcome {
-    let ready = ctx.ready();
+pub(super) fn cancellation(ctx: &CheckContext<'_>) -> TestOutcome {
+    let fixture = ctx.fixture();
     let mut problems = Vec::new();
     let mut stopped = 0;
     let mut in_time = 0;
-    for (sample, response) in ready.samples.iter().zip(&ready.answers).take(ctx.pick(4, 1)) {
+    for (sample, response) in fixture.samples.iter().zip(&fixture.results).take(ctx.pick(4, 1)) {
         let subject = sample.with_content(mutate::filled(sample.content(), CANCELLATION_INPUT_BYTES));
         let baseline = probe::validate(&sample.plugin, &subject.validator_request(sample.now));
         // A zero timeout expires before the plugin's code runs. The others expire during the call.
@@ -112,7 +112,7 @@ pub(super) fn cancellation(ctx: &Context<'_>) -> TestOutcome {
     }
 }
 
-pub(super) fn time(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn time(ctx: &CheckContext<'_>) -> TestOutcome {
     let project = ctx.probe.project;
     let limit = |cost: &CaseCost| match project.cases.iter().find(|case| case.name == cost.case).map(crate::Case::kind)
     {
@@ -128,7 +128,7 @@ pub(super) fn time(ctx: &Context<'_>) -> TestOutcome {
     )
 }
 
-pub(super) fn memory(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn memory(ctx: &CheckContext<'_>) -> TestOutcome {
     let limit = ctx.probe.limits().memory_bytes;
     headroom(
         ctx,
@@ -140,7 +140,7 @@ pub(super) fn memory(ctx: &Context<'_>) -> TestOutcome {
 }
 
 fn headroom(
-    ctx: &Context<'_>,
+    ctx: &CheckContext<'_>,
     warn_percent: u64,
     used: impl Fn(&CaseCost) -> u64,
     limit: impl Fn(&CaseCost) -> u64,
@@ -165,18 +165,18 @@ fn headroom(
 }
 
 /// Returns the costs of the cases, or of the samples if no case ran.
-fn costs(ctx: &Context<'_>) -> Vec<CaseCost> {
+fn costs(ctx: &CheckContext<'_>) -> Vec<CaseCost> {
     if !ctx.costs.is_empty() {
         return ctx.costs.to_vec();
     }
-    let ready = ctx.ready();
-    let answers = ready.samples.iter().zip(&ready.answers).map(|(sample, response)| CaseCost {
+    let fixture = ctx.fixture();
+    let sample_costs = fixture.samples.iter().zip(&fixture.results).map(|(sample, response)| CaseCost {
         case: sample.name.clone(),
         elapsed: response.report.elapsed,
         memory_bytes: response.memory_bytes,
         input_bytes: response.input_bytes,
     });
-    answers.collect()
+    sample_costs.collect()
 }
 
 /// Returns the limit that stopped the call, if any. Returns an error if the call broke for another reason, such as a

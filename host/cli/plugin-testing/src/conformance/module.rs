@@ -3,9 +3,9 @@
 use haptic_model::traits::Contract;
 use haptic_plugin_host::{LoadErrorReason, Purity};
 
-use crate::{conformance::Context, report::TestOutcome};
+use crate::{conformance::CheckContext, report::TestOutcome};
 
-pub(super) fn loads(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn loads(ctx: &CheckContext<'_>) -> TestOutcome {
     let project = ctx.probe.project;
     let reason = match ctx.probe.load(&project.config) {
         Ok(plugin) => {
@@ -26,7 +26,7 @@ pub(super) fn loads(ctx: &Context<'_>) -> TestOutcome {
     }
 }
 
-pub(super) fn imports(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn imports(ctx: &CheckContext<'_>) -> TestOutcome {
     let Ok(inspection) = &ctx.probe.inspection else { return TestOutcome::skip("the module is not a component") };
     if !inspection.refused_imports.is_empty() {
         let names = inspection.refused_imports.join("`, `");
@@ -54,7 +54,7 @@ pub(super) fn imports(ctx: &Context<'_>) -> TestOutcome {
     }
 }
 
-pub(super) fn generation(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn generation(ctx: &CheckContext<'_>) -> TestOutcome {
     let Ok(inspection) = &ctx.probe.inspection else { return TestOutcome::skip("the module is not a component") };
     match &inspection.generation {
         Some(generation) if generation.starts_with("1.") => TestOutcome::pass(generation.clone()),
@@ -67,7 +67,7 @@ pub(super) fn generation(ctx: &Context<'_>) -> TestOutcome {
     }
 }
 
-pub(super) fn cases(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn cases(ctx: &CheckContext<'_>) -> TestOutcome {
     let exported = ctx.probe.contracts();
     let covered: Vec<Contract> =
         ctx.probe.project.cases.iter().filter_map(|case| case.contract(&exported).ok()).collect();

@@ -9,10 +9,10 @@ use haptic_request_api::{CheckRequest, Grants};
 use serde_json::{Map, Value};
 
 use crate::{
-    conformance::{Context, config, summarize_problems},
+    conformance::{CheckContext, config, summarize_problems},
     manifest::Language,
     report::TestOutcome,
-    request::{DecisionText, Environment, Handled, Handler},
+    request::{DecisionText, Handler, HandlerEnvironment, HandlerResult},
     sample::RequestSample,
 };
 
@@ -21,20 +21,20 @@ const MAX_LEAK_REQUESTS: usize = 32_000;
 
 const MIN_JAVASCRIPT_MEMORY_BYTES: u64 = 128 << 20;
 
-type Argument = fn(&mut Environment) -> &mut Value;
+type Argument = fn(&mut HandlerEnvironment) -> &mut Value;
 
 /// The two JSON arguments of `configure`.
 const ARGUMENTS: [(&str, Argument); 2] =
     [("config", |environment| &mut environment.config), ("settings", |environment| &mut environment.settings)];
 
-pub(super) fn configure(ctx: &Context<'_>) -> TestOutcome {
-    let samples = match &ctx.ready().requests {
+pub(super) fn configure(ctx: &CheckContext<'_>) -> TestOutcome {
+    let samples = match &ctx.fixture().requests {
         Ok(samples) => samples,
         Err(error) => return TestOutcome::fail(format!("{error}; add a case with a valid `config` and `settings`")),
     };
     for RequestSample { name, environment, .. } in samples {
         let grants = Grants { responses: environment.grants.responses, ..Grants::default() };
-        if let Err(error) = start(ctx, &Environment { grants, ..environment.clone() }) {
+        if let Err(error) = start(ctx, &HandlerEnvironment { grants, ..environment.clone() }) {
             return TestOutcome::fail(format!(
                 "case `{name}` without grants: {error}; use the clock and random numbers only in `handle`"
             ));
@@ -43,7 +43,7 @@ pub(super) fn configure(ctx: &Context<'_>) -> TestOutcome {
     TestOutcome::pass(format!("{} cases", samples.len()))
 }
 
-pub(super) fn unknown_field(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn unknown_field(ctx: &CheckContext<'_>) -> TestOutcome {
     let mut ignored = Vec::new();
     for (name, argument) in ARGUMENTS {
         let mut environment = samples(ctx)[0].environment.clone();
@@ -69,7 +69,7 @@ pub(super) fn unknown_field(ctx: &Context<'_>) -> TestOutcome {
     ))
 }
 
-pub(super) fn wrong_types(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn wrong_types(ctx: &CheckContext<'_>) -> TestOutcome {
     let mut rejected = 0;
     let mut accepted = 0;
     for (name, argument) in ARGUMENTS {
@@ -92,33 +92,33 @@ pub(super) fn wrong_types(ctx: &Context<'_>) -> TestOutcome {
     TestOutcome::pass(format!("{rejected} invalid values rejected, {accepted} accepted, none trapped"))
 }
 
-pub(super) fn targets(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn targets(ctx: &CheckContext<'_>) -> TestOutcome {
     handle_variants(ctx, variants::targets)
 }
 
-pub(super) fn headers(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn headers(ctx: &CheckContext<'_>) -> TestOutcome {
     handle_variants(ctx, variants::headers)
 }
 
-pub(super) fn bodies(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn bodies(ctx: &CheckContext<'_>) -> TestOutcome {
     match ctx.probe.project.request.body_bytes {
         0 => TestOutcome::skip("the plugin reads no body"),
         limit => handle_variants(ctx, |request| variants::bodies(request, limit as usize)),
     }
 }
 
-pub(super) fn claims(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn claims(ctx: &CheckContext<'_>) -> TestOutcome {
     handle_variants(ctx, variants::claims)
 }
 
-pub(super) fn responses(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn responses(ctx: &CheckContext<'_>) -> TestOutcome {
     if !start(ctx, &samples(ctx)[0].environment).is_ok_and(|handler| handler.has_response_phase()) {
         return TestOutcome::skip("the plugin has no response phase");
     }
     handle_variants(ctx, variants::responses)
 }
 
-pub(super) fn grants(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn grants(ctx: &CheckContext<'_>) -> TestOutcome {
     let mut problems = Vec::new();
     let mut opened = Vec::new();
     let mut count = 0;
@@ -146,7 +146,7 @@ pub(super) fn grants(ctx: &Context<'_>) -> TestOutcome {
     summarize(&problems, &opened, hint, format!("{count} failures handled"))
 }
 
-pub(super) fn state(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn state(ctx: &CheckContext<'_>) -> TestOutcome {
     let is_repeatable = |sample: &&RequestSample| {
         let Grants { clock, random, state, .. } = sample.environment.grants;
         !clock && !random && !state
@@ -181,7 +181,7 @@ pub(super) fn state(ctx: &Context<'_>) -> TestOutcome {
     summarize(&problems, &differences, hint, format!("{count} requests, in a used and in a new instance"))
 }
 
-pub(super) fn leak(ctx: &Context<'_>) -> TestOutcome {
+pub(super) fn leak(ctx: &CheckContext<'_>) -> TestOutcome {
     if ctx.probe.project.language == Some(Language::JavaScript) {
         let reason = "the JavaScript engine grows to about 80 MiB before it reuses memory";
         if ctx.probe.limits().memory_bytes < MIN_JAVASCRIPT_MEMORY_BYTES {
@@ -207,7 +207,7 @@ pub(super) fn leak(ctx: &Context<'_>) -> TestOutcome {
 
 /// Sends requests from ever new clients to one instance, and doubles their number while it grows. Caches and
 /// garbage-collected heaps grow only at first. Returns the growth during the last doubling, if it never stops.
-fn lasting_growth(ctx: &Context<'_>, sample: &RequestSample) -> Result<Option<u64>, String> {
+fn lasting_growth(ctx: &CheckContext<'_>, sample: &RequestSample) -> Result<Option<u64>, String> {
     let mut handler = start(ctx, &sample.environment).map_err(|error| format!("did not start: {error}"))?;
     let mut requests = sample.requests.iter().cycle().zip(1_u32..);
     let mut size_after = |count| -> Result<u64, String> {
@@ -231,7 +231,10 @@ fn lasting_growth(ctx: &Context<'_>, sample: &RequestSample) -> Result<Option<u6
 }
 
 /// Sends the variants of each case's requests to one instance, as a client could.
-fn handle_variants(ctx: &Context<'_>, variants: impl Fn(&CheckRequest) -> Vec<(String, CheckRequest)>) -> TestOutcome {
+fn handle_variants(
+    ctx: &CheckContext<'_>,
+    variants: impl Fn(&CheckRequest) -> Vec<(String, CheckRequest)>,
+) -> TestOutcome {
     let timeout = ctx.probe.project.request.timeout();
     let mut problems = Vec::new();
     let mut errors = Vec::new();
@@ -246,7 +249,7 @@ fn handle_variants(ctx: &Context<'_>, variants: impl Fn(&CheckRequest) -> Vec<(S
             for (description, variant) in variants(request) {
                 count += 1;
                 let place = format!("case `{name}`, request {number} {description}");
-                let Handled { result, unlisted_call, .. } = handler.handle(&variant, timeout);
+                let HandlerResult { result, unlisted_call, .. } = handler.handle(&variant, timeout);
                 match (&usual, result) {
                     (Err(kind), _) => problems.push(format!("case `{name}`, request {number}: the plugin {kind}")),
                     (_, Err(kind)) => problems.push(format!("{place}: the plugin {kind}")),
@@ -268,8 +271,8 @@ fn handle_variants(ctx: &Context<'_>, variants: impl Fn(&CheckRequest) -> Vec<(S
 
 /// Returns the decisions of a new instance.
 fn in_order<'r>(
-    ctx: &Context<'_>,
-    environment: &Environment,
+    ctx: &CheckContext<'_>,
+    environment: &HandlerEnvironment,
     requests: impl IntoIterator<Item = &'r CheckRequest>,
 ) -> Result<Vec<DecisionText>, String> {
     let mut handler = start(ctx, environment).map_err(|error| error.to_string())?;
@@ -278,13 +281,13 @@ fn in_order<'r>(
     requests.into_iter().map(decide).collect()
 }
 
-fn start(ctx: &Context<'_>, environment: &Environment) -> Result<Handler, StartError> {
-    Handler::start(&ctx.ready().base, environment)
+fn start(ctx: &CheckContext<'_>, environment: &HandlerEnvironment) -> Result<Handler, StartError> {
+    Handler::start(&ctx.fixture().base, environment)
 }
 
 /// Returns at least one sample.
-fn samples<'c>(ctx: &'c Context<'_>) -> &'c [RequestSample] {
-    ctx.ready().requests.as_ref().expect("this check only runs on a configured handler")
+fn samples<'c>(ctx: &'c CheckContext<'_>) -> &'c [RequestSample] {
+    ctx.fixture().requests.as_ref().expect("this check only runs on a configured handler")
 }
 
 fn object(value: &Value) -> Map<String, Value> {

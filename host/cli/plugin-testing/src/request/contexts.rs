@@ -6,17 +6,17 @@ use haptic_request_api::CheckRequest;
 
 /// The contexts of the requests that have had no response yet, with the latest one last.
 #[derive(Default)]
-pub(crate) struct Contexts(BTreeMap<Exchange, Vec<Vec<u8>>>);
+pub(crate) struct PendingContexts(BTreeMap<RequestKey, Vec<Vec<u8>>>);
 
 /// What a response has in common with its request.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Exchange {
+struct RequestKey {
     client: IpAddr,
     authority: String,
     target: String,
 }
 
-impl Contexts {
+impl PendingContexts {
     pub(crate) fn keep(&mut self, request: &CheckRequest, context: Vec<u8>) {
         self.pending(request).push(context);
     }
@@ -28,6 +28,6 @@ impl Contexts {
 
     fn pending(&mut self, request: &CheckRequest) -> &mut Vec<Vec<u8>> {
         let CheckRequest { client, authority, target, .. } = request;
-        self.0.entry(Exchange { client: *client, authority: authority.clone(), target: target.clone() }).or_default()
+        self.0.entry(RequestKey { client: *client, authority: authority.clone(), target: target.clone() }).or_default()
     }
 }

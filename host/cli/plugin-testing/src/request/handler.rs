@@ -20,7 +20,7 @@ use crate::request::{CannedCall, DecisionText, canned::CannedHttp};
 
 /// Everything that an instance gets besides its requests.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Environment {
+pub(crate) struct HandlerEnvironment {
     pub(crate) config: Value,
     pub(crate) settings: Value,
     pub(crate) grants: Grants,
@@ -42,7 +42,7 @@ pub(crate) struct Handler {
 }
 
 /// The result of one request.
-pub(crate) struct Handled {
+pub(crate) struct HandlerResult {
     /// The error is a failure that a case cannot expect, such as a trap.
     pub(crate) result: Result<DecisionText, PluginFailureKind>,
     /// The lines of the effects, if there is a decision.
@@ -59,7 +59,7 @@ pub(crate) struct Handled {
 
 impl Handler {
     /// Creates and configures an instance under the plugin's limits. The plugin must export a request handler.
-    pub(crate) fn start(plugin: &LoadedPlugin, environment: &Environment) -> Result<Self, StartError> {
+    pub(crate) fn start(plugin: &LoadedPlugin, environment: &HandlerEnvironment) -> Result<Self, StartError> {
         let module = plugin.request_module().expect("the plugin exports a request handler");
         let http = Arc::new(CannedHttp::new(environment.http.clone()));
         let mut options = InstanceOptions::new(Arc::clone(plugin.name()));
@@ -84,7 +84,7 @@ impl Handler {
     }
 
     /// Handles a request. Only CPU time counts against `timeout`, so a busy machine does not change the result.
-    pub(crate) fn handle(&mut self, request: &CheckRequest, timeout: Duration) -> Handled {
+    pub(crate) fn handle(&mut self, request: &CheckRequest, timeout: Duration) -> HandlerResult {
         self.times.next().inspect(|time| self.clock.set(*time));
         let ((result, wall_time), cpu_time) =
             with_cpu_time(timeout, |deadline| crate::probe::time(|| self.instance.handle(request, deadline)));
@@ -95,7 +95,7 @@ impl Handler {
             Err(PluginFailureKind::Reported { message }) => Ok(DecisionText::Failed(message)),
             Err(kind) => Err(kind),
         };
-        Handled {
+        HandlerResult {
             result,
             effects: effects.lines(),
             context: effects.context,

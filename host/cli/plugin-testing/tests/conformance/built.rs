@@ -5,7 +5,7 @@ use std::{
     path::PathBuf,
 };
 
-use haptic_plugin_testing::{Options, Project, Report, Status, Thoroughness, run};
+use haptic_plugin_testing::{Project, Status, TestReport, TestRunOptions, Thoroughness, run};
 pub(crate) use haptic_test_support::modules::{guest, plugin};
 use haptic_test_support::{repository, scratch_path};
 use serde_json::{Value, json};
@@ -16,14 +16,14 @@ pub(crate) fn root() -> PathBuf {
 }
 
 /// Returns options for a quick run with a compilation cache shared between tests.
-pub(crate) fn quick() -> Options {
+pub(crate) fn quick() -> TestRunOptions {
     let cache = scratch_path("conformance");
-    Options { thoroughness: Thoroughness::Quick, cache_dir: Some(cache), ..Options::default() }
+    TestRunOptions { thoroughness: Thoroughness::Quick, cache_dir: Some(cache), ..TestRunOptions::default() }
 }
 
 /// Returns options that run only the cases and checks matching `filter`.
-pub(crate) fn only(filter: &str) -> Options {
-    Options { filter: Some(filter.to_owned()), ..quick() }
+pub(crate) fn only(filter: &str) -> TestRunOptions {
+    TestRunOptions { filter: Some(filter.to_owned()), ..quick() }
 }
 
 /// A temporary project for the `fallible` guest, with at most one bug enabled.
@@ -78,15 +78,15 @@ impl TestProject {
     }
 
     /// Blesses the cases, then runs the project.
-    pub(crate) fn run_blessed(&self, options: &Options) -> Report {
-        let blessed = run(&self.project(), &Options { bless: true, ..quick() }).unwrap();
+    pub(crate) fn run_blessed(&self, options: &TestRunOptions) -> TestReport {
+        let blessed = run(&self.project(), &TestRunOptions { bless: true, ..quick() }).unwrap();
         assert!(blessed.passed(), "{}", haptic_plugin_testing::text(&blessed));
         run(&self.project(), options).unwrap()
     }
 }
 
 /// Returns the status and message of the named case or check.
-pub(crate) fn check_result(report: &Report, name: &str) -> (Status, String) {
+pub(crate) fn check_result(report: &TestReport, name: &str) -> (Status, String) {
     let result = report.results.iter().find(|result| result.name == name).unwrap();
     (result.status, result.says.clone())
 }

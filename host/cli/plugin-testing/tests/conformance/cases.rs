@@ -1,6 +1,6 @@
 //! Cases and transcripts.
 
-use haptic_plugin_testing::{Options, Project, RunError, Status, run, text};
+use haptic_plugin_testing::{Project, RunError, Status, TestRunOptions, run, text};
 
 use crate::built::{TestProject, check_result, only, plugin, quick, root};
 
@@ -98,7 +98,7 @@ fn replays_transcripts_like_protocol_v1() {
     project_dir.write("cases/good/transcript.json", &good);
     project_dir.write("cases/two/transcript.json", format!("[{good},{}]", exchange("[]", none)));
     project_dir.write("cases/config/transcript.json", &config);
-    let report = run(&project_dir.project(), &Options { filter: Some("o".to_owned()), ..quick() }).unwrap();
+    let report = run(&project_dir.project(), &TestRunOptions { filter: Some("o".to_owned()), ..quick() }).unwrap();
     for name in ["good (transcript)", "two", "config"] {
         assert_eq!(check_result(&report, name).0, Status::Passed, "{}", text(&report));
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use haptic_plugin_testing::{CONFORMANCE_CHECKS, Project, Report, Status, run, text};
+use haptic_plugin_testing::{CONFORMANCE_CHECKS, Project, Status, TestReport, run, text};
 
 use crate::{
     built::{TestProject, check_result, guest, only, quick},
@@ -97,7 +97,7 @@ fn load_failure_is_reported_and_skips_other_checks() {
     let project_dir = TestProject::new(None);
     let core = project_dir.path.path().join("core.wasm");
     fs::write(&core, b"\0asm\x01\0\0\0").unwrap();
-    let check = |module: &std::path::Path| -> Report {
+    let check = |module: &std::path::Path| -> TestReport {
         run(&Project::open_with_module(project_dir.path.path(), module).unwrap(), &quick()).unwrap()
     };
     let report = check(&core);

@@ -44,9 +44,9 @@ fn bench_measures_compile_load_start_and_calls() {
     for row in &costs.rows {
         assert!(row.runs >= 3 && !row.median.is_zero() && row.median <= row.p99, "{row:?}");
     }
-    let of_calls = &costs.rows[3..];
-    assert!(of_calls.iter().all(|row| row.memory_bytes > Some(0) && row.ended.is_some()), "{of_calls:?}");
-    assert_eq!(of_calls[3].ended.as_deref(), Some("error"), "5 MiB of repeated content is not a single HTTP response");
+    let call_rows = &costs.rows[3..];
+    assert!(call_rows.iter().all(|row| row.memory_bytes > Some(0) && row.ended.is_some()), "{call_rows:?}");
+    assert_eq!(call_rows[3].ended.as_deref(), Some("error"), "5 MiB of repeated content is not a single HTTP response");
     assert!(costs.text().contains("check a file, 5 MiB"));
 
     let input = scratch.path().join("input");

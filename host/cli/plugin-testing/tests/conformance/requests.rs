@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use haptic_plugin_testing::{BenchOptions, Options, Project, ProjectError, Report, Status, bench, run, text};
+use haptic_plugin_testing::{
+    BenchOptions, Project, ProjectError, Status, TestReport, TestRunOptions, bench, run, text,
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -60,13 +62,13 @@ impl HandlerProject {
         Project::open_with_module(self.0.path(), &guest("fallible-request"))
     }
 
-    fn run(&self, options: &Options) -> Report {
+    fn run(&self, options: &TestRunOptions) -> TestReport {
         run(&self.open().unwrap(), options).unwrap()
     }
 
     /// Blesses the case, and returns it.
     fn bless(&self) -> Value {
-        let report = self.run(&Options { bless: true, ..quick() });
+        let report = self.run(&TestRunOptions { bless: true, ..quick() });
         assert!(report.passed(), "{}", text(&report));
         serde_json::from_slice(&fs::read(self.0.path().join("cases/denied/case.json")).unwrap()).unwrap()
     }

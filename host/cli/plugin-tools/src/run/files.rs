@@ -27,7 +27,7 @@ const RENDER_DIRECTORIES: [&str; 3] = ["general", "maps", "ssl"];
 const ENGINE: &str = "request-engine.so";
 
 /// The files named on the command line.
-pub(super) struct Inputs<'a> {
+pub(super) struct InputFiles<'a> {
     pub(super) files: &'a [PathBuf],
     pub(super) data: &'a [PathBuf],
     pub(super) base: Option<&'a Path>,
@@ -39,9 +39,9 @@ struct InputFile {
     typed: String,
 }
 
-// === impl Inputs ===
+// === impl InputFiles ===
 
-impl Inputs<'_> {
+impl InputFiles<'_> {
     /// Validates each file in its own call, together with the data files. A file that cannot be read is skipped.
     pub(super) fn validate(&self, validator: &Validator<'_>) -> anyhow::Result<CallOutcome> {
         let from_stdin = self.files.iter().chain(self.data).filter(|path| *path == Path::new(STDIN));
@@ -222,14 +222,14 @@ mod tests {
             fs::create_dir_all(out.join(name).parent().context("no parent")?)?;
             fs::write(out.join(name), "")?;
         }
-        let inputs = Inputs { files: &[], data: &[], base: None };
+        let inputs = InputFiles { files: &[], data: &[], base: None };
         let paths: Vec<_> = files_at(&out)?.iter().map(|file| inputs.rendered_path(file)).collect::<Result<_, _>>()?;
         assert_eq!(paths, ["general/maps/b.lua", "haproxy.cfg", "maps/a.map"]);
         let (_, others) = read_render(&out)?;
         let paths: Vec<_> = others.iter().map(|other| other.file.path.as_str()).collect();
         assert_eq!(paths, ["general/maps/b.lua", "maps/a.map"]);
 
-        let inputs = Inputs { base: Some(directory.path()), ..inputs };
+        let inputs = InputFiles { base: Some(directory.path()), ..inputs };
         assert_eq!(inputs.rendered_path(&out.join("maps/a.map"))?, "out/maps/a.map");
         Ok(())
     }

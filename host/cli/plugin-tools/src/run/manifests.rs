@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use haptic_command::{failure::UnusableInput, offline::example::Example};
+use haptic_command::{failure::UnusableInput, offline::example::ExampleRender};
 use haptic_model::{CONFIG_PATH, Finding, traits::Diagnostic};
 
 use crate::run::{CallOutcome, validator::Validator};
@@ -14,7 +14,8 @@ pub(super) fn validate(
     manifests: &[PathBuf],
     names: &[PathBuf],
 ) -> anyhow::Result<CallOutcome> {
-    let Example { input, warnings, store } = Example::render(manifests, validator.routes)?.map_err(UnusableInput)?;
+    let ExampleRender { input, warnings, store } =
+        ExampleRender::render(manifests, validator.routes)?.map_err(UnusableInput)?;
     let files = input.files();
     let locate = |finding: Finding, diagnostic: &Diagnostic| match input.owner(diagnostic) {
         Some(owner) => store.locate(vec![finding.about(Some(owner))]).remove(0),

@@ -21,14 +21,14 @@ const EVICT_IDLE_AFTER: Duration = Duration::from_secs(1);
 /// Maximum input to discard after an invalid request, so that the client can finish writing and read the response.
 const MAX_DISCARDED_BYTES: usize = 2 * MAX_FRAME_BYTES;
 
-pub(super) struct Connection {
+pub(super) struct ClientConnection {
     stream: UnixStream,
     frames: Frames,
     shared: Arc<ServerState>,
 }
 
 /// The next event on a connection.
-enum Next {
+enum ConnectionEvent {
     Body(Bytes),
     Rejected(RequestError),
     CloseReason(CloseReason),
@@ -51,9 +51,9 @@ enum CloseReason {
     Broken(io::Error),
 }
 
-// === impl Connection ===
+// === impl ClientConnection ===
 
-impl Connection {
+impl ClientConnection {
     pub(super) fn new(stream: UnixStream, shared: Arc<ServerState>) -> Self {
         shared.stats.connected();
         Self { stream, frames: Frames::default(), shared }
@@ -73,9 +73,9 @@ impl Connection {
     async fn serve(&mut self) -> CloseReason {
         loop {
             let response = match self.next().await {
-                Next::Body(body) => self.response(body).await,
-                Next::Rejected(rejection) => self.shared.service.reject(&rejection, &self.shared.stats),
-                Next::CloseReason(end) => return end,
+                ConnectionEvent::Body(body) => self.response(body).await,
+                ConnectionEvent::Rejected(rejection) => self.shared.service.reject(&rejection, &self.shared.stats),
+                ConnectionEvent::CloseReason(end) => return end,
             };
             match timeout(self.shared.timeouts.transfer, self.stream.write_all(&response.frame)).await {
                 Ok(Ok(())) => {}
@@ -91,16 +91,16 @@ impl Connection {
 
     /// Waits for a complete request, subject to the timeouts. On shutdown, returns requests that are already buffered
     /// but reads no more.
-    async fn next(&mut self) -> Next {
+    async fn next(&mut self) -> ConnectionEvent {
         let ServerState { timeouts, stop, at_capacity, .. } = &*self.shared;
         let mut at_capacity = at_capacity.clone();
         let idle_since = Instant::now();
         let mut begun = None;
         loop {
             match self.frames.next_body() {
-                Ok(Some(body)) => return Next::Body(body),
+                Ok(Some(body)) => return ConnectionEvent::Body(body),
                 Ok(None) => {}
-                Err(too_large) => return Next::Rejected(too_large.into()),
+                Err(too_large) => return ConnectionEvent::Rejected(too_large.into()),
             }
             let idle = self.frames.is_empty();
             let deadline = if idle {
@@ -117,14 +117,14 @@ impl Connection {
             };
             tokio::select! {
                 biased;
-                () = stop.cancelled() => return Next::CloseReason(CloseReason::Stopping),
+                () = stop.cancelled() => return ConnectionEvent::CloseReason(CloseReason::Stopping),
                 read = self.stream.read_buf(self.frames.buffer()) => match read {
-                    Ok(0) => return Next::CloseReason(if idle { CloseReason::Closed } else { CloseReason::Truncated }),
+                    Ok(0) => return ConnectionEvent::CloseReason(if idle { CloseReason::Closed } else { CloseReason::Truncated }),
                     Ok(_) => {}
-                    Err(error) => return Next::CloseReason(CloseReason::Broken(error)),
+                    Err(error) => return ConnectionEvent::CloseReason(CloseReason::Broken(error)),
                 },
-                () = evicted, if idle => return Next::CloseReason(CloseReason::Idle),
-                () = sleep_until(deadline) => return Next::CloseReason(if idle { CloseReason::Idle } else { CloseReason::Slow }),
+                () = evicted, if idle => return ConnectionEvent::CloseReason(CloseReason::Idle),
+                () = sleep_until(deadline) => return ConnectionEvent::CloseReason(if idle { CloseReason::Idle } else { CloseReason::Slow }),
             }
         }
     }

@@ -24,7 +24,7 @@ const DEFAULT_PORT: u64 = 80;
 
 /// The ports of each Service that an object refers to.
 #[derive(Default)]
-struct References(BTreeMap<ObjectRef, Ports>);
+struct ServiceReferences(BTreeMap<ObjectRef, Ports>);
 
 #[derive(Default)]
 struct Ports {
@@ -34,7 +34,7 @@ struct Ports {
 
 /// Returns the manifests of the missing Services.
 pub(super) fn missing(objects: &[Arc<RawObject>]) -> Vec<Value> {
-    let mut references = References::default();
+    let mut references = ServiceReferences::default();
     for object in objects {
         if matches!(object.group(), "networking.k8s.io" | gateway_api::GROUP) || *object.kind == *route_policy::KIND {
             references.collect(&object.value(), &object.namespace);
@@ -50,9 +50,9 @@ pub(super) fn missing(objects: &[Arc<RawObject>]) -> Vec<Value> {
     references.0.iter().map(manifest).collect()
 }
 
-// === impl References ===
+// === impl ServiceReferences ===
 
-impl References {
+impl ServiceReferences {
     fn collect(&mut self, value: &Value, namespace: &str) {
         match value {
             Value::Array(list) => list.iter().for_each(|item| self.collect(item, namespace)),

@@ -7,7 +7,7 @@ use serde_json::{Map, json};
 
 use crate::{
     conformance::filled,
-    request::{Environment, ResponseText},
+    request::{HandlerEnvironment, ResponseText},
 };
 
 /// About half of what fits into HAProxy's default buffer.
@@ -141,7 +141,7 @@ pub(super) fn responses(request: &CheckRequest) -> Vec<(String, CheckRequest)> {
     variants.list
 }
 
-pub(super) fn environments(environment: &Environment) -> Vec<(String, Environment)> {
+pub(super) fn environments(environment: &HandlerEnvironment) -> Vec<(String, HandlerEnvironment)> {
     let mut variants = Variants::new(environment);
     for name in environment.secrets.keys() {
         variants.add(format!("without the Secret `{name}`"), |variant| drop(variant.secrets.remove(name)));

@@ -139,10 +139,12 @@ fn an_exception_from_the_global_address_list_keeps_its_ingress() -> Result<()> {
 #[ignore = "make test-proxy"]
 fn an_ingress_stays_while_one_with_a_weaker_login_repeats_its_path() -> Result<()> {
     let token = [("haptic.rs/jwt-issuer", "https://id.example"), ("haptic.rs/jwt-audiences", "shop")];
-    let of_admins = [&token[..], &[("haptic.rs/jwt-required-claims", "groups=admins")]].concat();
+    let admin_token = [&token[..], &[("haptic.rs/jwt-required-claims", "groups=admins")]].concat();
     let mut objects = Installation::new()?.objects;
-    objects
-        .extend([ingress("a-strict", "shop.example", "/", &of_admins), ingress("b-lax", "shop.example", "/", &token)]);
+    objects.extend([
+        ingress("a-strict", "shop.example", "/", &admin_token),
+        ingress("b-lax", "shop.example", "/", &token),
+    ]);
     assert!(is_kept(&result_for("a-strict", &objects, 1)?));
     objects.pop();
     assert!(!is_kept(&result_for("a-strict", &objects, 0)?));

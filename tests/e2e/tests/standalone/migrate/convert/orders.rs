@@ -108,14 +108,14 @@ fn no_order_of_applying_and_deleting_admits_a_denied_request() -> Result<()> {
         }
         expect_closed(&[&ingresses[..], &routes[..rng.usize(..routes.len())]].concat())?;
         let mut remaining = by_host.clone();
-        for of_host in &mut remaining {
-            rng.shuffle(of_host);
+        for host_ingresses in &mut remaining {
+            rng.shuffle(host_ingresses);
         }
         for _ in 0..=MAX_INGRESSES {
             expect_closed(&[remaining.concat(), routes.clone()].concat())?;
-            for of_host in &mut remaining {
-                if let Some(position) = of_host.iter().position(is_converted) {
-                    of_host.remove(position);
+            for host_ingresses in &mut remaining {
+                if let Some(position) = host_ingresses.iter().position(is_converted) {
+                    host_ingresses.remove(position);
                 }
             }
         }
