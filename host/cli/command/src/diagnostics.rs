@@ -69,8 +69,8 @@ fn printable(text: &str) -> String {
     text.replace(char::is_control, "\u{fffd}")
 }
 
-/// Splits a manifest into lines, and withholds those that may hold a key or a password. The document may be broken, so
-/// this goes by its text.
+/// Splits a manifest into lines, and withholds those that may contain a key or a password. It inspects the text,
+/// because the document may not parse.
 fn public_lines(text: &str) -> Vec<Option<String>> {
     let lines: Vec<&str> = text.lines().collect();
     let mut public = Vec::with_capacity(lines.len());

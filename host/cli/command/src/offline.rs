@@ -97,7 +97,8 @@ impl Manifests {
         self.load_for(&|| None)
     }
 
-    /// Reads like [`Self::load`], with an edition of the libraries that does without an unavailable request engine.
+    /// Reads like [`Self::load`]. If the request engine is unavailable, it selects an edition of the libraries that
+    /// does not need it.
     pub fn load_for(&self, engine_failure: EngineProbe<'_>) -> anyhow::Result<Result<Loaded, Vec<Finding>>> {
         let paths = [&self.paths[..], &self.standalone].concat();
         // Standard input may be a terminal, so it is read before the progress is shown.

@@ -43,7 +43,7 @@ struct PlannedRequests {
     origins: BTreeSet<String>,
 }
 
-/// The reason for requesting a path. A path belongs to the Ingresses with the strongest one.
+/// The reason for requesting a path. The report attributes a path to the Ingresses with the highest role.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum PathRole {
     #[default]

@@ -22,7 +22,7 @@ use crate::{
     gateways::HTTP_PORT,
 };
 
-/// The objects of the input, which can be rendered in any state of the move.
+/// A renderer of the input in any state of the migration.
 pub trait ClusterSimulator {
     /// Renders a state, and returns the effects of the inputs for `haptic_explain_effects`. The requests of one batch
     /// share their lookups.
@@ -33,13 +33,13 @@ pub trait ClusterSimulator {
 #[derive(Default)]
 pub struct MigrationState<'a> {
     pub applied: Vec<&'a Value>,
-    /// The Ingresses.
+    /// The deleted Ingresses.
     pub deleted: BTreeSet<&'a ObjectName>,
 }
 
 pub struct SimulationResult {
     pub effects: Vec<RequestEffects>,
-    /// The findings that the input does not have.
+    /// The findings that the render of the unchanged input does not have.
     pub findings: Vec<ObjectFinding>,
 }
 
@@ -58,20 +58,20 @@ pub(crate) struct SafetyCheck<'a> {
 struct BaselineRequest {
     probe: Probe,
     before: RequestEffects,
-    /// The Ingress that has the request before the move.
+    /// The Ingress that handles the request before the migration.
     ingress: Option<usize>,
     /// Whether a similar request could be denied, for example one with another address or header.
     is_guarded: bool,
 }
 
-/// A restricted request that passes while some Ingresses are deleted.
+/// A restricted request that reaches a backend while only some Ingresses are deleted.
 struct ExposedRequest<'a> {
     request: &'a BaselineRequest,
     after: RequestEffects,
     deleted: BTreeSet<usize>,
 }
 
-/// The Ingresses that must be left as they are, each with the first request that shows why.
+/// The Ingresses to exclude from the conversion, each with the reason and the first request that differs.
 type Rejections = BTreeMap<usize, (String, RequestDifference)>;
 
 const BATCH: usize = 16;
@@ -100,7 +100,7 @@ impl<'a> SafetyCheck<'a> {
         self.requests.len()
     }
 
-    /// Records the findings and differences of an output. Returns `false` if it has left more Ingresses as they are.
+    /// Records the findings and differences of an output. Returns `false` if it excluded more Ingresses.
     pub(crate) fn run(
         &self,
         sources: &mut [SourceIngress],
@@ -238,7 +238,7 @@ impl<'a> SafetyCheck<'a> {
                     if names.is_empty() { "no Ingress".to_owned() } else { format!("only {}", names.join(", ")) };
                 let hint = last.map(|_| format!("; {ORDERED_HINT}")).unwrap_or_default();
                 let reason = format!("a restricted request would pass while {state} is deleted{hint}");
-                // While the last one stays, the others can move.
+                // Excluding only the Ingress that must be deleted last lets the others be converted.
                 let candidates =
                     last.map_or_else(|| self.hosts.closest_converted(sources, &request.probe.host), |last| vec![last]);
                 reject(&mut rejections, candidates, &reason, &request.difference(after));
@@ -284,7 +284,8 @@ impl BaselineRequest {
         } else if after.status.is_some() || after.route == self.before.route || !self.is_guarded {
             return false;
         }
-        // The effects do not show all that a login, a list or a snippet denies, so only the same options protect alike.
+        // One request cannot reveal everything that a login, an address list or a snippet denies. Another route
+        // therefore counts as equally protected only if it has the same options.
         let Some(own) = self.ingress.map(|index| &sources[index].outline) else { return true };
         let route_sources = output.routes.get(&after.route).into_iter().flatten().map(|index| &sources[*index]);
         let ingress_sources = sources.iter().filter(|source| source.ingress.name.to_string() == after.route);

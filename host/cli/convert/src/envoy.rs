@@ -141,7 +141,7 @@ fn targets_gateway(spec: &Value) -> bool {
     targets.any(|target| target["kind"] == "Gateway")
 }
 
-/// Returns what remains of a value, and adds the paths of its untouched parts to `found`.
+/// Returns the unconverted parts of a value, and adds their paths to `found`.
 fn without_taken(path: &str, original: &Value, rest: &Value, found: &mut BTreeSet<String>) -> Value {
     let remaining: Value = match rest {
         Value::Null => return Value::Null,
@@ -176,7 +176,7 @@ impl PolicyConverter<'_> {
         self.rest.pointer_mut(&format!("/{path}")).map(Value::take).unwrap_or_default()
     }
 
-    /// Takes a field if it has the value with which Envoy Gateway behaves as haptic does.
+    /// Removes a field if it has the value with which Envoy Gateway behaves as haptic does.
     fn take_if(&mut self, path: &str, value: impl Into<Value>) -> bool {
         *self.get(path) == value.into() && !self.take(path).is_null()
     }
@@ -197,7 +197,8 @@ impl PolicyConverter<'_> {
         self.remarks.notes.insert(note.to_owned());
     }
 
-    /// Denies every request in two ways, because `satisfy: any` would lift the list, and an ACME challenge the status.
+    /// Denies every request with both a deny list and a fixed status. `satisfy: any` would bypass the list, and an ACME
+    /// challenge would bypass the status.
     fn close_routes(&mut self) {
         let mut denied = self.fields.get("denyList").map(|list| items(list).to_vec()).unwrap_or_default();
         for network in [json!("0.0.0.0/0"), json!("::/0")] {

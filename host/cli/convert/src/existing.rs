@@ -46,8 +46,8 @@ impl ExistingObject {
         &self.manifest["spec"]
     }
 
-    /// Returns whether the converter has written it for some of these objects, and for no other. An object that also
-    /// replaces a deleted Ingress cannot be written again.
+    /// Returns whether an earlier run generated this object only from originals among `names`. An object that also
+    /// replaces a deleted Ingress cannot be generated again.
     pub(crate) fn comes_from(&self, kind: &str, names: &BTreeSet<ObjectName>) -> bool {
         let originals = self.originals();
         !originals.is_empty() && originals.iter().all(|(own, name)| *own == kind && names.contains(name))

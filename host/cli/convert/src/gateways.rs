@@ -28,7 +28,7 @@ pub(crate) struct GatewayPlan<'a> {
     by_host: BTreeMap<String, ObjectName>,
     /// The HTTPS listeners to write.
     listeners: BTreeMap<ListenerKey, PlannedListener>,
-    /// The ListenerSets of the HTTPS listeners that exist already, and that stay.
+    /// The ListenerSet of each existing HTTPS listener that the output does not replace.
     existing: BTreeMap<ListenerKey, ObjectName>,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct GatewayPlan<'a> {
 type ListenerKey = (ObjectName, String);
 
 struct PlannedListener {
-    /// The Ingress that gets the ListenerSet.
+    /// The Ingress whose output contains the ListenerSet.
     owner: usize,
     /// Whether that Ingress names the certificate.
     is_own_certificate: bool,
@@ -76,7 +76,8 @@ impl<'a> GatewayPlan<'a> {
             users.entry(&rule.host).or_insert(index);
         }
         for (index, source) in sources.iter().enumerate().filter(|(_, source)| source.is_converted) {
-            // cert-manager takes the names of a certificate from its listeners, and a host can have only a certificate.
+            // cert-manager reads the names of a certificate from its listeners, and a host may be in `spec.tls` without
+            // having a rule.
             let listed = source.outline.certificates.iter().flat_map(|certificate| &certificate.hosts);
             for host in listed.filter(|host| metadata::has_issuer(&source.ingress) || !host.starts_with('*')) {
                 users.entry(host).or_insert(index);
@@ -95,7 +96,7 @@ impl<'a> GatewayPlan<'a> {
         self.by_host.get(host).unwrap_or(&self.installation.gateway)
     }
 
-    /// Returns whether an HTTPS listener with a certificate takes the host.
+    /// Returns whether an HTTPS listener with a certificate matches the host.
     pub(crate) fn has_listener(&self, host: &str) -> bool {
         self.listener_key(host).is_some()
     }
@@ -195,7 +196,7 @@ impl<'a> GatewayPlan<'a> {
     fn add_validation(&mut self, host: &str, ca: &ObjectName, names: &mut NameAllocator) {
         let installation = self.installation;
         let gateway = self.validating.entry(ca.clone()).or_insert_with(|| {
-            // The Gateway of an earlier run has the address that DNS records name.
+            // Reuse the Gateway of an earlier run, because DNS records point to its address.
             let cas = BTreeSet::from([ca.clone()]);
             let earlier = installation.objects_by_kind("Gateway").find(|gateway| gateway.comes_from("Secret", &cas));
             let suffix = format!("-{}-{}", ca.namespace, ca.name);
@@ -207,7 +208,8 @@ impl<'a> GatewayPlan<'a> {
         self.by_host.entry(host.to_owned()).or_insert_with(|| gateway.clone());
     }
 
-    /// `users` has the hosts, each with the oldest Ingress that needs it.
+    /// Adds an HTTPS listener for each host with a certificate. `users` maps each host to the oldest Ingress that needs
+    /// it.
     fn add_listeners(
         &mut self,
         sources: &[SourceIngress],
@@ -263,7 +265,8 @@ impl<'a> GatewayPlan<'a> {
         let mut spec = json!({ "gatewayClassName": class, "allowedListeners": all(), "listeners": listeners });
         if let Some(ca) = ca {
             let reference = ObjectReference::new("Secret", ca, &name.namespace);
-            // The policy of each rule decides on a client without a certificate, as its annotations did.
+            // The RoutePolicy of each rule decides whether to admit a client without a certificate, as the annotations
+            // did.
             let validation = json!({ "caCertificateRefs": [reference], "mode": "AllowInsecureFallback" });
             spec["tls"] = json!({ "frontend": { "default": { "validation": validation } } });
         }

@@ -1,8 +1,8 @@
 //! Converts Ingresses and the policies of Envoy Gateway to Gateway API objects and RoutePolicies.
 //!
-//! The crate does not interpret annotations. The plugin `routes` has turned them into options and routes, which a render
-//! returns as the outline of each Ingress. The caller's [`ClusterSimulator`] renders each state of the move, and an Ingress is left
-//! as it is if any of them is unsafe.
+//! The crate does not interpret annotations. The plugin `routes` has turned them into options and routes, which a
+//! render returns as the outline of each Ingress. The caller's [`ClusterSimulator`] renders each state of the
+//! migration, and an Ingress is left as it is if any of them is unsafe.
 
 mod api;
 mod check;
@@ -36,7 +36,7 @@ pub use self::{
 
 const ORDERED_HINT: &str = "--ordered converts it if one order of deletion is safe";
 
-/// An Ingress that haptic serves, and what its render has shown.
+/// An Ingress that haptic serves, with the result of rendering it.
 pub struct InputIngress {
     pub name: ObjectName,
     /// Whether its manifest has no namespace, as in a chart or a Kustomize base.
@@ -47,7 +47,7 @@ pub struct InputIngress {
     pub hosts: BTreeSet<String>,
     /// Whether it is to be converted. The others only take part in the check.
     pub is_selected: bool,
-    /// `None` if the render has skipped the Ingress.
+    /// The routes and options that the plugin `routes` derived from it. `None` if the render skipped the Ingress.
     pub outline: Option<Value>,
     /// Whether its current controller restricts access in a way that haptic does not.
     pub is_unprotected: bool,
@@ -101,28 +101,28 @@ pub struct ConvertedObjects {
     pub objects: Vec<Value>,
 }
 
-/// What a reviewer must know about a conversion.
+/// The remarks about a conversion, which the command prints as comments.
 #[derive(Clone, Default, Serialize)]
 pub struct Remarks {
     pub unconverted: BTreeSet<String>,
     pub differences: Vec<RequestDifference>,
-    /// The states that the check has skipped.
+    /// The migration states that the safety check skipped.
     pub unchecked: BTreeSet<String>,
-    /// The steps and effects that no request shows.
+    /// The manual steps, and the changes in behaviour that comparing requests cannot detect.
     pub notes: BTreeSet<String>,
 }
 
-/// An Ingress with its rules.
+/// An Ingress during its conversion. Other types refer to it by its index in the list of sources.
 struct SourceIngress {
     ingress: InputIngress,
     outline: Outline,
-    /// The rules of the Ingress on its own.
+    /// Its rules before overlaps with other Ingresses are resolved.
     own_rules: Vec<ConvertedRule>,
     /// Whether routes replace it.
     is_converted: bool,
-    /// Its rules beside those of the other converted Ingresses.
+    /// Its rules after overlaps with the other converted Ingresses are resolved.
     rules: Vec<ConvertedRule>,
-    /// The remarks that depend on which other Ingresses are converted.
+    /// The remarks that depend on which other Ingresses are converted. Each attempt resets them.
     attempt_remarks: Remarks,
 }
 
@@ -133,7 +133,7 @@ struct GeneratedObjects {
     by_source: Vec<Vec<Value>>,
     /// The sources with rules in each route, by `KIND/NAMESPACE/NAME`.
     routes: BTreeMap<String, BTreeSet<usize>>,
-    /// The hosts that leave the shared Gateway, each with its own.
+    /// The dedicated Gateway of each host that requires client certificates.
     own_gateways: BTreeMap<String, ObjectName>,
 }
 
@@ -146,7 +146,7 @@ pub fn convert(
 ) -> anyhow::Result<Conversion> {
     let mut sources = read(ingresses, installation).context("reading the routes of the Ingresses")?;
     let check = SafetyCheck::new(&sources, installation, cluster)?;
-    // Each failed attempt leaves at least one more Ingress as it is.
+    // The loop terminates, because each failed attempt excludes at least one more Ingress from the conversion.
     loop {
         let Some(output) = write(&mut sources, installation) else { continue };
         if check.run(&mut sources, &output, cluster)? {
@@ -187,7 +187,7 @@ fn read(
     Ok(sources)
 }
 
-/// Returns `None` if it has found another Ingress that must be left as it is.
+/// Generates the objects. Returns `None` if it excluded another Ingress, so that the caller must try again.
 fn write(sources: &mut [SourceIngress], installation: &TargetInstallation) -> Option<GeneratedObjects> {
     for source in &mut *sources {
         source.attempt_remarks = Remarks::default();
@@ -239,7 +239,7 @@ fn finish(sources: Vec<SourceIngress>, output: GeneratedObjects) -> Vec<Converte
 // === impl SourceIngress ===
 
 impl SourceIngress {
-    /// Leaves the Ingress as it is, because this part of it cannot be converted.
+    /// Excludes the Ingress from the conversion, and reports the part that prevents it.
     fn keep(&mut self, part: impl Into<String>) {
         self.is_converted = false;
         self.ingress.remarks.unconverted.insert(part.into());

@@ -4,7 +4,7 @@ use route_model::{Match, PathType, pattern, regex, text};
 
 use crate::api::{MethodMatch, PathMatch, RouteMatch};
 
-/// Returns the matches that together take the same paths, or `None` for a pattern that needs PCRE.
+/// Returns the matches that together cover the same paths, or `None` for a pattern that needs PCRE.
 ///
 /// `needs_groups` keeps a pattern even if a prefix takes the same paths.
 pub(crate) fn convert(matching: &Match, needs_groups: bool) -> Option<Vec<PathMatch>> {
@@ -22,7 +22,7 @@ pub(crate) fn convert(matching: &Match, needs_groups: bool) -> Option<Vec<PathMa
         PathType::Exact => literal(""),
         PathType::Prefix if is_plain => vec![PathMatch::PathPrefix(stem.to_owned())],
         PathType::Prefix => literal(if stem == path { "(?:/.*)?" } else { "?(?:/.*)?" }),
-        // The prefix gives most requests their precedence, which among patterns depends on the age of the routes.
+        // The prefix match gives most requests a fixed precedence. That of patterns depends on the age of the routes.
         PathType::Begin if is_plain && stem == path => {
             [vec![PathMatch::PathPrefix(path.clone())], literal("[^/].*")].concat()
         }

@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 
 use crate::{InputIngress, TargetInstallation};
 
-/// The starts of the keys with which a tool marks its own objects. It would prune a copy that its source lacks.
+/// The prefixes of the keys with which a deployment tool tracks its objects. The tool would prune an object that has
+/// such a key and is not in its source.
 const TRACKING: [&str; 12] = [
     "app.kubernetes.io/managed-by",
     "applyset.kubernetes.io/",
@@ -22,7 +23,7 @@ const TRACKING: [&str; 12] = [
 ];
 /// Argo CD 2 tracks objects by this label. In a manifest that has not been applied, it is the user's own.
 const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
-/// The ends of the prefixes under which ingress controllers have their annotations.
+/// The suffixes of the annotation prefixes of ingress controllers.
 const CONTROLLER_DOMAINS: [&str; 6] = [
     "ingress.kubernetes.io/",
     "haproxy.org/",
@@ -40,7 +41,7 @@ const DEFAULT_ISSUER: &str = "kubernetes.io/tls-acme";
 /// external-dns has the second prefix since version 0.22.
 const DNS_PREFIXES: [&str; 2] = ["external-dns.alpha.kubernetes.io/", "external-dns.kubernetes.io/"];
 
-/// The objects that get different annotations.
+/// The kind of object that metadata is copied to. Each kind gets different annotations.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum MetadataTarget {
     Route,

@@ -30,10 +30,10 @@ pub(crate) struct OriginalObjects<'a> {
     pub(crate) names: BTreeSet<&'a ObjectName>,
 }
 
-/// The names that are in use.
+/// An allocator of object names that are unique for their kind.
 pub(crate) struct NameAllocator {
     taken: BTreeSet<(String, ObjectName)>,
-    /// Only an original's own objects get its name.
+    /// The names of the originals. Each is reserved for the objects that replace that original.
     reserved: BTreeSet<ObjectName>,
 }
 
@@ -94,7 +94,7 @@ impl<'a> OriginalObjects<'a> {
 // === impl NameAllocator ===
 
 impl NameAllocator {
-    /// An earlier run's objects for these originals are updated, so their names are free.
+    /// Creates the allocator. The output updates an earlier run's objects for these originals, so their names are free.
     pub(crate) fn new(installation: &TargetInstallation, kind: &str, originals: BTreeSet<ObjectName>) -> Self {
         let others = installation.existing.iter().filter(|object| !object.comes_from(kind, &originals));
         let taken = others.map(|object| (object.kind.clone(), object.name.clone())).collect();

@@ -36,7 +36,7 @@ pub(crate) struct IngressPlan {
 #[derive(Deserialize)]
 pub(crate) struct AnnotatedPlan {
     pub(crate) targets: Vec<Target>,
-    /// The routes that no path asks for, such as redirects.
+    /// The routes that options add besides those of the paths, such as redirects.
     pub(crate) routes: Vec<ImplicitRoute>,
     /// The aliases and redirecting names, each with the host whose certificate it needs.
     pub(crate) extra_hosts: BTreeMap<String, String>,
@@ -66,7 +66,7 @@ pub(crate) struct Selector {
 pub(crate) struct PathTarget {
     /// The position in [`AnnotatedPlan::targets`], or `None` if the path is closed.
     pub(crate) index: Option<usize>,
-    /// The settings of the backend. Equal numbers stand for equal settings.
+    /// An identifier of the backend's settings. Equal numbers mean equal settings.
     pub(crate) variant: Option<usize>,
     /// The canary's Service, and its variant.
     pub(crate) canary: Option<(Value, Option<usize>)>,
@@ -102,7 +102,8 @@ impl Certificate {
 impl Outline {
     /// Returns the defaults that the Ingress has, and the name by which its routes select them.
     ///
-    /// The options of an Ingress include those of its controller, so these are the ones that leave the fewest to write.
+    /// The options of an Ingress include the defaults of its controller, so this selects the table that leaves the
+    /// fewest options to write.
     pub(crate) fn inherited(&self) -> Option<(&String, &Options)> {
         // The settings apply to an Ingress without options too.
         let has_all = |(table, options): &(&String, &Options)| {

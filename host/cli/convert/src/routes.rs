@@ -23,7 +23,7 @@ const MAX_MATCHES: usize = 8;
 const MAX_HOSTS: usize = 16;
 const DEFAULTS_ANNOTATION: &str = "haptic.rs/ingress-defaults";
 
-/// A rule with the filters that name its policies.
+/// A rule whose filters refer to its policies, with the index of its Ingress.
 #[derive(Clone, PartialEq)]
 struct SourcedRule {
     source: usize,
@@ -95,8 +95,8 @@ pub(crate) fn add(
 
 /// Returns the hosts whose HTTPS redirect becomes a standard filter, each with its status.
 ///
-/// That filter would loop behind a load balancer that terminates TLS. It takes all paths, so a host with several
-/// Ingresses would not be safe while it is half moved.
+/// That filter would loop behind a load balancer that terminates TLS. It matches all paths, so a host with several
+/// Ingresses would be unsafe while only some of them are deleted.
 fn standard_redirects(
     sources: &[SourceIngress],
     installation: &TargetInstallation,
@@ -124,7 +124,7 @@ fn standard_redirects(
     redirects
 }
 
-/// Orders the rules with patterns by their precedence, and joins neighbours that do the same.
+/// Orders the rules with patterns by their precedence, and merges adjacent rules that have the same action.
 fn merged(mut rules: Vec<SourcedRule>) -> Vec<SourcedRule> {
     rules.sort_by_key(|sourced| {
         (sourced.rule.origin, Reverse(sourced.rule.has_pattern().then_some(sourced.rule.path.len())))

@@ -40,7 +40,7 @@ pub(crate) struct ConvertedRule {
     pub(crate) action: RuleAction,
 }
 
-/// The reason for a rule. Of two rules for the same requests, the one with the earlier reason wins.
+/// The cause of a rule. Of two rules for the same requests, the one with the earlier variant wins.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RuleOrigin {
     #[default]
@@ -48,11 +48,11 @@ pub(crate) enum RuleOrigin {
     DefaultBackend,
     /// The behaviour of another controller, such as its redirects.
     Implicit,
-    /// The response of ingress-nginx to the paths that no rule has.
+    /// The response of ingress-nginx to the paths that no rule matches.
     NotFound,
 }
 
-/// What a rule does with its requests.
+/// The backends, filters and policy fields of a rule.
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct RuleAction {
     pub(crate) backends: Vec<BackendRef>,
@@ -76,11 +76,11 @@ struct IngressConverter<'a> {
     /// The RoutePolicies of the Ingress.
     policies: Vec<&'a ExistingObject>,
     remarks: Remarks,
-    /// Whether routes can replace the Ingress without opening or closing a path.
+    /// Whether routes can replace the Ingress without changing who may access a path.
     is_convertible: bool,
 }
 
-/// Reads the rules of each selected Ingress, or leaves it as it is.
+/// Converts the paths of each selected Ingress to rules, or excludes the Ingress from the conversion.
 pub(crate) fn read_all(sources: &mut [SourceIngress], installation: &TargetInstallation, table: &FieldTable) {
     for index in 0..sources.len() {
         let SourceIngress { ingress, outline, is_converted: true, .. } = &sources[index] else { continue };
@@ -169,7 +169,8 @@ impl<'a> IngressConverter<'a> {
         }
         let restricts_access = path.target.as_ref().is_some_and(|target| target.restricts_access);
         if let Some(problem) = &path.problem {
-            // haptic skips the path of the Ingress too, but may close others for it.
+            // haptic also skips this path of the Ingress. If the path is protected, it may deny requests for other
+            // paths instead.
             let part = format!("{}: {}", path.field, text(&problem["message"]));
             self.is_convertible &= !restricts_access;
             self.report_unconverted(part);
@@ -205,7 +206,7 @@ impl<'a> IngressConverter<'a> {
         if let Some(stem) =
             stem.filter(|stem| self.outline.implicit_routes().iter().any(|route| route.selector.matching.path == *stem))
         {
-            // An exact match redirects the only other path that the prefix takes.
+            // The prefix also matches the path without its slash, but an exact match redirects that path.
             matches = matches::convert(&Match { path: stem.to_owned(), ..Match::default() }, false).unwrap_or(matches);
         }
         let origin = match matching.kind {
@@ -246,7 +247,7 @@ impl<'a> IngressConverter<'a> {
                 self.redirect_action(target, &[(OptionName::AppRoot, root)])
             }
             [Directive::Return { status, text }] if !selector.yields || matching.kind == PathType::Prefix => {
-                // The redirect to a path with a slash takes nothing below it.
+                // The redirect that appends a slash matches only the exact path.
                 matching.kind = if selector.yields { PathType::Exact } else { matching.kind };
                 let filter = filters::redirect(*status, text).filter(|_| target.filters.nginx.is_none());
                 filter.map_or_else(
@@ -337,7 +338,7 @@ impl<'a> IngressConverter<'a> {
         self.remarks.unconverted.insert(part);
     }
 
-    /// Reports a part without which the Ingress must stay.
+    /// Reports a part that prevents the conversion of the whole Ingress.
     fn report_blocker(&mut self, part: String) {
         self.is_convertible = false;
         self.report_unconverted(part);

@@ -13,7 +13,7 @@ use super::{
     vocabulary::{HAPROXYTECH, KeyReport, SupportClass},
 };
 
-/// Each list is ordered by harm.
+/// The differences of all Ingresses. Each list is ordered by impact.
 pub(crate) struct Analysis {
     /// The differences that apply to every Ingress of a controller.
     pub(crate) general: Vec<BehaviourDifference>,
@@ -87,7 +87,8 @@ fn general(all: &[ServedIngress<'_>], settings: &[KeyReport], catalog: &Differen
     general
 }
 
-/// Returns whether the controller does something else than a finding describes. An unknown finding counts as such.
+/// Returns whether the current controller behaves differently from what a finding describes. That is assumed for an
+/// unknown finding.
 fn changes_a_response(finding: &Finding, served: &ServedIngress<'_>) -> bool {
     let has = |part: &str| finding.message.contains(part);
     if finding.code == FindingCode::RouteConflict {

@@ -67,7 +67,8 @@ pub(crate) fn differences<'a>(all: &'a [ServedIngress<'a>], catalog: &Difference
     found
 }
 
-/// Finds the paths that a canary covers only in ingress-nginx, because they have the Service port of its main path.
+/// Finds the paths to which only ingress-nginx applies a canary, because they use the same Service port as its main
+/// path.
 fn paths_without_canary<'a>(all: &'a [ServedIngress<'a>], catalog: &DifferenceCatalog) -> Vec<IngressDifference<'a>> {
     let path_key = |served: &ServedIngress<'_>, host: &str, path: &Value| {
         (served.ingress.object.namespace.to_string(), host.to_owned(), path["path"].to_string())

@@ -169,7 +169,7 @@ impl ConvertOptions {
     }
 }
 
-/// Returns the configuration that serves the Ingresses, its settings, and the findings that no render has.
+/// Returns the configuration for the Ingresses, its settings, and the findings that do not come from a render.
 fn configuration(
     migration: &mut Migration<'_>,
     document: &mut ConversionDocument,

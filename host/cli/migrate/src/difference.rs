@@ -32,7 +32,7 @@ pub(crate) struct BehaviourDifference {
     pub(crate) keys: BTreeSet<String>,
 }
 
-/// The effect of a difference, from worst to least.
+/// The impact of a difference, from the most to the least severe. The report calls it `harm`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Impact {

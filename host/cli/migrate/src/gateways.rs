@@ -79,7 +79,7 @@ impl<'a> GatewaySelection<'a> {
 
     /// Returns the findings about policies and routes, and about each Ingress that a policy names.
     ///
-    /// A policy on a Service leaves the verdicts alone, because ingress controllers do not apply it either.
+    /// A policy on a Service does not affect the verdicts, because ingress controllers do not apply it either.
     pub(crate) fn findings(&self, ingresses: &[ParsedIngress]) -> Vec<Finding> {
         let by_reference: BTreeMap<_, _> =
             ingresses.iter().map(|ingress| (ingress.object.reference(), ingress)).collect();

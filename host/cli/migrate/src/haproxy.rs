@@ -178,7 +178,7 @@ impl HaproxyInstallations {
 // === impl ClassSettings ===
 
 impl ClassSettings {
-    /// Lays a ConfigMap over the keys. Returns whether it was found.
+    /// Adds the keys of a ConfigMap, overriding earlier ones. Returns whether the ConfigMap was found.
     fn add(&mut self, input: &MigrationInput, config_map: &str) -> bool {
         let Some(data) = input.config_map(config_map) else { return false };
         for (name, text) in data {

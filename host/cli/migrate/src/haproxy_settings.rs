@@ -23,9 +23,9 @@ pub(crate) struct HaproxySettings {
     main: Option<String>,
 }
 
-/// The starts of the keys that protect routes or belong to one that does, besides those that a table marks.
+/// The prefixes of the keys that restrict access or configure a restriction, besides those that a table marks.
 const RELATED: [&str; 3] = ["auth-", "limit-", "rate-limit-"];
-/// The starts of the keys that protect routes and have no default annotation.
+/// The prefixes of the keys that restrict access and cannot be default annotations.
 const NOT_CARRIED: [&str; 4] = ["oauth", "cr-frontend-", "auth-tls-default-secret", "ssl-headers-prefix"];
 /// The keys that match the lists above, but protect nothing.
 const UNRELATED: [&str; 3] = ["auth-log-format", "auth-proxy", "ssl-passthrough"];
@@ -168,7 +168,7 @@ impl HaproxySettings {
         findings
     }
 
-    /// Names the main class's installation in the report, unless ingress-nginx was found.
+    /// Records the main class's workload and ConfigMap for the report, unless ingress-nginx was found.
     pub(crate) fn describe(&self, controller: &mut NginxInstallation) {
         if let Some(globals) = self.class_globals(self.main.as_ref()).filter(|_| !controller.is_found()) {
             controller.workload.clone_from(&globals.workload);

@@ -194,7 +194,7 @@ impl<'a> SharedHost<'a> {
             .collect()
     }
 
-    /// Reports the paths that stay plain, because only another namespace has regular expressions.
+    /// Reports the paths that haptic matches literally, because only another namespace enables regular expressions.
     fn regex_mode(&self) -> Vec<IngressDifference<'a>> {
         let owners: Vec<_> = self.members.iter().filter_map(|member| Some((*member, member.regex_key()?))).collect();
         let Some((owner, key)) = owners.first() else { return Vec::new() };
@@ -212,7 +212,7 @@ impl<'a> SharedHost<'a> {
         plain.filter_map(lost).collect()
     }
 
-    /// Reports the overlapping paths of which the controller and haptic prefer different ones.
+    /// Reports the overlapping paths that the current controller and haptic rank differently.
     fn pattern_order(&self) -> Vec<IngressDifference<'a>> {
         let is_pattern = |served: &ServedIngress<'_>, path: &Value| {
             let is_typed = served.library != NGINX && matches!(path["pathType"].as_str(), Some("Prefix" | "Exact"));

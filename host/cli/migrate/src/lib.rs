@@ -79,9 +79,9 @@ impl MigrateOptions {
     pub fn run(self) -> anyhow::Result<ExitCode> {
         let input = self.source.read(ReadScope::Ingresses)?;
         let report = self.source.select(&input).and_then(Migration::analyse);
-        // What the analysis lacks is probably in the invalid file, so its error would mislead.
+        // The missing objects are probably in the invalid file, so the error of the analysis would mislead.
         let is_misleading = report.is_err() && failure::has_errors(&input.findings);
-        // Values that lack a file may lack the global access control.
+        // If a file could not be opened, the values may lack the global access control.
         let is_unsafe = matches!(self.output, ReportFormat::Values)
             && input.findings.iter().any(haptic_command::input::is_unopened);
         if is_misleading || is_unsafe {

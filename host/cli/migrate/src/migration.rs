@@ -27,7 +27,7 @@ pub(crate) struct Migration<'a> {
     pub(crate) selection: IngressSelection,
 }
 
-/// The settings with which haptic would replace those controllers, and their render.
+/// The configuration with which haptic would replace the current controllers, and the findings of its render.
 pub(crate) struct ReplacementConfig {
     pub(crate) haproxy_settings: HaproxySettings,
     pub(crate) vocabularies: Vocabularies,

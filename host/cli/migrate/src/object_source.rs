@@ -34,7 +34,7 @@ pub(crate) struct ObjectSource {
     configmap: Option<String>,
 }
 
-/// What is read from a cluster.
+/// The objects to read from a cluster.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum ReadScope {
     Ingresses,

@@ -59,7 +59,7 @@ impl Placeholders {
         })
     }
 
-    /// Also stands in for the missing objects of a kind of which the input has some.
+    /// Also creates placeholders for the missing objects of a kind that the input has in part.
     pub(crate) fn cover_partial_input(&mut self) {
         self.kinds = KINDS.to_vec();
     }

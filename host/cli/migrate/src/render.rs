@@ -123,7 +123,7 @@ impl PreviewRenderer {
     /// Renders the objects with `context` as `extraContext`.
     pub(crate) fn render(&mut self, context: &Value, objects: &[Arc<RawObject>]) -> anyhow::Result<PreviewRender> {
         let mut candidate = self.with_context(context).candidate().map_err(failed)?;
-        // Only the cluster may be able to reach a module. Without it, the routes that select the plugin are closed.
+        // A module may be reachable only from the cluster. Without it, the routes that select the plugin are closed.
         for named in &mut candidate.plugins {
             named.plugin.spec.failure_policy = FailurePolicy::Ignore;
         }

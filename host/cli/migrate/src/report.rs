@@ -21,7 +21,7 @@ use super::{
 #[serde(rename_all = "camelCase")]
 pub(crate) struct MigrationReport {
     pub(crate) summary: MigrationSummary,
-    /// The differences that apply to every Ingress, ordered by harm.
+    /// The differences that apply to every Ingress, ordered by impact.
     pub(crate) differences: Vec<BehaviourDifference>,
     /// The Deployment or DaemonSet of the controller.
     pub(crate) controller: Option<String>,
@@ -41,9 +41,9 @@ pub(crate) struct IngressReport {
     pub(crate) name: String,
     pub(crate) class: Option<String>,
     pub(crate) verdict: MigrationVerdict,
-    /// Whether routes answer 403 because their access control cannot be enforced.
+    /// Whether routes respond with 403 because their access control cannot be enforced.
     pub(crate) closed: bool,
-    /// Ordered by harm.
+    /// Ordered by impact.
     pub(crate) differences: Vec<BehaviourDifference>,
     pub(crate) keys: Vec<KeyReport>,
     pub(crate) findings: Vec<FindingReport>,
@@ -77,7 +77,7 @@ pub(crate) struct MigrationSummary {
     pub(crate) annotated: usize,
     pub(crate) keys: usize,
     pub(crate) classes: Vec<ClassCount>,
-    /// The differences of single Ingresses, ordered by harm.
+    /// The differences of single Ingresses, ordered by impact.
     pub(crate) differences: Vec<AffectedIngresses>,
 }
 
@@ -98,7 +98,7 @@ pub(crate) struct ClassCount {
     pub(crate) keys: usize,
 }
 
-/// The starts of the findings that only list the keys of the classes `no-effect`, `unknown` and `skipped`.
+/// The message prefixes of the findings that only list the keys of the classes `no-effect`, `unknown` and `skipped`.
 const IGNORED_KEYS: [&str; 2] = ["annotations without effect:", "annotations of another ingress controller have no"];
 
 // === impl MigrationReport ===
@@ -116,7 +116,7 @@ impl MigrationReport {
         let located = |finding: &Finding| {
             let mut report = FindingReport::new(finding);
             report.message = Finding { hint: None, ..finding.clone() }.to_string();
-            // An Ingress that lost to another one of its name was not checked.
+            // Of two Ingresses with the same name, only one was checked.
             if finding.code == FindingCode::DuplicateObject && finding.object.as_ref().is_some_and(is_ingress) {
                 report.severity = Severity::Error;
                 report.hint = Some("check the two files separately".to_owned());

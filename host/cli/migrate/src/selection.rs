@@ -142,7 +142,7 @@ impl IngressSelection {
                 count(None)
             ));
         }
-        // Until the traffic has moved, the Ingresses' status and admission belong to the old controller.
+        // Until the traffic is switched over, the old controller handles the status and admission of the Ingresses.
         let mut webhook = json!({ "enabled": false });
         if !extra.is_empty() {
             webhook["extraIngressClasses"] = json!(extra);

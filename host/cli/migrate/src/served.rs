@@ -134,14 +134,14 @@ impl<'a> ServedIngress<'a> {
         self.is_on("use-regex").then_some("use-regex").or_else(rewrite)
     }
 
-    /// Returns a URL that the first route takes.
+    /// Returns a URL that matches the first route.
     pub(crate) fn target(&self) -> ExampleUrl {
         let first_host = self.ingress.spec["rules"][0]["host"].as_str().unwrap_or_default();
         let (host, path) = self.ingress.routes().next().unwrap_or((first_host, &Value::Null));
         self.path_target(host, path)
     }
 
-    /// Returns a URL that a route takes.
+    /// Returns a URL that matches a route.
     pub(crate) fn path_target(&self, host: &str, path: &Value) -> ExampleUrl {
         let text = path_text(path);
         let path = if self.regex_key().is_some() { pattern::example(text) } else { text.to_owned() };

@@ -109,7 +109,7 @@ impl GlobalSettings {
         settings
     }
 
-    /// Passes on the identity from the proxies that ingress-nginx trusts with forwarding headers.
+    /// Keeps the identity headers of the proxies that ingress-nginx trusts with forwarding headers.
     fn keep_identity_headers(&mut self) {
         let is_cause = |report: &&mut KeyReport| report.key == "use-forwarded-headers" && !report.values.is_empty();
         if let Some(report) = self.reports.iter_mut().find(is_cause) {

@@ -18,7 +18,7 @@ use super::{
     selection::IngressSelection,
 };
 
-/// The vocabularies that the objects need.
+/// The annotation tables that the objects need. A vocabulary is the table of one controller's keys.
 pub(crate) struct Vocabularies {
     /// By rank.
     used: Vec<Vocabulary>,
@@ -80,7 +80,7 @@ pub(crate) const HAPROXY_INGRESS: &str = "haproxy-ingress";
 const NATIVE: &str = "annotations";
 /// The fallback prefix that stands for keys without one.
 const NO_PREFIX: &str = "/";
-/// The ends of the prefixes of ingress controllers, for keys that no loaded library reads.
+/// The suffixes of the annotation prefixes of ingress controllers, for keys that no loaded library reads.
 const CONTROLLER_DOMAINS: [&str; 6] =
     ["ingress.kubernetes.io", "haproxy.com", "nginx.org", "nginx.com", "konghq.com", "projectcontour.io"];
 
@@ -185,7 +185,8 @@ impl Vocabularies {
         texts.next().map(|text| text.trim()).filter(|text| !text.is_empty())
     }
 
-    /// Classes one of `annotations` by the tables alone. Returns `None` if it is not meant for an ingress controller.
+    /// Classifies one of `annotations` by the tables alone. Returns `None` if it is not meant for an ingress
+    /// controller.
     pub(crate) fn classify(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<KeyReport> {
         let report = |class, detail: &str| Some(KeyReport::new(key, class, Some(detail.to_owned())));
         let prefixes = || self.used.iter().flat_map(|vocabulary| &vocabulary.prefixes);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// What a policy does, as far as its names show.
+/// The purpose of a policy, inferred from the names of its kind and fields.
 pub struct PolicyPurpose {
     pub may_restrict: bool,
     /// Each known field with its counterpart.

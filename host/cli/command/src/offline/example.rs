@@ -115,8 +115,8 @@ fn added_object(value: &Value) -> Option<Arc<RawObject>> {
     RawObject::new(value, namespace, SourceLocation { file: "<default>".into(), line: 0, column: 0 }).map(Arc::new)
 }
 
-/// Removes the validators, which may include the tried one and would exclude what it is to report. Their plugins stay
-/// optional, because they may also have filters.
+/// Removes the validators. They may include the one under test, which would exclude the objects that it should report.
+/// Their plugins become optional, because they may also have filters.
 fn without_validators(mut candidate: Candidate) -> Candidate {
     let validators = std::mem::take(&mut candidate.validators);
     for named in &mut candidate.plugins {

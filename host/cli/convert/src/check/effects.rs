@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-/// What a render does with a request.
+/// The result of tracing one request through a render.
 pub struct RequestEffects {
     /// The name that the library gives the route.
     pub route: String,
     /// The status of the proxy's own response. `None` if a backend gets the request.
     pub status: Option<u16>,
-    /// Whether a route responds itself, instead of a backend without servers.
+    /// Whether the route generates the response. `false` for the 503 of a backend without servers.
     pub is_reply: bool,
-    /// Every effect by its aspect.
+    /// The value of each compared aspect, such as `decision` or `response timeout`.
     pub details: BTreeMap<String, String>,
 }
 
@@ -36,7 +36,7 @@ impl RequestEffects {
             let [old, new] = [self, after].map(|effects| effects.details.get(aspect).map_or("none", String::as_str));
             (old != new).then(|| format!("{aspect}: {old} -> {new}"))
         };
-        // Everything else follows from another decision.
+        // If the decision differs, the other differences are its consequences.
         let decision = change(&"decision".to_owned());
         decision.map_or_else(|| aspects.into_iter().filter_map(change).collect(), |decision| vec![decision])
     }
@@ -57,7 +57,7 @@ impl RequestEffects {
             let new = self.steps(aspect);
             new.len() < old.len() || old.iter().any(|step| !new.contains(step))
         });
-        // The backend of a login trusts the headers that the proxy has replaced or removed so far.
+        // A backend behind authentication trusts the headers that the proxy has so far replaced or removed.
         let passes_header = |aspect: &String| aspect.starts_with(REQUEST_HEADER) && !self.details.contains_key(aspect);
         loses_check || (before.has_access_control() && before.details.keys().any(passes_header))
     }
@@ -73,7 +73,7 @@ impl RequestEffects {
             && self.details.remove(TIMEOUT).is_some()
     }
 
-    /// A route can also hide a path with 404, or close the connection.
+    /// Returns whether the request is denied. A route can also deny it with 404, or by closing the connection.
     fn is_denied(&self) -> bool {
         match self.status {
             Some(400..=403 | 444) => true,

@@ -7,7 +7,7 @@ use crate::{SourceIngress, objects::with_wildcards};
 /// The Ingresses by the names of their hosts and aliases. The empty name is that of rules without a host.
 pub(super) struct HostIndex(BTreeMap<String, BTreeSet<usize>>);
 
-/// Returns the names whose rules can take the requests for a host, the most specific first.
+/// Returns the host names whose rules can match the requests for a host, the most specific first.
 pub(super) fn covering(host: &str) -> impl Iterator<Item = String> {
     with_wildcards(host).chain([String::new()])
 }
@@ -39,7 +39,7 @@ impl HostIndex {
         self.all(host).len() > 1
     }
 
-    /// Returns whether an Ingress that is not converted has one of the hosts of another.
+    /// Returns whether an unconverted Ingress serves one of the hosts of `source`.
     pub(super) fn shares_host_with_kept_ingress(&self, sources: &[SourceIngress], source: usize) -> bool {
         let neighbours = sources[source].rules.iter().flat_map(|rule| self.all(&rule.host));
         neighbours.into_iter().any(|index| !sources[index].is_converted)

@@ -25,13 +25,13 @@ pub(super) enum RandomOrder {
 /// A path of an Ingress or of an existing route.
 struct ProbedPath<'a> {
     hosts: Vec<String>,
-    /// The first one matches, and others are at the boundary of the match.
+    /// Request paths. The first one matches, and the others are at the boundary of the match.
     samples: Vec<String>,
     options: Option<&'a Options>,
     canary: Option<&'a Canary>,
 }
 
-/// A request, and what is assumed about the parts that it does not show.
+/// A test request, with the assumed client certificate, authentication response and random number.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Probe {
     pub(super) host: String,
@@ -152,7 +152,8 @@ fn networks(options: &Options, list: OptionName) -> impl Iterator<Item = String>
 // === impl ProbedPath ===
 
 impl ProbedPath<'_> {
-    /// `canaries` has those of the whole host, because a header match can win over the pattern of another path.
+    /// Adds the requests for this path. `canaries` has the canaries of the whole host, because a header match takes
+    /// precedence over the pattern of another path.
     fn add_probes(&self, host: &str, canaries: &[&Canary], probes: &mut BTreeSet<Probe>) {
         let no_options = Options::default();
         let options = self.options.unwrap_or(&no_options);

@@ -65,7 +65,7 @@ impl<'a> CertificateIndex<'a> {
     }
 
     fn find_listed(&self, host: &str, user: usize) -> Option<HostCertificate> {
-        // The wildcard of a certificate stands for one label.
+        // The wildcard of a certificate matches exactly one label.
         let (name, listings) = with_wildcards(host).take(2).find_map(|name| self.listings.get_key_value(&*name))?;
         let namespace = &self.sources[user].ingress.name.namespace;
         // Each namespace has its own copy of a wildcard certificate.

@@ -22,7 +22,7 @@ pub(super) struct PolicyBuilder<'a> {
 struct PlannedPolicy {
     name: ObjectName,
     fields: PolicyFields,
-    /// The first one gets the object.
+    /// The Ingresses that use the policy. The output of the first one contains it.
     users: BTreeSet<usize>,
 }
 
@@ -114,7 +114,7 @@ fn common_fields(rules: &[ConvertedRule]) -> PolicyFields {
     common
 }
 
-/// Returns whether the paths that no rule has need more than the defaults of their route.
+/// Returns whether the rule for unmatched paths needs more than the defaults of its route.
 fn changes_not_found(ConvertedRule { action, .. }: &ConvertedRule) -> bool {
     !action.filters.is_empty() || !action.fields.keys().all(|field| is_for_backends(field))
 }

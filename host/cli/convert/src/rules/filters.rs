@@ -13,7 +13,7 @@ use crate::{
 /// The number of entries in each list of a header filter.
 const MAX_HEADERS: usize = 16;
 
-/// The message whose headers are edited.
+/// The HTTP message whose headers are edited.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum HeaderDirection {
     Request,
@@ -66,7 +66,7 @@ pub(super) fn redirect(status: u16, location: &str) -> Option<Filter> {
     Some(Filter::RequestRedirect { request_redirect })
 }
 
-/// Takes the edits of one side if a filter can hold them all.
+/// Removes and returns the header edits of one direction, if a filter can express all of them.
 fn header_edits(options: &mut Options, direction: HeaderDirection) -> Option<HeaderEdits> {
     let list = |option| options.get(option).cloned().unwrap_or(json!([]));
     let set: Vec<Header> = serde_json::from_value(list(direction.set())).ok()?;

@@ -12,7 +12,7 @@ use crate::{
     options::Options,
 };
 
-/// The options of one path, and what they have led to.
+/// The options of one path. The conversion removes each one that a match or a filter replaces.
 pub(super) struct ConvertedOptions<'a> {
     pub(super) options: Options,
     /// `None` for an Ingress without options.
@@ -21,7 +21,7 @@ pub(super) struct ConvertedOptions<'a> {
     pub(super) path_edit: Option<PathEdit>,
 }
 
-/// The starts of the parameters of a controller, which `default_annotations` passes to each Ingress.
+/// The prefixes of a controller's parameters, which `default_annotations` passes to each Ingress.
 const CONTROLLER_PARAMETERS: [&str; 3] = ["haproxytech-", "ingress-", "nginx-"];
 
 /// Returns the texts in the values of options, any of which may have variables.
@@ -43,7 +43,8 @@ fn has_rewrite(target: &Target) -> bool {
     target.policy.rules.iter().any(|rule| matches!(rule, Rule::Rewrite { .. }))
 }
 
-/// Returns whether an option has shaped the hosts, matches, backends and targets, or every route gets it.
+/// Returns whether an option needs no field, because the hosts, matches, backends and targets already reflect it, or
+/// because it applies to every route.
 fn is_applied(name: &str) -> bool {
     match OptionName::find(name).map(OptionName::scope) {
         Some(Scope::Applied | Scope::Ingress(_)) => true,

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{ConvertedRule, RuleOrigin};
 use crate::{SourceIngress, TargetInstallation, api::PathMatch};
 
-/// A source, and one of its rules.
+/// The index of a source, and the index of one of its rules.
 type RulePosition = (usize, usize);
 
-/// Returns `false` if it has left more Ingresses as they are.
+/// Resolves the overlaps between rules. Returns `false` if it excluded more Ingresses from the conversion.
 pub(crate) fn resolve(sources: &mut [SourceIngress], installation: &TargetInstallation) -> bool {
     remove_shadowed(sources);
     let mut is_resolved = true;
@@ -46,7 +46,8 @@ pub(crate) fn resolve(sources: &mut [SourceIngress], installation: &TargetInstal
     is_resolved
 }
 
-/// A route has one set of defaults, and a policy that targets one of its Ingresses would apply to all its rules.
+/// Returns whether one route can have the rules of both Ingresses. A route has one set of defaults, and a policy that
+/// targets one of its Ingresses would apply to all its rules.
 fn can_share_route(one: &SourceIngress, other: &SourceIngress, installation: &TargetInstallation) -> bool {
     one.ingress.name.namespace == other.ingress.name.namespace
         && one.outline.inherited() == other.outline.inherited()
@@ -73,7 +74,7 @@ fn competing_patterns(sources: &[SourceIngress]) -> Vec<(RulePosition, RulePosit
     pairs
 }
 
-/// Removes the matches that another rule wins.
+/// Removes each match that a rule with higher precedence also has.
 fn remove_shadowed(sources: &mut [SourceIngress]) {
     let mut claimed = BTreeSet::new();
     let mut with_root = BTreeSet::new();
@@ -105,7 +106,7 @@ impl ConvertedRule {
     fn may_overlap(&self, other: &Self) -> bool {
         let covers = |short: &Self, long: &Self| {
             let rest = long.stem.strip_prefix(&short.stem);
-            // The pattern beside a prefix takes only the paths that extend its last segment.
+            // The pattern that accompanies a prefix matches only the paths that extend its last segment.
             rest.is_some_and(|rest| short.matches.iter().all(PathMatch::is_pattern) || !rest.starts_with('/'))
         };
         covers(self, other) || covers(other, self)

@@ -70,7 +70,7 @@ impl<'a> Snippets<'a> {
     }
 
     /// Returns whether the server snippet may deny requests for the paths of another Ingress that lacks it. That
-    /// Ingress keeps its paths while it exists, and no request can show all that a snippet denies.
+    /// Ingress serves its paths until it is deleted, and test requests cannot reveal everything that a snippet denies.
     pub(super) fn protects_neighbour(&self) -> bool {
         let server_block = |source: &SourceIngress| source.outline.plain.get(SERVER.block).map(read_block);
         let own = server_block(self.own).filter(Block::may_deny);

@@ -72,7 +72,7 @@ fn skip_other_classes(
     let used = selection.class_names();
     let is_own = |class: Option<&str>| selection.class_controller(class) == Some(controller);
     let has_known_class = used.iter().any(|class| is_own(Some(class)));
-    // Without its IngressClass, only its name or the lack of an alternative shows that a class is the right one.
+    // Without its IngressClass, a class is assumed to be haptic's if it has the usual name or is the only one.
     let usual = [OWN_CLASS, migration.controller.class_name()].into_iter().find(|class| used.contains(class));
     let assumed = usual.or(used.first().copied().filter(|_| used.len() == 1));
     let assumed = assumed.filter(|class| !has_known_class && selection.class_controller(Some(class)).is_none());

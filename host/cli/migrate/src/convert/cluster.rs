@@ -39,7 +39,8 @@ pub(super) struct Simulation<'a> {
 
 type ManifestsByName = BTreeMap<(String, ObjectName), Value>;
 
-/// The ages of objects that have none. The Ingresses come first, because the routes are written for them.
+/// The creation times for objects without one. The Ingresses are the oldest, because the routes are generated from
+/// them.
 const INGRESS_CREATED: &str = "9001-01-01T00:00:00Z";
 const OTHERS_CREATED: &str = "9002-01-01T00:00:00Z";
 const OUTPUT_CREATED: &str = "9003-01-01T00:00:00Z";

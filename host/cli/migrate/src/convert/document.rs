@@ -8,7 +8,7 @@ use crate::control_characters::printable;
 #[derive(Default, Serialize)]
 pub(super) struct ConversionDocument {
     pub(super) notes: Vec<String>,
-    /// The parts of the cluster that the check has not seen.
+    /// The parts of the cluster that the safety check could not include.
     pub(super) unchecked: Vec<String>,
     /// The number of requests that were compared.
     pub(super) requests: usize,

@@ -32,7 +32,7 @@ const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
 const GUESSED_PORT: u16 = 80;
 
 impl SupportingObjects {
-    /// Also adds the settings that serve these objects to `context`.
+    /// Creates the objects, and adds the settings that they need to `context`.
     pub(super) fn new(
         input: &MigrationInput,
         ingresses: &[ParsedIngress],

@@ -15,7 +15,7 @@ use crate::{
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum SettingForm {
-    /// The row only classes the key, or it takes the text as it is.
+    /// The text is used unchanged, or the row only classifies the key.
     #[default]
     Text,
     Boolean,

@@ -205,7 +205,7 @@ pub(super) fn leak(ctx: &CheckContext<'_>) -> TestOutcome {
     summarize(&[], &warnings, hint, "the memory stopped growing".to_owned())
 }
 
-/// Sends requests from ever new clients to one instance, and doubles their number while it grows. Caches and
+/// Sends requests from distinct clients to one instance, and doubles their number while its memory grows. Caches and
 /// garbage-collected heaps grow only at first. Returns the growth during the last doubling, if it never stops.
 fn lasting_growth(ctx: &CheckContext<'_>, sample: &RequestSample) -> Result<Option<u64>, String> {
     let mut handler = start(ctx, &sample.environment).map_err(|error| format!("did not start: {error}"))?;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::request::ResponseText;
 
-/// An HTTP call that the plugin may make, with its result. Entries that match the same call answer in order, and the
+/// An HTTP call that the plugin may make, with its result. Entries that match the same call are used in order, and the
 /// last one repeats.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
@@ -30,7 +30,7 @@ pub(crate) struct CannedCall {
 
 /// The HTTP client of one instance under test.
 pub(super) struct CannedHttp {
-    /// Each call, and whether it has answered.
+    /// Each call, and whether it has been used.
     calls: Mutex<Vec<(CannedCall, bool)>>,
     /// The latest call that has no canned result, as `METHOD URL`.
     pub(super) unlisted: Mutex<Option<String>>,

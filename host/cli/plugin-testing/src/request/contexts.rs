@@ -8,7 +8,7 @@ use haptic_request_api::CheckRequest;
 #[derive(Default)]
 pub(crate) struct PendingContexts(BTreeMap<RequestKey, Vec<Vec<u8>>>);
 
-/// What a response has in common with its request.
+/// The fields by which a response is matched to its request.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct RequestKey {
     client: IpAddr,

@@ -37,7 +37,7 @@ pub(crate) struct Handler {
     instance: RequestInstance,
     http: Arc<CannedHttp>,
     clock: ManualClock,
-    /// The times of the coming requests. The last one stays.
+    /// The times of the remaining requests. The last one repeats.
     times: vec::IntoIter<Duration>,
 }
 
