@@ -43,10 +43,20 @@ pub struct SimulationResult {
     pub findings: Vec<ObjectFinding>,
 }
 
+/// A finding of a render about one object.
 pub struct ObjectFinding {
     pub kind: String,
     pub name: ObjectName,
+    pub cause: FindingCause,
     pub message: String,
+}
+
+/// The cause of an [`ObjectFinding`], as far as the safety check distinguishes it.
+#[derive(Clone, Copy, PartialEq)]
+pub enum FindingCause {
+    /// An Ingress affects the object, for example because it still serves the host of a route.
+    Ingress,
+    Other,
 }
 
 pub(crate) struct SafetyCheck<'a> {
@@ -249,14 +259,14 @@ impl<'a> SafetyCheck<'a> {
 
     fn record_findings(&self, sources: &mut [SourceIngress], output: &GeneratedObjects, findings: Vec<ObjectFinding>) {
         let first = sources.iter().position(|source| source.is_converted);
-        for ObjectFinding { kind, name, message } in findings {
+        for ObjectFinding { kind, name, cause, message } in findings {
             let is_object = |object: &Value| text(&object["kind"]) == kind && ObjectName::from_object(object) == name;
             let is_shared =
                 output.shared.iter().any(is_object) || (kind == "Gateway" && name == self.installation.gateway);
             let owner = output.by_source.iter().position(|objects| objects.iter().any(is_object));
-            // A route waits for its host while an Ingress stays there.
+            // A conflict with an unconverted Ingress on the same host is expected until that Ingress is deleted.
             let has_neighbour = |owner: &usize| self.hosts.shares_host_with_kept_ingress(sources, *owner);
-            if owner.as_ref().is_some_and(has_neighbour) && kind.ends_with("Route") && message.contains("Ingress") {
+            if owner.as_ref().is_some_and(has_neighbour) && kind.ends_with("Route") && cause == FindingCause::Ingress {
                 continue;
             }
             if let Some(owner) = owner.or(first.filter(|_| is_shared)) {

@@ -29,7 +29,10 @@ use self::{
     rules::ConvertedRule,
 };
 pub use self::{
-    check::{ClusterSimulator, MigrationState, ObjectFinding, RequestDifference, RequestEffects, SimulationResult},
+    check::{
+        ClusterSimulator, FindingCause, MigrationState, ObjectFinding, RequestDifference, RequestEffects,
+        SimulationResult,
+    },
     existing::ExistingObject,
     objects::ObjectName,
 };

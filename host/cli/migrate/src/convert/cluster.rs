@@ -7,7 +7,7 @@ use std::{
 
 use haptic_command::gateway_api::GROUP;
 use haptic_convert::{
-    ClusterSimulator, MigrationState, ObjectFinding, ObjectName, SimulationResult, TargetInstallation,
+    ClusterSimulator, FindingCause, MigrationState, ObjectFinding, ObjectName, SimulationResult, TargetInstallation,
 };
 use haptic_model::{Finding, FindingCode};
 use haptic_store::RawObject;
@@ -133,7 +133,12 @@ impl ClusterSimulator for Simulation<'_> {
         let describe = |finding: &Finding| {
             let object = finding.object.as_ref().filter(|_| !known.contains(&(&finding.object, &finding.message)))?;
             let name = ObjectName::new(&object.namespace, &object.name);
-            Some(ObjectFinding { kind: object.kind.to_string(), name, message: finding.message.clone() })
+            Some(ObjectFinding {
+                kind: object.kind.to_string(),
+                name,
+                cause: finding_cause(finding),
+                message: finding.message.clone(),
+            })
         };
         let findings = after.findings.iter().filter_map(describe).collect();
         let effects = EffectsInspector::new(&after, &self.tracer, services).effects(batches, &mut self.cache)?;
@@ -144,6 +149,12 @@ impl ClusterSimulator for Simulation<'_> {
 
 fn objects(supporting_objects: &SupportingObjects, manifests: &ManifestsByName) -> Vec<Arc<RawObject>> {
     supporting_objects.objects.iter().cloned().chain(manifests.values().filter_map(object)).collect()
+}
+
+/// Classifies a finding by its message, because a conflict has the reason `RouteConflict` whether the other object is an
+/// Ingress or a route.
+fn finding_cause(finding: &Finding) -> FindingCause {
+    if finding.message.contains("Ingress") { FindingCause::Ingress } else { FindingCause::Other }
 }
 
 fn plugin_failures(rendering: &PreviewRender) -> impl Iterator<Item = String> {
