@@ -17,6 +17,8 @@ mod options;
 mod outline;
 mod routes;
 mod rules;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
