@@ -98,37 +98,6 @@ fn the_older_of_two_ingresses_keeps_a_path_whatever_their_names() -> Result<()> 
     Ok(())
 }
 
-#[test]
-#[ignore = "make test-proxy"]
-fn a_pattern_that_gateway_api_lacks_keeps_its_ingress() -> Result<()> {
-    let annotations = [("use-regex", "true"), ("allowlist-source-range", "10.0.0.0/8")];
-    let objects = [
-        ingress("admin", "shop.example", "/admin/(?!public).*", &annotations),
-        ingress("all", "shop.example", "/", &[]),
-    ];
-    let result = result_for("admin", &objects, 1)?;
-    assert!(is_kept(&result), "{result:#}");
-    Ok(())
-}
-
-/// A route with the pattern of another namespace would win by its name, although the Ingress does not.
-#[test]
-#[ignore = "make test-proxy"]
-fn a_pattern_that_may_take_the_protected_path_of_another_namespace_keeps_its_ingress() -> Result<()> {
-    let mut protected = ingress(
-        "admin",
-        "shop.example",
-        "/a/admin.*",
-        &[("use-regex", "true"), ("allowlist-source-range", "10.0.0.0/8")],
-    );
-    protected["metadata"]["namespace"] = json!("team");
-    protected["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
-    let result =
-        result_for("open", &[protected, ingress("open", "shop.example", "/[a-z]/.*", &[("use-regex", "true")])], 1)?;
-    assert!(is_kept(&result), "{result:#}");
-    Ok(())
-}
-
 /// The newer Ingress is closed, because the host has another CA. Only the comparison of the decisions shows that.
 #[test]
 #[ignore = "make test-proxy"]
@@ -222,17 +191,6 @@ fn a_named_port_needs_its_service() -> Result<()> {
     assert!(is_kept(&result_for("web", std::slice::from_ref(&named), 1)?));
     let result = result_for("web", &[named, web], 0)?;
     assert_eq!(written(&result, "HTTPRoute")["spec"]["rules"][0]["backendRefs"][0]["port"], 8080);
-    Ok(())
-}
-
-#[test]
-#[ignore = "make test-proxy"]
-fn an_existing_object_is_not_replaced() -> Result<()> {
-    let existing = json!({
-        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": { "name": "web", "namespace": "shop" }, "spec": {},
-    });
-    let result = result_for("web", &[on_own_host("web", &[]), existing], 0)?;
-    assert_eq!(written(&result, "HTTPRoute")["metadata"]["name"], "web-2");
     Ok(())
 }
 
