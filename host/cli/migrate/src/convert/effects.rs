@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_convert::{ObjectName, RequestEffects};
-use haptic_pipeline::explain::{EffectCache, Explainer, RouteTracer};
+use haptic_explain::{EffectCache, Explainer, RouteTracer};
 use haptic_store::Snapshot;
 use serde::Deserialize;
 use serde_json::Value;
