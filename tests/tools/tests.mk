@@ -13,10 +13,6 @@ build-tests: toolchain announce-test plugins guests
 	$(CARGO) build --all-targets
 	@$(RECORD_SOURCES)
 
-.PHONY: test
-test: $(call programs,test) build-tests $(if $(SELECTION),,test-side) ## Run `cargo test`, the plugins' tests and the main job on HAProxy; SUITES and FILTER select
-	$(RUN_TESTS) --layer unit --layer test $(SELECTION)
-
 .PHONY: test-side
 test-side: toolchain
 	@for side in plugins sdk; do echo "== testing $$side"; (cd $$side && ../tests/tools/programs.sh run unit $(CARGO) test --quiet); done
