@@ -131,11 +131,40 @@ impl Policy {
 
     /// Returns whether a field of [`AccessControl::conditions`] is set.
     fn has_condition(&self) -> bool {
-        !self.addresses.is_empty()
-            || self.basic.is_some()
-            || self.api_key.is_some()
-            || self.auth.is_some()
-            || self.certificate.is_some()
+        // The pattern names every field, so that a new one does not compile until it is classified here.
+        let Self {
+            guards: _,
+            addresses,
+            address_header: _,
+            trusted_proxies: _,
+            basic,
+            api_key,
+            auth,
+            certificate,
+            satisfy_any: _,
+            limits: _,
+            bandwidth: _,
+            server: _,
+            location: _,
+            rules: _,
+            pattern: _,
+            path: _,
+            replace_path: _,
+            replace_once: _,
+            preserve_path: _,
+            fixed_response: _,
+            request: _,
+            response: _,
+            replace: _,
+            canary: _,
+            affinity: _,
+            hash: _,
+            mirror: _,
+            errors: _,
+            silent: _,
+            variables: _,
+        } = self;
+        !addresses.is_empty() || basic.is_some() || api_key.is_some() || auth.is_some() || certificate.is_some()
     }
 
     pub(crate) fn backends(&self) -> impl Iterator<Item = &str> {
