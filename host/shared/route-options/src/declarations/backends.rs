@@ -131,8 +131,8 @@ macro_rules! backends {
                 access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
                 key: Some(NativeKey::form(
                     Form::Boolean,
-                    "Reuses connections to the backend for POST, PUT, DELETE and gRPC too. A client may then repeat a \
-                     request whose pod has failed.",
+                    "Reuses connections to the backend for POST, PUT, DELETE and gRPC also where haptic would open a new \
+                     one. A client may then repeat a request whose pod has failed.",
                 ).may_reload()),
             }
             AffinityCookie(affinity_cookie: String) = "affinity-cookie" {
@@ -256,7 +256,7 @@ macro_rules! backends {
                 access: None, scope: Policy, effect: Request, url: Ignored, neutral: Empty, needs: [],
                 key: Some(NativeKey::form(
                     Form::Duration,
-                    "Raises a new endpoint's share of the requests from nothing to all of it over this time.",
+                    "Raises a new endpoint's weight from about 6 % to its full value over this time.",
                 ).max(3_600_000)),
             }
             OutlierErrors(outlier_errors: u64) = "outlier-errors" {
