@@ -144,10 +144,10 @@ impl<'a> IngressConverter<'a> {
             let effect = "its server snippet also protects the other Ingresses of its hosts";
             match self.installation.deletion {
                 DeletionOrder::AnyOrder => {
-                    self.report_blocker(format!("the whole Ingress, because {effect}; {ORDERED_HINT}"))
+                    self.report_blocker(format!("the whole Ingress, because {effect}; {ORDERED_HINT}"));
                 }
                 DeletionOrder::AsNoted => {
-                    self.remarks.notes.extend([format!("delete this Ingress last, because {effect}")])
+                    self.remarks.notes.extend([format!("delete this Ingress last, because {effect}")]);
                 }
             }
         }

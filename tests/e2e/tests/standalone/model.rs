@@ -138,8 +138,8 @@ async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Librari
                 lines[printed.min(lines.len().saturating_sub(20)).max(lines.len().saturating_sub(80))..].join("\n");
             return Err(error.context(format!("{log}\nseed {seed}, round {rounds} after step {done}, fault {fault:?}")));
         }
-        done = done + count;
-        rounds = rounds + 1;
+        done += count;
+        rounds += 1;
     }
     println!(
         "HAProxy {}, {libraries:?}, seed {seed}: {done} steps in {rounds} rounds and {:.0?}; {} comparisons; {} requests; faults {:?}",

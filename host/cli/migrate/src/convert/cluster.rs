@@ -9,6 +9,7 @@ use haptic_command::gateway_api::GROUP;
 use haptic_convert::{
     ClusterSimulator, FindingCause, MigrationState, ObjectFinding, ObjectName, SimulationResult, TargetInstallation,
 };
+use haptic_explain::{EffectCache, RouteTracer};
 use haptic_model::{Finding, FindingCode};
 use haptic_store::RawObject;
 use haptic_util::json::text;

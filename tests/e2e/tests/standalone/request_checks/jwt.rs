@@ -123,7 +123,7 @@ async fn only_valid_tokens_pass(haproxy: HaproxyBuild) -> Result<()> {
         })
         .await;
         let mut rotation = rotation.lock();
-        rotation.key = rotation.key + 1;
+        rotation.key += 1;
         rotation.requests = 0;
     }
     rotation.lock().is_done = true;

@@ -143,7 +143,7 @@ fn integer(input: &mut &[u8]) -> usize {
         let byte = input.get_u8();
         value += usize::from(byte) << shift;
         has_more = byte >= 128;
-        shift = shift + 7;
+        shift += 7;
     }
     value
 }
