@@ -35,13 +35,13 @@ pub struct LineQueue(Arc<OutputQueue>);
 
 #[derive(Debug, Default)]
 struct OutputQueue {
-    state: Mutex<State>,
+    state: Mutex<QueueState>,
     changed: Condvar,
     dropped: OnceLock<Counter>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct QueueState {
     queued: Vec<u8>,
     writing: bool,
 }
@@ -59,7 +59,7 @@ impl Console {
     /// Waits briefly for the queued lines to be written.
     pub fn flush(&self) {
         for LineQueue(shared) in [&self.stdout, &self.stderr] {
-            let is_busy = |state: &mut State| state.writing || !state.queued.is_empty();
+            let is_busy = |state: &mut QueueState| state.writing || !state.queued.is_empty();
             shared.changed.wait_while_for(&mut shared.state.lock(), is_busy, FLUSH_TIMEOUT);
         }
     }

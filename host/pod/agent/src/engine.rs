@@ -47,7 +47,7 @@ use tracing::{Instrument as _, error, info, info_span, warn};
 pub(crate) use self::drain::Drain;
 use crate::{
     AgentConfig, AgentError, AgentRequest, ApplyRejection, ApplyStep, PlanStored,
-    engine::{checks::CheckSync, fallback::Restarts, late_write::LateWrite, old_workers::Occasion},
+    engine::{checks::CheckSync, fallback::Restarts, late_write::LateWrite, old_workers::LimitTrigger},
     history::History,
     listing::Listing,
     output::OutputReader,
@@ -126,7 +126,7 @@ pub struct AgentTask {
 }
 
 /// The event that woke the task.
-enum Wake {
+enum TaskEvent {
     Request(Option<AgentRequest>),
     MasterExited,
     WorkerReplaced,
@@ -247,11 +247,11 @@ impl AgentTask {
             self.schedule_check_cleanup();
             let wake = self.wake(&shutdown).await;
             let outcome = match wake {
-                Wake::Shutdown | Wake::Request(None) => return Ok(()),
-                Wake::Request(Some(request)) => self.handle_request(request).await,
-                Wake::MasterExited => self.on_master_exit().await,
-                Wake::Load => self.load_scheduled().await,
-                Wake::Delete => {
+                TaskEvent::Shutdown | TaskEvent::Request(None) => return Ok(()),
+                TaskEvent::Request(Some(request)) => self.handle_request(request).await,
+                TaskEvent::MasterExited => self.on_master_exit().await,
+                TaskEvent::Load => self.load_scheduled().await,
+                TaskEvent::Delete => {
                     // Pending deletions are dropped when their worker is replaced. Check for that here rather than
                     // during an apply, whose fence has already verified the worker.
                     self.delete_at = None;
@@ -260,16 +260,16 @@ impl AgentTask {
                     }
                     Ok(())
                 }
-                Wake::WorkerReplaced => {
+                TaskEvent::WorkerReplaced => {
                     self.observe_worker().await;
                     Ok(())
                 }
-                Wake::Start => self.restart().await,
-                Wake::CheckOldWorkers => {
-                    self.limit_old_workers(Occasion::Periodic).await;
+                TaskEvent::Start => self.restart().await,
+                TaskEvent::CheckOldWorkers => {
+                    self.limit_old_workers(LimitTrigger::Periodic).await;
                     Ok(())
                 }
-                Wake::CleanUpChecks => {
+                TaskEvent::CleanUpChecks => {
                     self.clean_up_checks();
                     Ok(())
                 }
@@ -286,7 +286,7 @@ impl AgentTask {
         }
     }
 
-    async fn wake(&mut self, shutdown: &CancellationToken) -> Wake {
+    async fn wake(&mut self, shutdown: &CancellationToken) -> TaskEvent {
         let exit = &self.exit;
         let load_at = self.load_at;
         let delete_at = self.delete_at;
@@ -299,15 +299,15 @@ impl AgentTask {
         };
         tokio::select! {
             biased;
-            () = shutdown.cancelled() => Wake::Shutdown,
-            () = exited => Wake::MasterExited,
-            () = self.health.replaced.notified() => Wake::WorkerReplaced,
-            () = at(self.old_worker_check_at) => Wake::CheckOldWorkers,
-            () = at(self.checks.cleanup_at) => Wake::CleanUpChecks,
-            () = at(load_at) => Wake::Load,
-            request = self.inbox.recv() => Wake::Request(request),
-            () = at(delete_at) => Wake::Delete,
-            () = at(start_at) => Wake::Start,
+            () = shutdown.cancelled() => TaskEvent::Shutdown,
+            () = exited => TaskEvent::MasterExited,
+            () = self.health.replaced.notified() => TaskEvent::WorkerReplaced,
+            () = at(self.old_worker_check_at) => TaskEvent::CheckOldWorkers,
+            () = at(self.checks.cleanup_at) => TaskEvent::CleanUpChecks,
+            () = at(load_at) => TaskEvent::Load,
+            request = self.inbox.recv() => TaskEvent::Request(request),
+            () = at(delete_at) => TaskEvent::Delete,
+            () = at(start_at) => TaskEvent::Start,
         }
     }
 

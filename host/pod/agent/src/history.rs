@@ -106,7 +106,7 @@ mod tests {
     use haptic_model::{Digest, FilePath};
 
     use super::*;
-    use crate::record::{Before, KnownSet};
+    use crate::record::{KnownSet, PreviousFile};
 
     fn set(number: u64) -> KnownSet {
         let tree = Digest::compute(&number.to_be_bytes());
@@ -116,7 +116,7 @@ mod tests {
     /// Builds the journal of an apply that replaced set `number` and saved the old `file` as backup `number`.
     fn undo(number: u64, file: &str) -> Journal {
         let path = FilePath::new(file).expect("valid path");
-        Journal { base: Some(set(number)), entries: [(path, Before::Kept(number))].into(), ..Journal::default() }
+        Journal { base: Some(set(number)), entries: [(path, PreviousFile::Kept(number))].into(), ..Journal::default() }
     }
 
     #[test]

@@ -112,7 +112,7 @@ pub(crate) enum Invariant {
 
 /// The outcome of starting or reloading HAProxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Loaded {
+pub(crate) enum LoadOutcome {
     Loaded,
     Rejected,
 }
@@ -262,11 +262,11 @@ impl AgentMetrics {
         self.families.op_errors.get_or_create(&KindLabel { kind: kind(error) }).inc();
     }
 
-    pub(crate) fn reloaded(&self, result: Loaded) {
+    pub(crate) fn reloaded(&self, result: LoadOutcome) {
         self.families.reloads.get_or_create(&ResultLabel { result: result.label() }).inc();
     }
 
-    pub(crate) fn started(&self, result: Loaded) {
+    pub(crate) fn started(&self, result: LoadOutcome) {
         self.families.starts.get_or_create(&ResultLabel { result: result.label() }).inc();
     }
 
@@ -484,7 +484,7 @@ impl Families {
         for kind in KINDS {
             drop(self.op_errors.get_or_create(&KindLabel { kind }));
         }
-        for result in [Loaded::Loaded, Loaded::Rejected] {
+        for result in [LoadOutcome::Loaded, LoadOutcome::Rejected] {
             drop(self.reloads.get_or_create(&ResultLabel { result: result.label() }));
             drop(self.starts.get_or_create(&ResultLabel { result: result.label() }));
         }
@@ -526,9 +526,9 @@ impl Invariant {
     }
 }
 
-// === impl Loaded ===
+// === impl LoadOutcome ===
 
-impl Loaded {
+impl LoadOutcome {
     fn label(self) -> &'static str {
         match self {
             Self::Loaded => "loaded",

@@ -70,7 +70,7 @@ pub(crate) enum Step {
 pub(crate) struct Journal {
     /// The set that the entries restore. `None` means unknown.
     pub(crate) base: Option<KnownSet>,
-    pub(crate) entries: BTreeMap<FilePath, Before>,
+    pub(crate) entries: BTreeMap<FilePath, PreviousFile>,
     /// The changed files that took effect without a reload, such as maps. A fallback keeps them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) runtime_files: BTreeSet<FilePath>,
@@ -81,7 +81,7 @@ pub(crate) struct Journal {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Before {
+pub(crate) enum PreviousFile {
     Absent,
     /// The number of the backup file that holds the previous content.
     Kept(u64),
@@ -147,8 +147,8 @@ impl Journal {
 
     pub(crate) fn backups(&self) -> impl Iterator<Item = u64> + '_ {
         self.entries.values().filter_map(|before| match before {
-            Before::Kept(number) => Some(*number),
-            Before::Absent => None,
+            PreviousFile::Kept(number) => Some(*number),
+            PreviousFile::Absent => None,
         })
     }
 
@@ -168,7 +168,7 @@ impl Journal {
 mod tests {
     use super::*;
 
-    fn journal(entries: &[(&str, Before)]) -> Journal {
+    fn journal(entries: &[(&str, PreviousFile)]) -> Journal {
         let entries =
             entries.iter().map(|(path, before)| (FilePath::new(path).expect("valid path"), *before)).collect();
         Journal { entries, ..Journal::default() }
@@ -208,8 +208,15 @@ mod tests {
 
     #[test]
     fn fold_keeps_the_oldest_entry_of_each_path() {
-        let mut to_lkg = journal(&[("a", Before::Kept(1)), ("b", Before::Absent)]);
-        to_lkg.fold(journal(&[("a", Before::Kept(2)), ("b", Before::Kept(3)), ("c", Before::Kept(4))]));
-        assert_eq!(to_lkg, journal(&[("a", Before::Kept(1)), ("b", Before::Absent), ("c", Before::Kept(4))]));
+        let mut to_lkg = journal(&[("a", PreviousFile::Kept(1)), ("b", PreviousFile::Absent)]);
+        to_lkg.fold(journal(&[
+            ("a", PreviousFile::Kept(2)),
+            ("b", PreviousFile::Kept(3)),
+            ("c", PreviousFile::Kept(4)),
+        ]));
+        assert_eq!(
+            to_lkg,
+            journal(&[("a", PreviousFile::Kept(1)), ("b", PreviousFile::Absent), ("c", PreviousFile::Kept(4))])
+        );
     }
 }

@@ -25,12 +25,12 @@ pub(crate) struct TrafficReader {
     inspector: Inspector,
     turn: Semaphore,
     /// By worker and backend, because a new worker starts its counters at zero.
-    readings: Mutex<HashMap<(u32, String), Readings>>,
+    readings: Mutex<HashMap<(u32, String), CounterHistory>>,
 }
 
 /// The recent readings of one backend, the oldest first.
 #[derive(Debug, Default)]
-struct Readings(VecDeque<(Instant, BackendCounters)>);
+struct CounterHistory(VecDeque<(Instant, BackendCounters)>);
 
 // === impl TrafficReader ===
 
@@ -57,9 +57,9 @@ impl TrafficReader {
     }
 }
 
-// === impl Readings ===
+// === impl CounterHistory ===
 
-impl Readings {
+impl CounterHistory {
     fn is_newer_than(&self, age: Duration) -> bool {
         self.0.back().is_some_and(|(at, _)| at.elapsed() < age)
     }
@@ -99,7 +99,7 @@ mod tests {
     /// Returns the window and the request rate after readings at these seconds.
     fn rate(readings: &[(u64, u64)]) -> Option<(f64, f64)> {
         let start = Instant::now();
-        let mut all = Readings::default();
+        let mut all = CounterHistory::default();
         for &(second, requests) in readings {
             all.push(start + Duration::from_secs(second), BackendCounters { healthy: 1, requests, errors: 0 });
         }

@@ -19,7 +19,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use crate::{
     AgentError,
-    record::{Before, Journal, Record},
+    record::{Journal, PreviousFile, Record},
     tree::{
         digests::{FileDigests, list_digest},
         patch_cache::PatchCache,
@@ -300,9 +300,9 @@ impl Tree {
                 {
                     self.reversals.candidates.insert(number, (base.clone(), content.clone()));
                 }
-                Before::Kept(number)
+                PreviousFile::Kept(number)
             } else {
-                Before::Absent
+                PreviousFile::Absent
             };
             journal.entries.insert(path.clone(), before);
         }
@@ -335,11 +335,11 @@ impl Tree {
         for (path, before) in &journal.entries {
             let target = self.base.join(path.as_str());
             match before {
-                Before::Absent => {
+                PreviousFile::Absent => {
                     remove_if_exists(&target)?;
                     self.files.set(path, None);
                 }
-                Before::Kept(number) => {
+                PreviousFile::Kept(number) => {
                     let backup_path = self.backup_path(*number);
                     let link = self.stage.join("restore");
                     remove_if_exists(&link)?;

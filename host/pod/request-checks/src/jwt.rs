@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The decisions on valid tokens. All checks share it, so that its size does not grow with their number.
-static VERIFIED: LazyLock<Mutex<Cache<Arc<Verified>>>> = LazyLock::new(|| Mutex::new(Cache::new(32 << 20)));
+static VERIFIED: LazyLock<Mutex<Cache<Arc<VerifiedToken>>>> = LazyLock::new(|| Mutex::new(Cache::new(32 << 20)));
 
 /// The check `jwt`.
 pub struct Jwt {
@@ -64,7 +64,7 @@ pub(crate) enum Keys {
     Providers(Vec<Arc<Provider>>),
 }
 
-struct Verified {
+struct VerifiedToken {
     decision: Decision,
     /// In Unix seconds.
     valid_until: u64,
@@ -143,7 +143,7 @@ impl Jwt {
             challenge(403, "insufficient_scope", "the token lacks a required claim")
         };
         let key = self.cache_key(token, keys);
-        let verified = Verified { decision: decision.clone(), valid_until };
+        let verified = VerifiedToken { decision: decision.clone(), valid_until };
         VERIFIED.lock().insert(key, Arc::new(verified), bytes);
         decision
     }

@@ -28,8 +28,8 @@ pub use self::cookies::SESSIONS_HEADER;
 use self::{
     client::ClientMethod,
     cookies::{CookieKey, is_in_domain},
-    storage::Storage,
-    visit::Visit,
+    storage::SessionStorage,
+    visit::OidcRequest,
 };
 use crate::{
     cache::cache_key,
@@ -61,7 +61,7 @@ pub struct Oidc {
     cookie_key: CookieKey,
     /// With a cookie domain, the key of this policy alone. It opens sessions from before the policies shared them.
     unshared_key: Option<CookieKey>,
-    storage: Storage,
+    storage: SessionStorage,
     passes_preflight: bool,
     time_limit: Duration,
 }
@@ -147,7 +147,7 @@ impl Oidc {
             post_logout_url: settings.post_logout_url,
             cookie_key,
             unshared_key,
-            storage: Storage::new(&spec.tenant, store),
+            storage: SessionStorage::new(&spec.tenant, store),
             passes_preflight: settings.pass_preflight,
             time_limit: Duration::from_millis(spec.timeout_ms).saturating_sub(DEADLINE_MARGIN),
         })
@@ -155,8 +155,8 @@ impl Oidc {
 
     /// Returns the request headers that only this check may set.
     fn identity_headers(&self) -> impl Iterator<Item = &str> {
-        let of_bearer = self.bearer.iter().flat_map(|jwt| jwt.claim_rules.header_names());
-        self.client.claim_rules.header_names().chain(self.client.id_token_header.as_deref()).chain(of_bearer)
+        let bearer_headers = self.bearer.iter().flat_map(|jwt| jwt.claim_rules.header_names());
+        self.client.claim_rules.header_names().chain(self.client.id_token_header.as_deref()).chain(bearer_headers)
     }
 }
 
@@ -169,9 +169,12 @@ impl Check for Oidc {
         let Some(callback) = callback.filter(|_| is_valid) else {
             return Ok(respond(400, "The Host header is invalid.", Vec::new()));
         };
-        let visit = Visit::new(self, request, callback);
+        let oidc_request = OidcRequest::new(self, request, callback);
         let late = |_| Err(LoginError::Failed("the identity provider has not responded in time".to_owned()));
-        timeout(self.time_limit, visit.decide()).await.unwrap_or_else(late).map_err(|error| visit.failure(&error))
+        timeout(self.time_limit, oidc_request.decide())
+            .await
+            .unwrap_or_else(late)
+            .map_err(|error| oidc_request.failure(&error))
     }
 }
 

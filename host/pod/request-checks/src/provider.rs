@@ -40,7 +40,7 @@ pub(crate) struct Provider {
     pub(crate) source: Arc<Source>,
     /// Whether the latest refresh of a session has taken too long for a request to wait for it.
     pub(crate) is_slow: watch::Sender<bool>,
-    state: watch::Sender<State>,
+    state: watch::Sender<FetchState>,
     waiting_bytes: Semaphore,
 }
 
@@ -53,7 +53,7 @@ pub(crate) struct Snapshot {
 }
 
 #[derive(Default)]
-struct State {
+struct FetchState {
     snapshot: Option<Arc<Snapshot>>,
     /// The time and the error of the latest fetch, if it failed.
     failure: Option<(Instant, CheckError)>,
@@ -63,9 +63,9 @@ struct State {
     unreported: Option<FetchedKeys>,
 }
 
-// === impl State ===
+// === impl FetchState ===
 
-impl State {
+impl FetchState {
     fn has_keys(&self) -> bool {
         self.snapshot.as_ref().is_some_and(|snapshot| snapshot.requested_at.elapsed() < MAX_AGE)
     }
@@ -233,7 +233,7 @@ impl Provider {
     }
 }
 
-async fn refresh(source: Arc<Source>, state: watch::Sender<State>, start: Instant) {
+async fn refresh(source: Arc<Source>, state: watch::Sender<FetchState>, start: Instant) {
     sleep_until(start).await;
     let requested_at = Instant::now();
     let result = source.fetch().await.and_then(|fetched| Ok((source.parse(&fetched)?, fetched)));

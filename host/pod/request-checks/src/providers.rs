@@ -33,10 +33,10 @@ pub struct Providers {
 
 impl Providers {
     /// Gives keys of an earlier process or another pod to the checks of their source that have none.
-    pub fn offer(&mut self, keys: FetchedKeys) {
+    pub fn seed_keys(&mut self, keys: FetchedKeys) {
         let following = self.providers.range((keys.source, CacheKey::default())..);
-        let of_source = following.take_while(|((source, _), _)| *source == keys.source);
-        for provider in of_source.filter_map(|(_, provider)| provider.upgrade()) {
+        let source_providers = following.take_while(|((source, _), _)| *source == keys.source);
+        for provider in source_providers.filter_map(|(_, provider)| provider.upgrade()) {
             provider.adopt(&keys);
         }
         self.offered.insert(keys.source, keys);
@@ -91,10 +91,10 @@ fn start_due_fetches(providers: &[Arc<Provider>]) {
     due.sort_by_cached_key(|provider| provider.attempted_at());
     let mut started = 0;
     for provider in due {
-        let of_tenant = running.entry(&provider.source.tenant).or_default();
-        if *of_tenant < MAX_FETCHES_PER_TENANT && started < MAX_FETCHES_PER_POLL {
+        let tenant_fetches = running.entry(&provider.source.tenant).or_default();
+        if *tenant_fetches < MAX_FETCHES_PER_TENANT && started < MAX_FETCHES_PER_POLL {
             provider.start_fetch();
-            *of_tenant += 1;
+            *tenant_fetches += 1;
             started += 1;
         }
     }

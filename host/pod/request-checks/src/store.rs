@@ -29,7 +29,7 @@ use tokio::{
 };
 
 pub use self::connect::StoreSettings;
-use self::connect::{Address, Connected, Connection, Sentinel};
+use self::connect::{Address, Connection, ProbedConnection, Sentinel};
 use crate::rate_limit::{Budgets, Rate};
 
 /// The pause between two probes, and between two attempts to connect.
@@ -63,14 +63,14 @@ struct Server {
 /// The task that connects and probes. Requests never do, so they do not wait for a store that is down.
 struct Monitor {
     addresses: Vec<Address>,
-    link: watch::Sender<Link>,
+    link: watch::Sender<ConnectionState>,
     /// The error of a request's call since the last probe.
     failed_call: Mutex<Option<String>>,
     is_up: Gauge,
     failed_connections: Counter,
 }
 
-enum Link {
+enum ConnectionState {
     Starting,
     Up(Connection),
     Down,
@@ -92,7 +92,7 @@ impl Store {
         let invalid = || CheckError::Settings("the rate limit store must be a redis:// or rediss:// URL".to_owned());
         let addresses = settings.addresses().ok_or_else(invalid)?;
         if !addresses.is_empty() {
-            let link = watch::Sender::new(Link::Starting);
+            let link = watch::Sender::new(ConnectionState::Starting);
             let monitor = Arc::new(Monitor {
                 addresses,
                 link,
@@ -186,9 +186,9 @@ impl Connection {
 impl Monitor {
     /// Waits only for the first attempt to connect.
     async fn connection(&self) -> Option<Connection> {
-        match &*self.link.subscribe().wait_for(|link| !matches!(link, Link::Starting)).await.ok()? {
-            Link::Up(connection) => Some(connection.clone()),
-            Link::Starting | Link::Down => None,
+        match &*self.link.subscribe().wait_for(|link| !matches!(link, ConnectionState::Starting)).await.ok()? {
+            ConnectionState::Up(connection) => Some(connection.clone()),
+            ConnectionState::Starting | ConnectionState::Down => None,
         }
     }
 
@@ -205,7 +205,7 @@ impl Monitor {
             };
             self.is_up.set(0);
             self.failed_connections.inc();
-            self.link.send_replace(Link::Down);
+            self.link.send_replace(ConnectionState::Down);
             if logged != error {
                 tracing::warn!(error, "the rate limit store is unavailable, so each pod limits on its own");
                 logged = error;
@@ -216,10 +216,10 @@ impl Monitor {
 
     /// Uses a connection and its successors until one fails. A server that works can still be another one than the other
     /// pods use, so probes alone do not keep the pods together.
-    async fn serve(&self, mut connected: Connected) -> RedisResult<Infallible> {
+    async fn serve(&self, mut connected: ProbedConnection) -> RedisResult<Infallible> {
         loop {
-            let Connected { connection, address, sentinel } = connected;
-            self.link.send_replace(Link::Up(connection.clone()));
+            let ProbedConnection { connection, address, sentinel } = connected;
+            self.link.send_replace(ConnectionState::Up(connection.clone()));
             self.is_up.set(1);
             tracing::info!(url_number = address.position, "connected to the rate limit store");
             if address.position > 1 {
@@ -239,7 +239,7 @@ impl Monitor {
 
     /// Returns a connection to the new primary after a failover. The old one accepts writes for several more seconds, and
     /// then loses them.
-    async fn follow(&self, sentinel: Option<Sentinel>, address: &Address) -> RedisResult<Connected> {
+    async fn follow(&self, sentinel: Option<Sentinel>, address: &Address) -> RedisResult<ProbedConnection> {
         let Some(mut sentinel) = sentinel else { return pending().await };
         loop {
             sleep(SENTINEL_INTERVAL).await;
@@ -255,7 +255,7 @@ impl Monitor {
     }
 
     /// Returns a connection as soon as one of the first `url_count` URLs works.
-    async fn reconnect(&self, url_count: usize) -> Connected {
+    async fn reconnect(&self, url_count: usize) -> ProbedConnection {
         let addresses = &self.addresses[..self.addresses.partition_point(|address| address.position <= url_count)];
         if addresses.is_empty() {
             return pending().await;
@@ -287,7 +287,7 @@ impl Monitor {
 }
 
 /// Returns the first connection that works, or else all errors.
-async fn connect(addresses: &[Address]) -> Result<Connected, String> {
+async fn connect(addresses: &[Address]) -> Result<ProbedConnection, String> {
     let mut errors = Vec::new();
     for address in addresses {
         match address.connect().await {

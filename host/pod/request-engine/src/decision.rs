@@ -1,6 +1,6 @@
 //! The result of a route's filters and policy.
 
-use crate::{EngineError, Field, HeaderEdits, ResponsePlan, Subrequest, response::Edit};
+use crate::{EngineError, Field, HeaderEdits, ResponsePlan, Subrequest, response::ResponseEdit};
 
 pub struct Decision {
     pub action: Action,
@@ -74,7 +74,7 @@ impl Decision {
     pub(crate) fn new(action: Action) -> Self {
         let mut response = ResponsePlan::default();
         if matches!(action, Action::Reply(_)) {
-            response.edits.push(Edit::Origin);
+            response.edits.push(ResponseEdit::Origin);
         }
         Self { action, response, hsts: None, is_silent: false, error: None }
     }

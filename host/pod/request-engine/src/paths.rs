@@ -66,7 +66,7 @@ pub(crate) fn is_ambiguous(path: &[u8]) -> bool {
 }
 
 /// Returns the distinct paths for which a backend may take this one, except `routed`.
-pub(crate) fn other_readings(path: &[u8], routed: &[u8]) -> Vec<Vec<u8>> {
+pub(crate) fn other_interpretations(path: &[u8], routed: &[u8]) -> Vec<Vec<u8>> {
     let path = escape_non_ascii(path);
     let decoded = decode_path_characters(&path);
     let forward = path.replace("\\", "/");
@@ -76,19 +76,19 @@ pub(crate) fn other_readings(path: &[u8], routed: &[u8]) -> Vec<Vec<u8>> {
     let without_host =
         without_host.and_then(|rest| rest.or_else(|| forward.starts_with(b"///").then(|| forward[2..].to_vec())));
     let bases = [decoded.replace("\\", "/"), decode_path_characters(&strip_parameters(&path))];
-    let mut readings = Vec::new();
+    let mut interpretations = Vec::new();
     for base in [path, decoded].into_iter().chain(bases).chain(without_host) {
-        for reading in [strip_parameters(&base), base].into_iter().rev() {
-            let mut merged = reading.clone();
+        for interpretation in [strip_parameters(&base), base].into_iter().rev() {
+            let mut merged = interpretation.clone();
             merged.dedup_by(|one, other| *one == b'/' && *other == b'/');
-            for form in [normalize(&reading), merged, reading].into_iter().rev() {
-                if form != routed && !readings.contains(&form) {
-                    readings.push(form);
+            for form in [normalize(&interpretation), merged, interpretation].into_iter().rev() {
+                if form != routed && !interpretations.contains(&form) {
+                    interpretations.push(form);
                 }
             }
         }
     }
-    readings
+    interpretations
 }
 
 /// Returns the path's segments as the most lenient backend separates them.

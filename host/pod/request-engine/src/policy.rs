@@ -24,10 +24,10 @@ use std::{borrow::Cow, net::IpAddr, rc::Rc};
 
 use route_model::Filters;
 
-pub(crate) use self::{backends::Stickiness, variables::check_expansion};
+pub(crate) use self::{backends::AffinityCookie, variables::check_expansion};
 use self::{
-    edits::ResponseEdits, identity::Identity, limits::LimitState, outer::KeptHeaders, rules::RuleState,
-    sessions::Sessions,
+    edits::ResponsePlanParts, identity::IdentityState, limits::LimitState, outer::KeptHeaders, rules::RuleState,
+    sessions::SessionCookies,
 };
 use crate::{
     Action, Decision, Engine, EngineError, Environment, Field, Forward, Headers, Interrupt, Pending, Reply, ReplyBody,
@@ -35,17 +35,17 @@ use crate::{
     paths::{self, split_target},
     pattern::{Groups, find_groups},
     routing::{CHALLENGE_PATH, route_tenant},
-    target::{Level, ParsedTarget},
+    target::{ParsedTarget, PolicyLevel},
 };
 
 /// One request on its way through the levels of its target.
-struct Evaluation<'a> {
+struct PolicyEvaluation<'a> {
     engine: &'a Engine,
     environment: &'a mut dyn Environment,
     request: &'a Request<'a>,
     target: &'a Rc<ParsedTarget>,
     /// The current level, and the number of those that the request has entered.
-    level: &'a Level,
+    level: &'a PolicyLevel,
     entered: usize,
     /// The number of levels that see the response, because all before the last of them have admitted the request.
     reached: usize,
@@ -55,24 +55,24 @@ struct Evaluation<'a> {
     client: Option<IpAddr>,
     is_https: bool,
     rules: RuleState<'a>,
-    identity: Identity<'a>,
+    identity: IdentityState<'a>,
     limits: LimitState,
     kept: KeptHeaders,
-    sessions: Sessions,
-    response: ResponseEdits,
+    sessions: SessionCookies,
+    response: ResponsePlanParts,
     target_edit: TargetEdit,
     forward: Forward,
 }
 
 /// A reason why the request does not reach the next step.
-enum Stop {
+enum PolicyExit {
     Reply(Box<Reply>),
     Close,
     Upload { bytes: u64 },
     Interrupt(Interrupt),
 }
 
-type Step<T = ()> = Result<T, Stop>;
+type PolicyResult<T = ()> = Result<T, PolicyExit>;
 
 // === impl Engine ===
 
@@ -84,22 +84,22 @@ impl Engine {
             Ok(target) => target,
             Err(error) => return Ok(failure(error)),
         };
-        let mut evaluation = Evaluation::new(self, environment, request, &target);
+        let mut evaluation = PolicyEvaluation::new(self, environment, request, &target);
         let outcome = match evaluation.run() {
-            Err(Stop::Interrupt(Interrupt::Pending)) => return Err(Pending),
+            Err(PolicyExit::Interrupt(Interrupt::Pending)) => return Err(Pending),
             outcome => outcome,
         };
         // The rules send the route's own header, unless only the engine knows that the client has used HTTPS.
-        let of_route = evaluation.filters.hsts.as_ref().filter(|_| evaluation.is_https && !request.is_https);
-        let hsts = evaluation.response.hsts.take().or(of_route.cloned());
+        let route_hsts = evaluation.filters.hsts.as_ref().filter(|_| evaluation.is_https && !request.is_https);
+        let hsts = evaluation.response.hsts.take().or(route_hsts.cloned());
         let is_silent = target.model.policy.silent;
         let mut response = evaluation.response_plan();
         let action = match outcome {
             Ok(()) => Ok(Action::Forward(Box::new(evaluation.take_forward()))),
-            Err(Stop::Reply(own)) => evaluation.review(*own, &mut response).map(reply),
-            Err(Stop::Close) => Ok(Action::Close),
-            Err(Stop::Upload { bytes }) => Ok(Action::Upload { bytes }),
-            Err(Stop::Interrupt(interrupt)) => Err(interrupt),
+            Err(PolicyExit::Reply(own)) => evaluation.review(*own, &mut response).map(reply),
+            Err(PolicyExit::Close) => Ok(Action::Close),
+            Err(PolicyExit::Upload { bytes }) => Ok(Action::Upload { bytes }),
+            Err(PolicyExit::Interrupt(interrupt)) => Err(interrupt),
         };
         let (action, error) = match action {
             Ok(action) => (action, None),
@@ -110,9 +110,9 @@ impl Engine {
     }
 }
 
-// === impl Evaluation ===
+// === impl PolicyEvaluation ===
 
-impl<'a> Evaluation<'a> {
+impl<'a> PolicyEvaluation<'a> {
     fn new(
         engine: &'a Engine,
         environment: &'a mut dyn Environment,
@@ -132,17 +132,17 @@ impl<'a> Evaluation<'a> {
             client: request.client.as_ref().map(IpAddr::to_canonical),
             is_https: request.is_https,
             rules: RuleState::new(request.target, &target.model.policy),
-            identity: Identity::default(),
+            identity: IdentityState::default(),
             limits: LimitState::default(),
             kept: KeptHeaders::default(),
-            sessions: Sessions::default(),
-            response: ResponseEdits::default(),
+            sessions: SessionCookies::default(),
+            response: ResponsePlanParts::default(),
             target_edit: TargetEdit::default(),
             forward: Forward::default(),
         }
     }
 
-    fn run(&mut self) -> Step {
+    fn run(&mut self) -> PolicyResult {
         // Some frameworks read `delete` as `DELETE`, which a route's conditions would not.
         if self.request.method.iter().any(u8::is_ascii_lowercase) {
             return Err(Reply::error_page(400).into());
@@ -182,7 +182,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Runs the steps of a level that precede its limits. A redirect needs no access to the backend, so it is among them.
-    fn enter_level(&mut self, index: usize) -> Step {
+    fn enter_level(&mut self, index: usize) -> PolicyResult {
         if self.entered > index {
             return Ok(());
         }
@@ -205,13 +205,13 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Runs the steps of a level up to its checks.
-    fn pass_level(&mut self, index: usize) -> Step {
+    fn pass_level(&mut self, index: usize) -> PolicyResult {
         self.enter_level(index)?;
         self.enforce_limits(index)?;
         self.enforce_access()
     }
 
-    fn redirect_to_https(&mut self) -> Step {
+    fn redirect_to_https(&mut self) -> PolicyResult {
         let Filters { https, https_port, .. } = &self.level.filters;
         let status = https.and_then(|status| u16::try_from(status).ok()).unwrap_or(0);
         if status == 0 || self.is_https || self.request.target.starts_with(CHALLENGE_PATH) {
@@ -224,7 +224,7 @@ impl<'a> Evaluation<'a> {
         Err(self.redirect(status, &location))
     }
 
-    fn respond_if_fixed(&mut self) -> Step {
+    fn respond_if_fixed(&mut self) -> PolicyResult {
         let Some(response) = &self.level.policy.fixed_response else { return Ok(()) };
         self.environment.note(format_args!("the route has a fixed response"));
         let body = if [204, 304].contains(&response.status) { "" } else { &response.body };
@@ -242,16 +242,16 @@ impl<'a> Evaluation<'a> {
         split_target(self.request.target).0
     }
 
-    fn find(&mut self, pattern: &str, subject: &[u8]) -> Step<Option<Groups>> {
+    fn find(&mut self, pattern: &str, subject: &[u8]) -> PolicyResult<Option<Groups>> {
         Ok(find_groups(self.environment, route_tenant(self.request.route), Search { pattern, subject })?)
     }
 
     /// Responds with the configuration's page for the status, or else with a short text.
-    fn reply(&mut self, status: u16) -> Stop {
+    fn reply(&mut self, status: u16) -> PolicyExit {
         self.reply_with(status, Vec::new(), None)
     }
 
-    fn reply_with(&mut self, status: u16, headers: Vec<Field>, body: Option<Vec<u8>>) -> Stop {
+    fn reply_with(&mut self, status: u16, headers: Vec<Field>, body: Option<Vec<u8>>) -> PolicyExit {
         if let Err(stop) = self.prepare_response() {
             return stop;
         }
@@ -262,7 +262,7 @@ impl<'a> Evaluation<'a> {
         Reply { status, headers, body }.into()
     }
 
-    fn redirect(&mut self, status: u16, location: &[u8]) -> Stop {
+    fn redirect(&mut self, status: u16, location: &[u8]) -> PolicyExit {
         let may_be_relative = self.target.is_nginx() && !self.target.follows_nginx("relative");
         let location = match location {
             [b'/', rest @ ..] if !may_be_relative || matches!(rest, [b'/' | b'\\', ..]) => {
@@ -297,15 +297,15 @@ pub(crate) fn reason_phrase(status: u16) -> &'static str {
     }
 }
 
-// === impl Stop ===
+// === impl PolicyExit ===
 
-impl From<Reply> for Stop {
+impl From<Reply> for PolicyExit {
     fn from(reply: Reply) -> Self {
         Self::Reply(Box::new(reply))
     }
 }
 
-impl<T: Into<Interrupt>> From<T> for Stop {
+impl<T: Into<Interrupt>> From<T> for PolicyExit {
     fn from(interrupt: T) -> Self {
         Self::Interrupt(interrupt.into())
     }

@@ -10,7 +10,7 @@ use route_model::{Access, AddressPage, Block, ExternalAuth, ListReference, PageR
 
 use crate::{
     addresses::parse_network,
-    target::{Level, ParsedTarget},
+    target::{ParsedTarget, PolicyLevel},
 };
 
 /// What a client without credentials needs in order to reach a target's backend.
@@ -28,7 +28,7 @@ pub type FragmentReader<'a> = &'a mut dyn FnMut(&str) -> Option<String>;
 
 /// An upper bound for the addresses of clients.
 #[derive(Clone, Default)]
-struct Clients {
+struct ClientSet {
     networks: Vec<IpNet>,
     stored_lists: BTreeSet<String>,
 }
@@ -48,8 +48,8 @@ impl Protection {
         let has_snippet_lists =
             target.levels.iter().flat_map(|level| level.server.iter().chain(&level.location)).any(has_address_list);
         // The peers that can name any client. `None` if every peer can.
-        let mut proxies = trusted_peers.iter().try_fold(Clients::default(), |known, peer| known.with(peer, fragment));
-        let mut admitted: Option<Clients> = None;
+        let mut proxies = trusted_peers.iter().try_fold(ClientSet::default(), |known, peer| known.with(peer, fragment));
+        let mut admitted: Option<ClientSet> = None;
         for level in &target.levels {
             let policy = &level.policy;
             // With `satisfy_any`, an address list of a snippet is enough.
@@ -67,7 +67,7 @@ impl Protection {
                 (None, None) => proxies,
             };
             let denies_others = policy.satisfy_any && has_login;
-            let own = match Clients::default().with_allowed(policy, denies_others, fragment) {
+            let own = match ClientSet::default().with_allowed(policy, denies_others, fragment) {
                 _ if can_be_skipped => None,
                 // No address passes, so naming one gains nothing.
                 Some(allowed) if allowed.is_empty() => Some(allowed),
@@ -83,7 +83,7 @@ impl Protection {
 }
 
 /// Returns whether the level has a login that `satisfy_any` does not affect.
-fn has_required_login(level: &Level) -> bool {
+fn has_required_login(level: &PolicyLevel) -> bool {
     let mut logins = level.checks.iter().filter(|check| ["jwt", "oidc", "jwt-or-oidc"].contains(&&*check.name));
     logins.any(|check| !check.is_optional)
         || level.policy.certificate.as_ref().is_some_and(|certificate| certificate.required)
@@ -113,9 +113,9 @@ fn any_block(block: &Block, test: &dyn Fn(&Block) -> bool) -> bool {
     test(block) || inner.any(|block| any_block(block, test))
 }
 
-// === impl Clients ===
+// === impl ClientSet ===
 
-impl Clients {
+impl ClientSet {
     /// Adds the clients that the address lists of a policy admit. Returns `None` if they may be all.
     fn with_allowed(mut self, policy: &Policy, denies_others: bool, fragment: FragmentReader<'_>) -> Option<Self> {
         for (access, list) in &policy.addresses {

@@ -20,14 +20,14 @@ pub struct RateLimit<'a> {
 /// The state of all limits. Each has its own table, so one route's clients cannot evict those of another.
 #[derive(Default)]
 pub struct RateLimiter {
-    zones: HashMap<String, Zone>,
+    zones: HashMap<String, RateZone>,
     swept_at: u64,
 }
 
 /// Two generations of clients, with the time at which each may send its next request. The older one is dropped when it
 /// has expired, or when the newer one is full.
 #[derive(Default)]
-struct Zone {
+struct RateZone {
     current: HashMap<Option<IpAddr>, u64>,
     previous: HashMap<Option<IpAddr>, u64>,
     started_at: u64,

@@ -10,9 +10,9 @@ use crate::{
     Subresponse,
     headers::{escape_value, is_hop_header},
     pattern::find_groups,
-    policy::{Stickiness, reason_phrase},
+    policy::{AffinityCookie, reason_phrase},
     target::ParsedTarget,
-    template::{Part, parts},
+    template::{TemplatePart, parts},
 };
 
 /// The statuses for which nginx's `add_header` applies.
@@ -20,14 +20,14 @@ const SUCCESSES: [u16; 10] = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
 
 #[derive(Default)]
 pub struct ResponsePlan {
-    pub(crate) edits: Vec<Edit>,
+    pub(crate) edits: Vec<ResponseEdit>,
     pub(crate) backend: Option<Box<BackendEdits>>,
     pub(crate) error_service: Option<Box<ErrorService>>,
     pub(crate) checks: Option<Box<ResponseChecks>>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Edit {
+pub(crate) enum ResponseEdit {
     Remove(Vec<u8>),
     /// Removes a header of the backend, but not one of a reply.
     Hide(Vec<u8>),
@@ -36,7 +36,7 @@ pub(crate) enum Edit {
     /// The place of a reply's own headers, or of the [`BackendEdits`].
     Origin,
     /// The place of the edits from the response phase of the check with this ID.
-    OfCheck(String),
+    CheckPlaceholder(String),
     /// These enclose the edits of an outer policy, which must not make the session cookie of an inner login cacheable.
     BeginOuter,
     EndOuter,
@@ -46,7 +46,7 @@ pub(crate) enum Edit {
 pub(crate) struct BackendEdits {
     pub(crate) target: Rc<ParsedTarget>,
     pub(crate) tenant: String,
-    pub(crate) stickiness: Option<Stickiness>,
+    pub(crate) affinity_cookie: Option<AffinityCookie>,
     /// The values of the variables that the replacements use.
     pub(crate) variables: Vec<(String, Vec<u8>)>,
 }
@@ -62,7 +62,7 @@ pub(crate) struct ErrorService {
 impl ResponsePlan {
     /// Returns the edits of any response from the backend, or `None` if they depend on that response.
     pub fn fixed_edits(&self) -> Option<HeaderEdits> {
-        let is_fixed = |edit: &Edit| !matches!(edit, Edit::AddOnSuccess(..) | Edit::BeginOuter);
+        let is_fixed = |edit: &ResponseEdit| !matches!(edit, ResponseEdit::AddOnSuccess(..) | ResponseEdit::BeginOuter);
         (self.backend.is_none() && self.error_service.is_none() && self.edits.iter().all(is_fixed)).then(|| {
             let mut headers = Headers::default();
             apply(&self.edits, 0, None, &mut headers);
@@ -83,7 +83,7 @@ impl ResponsePlan {
         status: u16,
         mut headers: Headers<'_>,
     ) -> Result<HeaderEdits, Interrupt> {
-        let origin = self.edits.iter().position(|edit| *edit == Edit::Origin).unwrap_or(0);
+        let origin = self.edits.iter().position(|edit| *edit == ResponseEdit::Origin).unwrap_or(0);
         apply(&self.edits[..origin], status, None, &mut headers);
         if let Some(backend) = &self.backend {
             backend.apply(environment, &mut headers)?;
@@ -106,8 +106,10 @@ impl ResponsePlan {
         let checks = self.checks.take()?;
         let Some(review) = review else { return (!checks.are_optional).then(|| reply(503, Vec::new(), &[])) };
         for (id, edits) in &review.edits {
-            if let Some(place) = self.edits.iter().position(|edit| matches!(edit, Edit::OfCheck(own) if own == id)) {
-                self.edits.splice(place..=place, Edit::from_header_edits(edits));
+            if let Some(place) =
+                self.edits.iter().position(|edit| matches!(edit, ResponseEdit::CheckPlaceholder(own) if own == id))
+            {
+                self.edits.splice(place..=place, ResponseEdit::from_header_edits(edits));
             }
         }
         review.replacement.as_ref().map(|(status, headers, body)| reply(*status, headers.clone(), body))
@@ -134,15 +136,15 @@ impl ResponsePlan {
     }
 }
 
-fn apply(edits: &[Edit], status: u16, reply: Option<&Reply>, headers: &mut Headers<'_>) {
+fn apply(edits: &[ResponseEdit], status: u16, reply: Option<&Reply>, headers: &mut Headers<'_>) {
     let mut is_secret = false;
     for edit in edits {
         match edit {
-            Edit::Remove(name) => headers.remove_unseen(name),
-            Edit::Hide(name) if reply.is_none() => headers.remove_unseen(name),
-            Edit::Add(name, value) => headers.add(name, &**value),
-            Edit::AddOnSuccess(name, value) if SUCCESSES.contains(&status) => headers.add(name, &**value),
-            Edit::Origin => {
+            ResponseEdit::Remove(name) => headers.remove_unseen(name),
+            ResponseEdit::Hide(name) if reply.is_none() => headers.remove_unseen(name),
+            ResponseEdit::Add(name, value) => headers.add(name, &**value),
+            ResponseEdit::AddOnSuccess(name, value) if SUCCESSES.contains(&status) => headers.add(name, &**value),
+            ResponseEdit::Origin => {
                 let own = reply.map_or(&[][..], |reply| &reply.headers);
                 for (name, _) in own {
                     headers.remove_unseen(name);
@@ -151,16 +153,21 @@ fn apply(edits: &[Edit], status: u16, reply: Option<&Reply>, headers: &mut Heade
                     headers.add(name, &**value);
                 }
             }
-            Edit::BeginOuter => is_secret = headers.last("cache-control") == Some(b"no-store"),
-            Edit::EndOuter if is_secret && headers.has("set-cookie") => headers.set("cache-control", b"no-store"),
-            Edit::Hide(_) | Edit::AddOnSuccess(..) | Edit::EndOuter | Edit::OfCheck(_) => {}
+            ResponseEdit::BeginOuter => is_secret = headers.last("cache-control") == Some(b"no-store"),
+            ResponseEdit::EndOuter if is_secret && headers.has("set-cookie") => {
+                headers.set("cache-control", b"no-store")
+            }
+            ResponseEdit::Hide(_)
+            | ResponseEdit::AddOnSuccess(..)
+            | ResponseEdit::EndOuter
+            | ResponseEdit::CheckPlaceholder(_) => {}
         }
     }
 }
 
-// === impl Edit ===
+// === impl ResponseEdit ===
 
-impl Edit {
+impl ResponseEdit {
     pub(crate) fn remove(name: impl AsRef<[u8]>) -> Self {
         Self::Remove(name.as_ref().to_ascii_lowercase())
     }
@@ -194,7 +201,11 @@ impl BackendEdits {
             for value in values {
                 let edited = match name {
                     "set-cookie" => {
-                        match self.stickiness.as_ref().and_then(|stickiness| stickiness.cookie(&value, headers)) {
+                        match self
+                            .affinity_cookie
+                            .as_ref()
+                            .and_then(|affinity_cookie| affinity_cookie.cookie(&value, headers))
+                        {
                             Some(cookie) => cookie,
                             None => self.edit_cookie(environment, replace, &value)?,
                         }
@@ -242,9 +253,9 @@ impl BackendEdits {
             let mut expanded = Vec::new();
             for part in parts(text) {
                 expanded.extend(match part {
-                    Part::Text(text) => text.as_bytes(),
-                    Part::Group(index) => groups.get(index).map_or(&[][..], Vec::as_slice),
-                    Part::Variable(name) => self
+                    TemplatePart::Text(text) => text.as_bytes(),
+                    TemplatePart::Group(index) => groups.get(index).map_or(&[][..], Vec::as_slice),
+                    TemplatePart::Variable(name) => self
                         .variables
                         .iter()
                         .find(|variable| variable.0 == name)

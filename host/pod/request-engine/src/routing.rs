@@ -90,7 +90,7 @@ impl Engine {
         let Some(mut target) = found.target.clone().filter(|_| request.method.is_some()) else { return Ok(found) };
         let listener = found.listener.as_deref();
         if paths::is_ambiguous(path) && router.has_guards(listener)? {
-            target = router.apply_readings(listener, path, request.path, target)?;
+            target = router.apply_interpretations(listener, path, request.path, target)?;
         }
         if router.is_closed(listener, TargetText::split(&target), request.path, hosts)? {
             router.environment.note(format_args!("another object of the route's namespace has closed the path"));
@@ -115,7 +115,7 @@ impl Engine {
     }
 
     /// Returns the shared Gateway whose wildcard route holds a host, or `-` for the Ingresses.
-    pub fn find_holder(environment: &mut dyn Environment, host: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
+    pub fn find_wildcard_owner(environment: &mut dyn Environment, host: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
         parent_domains(host)
             .find_map(|domain| environment.lookup(MapName::SharedDomains, domain).transpose())
             .transpose()
@@ -171,8 +171,8 @@ impl<'a> Router<'a> {
         hosts: usize,
     ) -> Result<bool, Interrupt> {
         // The backend of a route on a listener may be in another namespace than the route.
-        let of_backend = target.backend.split('_').next().unwrap_or_default();
-        for owner in [of_backend].into_iter().chain(listener.map(|_| route_tenant(target.route))) {
+        let backend_namespace = target.backend.split('_').next().unwrap_or_default();
+        for owner in [backend_namespace].into_iter().chain(listener.map(|_| route_tenant(target.route))) {
             if self.lookup(MapName::ClosedNamespaces, &[owner.as_bytes()])?.is_none() {
                 continue;
             }

@@ -145,12 +145,12 @@ struct StageRun<'r, 'a> {
 }
 
 /// A reason why the request does not reach the next stage.
-enum Stop {
+enum StageExit {
     Decided(Box<Decision>),
     Interrupt(Interrupt),
 }
 
-type Step<T = ()> = Result<T, Stop>;
+type StageResult<T = ()> = Result<T, StageExit>;
 
 // === impl Engine ===
 
@@ -166,9 +166,9 @@ impl Engine {
         let mut selected = Stage::ALL.into_iter().filter(|stage| stages.contains(stage));
         match selected.try_for_each(|stage| run.pass(stage)) {
             Ok(()) => Ok(None),
-            Err(Stop::Decided(decision)) => Ok(Some(*decision)),
-            Err(Stop::Interrupt(Interrupt::Pending)) => Err(Pending),
-            Err(Stop::Interrupt(Interrupt::Failed(error))) => {
+            Err(StageExit::Decided(decision)) => Ok(Some(*decision)),
+            Err(StageExit::Interrupt(Interrupt::Pending)) => Err(Pending),
+            Err(StageExit::Interrupt(Interrupt::Failed(error))) => {
                 Ok(Some(Decision { error: Some(error), ..Decision::new(Action::Reply(Reply::error_page(500))) }))
             }
         }
@@ -210,7 +210,7 @@ impl Engine {
 // === impl StageRun ===
 
 impl StageRun<'_, '_> {
-    fn pass(&mut self, stage: Stage) -> Step {
+    fn pass(&mut self, stage: Stage) -> StageResult {
         match stage {
             Stage::Client => {
                 self.validate_syntax()?;
@@ -228,12 +228,12 @@ impl StageRun<'_, '_> {
             Stage::Defaults => self.apply_nginx_defaults()?,
             Stage::Redirect => self.redirect_to_https()?,
             Stage::Hsts => self.select_hsts()?,
-            Stage::Decision => self.remove_h2c_offer(),
+            Stage::Decision => self.remove_h2c_upgrade(),
         }
         Ok(())
     }
 
-    fn normalize_target(&mut self) -> Step {
+    fn normalize_target(&mut self) -> StageResult {
         let request = &mut *self.request;
         // HAProxy compares the two itself, unless it admits raw URLs.
         if self.settings.admits_raw_urls
@@ -241,7 +241,7 @@ impl StageRun<'_, '_> {
             && !request.url.starts_with(b"/")
             && !inspection::agrees_with_host(request.url, request.headers.last_item("host").unwrap_or_default())
         {
-            return Err(Stop::with_page(400));
+            return Err(StageExit::with_page(400));
         }
         let path = request.path();
         if !self.settings.normalizes_paths || !inspection::needs_normalizing(path) {
@@ -249,7 +249,7 @@ impl StageRun<'_, '_> {
         }
         let Some(mut normal) = inspection::normalize_path(path) else {
             self.environment.note(format_args!("the path has an invalid escape, which is rejected before routing"));
-            return Err(Stop::with_page(400));
+            return Err(StageExit::with_page(400));
         };
         if normal != path {
             self.environment.note(format_args!("the path is normalized to {}", normal.as_bstr()));
@@ -260,7 +260,7 @@ impl StageRun<'_, '_> {
     }
 
     /// HAProxy never accepts an offer of h2c, but 3.0 leaves its headers, which a hop would take for an upgrade.
-    fn remove_h2c_offer(&mut self) {
+    fn remove_h2c_upgrade(&mut self) {
         let offers_h2c = self.request.headers.values("upgrade").any(|value| value.eq_ignore_ascii_case(b"h2c"));
         let names_upgrade = self.request.headers.items("connection").any(|item| item.eq_ignore_ascii_case(b"upgrade"));
         if !(offers_h2c || names_upgrade) || !self.engine.needs_filters(self.request) {
@@ -344,9 +344,9 @@ impl Stage {
     }
 }
 
-// === impl Stop ===
+// === impl StageExit ===
 
-impl Stop {
+impl StageExit {
     fn with_reply(reply: Reply) -> Self {
         Self::Decided(Box::new(Decision::new(Action::Reply(reply))))
     }
@@ -356,7 +356,7 @@ impl Stop {
     }
 }
 
-impl From<Interrupt> for Stop {
+impl From<Interrupt> for StageExit {
     fn from(interrupt: Interrupt) -> Self {
         Self::Interrupt(interrupt)
     }

@@ -7,7 +7,7 @@ use route_model::{Block, Check, Filters, Header, Policy, Target};
 pub(crate) struct ParsedTarget {
     pub(crate) model: Target,
     /// The objects around the route that run one by one, then the rest of `guards`, and last the route itself.
-    pub(crate) levels: Vec<Level>,
+    pub(crate) levels: Vec<PolicyLevel>,
     /// The number of the first kind.
     pub(crate) outer_count: usize,
     /// Whether a backend may get an identity in a header.
@@ -16,7 +16,7 @@ pub(crate) struct ParsedTarget {
 
 /// What one object does to a request.
 #[derive(Default)]
-pub(crate) struct Level {
+pub(crate) struct PolicyLevel {
     pub(crate) policy: Policy,
     /// The policy's header edits, as the outermost of its blocks.
     pub(crate) block: Block,
@@ -42,7 +42,7 @@ impl ParsedTarget {
         let model = Target::decode_parameters(parameters)?;
         let outer_access = model.policy.guards.iter().cloned().map(Policy::from);
         let policies = outer_access.chain([Policy { guards: Vec::new(), ..model.policy.clone() }]);
-        let mut levels: Vec<_> = policies.map(|policy| Level::new(policy, &model.filters)).collect();
+        let mut levels: Vec<_> = policies.map(|policy| PolicyLevel::new(policy, &model.filters)).collect();
         let outer_count = model.levels.len();
         let route = levels.len() - 1;
         if outer_count > route {
@@ -78,12 +78,12 @@ impl ParsedTarget {
         levels[check_level].set_checks(inner_checks);
         levels[route].firewalls = take(&mut levels[check_level].firewalls);
         let sets_identity = model.checks.iter().any(|check| !check.is_firewall())
-            || levels.iter().any(Level::sets_identity)
+            || levels.iter().any(PolicyLevel::sets_identity)
             || ["\"auth_set\":", "remote_user"].iter().any(|word| parameters.contains(word));
         Some(Self { model, levels, outer_count, sets_identity })
     }
 
-    pub(crate) fn route(&self) -> &Level {
+    pub(crate) fn route(&self) -> &PolicyLevel {
         self.levels.last().expect("the route is a level")
     }
 
@@ -101,9 +101,9 @@ impl ParsedTarget {
     }
 }
 
-// === impl Level ===
+// === impl PolicyLevel ===
 
-impl Level {
+impl PolicyLevel {
     fn new(mut policy: Policy, filters: &Filters) -> Self {
         let block =
             Block { request: take(&mut policy.request), response: take(&mut policy.response), ..Block::default() };

@@ -4,29 +4,29 @@ use std::borrow::Cow;
 
 use route_model::text::word_prefix;
 
-pub(crate) enum Part<'a> {
+pub(crate) enum TemplatePart<'a> {
     Text(&'a str),
     Group(usize),
     /// The name is in lower case.
     Variable(Cow<'a, str>),
 }
 
-pub(crate) fn parts(mut rest: &str) -> impl Iterator<Item = Part<'_>> {
+pub(crate) fn parts(mut rest: &str) -> impl Iterator<Item = TemplatePart<'_>> {
     std::iter::from_fn(move || {
         let Some(after) = rest.strip_prefix('$') else {
             let text;
             (text, rest) = rest.split_at(rest.find('$').unwrap_or(rest.len()));
-            return (!text.is_empty()).then_some(Part::Text(text));
+            return (!text.is_empty()).then_some(TemplatePart::Text(text));
         };
         let (name, length) = name_at(after);
         rest = &after[length..];
         Some(match name.parse() {
-            Ok(group) => Part::Group(group),
-            Err(_) if name == "$" => Part::Text("$"),
+            Ok(group) => TemplatePart::Group(group),
+            Err(_) if name == "$" => TemplatePart::Text("$"),
             Err(_) if name.contains(|c: char| c.is_ascii_uppercase()) => {
-                Part::Variable(name.to_ascii_lowercase().into())
+                TemplatePart::Variable(name.to_ascii_lowercase().into())
             }
-            Err(_) => Part::Variable(name.into()),
+            Err(_) => TemplatePart::Variable(name.into()),
         })
     })
 }

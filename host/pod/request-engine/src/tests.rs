@@ -20,7 +20,7 @@ use crate::{
 };
 
 #[derive(Default)]
-struct World {
+struct TestEnvironment {
     entries: Vec<(&'static str, String, String)>,
     rates: RateLimiter,
     /// The responses of authentication services. A request beyond them is pending.
@@ -57,7 +57,7 @@ fn field(name: &str, value: &str) -> Field {
     (name.into(), value.into())
 }
 
-impl World {
+impl TestEnvironment {
     fn add(&mut self, map: MapName, key: &str, value: &str) {
         self.entries.push((&map.file()["maps/".len()..], key.to_owned(), value.to_owned()));
     }
@@ -74,8 +74,8 @@ impl World {
             .candidates
             .iter()
             .flat_map(|candidate| candidate.keys.iter().map(|key| (key.clone(), candidate.value.clone())));
-        let of_tables = candidates.chain(all.fragments).map(|(key, value)| ("routes.map", key, value, Some('^')));
-        for (map, key, value, join) in plain.chain(of_tables) {
+        let table_entries = candidates.chain(all.fragments).map(|(key, value)| ("routes.map", key, value, Some('^')));
+        for (map, key, value, join) in plain.chain(table_entries) {
             match self.entries.iter_mut().find(|(own_map, own_key, _)| (*own_map, own_key) == (map, &key)) {
                 Some((.., line)) if join.is_some() && !key.starts_with('@') => line.extend(["^", &value]),
                 Some(_) => {}
@@ -122,7 +122,7 @@ impl World {
     }
 }
 
-impl Environment for World {
+impl Environment for TestEnvironment {
     fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
         Ok(self.entry(map, key).map(|(.., value)| value.as_str().into()))
     }

@@ -9,7 +9,7 @@ use haptic_request_api::{CheckRequest, Decision, FailureMode, HeaderEdit, Respon
 use serde_json::{Map, Value};
 
 use crate::{
-    check::{Decided, LoadedCheck},
+    check::{CheckOutput, LoadedCheck},
     checks::Checks,
     edits::NetEdits,
     failure::Failure,
@@ -102,7 +102,7 @@ impl Checks {
                 return Verdict::Continue(Admission { response, claims, ..admission });
             };
             let Some(check) = self.get(id) else { break self.report_missing(record) };
-            let Decided { decision, effects } = match record.run(&check, &request, call.bytes).await {
+            let CheckOutput { decision, effects } = match record.run(&check, &request, call.bytes).await {
                 Ok(decided) => decided,
                 Err(failure) => break failure_response(failure),
             };
@@ -182,7 +182,7 @@ impl Record {
         check: &LoadedCheck,
         request: &Arc<CheckRequest>,
         bytes: usize,
-    ) -> Result<Decided, Failure> {
+    ) -> Result<CheckOutput, Failure> {
         let started = Instant::now();
         let mut result = check.decide(request, bytes, started).await;
         let outcome = check.report.record(&check.spec, &result, started.elapsed());

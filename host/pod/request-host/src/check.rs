@@ -30,7 +30,7 @@ pub(crate) struct LoadedCheck {
     queue: Semaphore,
 }
 
-pub(crate) struct Decided {
+pub(crate) struct CheckOutput {
     pub(crate) decision: Decision,
     pub(crate) effects: Effects,
 }
@@ -61,7 +61,7 @@ impl LoadedCheck {
         request: &Arc<CheckRequest>,
         bytes: usize,
         now: Instant,
-    ) -> Result<Decided, Failure> {
+    ) -> Result<CheckOutput, Failure> {
         let runner = self.runner.as_ref().map_err(Failure::clone)?;
         let tenant_queue = match runner {
             Runner::Builtin(_) => &self.tenant.builtin.queue,
@@ -95,9 +95,9 @@ impl LoadedCheck {
     }
 }
 
-// === impl Decided ===
+// === impl CheckOutput ===
 
-impl From<Decision> for Decided {
+impl From<Decision> for CheckOutput {
     fn from(decision: Decision) -> Self {
         Self { decision, effects: Effects::default() }
     }

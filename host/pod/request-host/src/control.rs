@@ -147,7 +147,7 @@ impl Control {
                 Ok(())
             }
             Command::OfferKeys(keys) => {
-                self.providers.offer(keys);
+                self.providers.seed_keys(keys);
                 Ok(())
             }
             Command::PollKeys => return Ok(Reply::Keys(self.providers.poll())),

@@ -19,7 +19,7 @@ pub(crate) const MAX_STALL: Duration = WATCH_INTERVAL.saturating_mul(2);
 
 pub(crate) struct EventLoop {
     runtime: Runtime,
-    state: Mutex<State>,
+    state: Mutex<JobQueue>,
     job_queued: Notify,
     job_started: Condvar,
 }
@@ -33,7 +33,7 @@ pub(crate) enum Standby {
 }
 
 #[derive(Default)]
-struct State {
+struct JobQueue {
     /// The queues of the checks limit its length.
     jobs: VecDeque<Job>,
     started_jobs: u64,

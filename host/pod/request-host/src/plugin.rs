@@ -22,7 +22,7 @@ use self::{
     pool::{Lease, Pool, Template},
 };
 use crate::{
-    check::Decided,
+    check::CheckOutput,
     event_loop::{EventLoop, MAX_STALL, Standby},
     failure::Failure,
     tenant::Tenant,
@@ -60,7 +60,7 @@ pub(crate) struct PluginCheck {
 }
 
 enum InlineAttempt {
-    Finished(Result<Decided, Failure>),
+    Finished(Result<CheckOutput, Failure>),
     Declined(Option<Lease>),
 }
 
@@ -105,7 +105,7 @@ impl PluginCheck {
         self: &Arc<Self>,
         request: &Arc<CheckRequest>,
         deadline: Instant,
-    ) -> Result<Decided, Failure> {
+    ) -> Result<CheckOutput, Failure> {
         let request = self.cut_body(request)?;
         if let InlineAttempt::Finished(result) = self.try_inline(&request, None).await {
             return result;
@@ -162,7 +162,7 @@ impl PluginCheck {
 
     /// Calls the plugin, which gets the whole timeout even after a wait. Stopping it earlier would destroy a healthy
     /// instance, which can take seconds to replace.
-    fn call(&self, mut lease: Lease, request: &CheckRequest) -> (Result<Decided, Failure>, Duration) {
+    fn call(&self, mut lease: Lease, request: &CheckRequest) -> (Result<CheckOutput, Failure>, Duration) {
         let started = Instant::now();
         let result = catch_unwind(AssertUnwindSafe(|| lease.handle(request, started + self.timeout)));
         let time = started.elapsed();

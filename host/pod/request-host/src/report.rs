@@ -13,7 +13,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use crate::{check::Decided, failure::Failure};
+use crate::{check::CheckOutput, failure::Failure};
 
 /// The name of a check whose ID the host does not know.
 pub(crate) const UNKNOWN_CHECK: &str = "unknown";
@@ -157,7 +157,7 @@ impl Reports {
 // === impl CheckReport ===
 
 impl CheckReport {
-    pub(crate) fn record(&self, spec: &CheckSpec, result: &Result<Decided, Failure>, time: Duration) -> Outcome {
+    pub(crate) fn record(&self, spec: &CheckSpec, result: &Result<CheckOutput, Failure>, time: Duration) -> Outcome {
         if let (Ok(decided), CheckKind::Plugin(plugin)) = (result, &spec.kind) {
             decided.effects.counts.iter().for_each(|count| self.count(count, plugin.grants.counters.into()));
         }

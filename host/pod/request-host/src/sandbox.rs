@@ -154,7 +154,7 @@ fn confine_calls() -> io::Result<()> {
         let condition = SeccompCondition::new(argument, SeccompCmpArgLen::Dword, operation, value);
         SeccompRule::new(vec![condition.expect("the argument exists")]).expect("the rule has a condition")
     };
-    let one_of =
+    let allow_values =
         |argument, values: &[i32]| values.iter().map(|value| rule(argument, SeccompCmpOp::Eq, *value)).collect();
     let masked =
         |argument, mask: i32, value| vec![rule(argument, SeccompCmpOp::MaskedEq(mask.cast_unsigned().into()), value)];
@@ -166,11 +166,11 @@ fn confine_calls() -> io::Result<()> {
         (libc::SYS_openat, masked(2, writing, 0)),
         #[cfg(target_arch = "x86_64")]
         (libc::SYS_open, masked(1, writing, 0)),
-        (libc::SYS_ioctl, one_of(1, &requests)),
-        (libc::SYS_socket, one_of(0, &[libc::AF_INET, libc::AF_INET6])),
+        (libc::SYS_ioctl, allow_values(1, &requests)),
+        (libc::SYS_socket, allow_values(0, &[libc::AF_INET, libc::AF_INET6])),
         (libc::SYS_clone, masked(0, libc::CLONE_THREAD, libc::CLONE_THREAD)),
-        (libc::SYS_tgkill, one_of(0, &[std::process::id().cast_signed()])),
-        (libc::SYS_prlimit64, one_of(0, &[0])),
+        (libc::SYS_tgkill, allow_values(0, &[std::process::id().cast_signed()])),
+        (libc::SYS_prlimit64, allow_values(0, &[0])),
     ]);
     let arch = env::consts::ARCH.try_into().map_err(io::Error::other)?;
     let unknown = SeccompAction::Errno(libc::ENOSYS.cast_unsigned());

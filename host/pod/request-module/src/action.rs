@@ -6,12 +6,12 @@ use mlua::{BString, Lua, ObjectLike as _, Result, Value};
 use request_engine::{Action, Decision, Mirror, Reply, ResponsePlan};
 
 use crate::{
-    Txn, Worker,
+    Txn, WorkerThread,
     budget::TICK,
     effects::Variable,
-    host::{Host, read_answer},
+    host::{EngineHost, read_service_result},
     result,
-    session::{Answer, Session, Wait},
+    session::{EngineSession, ServiceResult, Wait},
     subrequest, upload,
 };
 
@@ -26,13 +26,13 @@ const SILENT: i32 = -1;
 
 /// How the rules of one interface pass a request to the engine, and get its decision.
 pub(crate) struct Interface {
-    pub(crate) start: fn(&Worker, &Txn) -> Result<Session>,
+    pub(crate) start: fn(&WorkerThread, &Txn) -> Result<EngineSession>,
     /// Runs the engine once, and [publishes](publish) the decision. Returns `None` if the engine must wait.
-    pub(crate) run: fn(&mut Host<'_>, &Txn) -> Result<Option<Decision>>,
+    pub(crate) run: fn(&mut EngineHost<'_>, &Txn) -> Result<Option<Decision>>,
 }
 
 /// What remains to do after the decision.
-pub(crate) struct Admitted {
+pub(crate) struct DecidedRequest {
     pub(crate) response: ResponsePlan,
     pub(crate) reply: Option<Reply>,
     buffers_body: bool,
@@ -44,19 +44,22 @@ pub(crate) struct Admitted {
 /// Runs the engine until it has a decision or needs a wait. `result` is that of the previous wait.
 pub(crate) fn step(
     lua: &Lua,
-    worker: &Worker,
+    worker: &WorkerThread,
     interface: &Interface,
     (txn, is_resumed, result): (Txn, bool, Value),
 ) -> Result<Wait> {
     let is_known = is_resumed || !txn.take("txn.waits")?.is_empty();
-    let mut session =
-        if is_known { Session::from_transaction(&txn)? } else { (interface.start)(worker, &txn)?.attach(lua, &txn)? };
-    if is_resumed && session.admitted.is_none() {
+    let mut session = if is_known {
+        EngineSession::from_transaction(&txn)?
+    } else {
+        (interface.start)(worker, &txn)?.attach(lua, &txn)?
+    };
+    if is_resumed && session.decided.is_none() {
         txn.unset("txn.decision")?;
         txn.unset("txn.hop_state")?;
     }
     let wait = advance(lua, worker, interface, &txn, &mut session, &result)?;
-    if session.admitted.is_some() {
+    if session.decided.is_some() {
         return Ok(wait);
     }
     match wait {
@@ -73,21 +76,21 @@ pub(crate) fn step(
 
 fn advance(
     lua: &Lua,
-    worker: &Worker,
+    worker: &WorkerThread,
     interface: &Interface,
     txn: &Txn,
-    session: &mut Session,
+    session: &mut EngineSession,
     result: &Value,
 ) -> Result<Wait> {
     if let Some(sleep) = session.remaining_sleep(worker) {
         return Ok(sleep);
     }
-    if session.admitted.is_none() {
-        if read_answer(worker, txn, session, result)?.is_some_and(Answer::is_outage) {
+    if session.decided.is_none() {
+        if read_service_result(worker, txn, session, result)?.is_some_and(ServiceResult::is_outage) {
             // HAProxy also skips a service if the client has left. Only the attempt to wait shows that.
             return Ok(Wait::Sleep(TICK));
         }
-        let mut host = Host::new(lua, worker, Some(txn), session);
+        let mut host = EngineHost::new(lua, worker, Some(txn), session);
         let Some(decision) = (interface.run)(&mut host, txn)? else { return Ok(host.wait) };
         decision.error.inspect(|error| worker.warn(error));
         if decision.is_silent {
@@ -97,9 +100,9 @@ fn advance(
             return Ok(Wait::Close);
         }
         // The rest of the session is freed now, because Lua's collector does not know its size.
-        *session = Session { admitted: Some(Admitted::new(decision)), ..Session::new([]) };
+        *session = EngineSession { decided: Some(DecidedRequest::new(decision)), ..EngineSession::new([]) };
     }
-    session.admitted.as_mut().map_or(Ok(Wait::None), |admitted| admitted.take_body(lua, worker, txn))
+    session.decided.as_mut().map_or(Ok(Wait::None), |decided| decided.take_body(lua, worker, txn))
 }
 
 /// Sets the variables from which the rules apply a decision.
@@ -112,7 +115,7 @@ pub(crate) fn publish(txn: &Txn, decision: &Decision, variables: &[Variable], te
     txn.set_text("txn.decision", text)
 }
 
-impl Admitted {
+impl DecidedRequest {
     fn new(decision: Decision) -> Self {
         let (reply, buffers_body, mirrors) = match decision.action {
             Action::Forward(forward) => (None, forward.buffers_body, forward.mirrors),
@@ -123,7 +126,7 @@ impl Admitted {
     }
 
     /// Waits for the body if it is needed, and then sends one copy of the request after the other.
-    fn take_body(&mut self, lua: &Lua, worker: &Worker, txn: &Txn) -> Result<Wait> {
+    fn take_body(&mut self, lua: &Lua, worker: &WorkerThread, txn: &Txn) -> Result<Wait> {
         let is_mirrored = |mirror: &Mirror| (1..=worker.settings.max_header_bytes as u64).contains(&mirror.body_bytes);
         if (self.buffers_body || self.mirrors.iter().any(is_mirrored))
             && let Some(wait) = self.await_body(worker, txn)?
@@ -149,7 +152,7 @@ impl Admitted {
 
     /// Polls until the request is complete or nearly fills its buffer. The rule `wait-for-body` would respond with 408
     /// after its timeout, but only that rule answers `Expect: 100-continue`.
-    fn await_body(&mut self, worker: &Worker, txn: &Txn) -> Result<Option<Wait>> {
+    fn await_body(&mut self, worker: &WorkerThread, txn: &Txn) -> Result<Option<Wait>> {
         let size: usize = txn.sample("internal_htx_size", ())?.unwrap_or(0);
         let reserve =
             size.saturating_sub(worker.settings.max_header_bytes).clamp(NEARLY_FULL_BYTES.0, NEARLY_FULL_BYTES.1);

@@ -25,17 +25,17 @@ pub(crate) struct Budgets {
 /// Measures work without the time for which the kernel has paused the thread. It needs at most one system call per tick.
 #[derive(Default)]
 pub(crate) struct CpuClock {
-    reading: Cell<Option<(Instant, Duration)>>,
+    last_sample: Cell<Option<(Instant, Duration)>>,
 }
 
 /// The work of one request.
-pub(crate) struct Meter {
+pub(crate) struct WorkMeter {
     measured_until: Instant,
     /// The work of this run of the engine, and the part of it that is not charged yet.
     total: Duration,
     uncharged: Duration,
     /// The part of it that the next run will not repeat.
-    spared: Duration,
+    cached: Duration,
     slice: Duration,
     pub(crate) is_slow: bool,
     pub(crate) deadline: Option<Instant>,
@@ -89,35 +89,35 @@ impl CpuClock {
 
     fn work_between(&self, start: Instant, now: Instant) -> Duration {
         let elapsed = now - start;
-        let previous = self.reading.get();
+        let previous = self.last_sample.get();
         if previous.is_some_and(|(at, _)| now - at < TICK) {
             return elapsed;
         }
         let used = Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
-        self.reading.set(Some((now, used)));
+        self.last_sample.set(Some((now, used)));
         previous.map_or(elapsed, |(_, before)| elapsed.min(used.saturating_sub(before)))
     }
 }
 
-// === impl Meter ===
+// === impl WorkMeter ===
 
-impl Meter {
+impl WorkMeter {
     pub(crate) fn new() -> Self {
-        let (total, uncharged, spared, is_slow, deadline) = Default::default();
-        Self { measured_until: Instant::now(), total, uncharged, spared, slice: FIRST_SLICE, is_slow, deadline }
+        let (total, uncharged, cached, is_slow, deadline) = Default::default();
+        Self { measured_until: Instant::now(), total, uncharged, cached, slice: FIRST_SLICE, is_slow, deadline }
     }
 
     /// Starts a run, whose slice has room for the work that it must repeat. Returns the time.
     pub(crate) fn start_run(&mut self, clock: &CpuClock) -> Instant {
-        self.slice = self.slice.max(self.total.saturating_sub(self.spared) * 2).min(MAX_SLICE);
+        self.slice = self.slice.max(self.total.saturating_sub(self.cached) * 2).min(MAX_SLICE);
         self.measured_until = clock.start();
         self.total = Duration::ZERO;
-        self.spared = Duration::ZERO;
+        self.cached = Duration::ZERO;
         self.measured_until
     }
 
-    pub(crate) fn spare(&mut self, work: Duration) {
-        self.spared += work;
+    pub(crate) fn mark_cached(&mut self, work: Duration) {
+        self.cached += work;
     }
 
     /// Records the work since the previous call, and returns it. A tenant is charged for each full slice.

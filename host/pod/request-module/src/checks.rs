@@ -64,9 +64,12 @@ pub(crate) fn read_review(txn: &Txn) -> Result<Option<Review>> {
         _ => return Ok(None),
     };
     let block = txn.take("txn.checks.edits")?;
-    let of_check =
+    let parse_check_edits =
         |[id, removed, added]: &[&[u8]; 3]| Ok((String::from_utf8_lossy(id).into_owned(), edits(removed, added)?));
-    Ok(Some(Review { replacement, edits: texts(&block)?.as_chunks().0.iter().map(of_check).collect::<Result<_>>()? }))
+    Ok(Some(Review {
+        replacement,
+        edits: texts(&block)?.as_chunks().0.iter().map(parse_check_edits).collect::<Result<_>>()?,
+    }))
 }
 
 fn read_response(txn: &Txn) -> Result<(u16, Vec<Field>, Vec<u8>)> {

@@ -5,19 +5,20 @@ use mlua::{Lua, Result};
 use request_engine::{Interrupt, TargetText};
 
 use crate::{
-    Txn, Worker,
-    host::Host,
-    session::{Session, Wait},
+    Txn, WorkerThread,
+    host::EngineHost,
+    session::{EngineSession, Wait},
 };
 
 /// Sets the variables of the route for the name in `txn.host`. Without `txn.backend`, the rules close the connection.
-pub(crate) fn step(lua: &Lua, worker: &Worker, (txn, is_resumed): (Txn, bool)) -> Result<Wait> {
-    let mut session = if is_resumed { Session::from_transaction(&txn)? } else { Session::new([]).attach(lua, &txn)? };
+pub(crate) fn step(lua: &Lua, worker: &WorkerThread, (txn, is_resumed): (Txn, bool)) -> Result<Wait> {
+    let mut session =
+        if is_resumed { EngineSession::from_transaction(&txn)? } else { EngineSession::new([]).attach(lua, &txn)? };
     if let Some(sleep) = session.remaining_sleep(worker) {
         return Ok(sleep);
     }
     let socket = txn.fetch("so_name", ())?;
-    let mut host = Host::new(lua, worker, Some(&txn), &mut session);
+    let mut host = EngineHost::new(lua, worker, Some(&txn), &mut session);
     host.random = Rng::with_seed(worker.random.next());
     let found =
         match worker.engine.route_connection(&mut host, &String::from_utf8_lossy(&socket), &txn.text("txn.host")?) {

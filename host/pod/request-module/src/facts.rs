@@ -6,14 +6,14 @@ use request_engine::{BodyState, Connection, FoundRoute, IncomingRequest, Protoco
 
 use crate::{
     Txn,
-    lines::{Lines, complete, counted},
+    lines::{FactLines, complete, counted},
 };
 
 /// The number of lines before the first that may be long.
 const SHORT_FACTS: usize = 18;
 
 /// One call of the engine by the rules.
-pub(crate) struct Call<'a> {
+pub(crate) struct EngineCall<'a> {
     pub(crate) stages: RangeInclusive<Stage>,
     /// Whether the rules can pass a large body to the agent.
     pub(crate) has_uploads: bool,
@@ -25,8 +25,8 @@ pub(crate) struct Call<'a> {
 }
 
 /// Returns `None` if HAProxy has cut the text, at the end of its buffer or at a zero byte.
-pub(crate) fn read(text: &[u8]) -> Option<Call<'_>> {
-    let mut lines = Lines(text);
+pub(crate) fn read(text: &[u8]) -> Option<EngineCall<'_>> {
+    let mut lines = FactLines(text);
     let mut words = lines.next()?.split(|byte| *byte == b' ');
     let stages = Stage::from_name(words.next()?)?..=Stage::from_name(words.next()?)?;
     let has_ingresses = words.clone().any(|word| word == b"ingresses");
@@ -80,7 +80,7 @@ pub(crate) fn read(text: &[u8]) -> Option<Call<'_>> {
         variables,
         found: FoundRoute::default(),
     };
-    Some(Call { stages, has_uploads, source, target, request })
+    Some(EngineCall { stages, has_uploads, source, target, request })
 }
 
 /// Returns the whole text for [`read`].

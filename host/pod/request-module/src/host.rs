@@ -22,11 +22,11 @@ use route_model::text;
 use sha2::{Digest as _, Sha256};
 
 use crate::{
-    Txn, Worker,
+    Txn, WorkerThread,
     blocks::field_block,
     budget::TICK,
     checks,
-    session::{Answer, Awaited, Blocker, Session, Wait},
+    session::{AwaitedService, EngineSession, ServiceResult, SleepReason, Wait},
     subrequest, upload,
 };
 
@@ -46,12 +46,12 @@ static RATES: LazyLock<(Instant, Mutex<RateLimiter>)> = LazyLock::new(|| (Instan
 
 pub(crate) struct CompiledPattern(Regex, RefCell<CaptureLocations>);
 
-pub(crate) struct Host<'a> {
+pub(crate) struct EngineHost<'a> {
     pub(crate) lua: &'a Lua,
-    pub(crate) worker: &'a Worker,
+    pub(crate) worker: &'a WorkerThread,
     /// A converter has none, so every service is pending for it.
     txn: Option<&'a Txn>,
-    pub(crate) session: &'a mut Session,
+    pub(crate) session: &'a mut EngineSession,
     pub(crate) random: Rng,
     /// The number of the session's answers that this run has used.
     used: usize,
@@ -61,38 +61,45 @@ pub(crate) struct Host<'a> {
 }
 
 /// Reads the result of a wait into the session, and returns it.
-pub(crate) fn read_answer<'a>(
-    worker: &Worker,
+pub(crate) fn read_service_result<'a>(
+    worker: &WorkerThread,
     txn: &Txn,
-    session: &'a mut Session,
+    session: &'a mut EngineSession,
     result: &Value,
-) -> mlua::Result<Option<&'a Answer>> {
-    let answer = match session.awaited.take() {
+) -> mlua::Result<Option<&'a ServiceResult>> {
+    let service_result = match session.awaited.take() {
         None => return Ok(None),
-        Some(Awaited::Connections) => Answer::Connections(txn.get("txn.connection_count")?.unwrap_or(u64::MAX)),
-        Some(Awaited::Checks) => Answer::Checks(checks::read_result(txn)?.map(Rc::new)),
-        Some(Awaited::Review) => {
+        Some(AwaitedService::Connections) => {
+            ServiceResult::Connections(txn.get("txn.connection_count")?.unwrap_or(u64::MAX))
+        }
+        Some(AwaitedService::Checks) => ServiceResult::Checks(checks::read_result(txn)?.map(Rc::new)),
+        Some(AwaitedService::Review) => {
             txn.unset("txn.response_checks")?;
-            Answer::Review(checks::read_review(txn)?.map(Rc::new))
+            ServiceResult::Review(checks::read_review(txn)?.map(Rc::new))
         }
         // The rules remove each application that admits the request from the list, or replace it with a status.
-        Some(Awaited::Firewall) => Answer::Firewall(match &txn.take("txn.firewalls")?[..] {
+        Some(AwaitedService::Firewall) => ServiceResult::Firewall(match &txn.take("txn.firewalls")?[..] {
             b"," => FirewallVerdict::Admitted,
             other => FirewallVerdict::Denied(other.to_str_lossy().parse().unwrap_or(500)),
         }),
-        Some(Awaited::Password(key)) => Answer::Password(worker.passwords.finish(key, result)),
-        Some(Awaited::Response(name)) => {
-            Answer::Response(subrequest::read_response(worker, name, result)?.map(Rc::new))
+        Some(AwaitedService::Password(key)) => ServiceResult::Password(worker.passwords.finish(key, result)),
+        Some(AwaitedService::Response(name)) => {
+            ServiceResult::Response(subrequest::read_response(worker, name, result)?.map(Rc::new))
         }
     };
-    session.answers.push(answer);
+    session.service_results.push(service_result);
     // The time of this wait does not count towards that for a turn.
     session.meter.deadline = None;
-    Ok(session.answers.last())
+    Ok(session.service_results.last())
 }
 
-impl<'a> Host<'a> {
-    pub(crate) fn new(lua: &'a Lua, worker: &'a Worker, txn: Option<&'a Txn>, session: &'a mut Session) -> Self {
+impl<'a> EngineHost<'a> {
+    pub(crate) fn new(
+        lua: &'a Lua,
+        worker: &'a WorkerThread,
+        txn: Option<&'a Txn>,
+        session: &'a mut EngineSession,
+    ) -> Self {
         worker.age_caches(session.meter.start_run(&worker.clock));
         Self { lua, worker, txn, session, random: Rng::with_seed(0), used: 0, has_had_turn: false, wait: Wait::None }
     }
@@ -108,16 +115,19 @@ impl<'a> Host<'a> {
     }
 
     /// Returns the next answer. If an earlier run has not got it, `obtain` returns it or starts a wait.
-    fn answer(&mut self, obtain: impl FnOnce(&mut Self) -> Result<Answer, Interrupt>) -> Result<Answer, Interrupt> {
-        if self.used == self.session.answers.len() {
-            let answer = obtain(self)?;
-            self.session.answers.push(answer);
+    fn service_result(
+        &mut self,
+        obtain: impl FnOnce(&mut Self) -> Result<ServiceResult, Interrupt>,
+    ) -> Result<ServiceResult, Interrupt> {
+        if self.used == self.session.service_results.len() {
+            let service_result = obtain(self)?;
+            self.session.service_results.push(service_result);
         }
         self.used += 1;
-        Ok(self.session.answers[self.used - 1].clone())
+        Ok(self.session.service_results[self.used - 1].clone())
     }
 
-    pub(crate) fn pause(&mut self, wait: Wait, awaited: Option<Awaited>) -> Interrupt {
+    pub(crate) fn pause(&mut self, wait: Wait, awaited: Option<AwaitedService>) -> Interrupt {
         self.wait = wait;
         self.session.awaited = awaited;
         Interrupt::Pending
@@ -126,7 +136,7 @@ impl<'a> Host<'a> {
     /// Ends the action, so that the rules for a step run. `prepare` returns its name.
     fn wait_for_rules<T>(
         &mut self,
-        awaited: Awaited,
+        awaited: AwaitedService,
         prepare: impl FnOnce(&Txn) -> mlua::Result<&'static str>,
     ) -> Result<T, Interrupt> {
         self.call(|txn| txn.set("txn.waits", prepare(txn)?))?;
@@ -138,16 +148,16 @@ impl<'a> Host<'a> {
             return Err(EngineError::OverBudget.into());
         }
         // The rules of a response cannot wait.
-        if self.session.admitted.is_some() || !self.session.meter.needs_turn(self.has_had_turn, is_costly) {
+        if self.session.decided.is_some() || !self.session.meter.needs_turn(self.has_had_turn, is_costly) {
             return Ok(());
         }
         self.has_had_turn = true;
         let delay = self.worker.budgets.delay(tenant, &mut self.session.meter.deadline)?;
-        delay.map_or(Ok(()), |delay| Err(self.sleep(delay, Blocker::PatternTurn(tenant.to_owned()))))
+        delay.map_or(Ok(()), |delay| Err(self.sleep(delay, SleepReason::PatternTurn(tenant.to_owned()))))
     }
 
-    pub(crate) fn sleep(&mut self, time: Duration, blocker: Blocker) -> Interrupt {
-        self.session.blocker = Some(blocker);
+    pub(crate) fn sleep(&mut self, time: Duration, sleep_reason: SleepReason) -> Interrupt {
+        self.session.sleep_reason = Some(sleep_reason);
         self.pause(Wait::Sleep(time), None)
     }
 
@@ -159,7 +169,7 @@ impl<'a> Host<'a> {
 /// The engine has used its services in another order than in an earlier run.
 const OUT_OF_ORDER: Interrupt = Interrupt::Failed(EngineError::Proxy);
 
-impl Environment for Host<'_> {
+impl Environment for EngineHost<'_> {
     fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
         if let Some((.., value)) = self.session.lookups.iter().find(|(name, own, _)| *name == map && own == key) {
             return Ok(value.clone());
@@ -208,7 +218,7 @@ impl Environment for Host<'_> {
         let result = result?;
         if work > SLOW_SEARCH {
             self.session.searches.insert(key(), result.clone());
-            self.session.meter.spare(work);
+            self.session.meter.mark_cached(work);
         }
         Ok(result)
     }
@@ -252,13 +262,13 @@ impl Environment for Host<'_> {
     }
 
     fn has_trailers(&mut self) -> Result<bool, Interrupt> {
-        let Answer::Trailers(has_any) = self.answer(|host| {
+        let ServiceResult::Trailers(has_any) = self.service_result(|host| {
             let may_follow = host.call(|txn| Ok(!txn.is_complete()? && txn.fetch("fc_http_major", ())? != b"1"))?;
             if may_follow && host.session.trailer_pauses < MAX_TRAILER_PAUSES {
                 host.session.trailer_pauses += 1;
                 return Err(host.pause(Wait::Sleep(TICK), None));
             }
-            host.call(read_has_trailers).map(Answer::Trailers)
+            host.call(read_has_trailers).map(ServiceResult::Trailers)
         })?
         else {
             return Err(OUT_OF_ORDER);
@@ -269,36 +279,39 @@ impl Environment for Host<'_> {
     fn count_connection(&mut self, key: &str) -> Result<u64, Interrupt> {
         let prepare =
             |txn: &Txn| txn.set_text("txn.connection_key", &Sha256::digest(key)[..20]).map(|()| "connections");
-        let answer = self.answer(|host| host.wait_for_rules(Awaited::Connections, prepare))?;
-        if let Answer::Connections(count) = answer { Ok(count) } else { Err(OUT_OF_ORDER) }
+        let service_result = self.service_result(|host| host.wait_for_rules(AwaitedService::Connections, prepare))?;
+        if let ServiceResult::Connections(count) = service_result { Ok(count) } else { Err(OUT_OF_ORDER) }
     }
 
     fn admit(&mut self, limit: RateLimit<'_>) -> Result<bool, Interrupt> {
-        let answer = self.answer(|host| {
+        let service_result = self.service_result(|host| {
             // The action after a converter would count the request again.
             host.txn.ok_or(Interrupt::Pending)?;
             let mut limiter = RATES.1.lock();
-            Ok(Answer::Rate(limiter.admit(limit, RATES.0.elapsed().as_micros().try_into().unwrap_or(u64::MAX))))
+            Ok(ServiceResult::Rate(limiter.admit(limit, RATES.0.elapsed().as_micros().try_into().unwrap_or(u64::MAX))))
         })?;
-        if let Answer::Rate(is_admitted) = answer { Ok(is_admitted) } else { Err(OUT_OF_ORDER) }
+        if let ServiceResult::Rate(is_admitted) = service_result { Ok(is_admitted) } else { Err(OUT_OF_ORDER) }
     }
 
     fn verify_password(&mut self, attempt: PasswordAttempt<'_>) -> Result<PasswordVerdict, Interrupt> {
-        let answer = self.answer(|host| host.worker.passwords.verify(host, attempt).map(Answer::Password))?;
-        if let Answer::Password(verdict) = answer { Ok(verdict) } else { Err(OUT_OF_ORDER) }
+        let service_result =
+            self.service_result(|host| host.worker.passwords.verify(host, attempt).map(ServiceResult::Password))?;
+        if let ServiceResult::Password(verdict) = service_result { Ok(verdict) } else { Err(OUT_OF_ORDER) }
     }
 
     fn fetch(&mut self, request: &Subrequest) -> Result<Option<Rc<Subresponse>>, Interrupt> {
-        let answer = self.answer(|host| {
+        let service_result = self.service_result(|host| {
             let (wait, awaited) = host.call(|txn| subrequest::fetch(host.lua, host.worker, txn, request))?;
             Err(host.pause(wait, Some(awaited)))
         })?;
-        if let Answer::Response(response) = answer { Ok(response) } else { Err(OUT_OF_ORDER) }
+        if let ServiceResult::Response(response) = service_result { Ok(response) } else { Err(OUT_OF_ORDER) }
     }
 
     fn run_checks(&mut self, call: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
-        let answer = self.answer(|host| host.wait_for_rules(Awaited::Checks, |txn| checks::prepare_call(txn, call)))?;
-        if let Answer::Checks(result) = answer { Ok(result) } else { Err(OUT_OF_ORDER) }
+        let service_result = self.service_result(|host| {
+            host.wait_for_rules(AwaitedService::Checks, |txn| checks::prepare_call(txn, call))
+        })?;
+        if let ServiceResult::Checks(result) = service_result { Ok(result) } else { Err(OUT_OF_ORDER) }
     }
 
     fn may_upload(&mut self) -> Result<bool, Interrupt> {
@@ -312,8 +325,8 @@ impl Environment for Host<'_> {
             txn.set_text("txn.check_headers", &field_block(headers))?;
             txn.set("txn.check_status", reply.status).map(|()| "review")
         };
-        let answer = self.answer(|host| host.wait_for_rules(Awaited::Review, prepare))?;
-        if let Answer::Review(result) = answer { Ok(result) } else { Err(OUT_OF_ORDER) }
+        let service_result = self.service_result(|host| host.wait_for_rules(AwaitedService::Review, prepare))?;
+        if let ServiceResult::Review(result) = service_result { Ok(result) } else { Err(OUT_OF_ORDER) }
     }
 
     fn inspect(&mut self, names: &[&str], target: &[u8], headers: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {
@@ -323,8 +336,8 @@ impl Environment for Host<'_> {
             txn.set_text("txn.firewall_target", target)?;
             txn.set("txn.firewalls", format!(",{},", names.join(","))).map(|()| "firewall")
         };
-        let answer = self.answer(|host| host.wait_for_rules(Awaited::Firewall, prepare))?;
-        if let Answer::Firewall(verdict) = answer { Ok(verdict) } else { Err(OUT_OF_ORDER) }
+        let service_result = self.service_result(|host| host.wait_for_rules(AwaitedService::Firewall, prepare))?;
+        if let ServiceResult::Firewall(verdict) = service_result { Ok(verdict) } else { Err(OUT_OF_ORDER) }
     }
 }
 

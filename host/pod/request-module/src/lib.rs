@@ -40,7 +40,7 @@ use crate::{
     budget::{Budgets, CpuClock},
     host::CompiledPattern,
     maps::Maps,
-    passwords::Passwords,
+    passwords::PasswordVerifier,
     random::RandomSource,
     txn::Txn,
 };
@@ -50,7 +50,7 @@ const PATTERN_CACHE_BYTES: usize = 16 << 20;
 const ADDRESS_CACHE_BYTES: usize = 1 << 20;
 
 /// The state of one of HAProxy's threads.
-struct Worker {
+struct WorkerThread {
     engine: Engine,
     settings: ModuleSettings,
     /// The value of `tune.http.maxhdr`.
@@ -61,7 +61,7 @@ struct Worker {
     patterns: Cache<CompiledPattern>,
     budgets: Budgets,
     clock: CpuClock,
-    passwords: Passwords,
+    passwords: PasswordVerifier,
     /// The address that HAProxy has resolved for a name, and the time until which it is used.
     addresses: Cache<RefCell<Option<(String, Instant)>>>,
     caches_aged_at: Cell<Instant>,
@@ -116,9 +116,9 @@ fn start_worker(
     settings: &str,
     max_headers: usize,
     missing_maps: &[MapName],
-) -> mlua::Result<(Rc<Worker>, Table)> {
+) -> mlua::Result<(Rc<WorkerThread>, Table)> {
     let settings = serde_json::from_str(settings).into_lua_err()?;
-    let worker = Rc::new(Worker::new(lua, settings, max_headers, missing_maps)?);
+    let worker = Rc::new(WorkerThread::new(lua, settings, max_headers, missing_maps)?);
     let mut sockets = backend_sockets::Scan::default();
     let functions = lua.create_table_from([
         ("scan_sockets", lua.create_function_mut(move |_, timeout_ms| Ok(sockets.step(timeout_ms)))?),
@@ -132,14 +132,14 @@ fn start_worker(
 
 fn bind<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(
     lua: &Lua,
-    worker: &Rc<Worker>,
-    function: fn(&Lua, &Worker, A) -> mlua::Result<R>,
+    worker: &Rc<WorkerThread>,
+    function: fn(&Lua, &WorkerThread, A) -> mlua::Result<R>,
 ) -> mlua::Result<Function> {
     let worker = Rc::clone(worker);
     lua.create_function(move |lua, arguments| function(lua, &worker, arguments))
 }
 
-impl Worker {
+impl WorkerThread {
     fn new(lua: &Lua, settings: ModuleSettings, max_headers: usize, missing_maps: &[MapName]) -> mlua::Result<Self> {
         let exists = |name: &MapName| {
             !missing_maps.contains(name) && (*name != MapName::Credentials || settings.has_credentials)
@@ -162,7 +162,7 @@ impl Worker {
             patterns: Cache::new(PATTERN_CACHE_BYTES),
             budgets: Budgets::for_patterns(),
             clock: CpuClock::default(),
-            passwords: Passwords::new(),
+            passwords: PasswordVerifier::new(),
             addresses: Cache::new(ADDRESS_CACHE_BYTES),
             caches_aged_at: Cell::new(Instant::now()),
         })

@@ -7,7 +7,7 @@ use request_engine::Headers;
 
 use crate::Txn;
 
-pub(crate) struct Lines<'a>(pub(crate) &'a [u8]);
+pub(crate) struct FactLines<'a>(pub(crate) &'a [u8]);
 
 /// Returns the first `short_count` lines of a text that HAProxy has cut, followed by the `long` facts and the headers.
 pub(crate) fn complete(txn: &Txn, cut: &[u8], short_count: usize, long: &[Vec<u8>]) -> mlua::Result<Vec<u8>> {
@@ -20,12 +20,12 @@ pub(crate) fn incomplete() -> mlua::Error {
     mlua::Error::runtime("the facts of a request are incomplete")
 }
 
-/// Returns the line for [`Lines::counted`].
+/// Returns the line for [`FactLines::counted`].
 pub(crate) fn counted(text: Vec<u8>) -> Vec<u8> {
     [format!("{}:", text.len()).as_bytes(), &text].concat()
 }
 
-impl<'a> Lines<'a> {
+impl<'a> FactLines<'a> {
     pub(crate) fn next(&mut self) -> Option<&'a [u8]> {
         // Most lines are too short for a vector search to pay off.
         let end = self.0.iter().position(|byte| *byte == b'\n')?;

@@ -29,7 +29,7 @@ pub(crate) fn start(lua: &Lua, (settings, max_headers): (String, Option<usize>))
     let (worker, functions) = start_worker(lua, &settings, max_headers.unwrap_or(DEFAULT_MAX_HEADERS), &LATER_MAPS)?;
     functions.set("inspect", bind(lua, &worker, inspect::inspect)?)?;
     functions.set("routing_path", bind(lua, &worker, |lua, worker, key| Ok(route::routing_path(lua, worker, key)))?)?;
-    functions.set("find_holder", bind(lua, &worker, route::find_holder)?)?;
+    functions.set("find_holder", bind(lua, &worker, route::find_wildcard_owner)?)?;
     functions.set("try_route", bind(lua, &worker, |lua, worker, facts| Ok(route::convert(lua, worker, facts)))?)?;
     functions.set("find_route", bind(lua, &worker, route::step)?)?;
     functions.set("try_decision", bind(lua, &worker, |lua, worker, facts| Ok(decide::convert(lua, worker, facts)))?)?;

@@ -18,8 +18,8 @@ use sha2::{Digest as _, Sha256};
 use crate::{
     Txn,
     budget::Budgets,
-    host::Host,
-    session::{Awaited, Blocker, Wait},
+    host::EngineHost,
+    session::{AwaitedService, SleepReason, Wait},
     txn::Message,
 };
 
@@ -33,7 +33,7 @@ const MAX_SHA_BLOCKS: usize = 1_000_000;
 /// The digest of a hash and a password.
 pub(crate) type AttemptKey = [u8; 32];
 
-pub(crate) struct Passwords {
+pub(crate) struct PasswordVerifier {
     attempts: RefCell<HashMap<AttemptKey, AttemptState>>,
     pub(crate) budgets: Budgets,
     has_agent: bool,
@@ -45,7 +45,7 @@ enum AttemptState {
     AtAgentUntil(Instant),
 }
 
-impl Passwords {
+impl PasswordVerifier {
     pub(crate) fn new() -> Self {
         let has_agent = std::env::var_os("HAPTIC_PASSWORD_SOCKET").is_some();
         Self { attempts: RefCell::default(), budgets: Budgets::for_passwords(), has_agent }
@@ -53,7 +53,7 @@ impl Passwords {
 
     pub(crate) fn verify(
         &self,
-        host: &mut Host<'_>,
+        host: &mut EngineHost<'_>,
         attempt: PasswordAttempt<'_>,
     ) -> Result<PasswordVerdict, Interrupt> {
         let PasswordAttempt { tenant, hash, password } = attempt;
@@ -63,7 +63,7 @@ impl Passwords {
             return Ok(*verdict);
         }
         if let Some(delay) = self.poll_delay(&key) {
-            return Err(host.sleep(delay, Blocker::SamePassword(key)));
+            return Err(host.sleep(delay, SleepReason::SamePassword(key)));
         }
         if let StoredHash::Slow { hash: Some(hash), .. } = hash
             && self.has_agent
@@ -71,11 +71,11 @@ impl Passwords {
             host.call(|_| Ok(()))?;
             self.remember(key, AttemptState::AtAgentUntil(Instant::now() + SHARED_WAIT));
             let line = format!("{tenant} {} {}\n", hex(hash.as_bytes()), hex(password));
-            return Err(host.pause(Wait::Verify(line), Some(Awaited::Password(key))));
+            return Err(host.pause(Wait::Verify(line), Some(AwaitedService::Password(key))));
         }
         match self.budgets.delay(tenant, &mut host.session.password_deadline) {
             Ok(None) => {}
-            Ok(Some(delay)) => return Err(host.sleep(delay, Blocker::PasswordTurn(tenant.to_owned()))),
+            Ok(Some(delay)) => return Err(host.sleep(delay, SleepReason::PasswordTurn(tenant.to_owned()))),
             Err(_) => return Ok(PasswordVerdict::Busy),
         }
         let mut start = host.worker.clock.start();

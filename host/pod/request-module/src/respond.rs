@@ -4,10 +4,10 @@ use mlua::{Lua, Result, Value};
 use request_engine::{Headers, Interrupt, Reply, ResponsePlan};
 
 use crate::{
-    Txn, Worker, checks, effects,
-    host::Host,
+    Txn, WorkerThread, checks, effects,
+    host::EngineHost,
     result,
-    session::{Awaited, Session, Wait},
+    session::{AwaitedService, EngineSession, Wait},
     subrequest,
     txn::Message,
 };
@@ -21,11 +21,11 @@ fn response_status(txn: &Txn) -> Result<u16> {
 }
 
 /// Applies the result of the plugins' response phases. The rules fail the response unless this removes their list.
-pub(crate) fn review_response(_: &Lua, _: &Worker, txn: Txn) -> Result<()> {
-    let mut session = Session::from_transaction(&txn)?;
-    let admitted = session.admitted.as_mut().ok_or_else(undecided)?;
-    admitted.reply = admitted.response.apply_review(checks::read_review(&txn)?.as_ref());
-    match &admitted.reply {
+pub(crate) fn review_response(_: &Lua, _: &WorkerThread, txn: Txn) -> Result<()> {
+    let mut session = EngineSession::from_transaction(&txn)?;
+    let decided = session.decided.as_mut().ok_or_else(undecided)?;
+    decided.reply = decided.response.apply_review(checks::read_review(&txn)?.as_ref());
+    match &decided.reply {
         Some(reply) => replace_response(&txn, reply).and_then(|()| txn.set("txn.replaces_errors", 1))?,
         None => replace_decision(&txn, "forward")?,
     }
@@ -47,36 +47,36 @@ fn replace_decision(txn: &Txn, outcome: &str) -> Result<()> {
 }
 
 /// Fetches the page for an error of the backend, and turns the decision into a reply with it.
-pub(crate) fn replace_error(lua: &Lua, worker: &Worker, (txn, _, result): (Txn, bool, Value)) -> Result<Wait> {
-    let mut session = Session::from_transaction(&txn)?;
+pub(crate) fn replace_error(lua: &Lua, worker: &WorkerThread, (txn, _, result): (Txn, bool, Value)) -> Result<Wait> {
+    let mut session = EngineSession::from_transaction(&txn)?;
     let awaited = session.awaited.take();
-    let admitted = session.admitted.as_mut().ok_or_else(undecided)?;
-    if let Some(Awaited::Response(name)) = awaited {
-        admitted.reply = subrequest::read_response(worker, name, &result)?.and_then(ResponsePlan::error_page);
-        return admitted.reply.iter().try_for_each(|reply| replace_response(&txn, reply)).map(|()| Wait::None);
+    let decided = session.decided.as_mut().ok_or_else(undecided)?;
+    if let Some(AwaitedService::Response(name)) = awaited {
+        decided.reply = subrequest::read_response(worker, name, &result)?.and_then(ResponsePlan::error_page);
+        return decided.reply.iter().try_for_each(|reply| replace_response(&txn, reply)).map(|()| Wait::None);
     }
     // A plugin has replaced the response.
-    if admitted.reply.is_some() {
+    if decided.reply.is_some() {
         return Ok(Wait::None);
     }
-    let Some(request) = admitted.response.error_page_request(response_status(&txn)?) else { return Ok(Wait::None) };
+    let Some(request) = decided.response.error_page_request(response_status(&txn)?) else { return Ok(Wait::None) };
     let (wait, awaited) = subrequest::fetch(lua, worker, &txn, &request)?;
     session.awaited = Some(awaited);
     Ok(wait)
 }
 
 /// Edits the response's headers. The rules fail the response unless this removes `txn.edits_response`.
-pub(crate) fn edit_response(lua: &Lua, worker: &Worker, txn: Txn) -> Result<()> {
-    let mut session = Session::from_transaction(&txn)?;
-    let admitted = session.admitted.as_mut().ok_or_else(undecided)?;
-    let plan = std::mem::take(&mut admitted.response);
-    let reply = admitted.reply.take();
+pub(crate) fn edit_response(lua: &Lua, worker: &WorkerThread, txn: Txn) -> Result<()> {
+    let mut session = EngineSession::from_transaction(&txn)?;
+    let decided = session.decided.as_mut().ok_or_else(undecided)?;
+    let plan = std::mem::take(&mut decided.response);
+    let reply = decided.reply.take();
     let edits = match reply.map(|reply| plan.edits_of_reply(&reply)).or_else(|| plan.fixed_edits()) {
         Some(edits) => edits,
         None => {
             let status = response_status(&txn)?;
             let headers = txn.fetch("res_hdrs", ())?;
-            let mut host = Host::new(lua, worker, Some(&txn), &mut session);
+            let mut host = EngineHost::new(lua, worker, Some(&txn), &mut session);
             plan.edits_of_response(&mut host, status, Headers::parse(&headers)).map_err(
                 |interrupt| match interrupt {
                     Interrupt::Failed(error) => mlua::Error::runtime(error),

@@ -11,8 +11,8 @@ use request_engine::{Action, Decision, HeaderEdits, RouteNeeds, Stage, Variables
 use crate::{
     ModuleSettings, blocks,
     effects::{self, Variable},
-    facts::Call,
-    session::Session,
+    facts::EngineCall,
+    session::EngineSession,
     txn::SHORT_TEXT_BYTES,
 };
 
@@ -42,7 +42,7 @@ const USUAL_RESULT_BYTES: usize = 2048;
 const USUAL_FIELD_BYTES: usize = 512;
 
 /// The header edits of a decision, divided between the rules and an action.
-pub(crate) struct Edits<'a> {
+pub(crate) struct EncodedEdits<'a> {
     /// The value of `txn.edits`.
     pub(crate) encoded: Vec<u8>,
     /// The edits of the request, if the rules cannot make them.
@@ -53,7 +53,7 @@ pub(crate) struct Edits<'a> {
 
 /// Returns the converter's result: the edits, a line feed and the fields. Returns `None` if the call needs an action.
 pub(crate) fn for_converter(
-    call: &Call<'_>,
+    call: &EngineCall<'_>,
     decision: &Decision,
     needs: RouteNeeds,
     settings: &ModuleSettings,
@@ -62,7 +62,7 @@ pub(crate) fn for_converter(
         return None;
     }
     let request_edits = if let Action::Forward(forward) = &decision.action { Some(&forward.headers) } else { None };
-    let edits = Edits::new(call, decision, request_edits, settings);
+    let edits = EncodedEdits::new(call, decision, request_edits, settings);
     if edits.remaining.is_some() || edits.needs_response_action {
         return None;
     }
@@ -94,7 +94,7 @@ pub(crate) fn read_seed(decision: &[u8]) -> Option<u64> {
 }
 
 /// Returns the fields for a request that waits.
-pub(crate) fn undecided(outcome: &str, session: &Session) -> Vec<u8> {
+pub(crate) fn undecided(outcome: &str, session: &EngineSession) -> Vec<u8> {
     let client = session.routed.as_ref().map_or("", |routed| &routed.variables.client);
     format!("{} {client}", with_filters(outcome)).into()
 }
@@ -106,7 +106,7 @@ pub(crate) fn with_filters(outcome: &str) -> String {
 
 /// Writes the first five fields, which are all that an action needs: the outcome, whether the request takes the timed
 /// hop, whether its filters apply, a new address of the client, and a new path and query.
-pub(crate) fn write_decision(text: &mut Vec<u8>, call: &Call<'_>, decision: &Decision, needs: RouteNeeds) {
+pub(crate) fn write_decision(text: &mut Vec<u8>, call: &EngineCall<'_>, decision: &Decision, needs: RouteNeeds) {
     let request = &call.request;
     let last = *call.stages.end();
     let forward = if let Action::Forward(forward) = &decision.action { Some(forward) } else { None };
@@ -128,7 +128,7 @@ pub(crate) fn write_decision(text: &mut Vec<u8>, call: &Call<'_>, decision: &Dec
 }
 
 /// Writes the variables, and returns their number. A rule scans the text up to its field, so the long ones come last.
-fn write_variables(text: &mut Vec<u8>, call: &Call<'_>, decision: &Decision) -> usize {
+fn write_variables(text: &mut Vec<u8>, call: &EngineCall<'_>, decision: &Decision) -> usize {
     let variables = &call.request.variables;
     let backend = chosen_backend(decision).unwrap_or(&variables.backend);
     let plain = [
@@ -178,7 +178,7 @@ pub(crate) fn named_variables(variables: &Variables) -> impl Iterator<Item = (&'
 }
 
 /// Returns the variables that an action sets for a decision.
-pub(crate) fn action_variables(call: &Call<'_>, decision: &Decision, edits: Edits<'_>) -> Vec<Variable> {
+pub(crate) fn action_variables(call: &EngineCall<'_>, decision: &Decision, edits: EncodedEdits<'_>) -> Vec<Variable> {
     let mut variables = effects::variables(decision, &call.request.target);
     variables.extend(chosen_backend(decision).map(|backend| ("txn.backend", backend.into())));
     variables.extend(edits.needs_response_action.then(|| effects::flag(effects::EDITS_RESPONSE)));
@@ -206,11 +206,11 @@ fn write_escaped_field(text: &mut Vec<u8>, value: &[u8]) {
     }
 }
 
-// === impl Edits ===
+// === impl EncodedEdits ===
 
-impl<'a> Edits<'a> {
+impl<'a> EncodedEdits<'a> {
     pub(crate) fn new(
-        call: &Call<'_>,
+        call: &EngineCall<'_>,
         decision: &Decision,
         request: Option<&'a HeaderEdits>,
         settings: &ModuleSettings,
@@ -256,7 +256,7 @@ fn write_blocks(encoded: &mut Vec<u8>, edits: &HeaderEdits, fields: usize, end: 
 
 /// Writes whether the rules remove the forwarding headers, and the values of [`NAMED_HEADERS`]. Returns false, and writes
 /// nothing, if there are other edits.
-fn write_named_headers(encoded: &mut Vec<u8>, edits: &HeaderEdits, call: &Call<'_>) -> bool {
+fn write_named_headers(encoded: &mut Vec<u8>, edits: &HeaderEdits, call: &EngineCall<'_>) -> bool {
     // That stage removes all such headers, as the rules do.
     let is_removed_by_rules = |name: &Vec<u8>| {
         call.stages.contains(&Stage::Forwarding) && (name.starts_with(b"x-forwarded") || name == b"x-real-ip")

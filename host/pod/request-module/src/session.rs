@@ -11,32 +11,34 @@ use request_engine::{
     passwords::PasswordVerdict,
 };
 
-use crate::{Txn, Worker, action::Admitted, budget::Meter, passwords::AttemptKey, stages::RoutedRequest};
+use crate::{
+    Txn, WorkerThread, action::DecidedRequest, budget::WorkMeter, passwords::AttemptKey, stages::RoutedRequest,
+};
 
-pub(crate) struct Session {
+pub(crate) struct EngineSession {
     pub(crate) facts: Rc<[u8]>,
     /// The start of the request's random numbers.
     pub(crate) seed: u64,
     pub(crate) routed: Option<RoutedRequest>,
     /// The results of the services, in the order in which the engine needs them.
-    pub(crate) answers: Vec<Answer>,
+    pub(crate) service_results: Vec<ServiceResult>,
     /// The credentials that the request has read. Later runs must not see those of a later policy.
     pub(crate) lookups: Vec<(MapName, Vec<u8>, Option<Rc<str>>)>,
     pub(crate) tls: Option<Rc<TlsSession>>,
     /// The results of slow searches, by the digest of the pattern and the subject.
     pub(crate) searches: HashMap<[u8; 32], Option<GroupRanges>>,
-    pub(crate) meter: Meter,
+    pub(crate) meter: WorkMeter,
     pub(crate) password_deadline: Option<Instant>,
-    pub(crate) blocker: Option<Blocker>,
+    pub(crate) sleep_reason: Option<SleepReason>,
     /// The number of times that the request has paused for its trailers.
     pub(crate) trailer_pauses: u8,
     /// What the next answer is read from.
-    pub(crate) awaited: Option<Awaited>,
-    pub(crate) admitted: Option<Admitted>,
+    pub(crate) awaited: Option<AwaitedService>,
+    pub(crate) decided: Option<DecidedRequest>,
 }
 
 #[derive(Clone)]
-pub(crate) enum Answer {
+pub(crate) enum ServiceResult {
     Trailers(bool),
     Connections(u64),
     Rate(bool),
@@ -47,7 +49,7 @@ pub(crate) enum Answer {
     Firewall(FirewallVerdict),
 }
 
-pub(crate) enum Awaited {
+pub(crate) enum AwaitedService {
     Connections,
     Checks,
     Review,
@@ -58,7 +60,7 @@ pub(crate) enum Awaited {
 }
 
 /// The reason for a sleep.
-pub(crate) enum Blocker {
+pub(crate) enum SleepReason {
     /// The namespace has used its share of the thread.
     PatternTurn(String),
     PasswordTurn(String),
@@ -79,44 +81,44 @@ pub(crate) enum Wait {
     Close,
 }
 
-impl Answer {
+impl ServiceResult {
     /// Returns whether a service that the rules call has returned nothing.
     pub(crate) fn is_outage(&self) -> bool {
         matches!(self, Self::Checks(None) | Self::Firewall(FirewallVerdict::Denied(503)))
     }
 }
 
-impl UserData for Session {}
+impl UserData for EngineSession {}
 
-impl Session {
+impl EngineSession {
     pub(crate) fn new(facts: impl Into<Rc<[u8]>>) -> Self {
         Self {
             facts: facts.into(),
             seed: 0,
             routed: None,
-            answers: Vec::new(),
+            service_results: Vec::new(),
             lookups: Vec::new(),
             tls: None,
             searches: HashMap::default(),
-            meter: Meter::new(),
+            meter: WorkMeter::new(),
             password_deadline: None,
-            blocker: None,
+            sleep_reason: None,
             trailer_pauses: 0,
             awaited: None,
-            admitted: None,
+            decided: None,
         }
     }
 
     /// Returns another sleep if the reason for the last one persists, so that waiting requests do not run the engine.
-    pub(crate) fn remaining_sleep(&mut self, worker: &Worker) -> Option<Wait> {
-        let time = match self.blocker.as_ref()? {
-            Blocker::PatternTurn(tenant) => worker.budgets.delay(tenant, &mut self.meter.deadline).unwrap_or(None),
-            Blocker::PasswordTurn(tenant) => {
+    pub(crate) fn remaining_sleep(&mut self, worker: &WorkerThread) -> Option<Wait> {
+        let time = match self.sleep_reason.as_ref()? {
+            SleepReason::PatternTurn(tenant) => worker.budgets.delay(tenant, &mut self.meter.deadline).unwrap_or(None),
+            SleepReason::PasswordTurn(tenant) => {
                 worker.passwords.budgets.delay(tenant, &mut self.password_deadline).unwrap_or(None)
             }
-            Blocker::SamePassword(key) => worker.passwords.poll_delay(key),
+            SleepReason::SamePassword(key) => worker.passwords.poll_delay(key),
         };
-        self.blocker.take_if(|_| time.is_none());
+        self.sleep_reason.take_if(|_| time.is_none());
         time.map(Wait::Sleep)
     }
 

@@ -7,13 +7,13 @@ use mlua::{Lua, LuaString, Result, Value};
 use request_engine::{Action, Decision, HeaderEdits, Interrupt, RouteNeeds, Stage, Variables};
 
 use crate::{
-    Txn, Worker,
+    Txn, WorkerThread,
     action::{self, Interface},
-    facts::{self, Call},
-    host::Host,
+    facts::{self, EngineCall},
+    host::EngineHost,
     lines::incomplete,
-    result::{self, Edits},
-    session::{Session, Wait},
+    result::{self, EncodedEdits},
+    session::{EngineSession, Wait},
     txn::Message,
 };
 
@@ -26,16 +26,16 @@ pub(crate) struct RoutedRequest {
 }
 
 /// Returns the values of `txn.edits` and `txn.decision`.
-pub(crate) fn convert(lua: &Lua, worker: &Worker, facts: LuaString) -> Result<LuaString> {
+pub(crate) fn convert(lua: &Lua, worker: &WorkerThread, facts: LuaString) -> Result<LuaString> {
     let seed = worker.random.next();
     let result = try_convert(lua, worker, &facts.as_bytes(), seed);
     lua.create_string(result.unwrap_or_else(|| result::pending(seed)))
 }
 
-fn try_convert(lua: &Lua, worker: &Worker, facts: &[u8], seed: u64) -> Option<Vec<u8>> {
+fn try_convert(lua: &Lua, worker: &WorkerThread, facts: &[u8], seed: u64) -> Option<Vec<u8>> {
     let mut call = facts::read(facts)?;
-    let mut session = Session { seed, ..Session::new([]) };
-    let mut host = Host::new(lua, worker, None, &mut session);
+    let mut session = EngineSession { seed, ..EngineSession::new([]) };
+    let mut host = EngineHost::new(lua, worker, None, &mut session);
     let reply = run_stages(&mut host, &mut call)?;
     let (decision, needs) = finish(&mut host, &call, reply).ok()?;
     let result = result::for_converter(&call, &decision, needs, &worker.settings)?;
@@ -43,18 +43,18 @@ fn try_convert(lua: &Lua, worker: &Worker, facts: &[u8], seed: u64) -> Option<Ve
     Some(result)
 }
 
-pub(crate) fn step(lua: &Lua, worker: &Worker, arguments: (Txn, bool, Value)) -> Result<Wait> {
+pub(crate) fn step(lua: &Lua, worker: &WorkerThread, arguments: (Txn, bool, Value)) -> Result<Wait> {
     action::step(lua, worker, &Interface { start, run }, arguments)
 }
 
-fn start(worker: &Worker, txn: &Txn) -> Result<Session> {
+fn start(worker: &WorkerThread, txn: &Txn) -> Result<EngineSession> {
     let seed = result::read_seed(&txn.text("txn.decision")?).unwrap_or_else(|| worker.random.next());
     // The converter has written no edits, or these are the ones of an earlier call.
     txn.unset("txn.edits")?;
-    Ok(Session { seed, ..Session::new(facts::fetch(txn)?) })
+    Ok(EngineSession { seed, ..EngineSession::new(facts::fetch(txn)?) })
 }
 
-fn run(host: &mut Host<'_>, txn: &Txn) -> Result<Option<Decision>> {
+fn run(host: &mut EngineHost<'_>, txn: &Txn) -> Result<Option<Decision>> {
     let text = Rc::clone(&host.session.facts);
     let mut call = facts::read(&text).ok_or_else(incomplete)?;
     let mut reply = None;
@@ -75,15 +75,15 @@ fn run(host: &mut Host<'_>, txn: &Txn) -> Result<Option<Decision>> {
 
 /// Runs the stages before the decision. Returns `None` if they must wait, and else the reply of one, if any.
 #[expect(clippy::option_option, reason = "a stage may wait or respond")]
-fn run_stages(host: &mut Host<'_>, call: &mut Call<'_>) -> Option<Option<Decision>> {
+fn run_stages(host: &mut EngineHost<'_>, call: &mut EngineCall<'_>) -> Option<Option<Decision>> {
     host.random = Rng::with_seed(host.session.seed);
     host.worker.engine.run_stages(host, &mut call.request, call.stages.clone()).ok()
 }
 
 /// Returns the decision of a call whose other stages have run.
 fn finish(
-    host: &mut Host<'_>,
-    call: &Call<'_>,
+    host: &mut EngineHost<'_>,
+    call: &EngineCall<'_>,
     reply: Option<Decision>,
 ) -> std::result::Result<(Decision, RouteNeeds), Interrupt> {
     let engine = &host.worker.engine;
@@ -106,7 +106,7 @@ fn finish(
 }
 
 /// Shows the results of the stages to the rules and services that the decision waits for, and to the access log.
-fn set_variables(txn: &Txn, call: &Call<'_>) -> Result<()> {
+fn set_variables(txn: &Txn, call: &EngineCall<'_>) -> Result<()> {
     let request = &call.request;
     result::named_variables(&request.variables).try_for_each(|(name, value)| txn.set_text(name, value))?;
     if call.has_uploads && !request.body.is_complete {
@@ -115,7 +115,13 @@ fn set_variables(txn: &Txn, call: &Call<'_>) -> Result<()> {
     if *request.target == *call.target { Ok(()) } else { txn.set_path(request.path()) }
 }
 
-fn apply(worker: &Worker, txn: &Txn, call: &Call<'_>, decision: &Decision, needs: RouteNeeds) -> Result<()> {
+fn apply(
+    worker: &WorkerThread,
+    txn: &Txn,
+    call: &EngineCall<'_>,
+    decision: &Decision,
+    needs: RouteNeeds,
+) -> Result<()> {
     let before_upload;
     let request_edits = match &decision.action {
         Action::Forward(forward) => Some(&forward.headers),
@@ -125,7 +131,7 @@ fn apply(worker: &Worker, txn: &Txn, call: &Call<'_>, decision: &Decision, needs
         }
         Action::Reply(_) | Action::Close => None,
     };
-    let edits = Edits::new(call, decision, request_edits, &worker.settings);
+    let edits = EncodedEdits::new(call, decision, request_edits, &worker.settings);
     if let Some(remaining) = edits.remaining {
         txn.edit(Message::Request, remaining)?;
     }
@@ -137,12 +143,12 @@ fn apply(worker: &Worker, txn: &Txn, call: &Call<'_>, decision: &Decision, needs
 // === impl RoutedRequest ===
 
 impl RoutedRequest {
-    fn save(call: &Call<'_>) -> Self {
+    fn save(call: &EngineCall<'_>) -> Self {
         let request = &call.request;
         Self { variables: request.variables.clone(), target: request.target.to_vec(), edits: request.headers.edits() }
     }
 
-    fn restore(&self, call: &mut Call<'_>) {
+    fn restore(&self, call: &mut EngineCall<'_>) {
         let request = &mut call.request;
         request.variables.clone_from(&self.variables);
         request.target = self.target.clone().into();

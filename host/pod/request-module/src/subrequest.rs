@@ -18,8 +18,8 @@ use mlua::{BString, Lua, LuaString, ObjectLike as _, Result, Table, Value};
 use request_engine::{Headers, Remote, Subrequest, Subresponse, route_tenant};
 
 use crate::{
-    Txn, Worker,
-    session::{Awaited, Wait},
+    Txn, WorkerThread,
+    session::{AwaitedService, Wait},
 };
 
 const ADDRESS_LIFETIME: Duration = Duration::from_secs(10);
@@ -37,7 +37,7 @@ pub(crate) fn token(txn: &Txn) -> Result<&'static str> {
     Ok(TOKEN.get_or_init(|| token))
 }
 
-fn max_subrequests(worker: &Worker) -> Result<u64> {
+fn max_subrequests(worker: &WorkerThread) -> Result<u64> {
     static MAX_CONNECTIONS: OnceLock<u64> = OnceLock::new();
     let connections = match MAX_CONNECTIONS.get() {
         Some(known) => *known,
@@ -46,7 +46,12 @@ fn max_subrequests(worker: &Worker) -> Result<u64> {
     Ok((MAX_CONNECTIONS.get_or_init(|| connections) / CONNECTION_DIVISOR).max(1))
 }
 
-pub(crate) fn fetch(lua: &Lua, worker: &Worker, txn: &Txn, request: &Subrequest) -> Result<(Wait, Awaited)> {
+pub(crate) fn fetch(
+    lua: &Lua,
+    worker: &WorkerThread,
+    txn: &Txn,
+    request: &Subrequest,
+) -> Result<(Wait, AwaitedService)> {
     let Subrequest { backend, method, .. } = request;
     let route = txn.get::<String>("txn.route")?.unwrap_or_default();
     let filters = if request.reads_body { "page=1" } else { "-" };
@@ -54,10 +59,10 @@ pub(crate) fn fetch(lua: &Lua, worker: &Worker, txn: &Txn, request: &Subrequest)
         format!("{}|{backend}|{method}|{filters}|{}/|{}", token(txn)?, route_tenant(&route), max_subrequests(worker)?);
     let unresolved = request.remote.as_ref().filter(|remote| resolve_address(worker, remote).is_none());
     let argument = client_argument(lua, worker, request, ("x-haptic-internal", internal))?;
-    Ok((Wait::Fetch(argument), Awaited::Response(unresolved.map(|remote| remote.name.clone()))))
+    Ok((Wait::Fetch(argument), AwaitedService::Response(unresolved.map(|remote| remote.name.clone()))))
 }
 
-pub(crate) fn mirror(lua: &Lua, worker: &Worker, txn: &Txn, request: &Subrequest, body: &[u8]) -> Result<Wait> {
+pub(crate) fn mirror(lua: &Lua, worker: &WorkerThread, txn: &Txn, request: &Subrequest, body: &[u8]) -> Result<Wait> {
     let internal = format!("{}|{}|{}", token(txn)?, request.backend, request.method);
     let argument = client_argument(lua, worker, request, ("x-haptic-mirror", internal))?;
     argument.raw_set("tenant", route_tenant(&txn.get::<String>("txn.route")?.unwrap_or_default()))?;
@@ -65,7 +70,7 @@ pub(crate) fn mirror(lua: &Lua, worker: &Worker, txn: &Txn, request: &Subrequest
     Ok(Wait::Mirror(argument))
 }
 
-fn client_argument(lua: &Lua, worker: &Worker, request: &Subrequest, internal: (&str, String)) -> Result<Table> {
+fn client_argument(lua: &Lua, worker: &WorkerThread, request: &Subrequest, internal: (&str, String)) -> Result<Table> {
     let count = request.headers.len() + 2;
     // HAProxy 3.0 copies them into an array of this size without a check.
     if count >= worker.max_headers {
@@ -92,12 +97,12 @@ fn client_argument(lua: &Lua, worker: &Worker, request: &Subrequest, internal: (
     Ok(argument)
 }
 
-fn known_address(worker: &Worker, name: &str) -> Rc<RefCell<Option<(String, Instant)>>> {
+fn known_address(worker: &WorkerThread, name: &str) -> Rc<RefCell<Option<(String, Instant)>>> {
     let Ok(known) = worker.addresses.get(name, || Ok::<_, Infallible>(RefCell::default()));
     known
 }
 
-fn resolve_address(worker: &Worker, remote: &Remote) -> Option<String> {
+fn resolve_address(worker: &WorkerThread, remote: &Remote) -> Option<String> {
     remote.address.clone().or_else(|| {
         let (address, expiry) = known_address(worker, &remote.name).borrow().clone()?;
         (expiry > Instant::now() && !address.is_empty()).then_some(address)
@@ -107,7 +112,7 @@ fn resolve_address(worker: &Worker, remote: &Remote) -> Option<String> {
 /// Reads the copy of the response that `haptic-subrequests` returns: `STATUS ADDRESS IS_COMPLETE` in a header, and as the
 /// body the response's headers with `%` escaped, followed by its body in Base64.
 pub(crate) fn read_response(
-    worker: &Worker,
+    worker: &WorkerThread,
     unresolved: Option<String>,
     response: &Value,
 ) -> Result<Option<Subresponse>> {

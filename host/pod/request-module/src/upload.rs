@@ -5,7 +5,7 @@ use mlua::{Lua, Result};
 use request_engine::{TlsSession, route_tenant};
 use route_model::{read_block, write_block};
 
-use crate::{Txn, Worker, host::read_tls_session};
+use crate::{Txn, WorkerThread, host::read_tls_session};
 
 /// The name by which the checks refer to the body. Only the request behind the hop has it.
 pub(crate) const TICKET: &str = "txn.upload_ticket";
@@ -36,7 +36,7 @@ pub(crate) fn prepare(txn: &Txn, bytes: u64) -> Result<()> {
 }
 
 /// Restores the variables behind the hop. The rules deny the request unless the last one is set.
-pub(crate) fn resume(_: &Lua, _: &Worker, txn: Txn) -> Result<()> {
+pub(crate) fn resume(_: &Lua, _: &WorkerThread, txn: Txn) -> Result<()> {
     let invalid = || mlua::Error::runtime("the facts of an upload are incomplete");
     let block = BASE64_STANDARD.decode(txn.fetch("req_fhdr", "x-haptic-facts")?).map_err(|_| invalid())?;
     let names = FACTS.into_iter().chain([TICKET, TLS_SESSION]);

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use crate::{
     APPLY_CONTENT_TYPE, AgentState, ApplyBody, ApplyManifest, ApplyResult, BackendTraffic, CheckTotals, ErrorBody,
     KeyExchange, Serving,
-    client::pool::{Age, Pool, PooledConnection, Transport},
+    client::pool::{ConnectionAge, Pool, PooledConnection, Transport},
     tls::ClientIdentity,
 };
 
@@ -244,7 +244,7 @@ impl AgentClient {
             let (conn, age) = self.pool.take().await?;
             // The agent may have just closed a reused connection. Retry once on a new one if the request was not sent
             // or is idempotent.
-            let retry = (age == Age::Reused).then(|| request.clone());
+            let retry = (age == ConnectionAge::Reused).then(|| request.clone());
             match self.exchange(conn, request).await {
                 Err(FailedRequest { unsent, .. }) if retry.is_some() && (unsent || *method == Method::GET) => {
                     let retry = retry.expect("checked by the match guard");

@@ -20,7 +20,7 @@ pub use reloader::{CertificateReloader, Expiry, Reload, TlsFilesError};
 pub use server_pair::ServerPair;
 
 #[cfg(feature = "client")]
-pub(crate) use credentials::Current;
+pub(crate) use credentials::ActiveClientConfig;
 
 /// DNS name in the controller's certificate, unless configured otherwise.
 pub const CONTROLLER_NAME: &str = "haptic-controller";

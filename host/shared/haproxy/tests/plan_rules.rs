@@ -176,11 +176,11 @@ fn backends_are_added_and_removed_at_run_time_from_3_4_on() {
         b.backends.push(new);
     };
     reload(&after(with_body), ReasonCode::BackendStructural, "settings outside its profile");
-    let of_new_profile = |b: &mut Build| {
+    let use_new_profile = |b: &mut Build| {
         b.profile("slow", "text");
         b.backends.push(backend("b3", "slow", vec![]));
     };
-    reload(&after(of_new_profile), ReasonCode::ProfileAdded, "profile slow is not loaded");
+    reload(&after(use_new_profile), ReasonCode::ProfileAdded, "profile slow is not loaded");
 }
 
 #[test]

@@ -86,15 +86,15 @@ impl CheckSpec {
         // Google also writes its issuer without the scheme.
         let is_alias = |issuer: &str| issuers.iter().any(|known| known.strip_prefix("https://") == Some(issuer));
         // A login may know that the issuer's document is not below it.
-        let source_of = |issuer: &'a str| match self.login_key_source() {
-            Some(source @ KeySource::CustomDiscovery { issuer: of_login, has_tenants: false, .. })
-                if of_login == issuer =>
+        let find_source = |issuer: &'a str| match self.login_key_source() {
+            Some(source @ KeySource::CustomDiscovery { issuer: login_issuer, has_tenants: false, .. })
+                if login_issuer == issuer =>
             {
                 source
             }
             _ => KeySource::Discovery { issuer },
         };
-        issuers.iter().copied().filter(|issuer| !is_alias(issuer)).map(source_of).collect()
+        issuers.iter().copied().filter(|issuer| !is_alias(issuer)).map(find_source).collect()
     }
 }
 

@@ -14,7 +14,7 @@ use crate::{
     Reason,
     cosign::{Base64, SignedManifest, digest_mismatch, gather},
     file::{ReadError, read_at_most},
-    registry::{Access, Manifest, Repository, success},
+    registry::{Manifest, Repository, RepositoryAccess, success},
     transport::{FetchRequest, Transport, redact},
 };
 
@@ -60,7 +60,7 @@ pub enum ContentKind {
 
 /// The result of [`Fetcher::pull_image`].
 #[derive(Clone, Debug)]
-pub struct Pulled {
+pub struct PulledImage {
     pub module: Bytes,
     /// The image by the digest of its manifest.
     pub image: ImageReference,
@@ -220,10 +220,10 @@ impl Fetcher {
         credentials: &[Credentials],
         pin: Option<Digest>,
         key: Option<&PublicKey>,
-    ) -> Result<Pulled, FetchError> {
+    ) -> Result<PulledImage, FetchError> {
         let pull = self.pull_with_any(image, credentials, pin, key);
         let (fetched, image) = self.transport.with_timeout(&image.to_string(), pull).await?;
-        Ok(Pulled { module: fetched.module, image, annotations: fetched.annotations })
+        Ok(PulledImage { module: fetched.module, image, annotations: fetched.annotations })
     }
 
     /// Reads a module from the cache and verifies its digest and signature again. Blocks.
@@ -338,7 +338,7 @@ impl Fetcher {
         pin: Option<Digest>,
         key: Option<&PublicKey>,
     ) -> Result<(Fetched, ImageReference), FetchError> {
-        let repository = Repository::new(&self.transport, image, credentials, Access::Pull);
+        let repository = Repository::new(&self.transport, image, credentials, RepositoryAccess::Pull);
         let raw = repository.manifest(&image.manifest_name()).await?.ok_or_else(|| {
             let message = format!("{image} was not found in the registry");
             FetchError::new(Reason::NotFound, message, "push the image, or correct module.oci.image")

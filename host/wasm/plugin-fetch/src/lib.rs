@@ -32,7 +32,7 @@ pub use cache::{Cache, CacheError, DataSlot};
 pub use cosign::{InvalidKey, PublicKey};
 pub use credentials::{Authorization, Credentials, DockerConfig, InvalidDockerConfig};
 pub use error::{FetchError, Reason, Stage};
-pub use fetch::{ContentKind, Fetcher, ModuleRequest, Pulled, Source};
+pub use fetch::{ContentKind, Fetcher, ModuleRequest, PulledImage, Source};
 pub use modules::{FetchBackoff, ModuleState, Modules};
 pub use reference::{ImageReference, InvalidReference};
 pub use registry::push::{ComponentNames, Pushed, push, push_data};

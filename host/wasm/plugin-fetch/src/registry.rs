@@ -32,11 +32,11 @@ pub(crate) struct Repository<'a> {
     credentials: Option<&'a Credentials>,
     /// The `Authorization` value obtained from the last challenge.
     authorization: Mutex<Option<HeaderValue>>,
-    access: Access,
+    access: RepositoryAccess,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Access {
+pub(crate) enum RepositoryAccess {
     Pull,
     PullAndPush,
 }
@@ -55,7 +55,7 @@ impl<'a> Repository<'a> {
         transport: &'a Transport,
         image: &'a ImageReference,
         credentials: Option<&'a Credentials>,
-        access: Access,
+        access: RepositoryAccess,
     ) -> Self {
         Self { transport, image, credentials, authorization: Mutex::default(), access }
     }
@@ -140,8 +140,8 @@ impl<'a> Repository<'a> {
         match challenges.iter().find_map(|challenge| token::Challenge::parse(challenge)) {
             Some(bearer) => {
                 let scope = match self.access {
-                    Access::Pull => format!("repository:{}:pull", self.image.repository()),
-                    Access::PullAndPush => format!("repository:{}:pull,push", self.image.repository()),
+                    RepositoryAccess::Pull => format!("repository:{}:pull", self.image.repository()),
+                    RepositoryAccess::PullAndPush => format!("repository:{}:pull,push", self.image.repository()),
                 };
                 bearer.token(self.transport, self.image, self.credentials, &scope).await.map(Some)
             }

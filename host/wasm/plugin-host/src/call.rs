@@ -15,7 +15,7 @@ use crate::{
     deadline::Deadline,
     failure::AbortReason,
     limits::{Limiter, Limits, MAX_HANDLES},
-    request::grants::Granted,
+    request::grants::GrantedServices,
     ticker::TICK,
     totals::Totals,
     wasi::{self, Sources, Stderr},
@@ -44,7 +44,7 @@ pub(crate) struct Call {
     /// The first panic that the guest logged in this call, truncated and without control characters.
     pub(crate) panic: Option<String>,
     pub(crate) sources: Sources,
-    pub(crate) granted: Option<Granted>,
+    pub(crate) granted: Option<GrantedServices>,
     totals: Arc<Totals>,
     deadline: Deadline,
     log_count: u32,

@@ -38,7 +38,7 @@ pub struct Inspection {
 }
 
 /// The import and export names of a component.
-pub(crate) struct Shape {
+pub(crate) struct ComponentShape {
     pub(crate) imports: Vec<String>,
     pub(crate) exports: Vec<String>,
     functions: Vec<String>,
@@ -49,7 +49,7 @@ pub(crate) struct Shape {
 pub fn inspect(bytes: &[u8]) -> Result<Inspection, LoadErrorReason> {
     let engine = engine().map_err(LoadErrorReason::Runtime)?;
     let (component, _) = compile(&engine, &Compiler::InProcess, bytes)?;
-    Ok(Inspection::new(bytes, Shape::from_component(&component, &engine)))
+    Ok(Inspection::new(bytes, ComponentShape::from_component(&component, &engine)))
 }
 
 // === impl PluginHost ===
@@ -58,14 +58,14 @@ impl PluginHost {
     /// Like [`inspect`], but reuses a module that is already loaded or cached.
     pub fn inspect(&self, bytes: &[u8]) -> Result<Inspection, LoadErrorReason> {
         let (component, _) = self.component(Digest::compute(bytes), bytes)?;
-        Ok(Inspection::new(bytes, Shape::from_component(&component, &self.engine)))
+        Ok(Inspection::new(bytes, ComponentShape::from_component(&component, &self.engine)))
     }
 }
 
 // === impl Inspection ===
 
 impl Inspection {
-    fn new(bytes: &[u8], shape: Shape) -> Self {
+    fn new(bytes: &[u8], shape: ComponentShape) -> Self {
         Self {
             size: bytes.len() as u64,
             sha256: Digest::compute(bytes),
@@ -96,9 +96,9 @@ fn is_v1_1_interface(name: &str, interface: &str) -> bool {
     is_v1_interface(name, interface) && !name.contains("@1.0.")
 }
 
-// === impl Shape ===
+// === impl ComponentShape ===
 
-impl Shape {
+impl ComponentShape {
     pub(crate) fn from_component(component: &Component, engine: &Engine) -> Self {
         let ty = component.component_type();
         let mut imports: Vec<_> = ty.imports(engine).map(|(name, _)| name.to_owned()).collect();

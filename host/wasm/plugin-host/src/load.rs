@@ -22,7 +22,7 @@ use crate::{
     engine::engine,
     failure::classify,
     image::EmbeddedModule,
-    inspect::{Shape, generation},
+    inspect::{ComponentShape, generation},
     limits::Limits,
     metrics::PluginMetrics,
     plugin::{Exports, LoadedPlugin},
@@ -207,7 +207,7 @@ impl PluginHost {
         let (component, origin) =
             self.component(digest, bytes).map_err(|reason| classify_pool_error(reason, settings.limits))?;
         let compile_time = started.elapsed();
-        let shape = Shape::from_component(&component, &self.engine);
+        let shape = ComponentShape::from_component(&component, &self.engine);
         check_shape(&shape, settings.purity)?;
         let pre = self.linker.instantiate_pre(&component).map_err(LoadErrorReason::Type)?;
         let exports = Exports::find(&pre, &shape).map_err(LoadErrorReason::Type)?;
@@ -269,7 +269,7 @@ pub(crate) fn verify(bytes: &[u8], expected: Option<Digest>) -> Result<Digest, L
 }
 
 /// Rejects a component whose imports or exports are unsupported or not allowed.
-pub(crate) fn check_shape(shape: &Shape, purity: Purity) -> Result<(), LoadErrorReason> {
+pub(crate) fn check_shape(shape: &ComponentShape, purity: Purity) -> Result<(), LoadErrorReason> {
     let rejected = shape.forbidden_imports();
     let names = shape.exports.iter().chain(&rejected);
     if let Some(found) = names.filter_map(|name| generation(name)).find(|version| !version.starts_with("1.")) {
@@ -426,7 +426,7 @@ impl LoadErrorReason {
 
 impl Exports {
     /// Resolves the exports of the contracts in `shape`. Fails if an export has the wrong type.
-    fn find(pre: &InstancePre<Call>, shape: &Shape) -> wasmtime::Result<Self> {
+    fn find(pre: &InstancePre<Call>, shape: &ComponentShape) -> wasmtime::Result<Self> {
         let mut found = Self::default();
         for contract in shape.contracts() {
             match contract {

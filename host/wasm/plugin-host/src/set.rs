@@ -57,7 +57,7 @@ pub struct ValidatorScope {
 /// The immutable plugins of one accepted configuration. Changing a plugin or its config creates a new set.
 #[derive(Clone)]
 pub struct PluginSet {
-    plugins: Arc<[Scoped]>,
+    plugins: Arc<[ScopedPlugin]>,
     /// The weakest mode whose errors block.
     blocking_mode: Enforcement,
     filters: Arc<FilterIndex>,
@@ -83,7 +83,7 @@ pub enum InvalidPluginSet {
     MixedModes { plugin: Arc<str> },
 }
 
-struct Scoped {
+struct ScopedPlugin {
     plugin: Arc<LoadedPlugin>,
     scopes: Vec<CompiledScope>,
 }
@@ -105,7 +105,7 @@ struct ValidatorCall<'a> {
 impl PluginSet {
     /// Builds a set. Reports are ordered by plugin, then scope, then path.
     pub fn new(uses: Vec<PluginUse>) -> Result<Self, InvalidPluginSet> {
-        let mut plugins: Vec<Scoped> = Vec::with_capacity(uses.len());
+        let mut plugins: Vec<ScopedPlugin> = Vec::with_capacity(uses.len());
         let mut filters = FilterIndex::default();
         for PluginUse { plugin, validators } in uses {
             let name = plugin.name();
@@ -134,7 +134,7 @@ impl PluginSet {
                 }
             }
             let scopes = validators.iter().map(|scope| CompiledScope::new(name, scope)).collect::<Result<_, _>>()?;
-            plugins.push(Scoped { plugin, scopes });
+            plugins.push(ScopedPlugin { plugin, scopes });
         }
         Ok(Self {
             plugins: plugins.into(),
@@ -153,7 +153,7 @@ impl PluginSet {
 
     /// Returns whether a validator receives the route list.
     pub fn reads_routes(&self) -> bool {
-        self.plugins.iter().any(Scoped::reads_routes)
+        self.plugins.iter().any(ScopedPlugin::reads_routes)
     }
 
     /// Sets the filters with which the pipeline builds that list.
@@ -241,7 +241,7 @@ impl OutputValidators for PluginSet {
         }
         let all_labels = std::mem::take(&mut options.labels);
         options.enforcement = Enforcement::Audit;
-        for Scoped { plugin, scopes } in self.plugins.iter() {
+        for ScopedPlugin { plugin, scopes } in self.plugins.iter() {
             for entry in scopes.iter().map(|scope| &scope.entry).filter(|entry| entry.reads_routes) {
                 options.labels.extend_from_slice(entry.labels.as_ref().unwrap_or(&all_labels));
                 options.annotations.extend_from_slice(&entry.annotations);
@@ -259,9 +259,9 @@ impl OutputValidators for PluginSet {
     }
 }
 
-// === impl Scoped ===
+// === impl ScopedPlugin ===
 
-impl Scoped {
+impl ScopedPlugin {
     fn reads_routes(&self) -> bool {
         self.scopes.iter().any(|scope| scope.entry.reads_routes)
     }

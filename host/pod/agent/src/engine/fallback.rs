@@ -17,7 +17,7 @@ use crate::{
     AgentError,
     engine::{AgentTask, identity, load::LoadError},
     metrics::Invariant,
-    record::{Before, Journal, KnownSet, Step},
+    record::{Journal, KnownSet, PreviousFile, Step},
     request_host::check_id,
     tree::Changes,
 };
@@ -204,7 +204,7 @@ impl AgentTask {
             // A file that is kept may name a new one, and the restored configuration may name a removed one.
             let Journal { entries, runtime_files, .. } = &mut journal;
             entries.retain(|path, before| {
-                *before != Before::Absent && !(runtime_files.contains(path) && self.tree.files.contains_key(path))
+                *before != PreviousFile::Absent && !(runtime_files.contains(path) && self.tree.files.contains_key(path))
             });
         }
         self.tree.restore(&journal)?;

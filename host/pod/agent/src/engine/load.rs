@@ -9,8 +9,8 @@ use tracing::warn;
 
 use crate::{
     AgentError, ApplyStep,
-    engine::{AgentTask, identity, old_workers::Occasion},
-    metrics::{Loaded, Stage},
+    engine::{AgentTask, identity, old_workers::LimitTrigger},
+    metrics::{LoadOutcome, Stage},
     record::{KnownSet, Step},
 };
 
@@ -53,10 +53,10 @@ impl AgentTask {
             return self.start().await;
         }
         if let Err(error) = self.write_settings().await {
-            self.config.metrics.reloaded(Loaded::Rejected);
+            self.config.metrics.reloaded(LoadOutcome::Rejected);
             return Ok(Err(LoadError::other(ErrorChain(&error).to_string())));
         }
-        self.limit_old_workers(Occasion::BeforeReload).await;
+        self.limit_old_workers(LimitTrigger::BeforeReload).await;
         // A stopped master cannot reload.
         before.master.signal(Signal::CONT);
         let outcome = match self.master.reload(before.master).await {
@@ -75,19 +75,19 @@ impl AgentTask {
         };
         self.last_load = Some(Instant::now());
         if let Err(error) = outcome {
-            self.config.metrics.reloaded(Loaded::Rejected);
+            self.config.metrics.reloaded(LoadOutcome::Rejected);
             if !before.master.is_alive() {
                 self.set_running(None);
             }
             return Ok(Err(error));
         }
         let Some(running) = self.launch.adopt().await else {
-            self.config.metrics.reloaded(Loaded::Rejected);
+            self.config.metrics.reloaded(LoadOutcome::Rejected);
             self.set_running(None);
             return Ok(Err(LoadError::other("HAProxy accepted the reload but exited immediately".to_owned())));
         };
         self.reloads += 1;
-        self.config.metrics.reloaded(Loaded::Loaded);
+        self.config.metrics.reloaded(LoadOutcome::Loaded);
         self.on_loaded(running).await;
         Ok(Ok(()))
     }
@@ -104,13 +104,13 @@ impl AgentTask {
         };
         match launched {
             Ok(running) => {
-                self.config.metrics.started(Loaded::Loaded);
+                self.config.metrics.started(LoadOutcome::Loaded);
                 self.last_load = Some(Instant::now());
                 self.on_loaded(running).await;
                 Ok(Ok(()))
             }
             Err(error) => {
-                self.config.metrics.started(Loaded::Rejected);
+                self.config.metrics.started(LoadOutcome::Rejected);
                 self.set_running(None);
                 Ok(Err(error))
             }

@@ -23,7 +23,7 @@ const RUNNING_PERCENT: u64 = 90;
 
 /// The occasion on which the limits of old workers are enforced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Occasion {
+pub(crate) enum LimitTrigger {
     /// The current worker is about to become an old one, next to a new worker of its size.
     BeforeReload,
     Periodic,
@@ -50,11 +50,11 @@ impl AgentTask {
     }
 
     /// Stops the oldest workers until the remaining ones are within the limits.
-    pub(crate) async fn limit_old_workers(&mut self, occasion: Occasion) {
+    pub(crate) async fn limit_old_workers(&mut self, trigger: LimitTrigger) {
         self.old_workers.retain(ProcessIdentity::is_alive);
         while let Some(running) = self.running
             && !self.old_workers.is_empty()
-            && let Some(reason) = self.exceeded_limit(running, occasion)
+            && let Some(reason) = self.exceeded_limit(running, trigger)
         {
             let oldest = self.old_workers[0];
             let old_workers = self.old_workers.len();
@@ -68,10 +68,10 @@ impl AgentTask {
         self.schedule_old_worker_check();
     }
 
-    fn exceeded_limit(&self, running: Running, occasion: Occasion) -> Option<StopReason> {
-        let (new_workers, percent) = match occasion {
-            Occasion::BeforeReload => (1, RELOAD_PERCENT),
-            Occasion::Periodic => (0, RUNNING_PERCENT),
+    fn exceeded_limit(&self, running: Running, trigger: LimitTrigger) -> Option<StopReason> {
+        let (new_workers, percent) = match trigger {
+            LimitTrigger::BeforeReload => (1, RELOAD_PERCENT),
+            LimitTrigger::Periodic => (0, RUNNING_PERCENT),
         };
         if self.old_workers.len() + new_workers > self.config.max_old_workers.get() {
             return Some(StopReason::Count);

@@ -10,7 +10,7 @@ use crate::{
 
 /// Whether the worker must load the set on disk before its plan is known again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Load {
+enum LoadRequirement {
     Needed,
     NotNeeded,
 }
@@ -34,9 +34,9 @@ impl AgentTask {
             || self.has_outdated_variables(password_socket.as_deref()).await
             || self.has_outdated_engine().await
         {
-            load = Load::Needed;
+            load = LoadRequirement::Needed;
         }
-        if load == Load::NotNeeded && !self.record.reload_pending {
+        if load == LoadRequirement::NotNeeded && !self.record.reload_pending {
             self.refresh_inventory().await;
             return Ok(());
         }
@@ -48,7 +48,7 @@ impl AgentTask {
         self.replace_worker().await
     }
 
-    fn recover_tree(&mut self) -> Result<Load, AgentError> {
+    fn recover_tree(&mut self) -> Result<LoadRequirement, AgentError> {
         self.recover_late_write()?;
         match self.record.step {
             Step::Writing { target } if self.tree.has_digest(target.tree) => {
@@ -56,16 +56,16 @@ impl AgentTask {
                 self.record.applied = Some(target);
                 self.record.step = Step::Idle;
                 self.save()?;
-                Ok(Load::Needed)
+                Ok(LoadRequirement::Needed)
             }
             Step::Writing { .. } => {
                 info!("an apply was interrupted while writing files; restoring the previous file set");
                 self.restore_previous()?;
-                Ok(Load::NotNeeded)
+                Ok(LoadRequirement::NotNeeded)
             }
             Step::Restoring { lkg } => {
                 self.finish_restore(lkg)?;
-                Ok(Load::Needed)
+                Ok(LoadRequirement::Needed)
             }
             Step::Idle => {
                 if self.record.applied.is_some_and(|applied| !self.tree.has_digest(applied.tree)) {
@@ -74,7 +74,7 @@ impl AgentTask {
                     self.record.running = None;
                     self.save()?;
                 }
-                Ok(Load::NotNeeded)
+                Ok(LoadRequirement::NotNeeded)
             }
         }
     }

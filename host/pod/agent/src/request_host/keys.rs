@@ -54,10 +54,10 @@ impl KeyStore {
     }
 
     /// Stores the keys that the host has fetched for the sources that have a tenant.
-    pub(super) fn add(&self, fetched: Vec<FetchedKeys>, tenant_of: impl Fn(Digest) -> Option<String>) {
+    pub(super) fn add(&self, fetched: Vec<FetchedKeys>, find_tenant: impl Fn(Digest) -> Option<String>) {
         let convert = |FetchedKeys { source, fetched_at_ms, key_set, discovery }| {
             let source = Digest::from_bytes(source);
-            Some(Arc::new(ProviderKeys { source, tenant: tenant_of(source)?, fetched_at_ms, key_set, discovery }))
+            Some(Arc::new(ProviderKeys { source, tenant: find_tenant(source)?, fetched_at_ms, key_set, discovery }))
         };
         if !fetched.is_empty() {
             self.merge(fetched.into_iter().filter_map(convert).collect());

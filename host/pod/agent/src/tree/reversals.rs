@@ -10,7 +10,7 @@ use haptic_model::{Content, Digest, FilePath, Splice};
 use super::{Tree, file_error, patch_cache, remove_if_exists, write_file};
 use crate::{
     AgentError,
-    record::{Before, Journal},
+    record::{Journal, PreviousFile},
 };
 
 /// Maximum memory for all patches. Further backups stay on disk.
@@ -38,7 +38,7 @@ impl Tree {
     /// the others. The files remain until [`Self::release_replaced`].
     pub(crate) fn replace_backups(&mut self, undo: &Journal, to_lkg: &Journal) -> u64 {
         for (path, before) in &undo.entries {
-            if let Before::Kept(number) = before
+            if let PreviousFile::Kept(number) = before
                 && to_lkg.entries.contains_key(path)
                 && let Some((old, new)) = self.reversals.candidates.remove(number)
                 && let Ok(metadata) = fs::metadata(self.backup_path(*number))
@@ -66,24 +66,24 @@ impl Tree {
         &mut self,
         journals: impl Iterator<Item = &'a Journal>,
     ) -> Result<(), AgentError> {
-        let mut versions = BTreeMap::<&FilePath, Vec<Before>>::new();
+        let mut versions = BTreeMap::<&FilePath, Vec<PreviousFile>>::new();
         for (path, before) in journals.flat_map(|journal| &journal.entries) {
             versions.entry(path).or_default().push(*before);
         }
         versions.iter().try_for_each(|(path, versions)| self.rebuild_backup(path, versions))
     }
 
-    fn rebuild_backup(&mut self, path: &FilePath, versions: &[Before]) -> Result<(), AgentError> {
-        let patch_of = |before: &Before| match before {
-            Before::Kept(number) => Some((*number, self.reversals.patches.get(number)?)),
-            Before::Absent => None,
+    fn rebuild_backup(&mut self, path: &FilePath, versions: &[PreviousFile]) -> Result<(), AgentError> {
+        let find_patch = |before: &PreviousFile| match before {
+            PreviousFile::Kept(number) => Some((*number, self.reversals.patches.get(number)?)),
+            PreviousFile::Absent => None,
         };
-        let patches: Vec<_> = versions.iter().map_while(patch_of).collect();
+        let patches: Vec<_> = versions.iter().map_while(find_patch).collect();
         let Some(&(number, oldest)) = patches.first() else { return Ok(()) };
         let staged = self.stage.join("backup");
         let target = self.backup_path(number);
         let newest = match versions.get(patches.len()) {
-            Some(Before::Kept(number)) => patch_cache::read(&self.backup_path(*number)),
+            Some(PreviousFile::Kept(number)) => patch_cache::read(&self.backup_path(*number)),
             _ => self.patches.read(&self.base, path),
         };
         let newest = newest.map_err(file_error("rebuild", &target))?;

@@ -18,9 +18,9 @@ const ORDERED: &str = "maps/ordered.map";
 const SECRET: &str = "maps/secret.map";
 
 /// A keep-alive connection.
-struct Kept(BufReader<TcpStream>);
+struct KeepAliveConnection(BufReader<TcpStream>);
 
-impl Kept {
+impl KeepAliveConnection {
     async fn open(pod: &Pod) -> Self {
         let mut kept = Self(BufReader::new(TcpStream::connect(("127.0.0.1", pod.http_port)).await.unwrap()));
         assert!(kept.route("/").await.is_some());
@@ -78,11 +78,11 @@ async fn apply(pod: &mut Pod, set: &Set, ops: Vec<Op>, guards: GuardChanges) -> 
 }
 
 /// Loads a set and opens connections to its worker.
-async fn serve<const N: usize>(pod: &mut Pod, maps: &[(&str, &str)]) -> [Kept; N] {
+async fn serve<const N: usize>(pod: &mut Pod, maps: &[(&str, &str)]) -> [KeepAliveConnection; N] {
     apply(pod, &routes(pod, maps), Vec::new(), GuardChanges::default()).await;
     let mut connections = Vec::new();
     for _ in 0..N {
-        connections.push(Kept::open(pod).await);
+        connections.push(KeepAliveConnection::open(pod).await);
     }
     connections.try_into().ok().unwrap()
 }
@@ -121,11 +121,15 @@ async fn reload_guards_every_old_worker_and_lifts_guards_only_under_the_same_rul
     for version in ["3.0", "3.4"] {
         let mut pod = Pod::new(version).await;
         let before = [(ORDERED, "^/gone deny\n^/ad open\n"), (PREFIX, "/lifted deny\n")];
-        let oldest: [Kept; 3] = serve(&mut pod, &before).await;
+        let oldest: [KeepAliveConnection; 3] = serve(&mut pod, &before).await;
         let other_rules = GuardChanges { rules_changed: true, ..GuardChanges::default() };
         let same = routes(&pod, &before);
         apply(&mut pod, &same, Vec::new(), other_rules).await;
-        let newer = [Kept::open(&pod).await, Kept::open(&pod).await, Kept::open(&pod).await];
+        let newer = [
+            KeepAliveConnection::open(&pod).await,
+            KeepAliveConnection::open(&pod).await,
+            KeepAliveConnection::open(&pod).await,
+        ];
         let after = routes(&pod, &[(ORDERED, "^/admin\\b deny\n^/ad open\n"), (PREFIX, "")]);
         let lifted = keys(PREFIX, "/lifted").into_iter().chain(keys(ORDERED, "^/gone")).collect();
         apply(&mut pod, &after, Vec::new(), GuardChanges { lifted, ..guarding(ORDERED, "^/admin\\b") }).await;

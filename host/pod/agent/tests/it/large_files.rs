@@ -130,15 +130,15 @@ async fn failed_write_after_the_response_is_repeated_and_undoes_nothing() {
     let (old, new) = large_sets(&pod).await;
     assert!(pod.reload(&old).await.ok);
     pod.close().await;
-    let obstacle = pod.base().join(".haptic/stage/0");
-    pod.open(Some(Arc::new(BlockedStage(obstacle.clone())))).await;
+    let blocking_directory = pod.base().join(".haptic/stage/0");
+    pod.open(Some(Arc::new(BlockedStage(blocking_directory.clone())))).await;
     let (manifest, parts) = patching(&mut pod, (&old, &new), ops(), Content::digest).await;
     assert!(pod.client().apply(&manifest, &parts).await.unwrap().ok);
     let state = tokio::time::timeout(Duration::from_millis(500), pod.state()).await;
     assert!(state.is_err(), "the agent reports no state while it lacks the files");
     assert_eq!(pod.get("new.test").await, "one");
 
-    std::fs::remove_dir(obstacle).unwrap();
+    std::fs::remove_dir(blocking_directory).unwrap();
     assert_settled(&pod, &new, &new, "after the second attempt").await;
 }
 

@@ -73,8 +73,8 @@ async fn detects_unbindable_address_before_reloading() {
     let mut pod = Pod::new("3.4").await;
     let set = set_for(&pod).await;
     let worker = pod.reload(&set).await.worker;
-    let holder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = holder.local_addr().unwrap().port();
+    let occupant = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = occupant.local_addr().unwrap().port();
     let config =
         set.text("haproxy.cfg").replace("frontend https", &format!("    bind 127.0.0.1:{port}\nfrontend https"));
     let next = set.with("haproxy.cfg", FileKind::Config, config);
@@ -84,7 +84,7 @@ async fn detects_unbindable_address_before_reloading() {
     assert!(!result.ok && result.error.as_ref().unwrap().contains(&format!("127.0.0.1:{port}")), "{result:?}");
     assert_eq!((result.worker, &result.unbound[..]), (worker, &manifest.binds[2..]));
     pod.assert_on_disk(&set);
-    drop(holder);
+    drop(occupant);
     // A child process that another test is spawning holds a copy of the socket until it calls `exec`.
     until("the port is free", async || test_bind(Some([127, 0, 0, 1].into()), port).is_ok()).await;
     let result = pod.client().apply(&manifest, &parts).await.unwrap();
@@ -282,8 +282,8 @@ async fn reports_addresses_that_haproxy_fails_to_bind() {
     for version in VERSIONS {
         let mut pod = Pod::new(version).await;
         let set = set_for(&pod).await;
-        let holders = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
-        let addresses = holders.each_ref().map(|holder| holder.local_addr().unwrap());
+        let occupants = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let addresses = occupants.each_ref().map(|occupant| occupant.local_addr().unwrap());
         let lines = addresses.map(|address| format!("    bind {address}\n")).concat();
         let config = set.text("haproxy.cfg").replace("frontend https", &format!("{lines}frontend https"));
         let (mut manifest, parts) =

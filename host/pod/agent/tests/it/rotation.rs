@@ -20,13 +20,13 @@ use crate::{
 };
 
 /// Clients that send requests continuously. Half reuse their connection, and half open a new one each time.
-struct Load {
+struct LoadGenerator {
     stop: Arc<AtomicBool>,
     responses: Arc<AtomicUsize>,
     clients: JoinSet<Vec<String>>,
 }
 
-impl Load {
+impl LoadGenerator {
     fn start(client: &(impl Fn() -> AgentClient + Clone + Send + Sync + 'static)) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let responses = Arc::new(AtomicUsize::new(0));
@@ -99,7 +99,7 @@ async fn certificate_and_ca_rotation_under_load_fail_no_request() {
     let address = service.address;
     let shared = identity.clone();
     let timeouts = ClientTimeouts { read: Duration::from_mins(1), ..ClientTimeouts::default() };
-    let load = Load::start(&move || AgentClient::tls_with_timeouts(address, shared.clone(), timeouts));
+    let load = LoadGenerator::start(&move || AgentClient::tls_with_timeouts(address, shared.clone(), timeouts));
     load.wait_for_traffic().await;
 
     for _ in 0..3 {

@@ -19,8 +19,8 @@ use url::{Url, form_urlencoded};
 
 use super::{
     LoginError, OidcSettings,
-    login::Login,
-    needs::Needs,
+    login::PendingLogin,
+    needs::SessionNeeds,
     pages,
     session::{Session, now_ms},
 };
@@ -50,7 +50,7 @@ pub(crate) struct Client {
     pub(super) session_owner: String,
     shares_sessions: bool,
     pub(super) claim_rules: ClaimRules,
-    pub(super) needs: Needs,
+    pub(super) needs: SessionNeeds,
     pub(super) id_token_header: Option<String>,
     pub(crate) provider: Arc<Provider>,
     pub(crate) scopes: Vec<String>,
@@ -70,7 +70,7 @@ pub(super) enum ClientMethod {
 }
 
 /// A token response. Providers differ in the types of its fields, and in how they write a missing one.
-struct Tokens(Value);
+struct TokenResponse(Value);
 
 // === impl Client ===
 
@@ -101,14 +101,14 @@ impl Client {
         let scopes = settings.scopes.iter().map(String::as_str).filter(|scope| *scope != "openid");
         let policy = format!("{}/{}", spec.tenant, spec.owner);
         let shares_sessions = settings.cookie_domain.is_some();
-        let id_of = |text: &[u8]| URL_SAFE_NO_PAD.encode(&cache_key(&[text])[..9]);
-        let needs = Needs {
+        let short_id = |text: &[u8]| URL_SAFE_NO_PAD.encode(&cache_key(&[text])[..9]);
+        let needs = SessionNeeds {
             claims: claim_rules.names().map(str::to_owned).collect(),
             scopes: scopes.clone().map(str::to_owned).collect(),
             access_token: settings.forward_token,
             id_token: id_token_header.is_some(),
             lifetime_ms: settings.session_seconds.saturating_mul(1000),
-            rules: id_of(rules.as_bytes()),
+            rules: short_id(rules.as_bytes()),
         };
         Ok(Self {
             session_owner: if shares_sessions { spec.tenant.clone() } else { policy.clone() },
@@ -128,11 +128,11 @@ impl Client {
     }
 
     /// Returns the provider's login page.
-    pub(super) async fn login_url(&self, callback: &Url, state: &str, login: &Login) -> Result<Url, CheckError> {
+    pub(super) async fn login_url(&self, callback: &Url, state: &str, login: &PendingLogin) -> Result<Url, CheckError> {
         let mut url = self.provider.snapshot().await?.metadata.endpoint("authorization_endpoint")?;
         let challenge = URL_SAFE_NO_PAD.encode(digest(&SHA256, login.verifier.as_bytes()));
-        let of_others = login.needs.iter().flat_map(|needs| needs.scopes.difference(&self.needs.scopes));
-        let scopes: Vec<_> = self.scopes.iter().chain(of_others).map(String::as_str).collect();
+        let other_scopes = login.needs.iter().flat_map(|needs| needs.scopes.difference(&self.needs.scopes));
+        let scopes: Vec<_> = self.scopes.iter().chain(other_scopes).map(String::as_str).collect();
         url.query_pairs_mut()
             .extend_pairs([("response_type", "code"), ("client_id", &self.id), ("state", state)])
             .extend_pairs([("code_challenge", &*challenge), ("code_challenge_method", "S256")])
@@ -145,7 +145,7 @@ impl Client {
     pub(super) async fn finish_login(
         &self,
         callback: &Url,
-        login: &Login,
+        login: &PendingLogin,
         code: &str,
         issuer: Option<&str>,
     ) -> Result<Session, LoginError> {
@@ -207,19 +207,19 @@ impl Client {
     }
 
     /// Returns the needs of a login that replaces a shared session, or `None` if sessions are not shared.
-    pub(super) fn shared_needs(&self, previous: Option<&Needs>) -> Option<Needs> {
+    pub(super) fn shared_needs(&self, previous: Option<&SessionNeeds>) -> Option<SessionNeeds> {
         self.shares_sessions.then(|| previous.map_or_else(|| self.needs.clone(), |others| self.needs.with(others)))
     }
 
     /// A refresh cannot change the scopes of the login.
-    fn needs_at_refresh(&self, session: &Session) -> Needs {
+    fn needs_at_refresh(&self, session: &Session) -> SessionNeeds {
         let met = session.details.needs.as_ref().unwrap_or(&self.needs);
         let needs = self.shared_needs(Some(met)).unwrap_or_else(|| self.needs.clone());
-        Needs { scopes: met.scopes.clone(), ..needs }
+        SessionNeeds { scopes: met.scopes.clone(), ..needs }
     }
 
     /// Returns whether a new login would give the policy nothing that the session lacks.
-    pub(super) fn is_served_by(&self, session: &Session) -> bool {
+    pub(super) fn accepts_session(&self, session: &Session) -> bool {
         let claims = LazyCell::new(|| session.claims());
         let has_claim = |name: &str| claims::find(&claims, name).is_some();
         let has_needs = match &session.details.needs {
@@ -249,8 +249,8 @@ impl Client {
         let mut fields: Vec<_> =
             fields.into_iter().filter_map(|(name, value)| Some((name, value?.to_owned()))).collect();
         // Cognito accepts no form, and needs no hint. No document states that, but Cognito's has only the basic fields.
-        let is_of_cognito = |session: &Session| session.claims().keys().any(|name| name.starts_with("cognito:"));
-        let accepts_form = !metadata.list("claims_supported").is_empty() && !session.is_some_and(is_of_cognito);
+        let is_cognito_session = |session: &Session| session.claims().keys().any(|name| name.starts_with("cognito:"));
+        let accepts_form = !metadata.list("claims_supported").is_empty() && !session.is_some_and(is_cognito_session);
         if !accepts_form && pages::with_query(url.clone(), &fields).is_none() {
             fields.retain(|(name, _)| *name != "id_token_hint");
         }
@@ -281,8 +281,8 @@ impl Client {
     /// Fails if the issuer is that of one of the provider's tenants, and the policy does not list it.
     fn reject_other_tenant(&self, metadata: &Metadata, issuer: &str) -> Result<(), LoginError> {
         let template = metadata.issuer().split_once(TENANT_PLACEHOLDER);
-        let is_of_tenant = template.is_some_and(|(start, end)| issuer.starts_with(start) && issuer.ends_with(end));
-        if is_of_tenant && !self.issuers(metadata).iter().any(|listed| listed == issuer) {
+        let is_tenant_issuer = template.is_some_and(|(start, end)| issuer.starts_with(start) && issuer.ends_with(end));
+        if is_tenant_issuer && !self.issuers(metadata).iter().any(|listed| listed == issuer) {
             return Err(LoginError::OtherTenant);
         }
         Ok(())
@@ -296,10 +296,10 @@ impl Client {
     }
 
     /// Errors omit the body, which can contain tokens.
-    async fn grant(&self, grant_type: &str, fields: &[(&str, &str)]) -> Result<Tokens, LoginError> {
+    async fn grant(&self, grant_type: &str, fields: &[(&str, &str)]) -> Result<TokenResponse, LoginError> {
         let Response { status, body, .. } =
             self.post("token_endpoint", [&[("grant_type", grant_type)], fields].concat()).await?;
-        let tokens = Tokens(serde_json::from_str(trimmed(&String::from_utf8_lossy(&body))).unwrap_or_default());
+        let tokens = TokenResponse(serde_json::from_str(trimmed(&String::from_utf8_lossy(&body))).unwrap_or_default());
         let unexpected = format!("the token endpoint returned HTTP {status} without a token");
         match (status, tokens.text("error").map(|code| haptic_util::truncate(code, 40))) {
             // An overloaded provider has not rejected the grant, whatever its body says.
@@ -376,8 +376,8 @@ impl Client {
     async fn add_missing_claims(
         &self,
         session: &mut Session,
-        tokens: &Tokens,
-        needs: &Needs,
+        tokens: &TokenResponse,
+        needs: &SessionNeeds,
     ) -> Result<(), LoginError> {
         let known = session.claims();
         let lacks_claim = needs.claims.iter().any(|name| claims::find(&known, name).is_none());
@@ -423,11 +423,11 @@ impl Client {
     }
 }
 
-// === impl Tokens ===
+// === impl TokenResponse ===
 
-impl Tokens {
+impl TokenResponse {
     /// Puts verified tokens into a session.
-    fn apply(&self, session: &mut Session, needs: &Needs) -> Result<(), LoginError> {
+    fn apply(&self, session: &mut Session, needs: &SessionNeeds) -> Result<(), LoginError> {
         let missing =
             || LoginError::Failed("the provider gave no access token to forward; check the scopes".to_owned());
         let access_token = if needs.access_token { self.text("access_token").ok_or_else(missing)? } else { "" };
@@ -468,7 +468,7 @@ fn token_issuer(claims: &Claims) -> Option<&str> {
 /// A subject is unique only for its issuer. Google has two spellings, and a reduced session lacks a long one.
 fn is_same_user(known: &Claims, other: &Claims) -> bool {
     let [known_issuer, issuer] =
-        [known, other].map(|client| token_issuer(client).map(|issuer| issuer.trim_start_matches("https://")));
+        [known, other].map(|claims| token_issuer(claims).map(|issuer| issuer.trim_start_matches("https://")));
     known.get("sub") == other.get("sub") && (known_issuer.is_none() || known_issuer == issuer)
 }
 

@@ -111,12 +111,12 @@ impl<'a> Cookies<'a> {
 
     /// Returns the edits that hide the cookies from later checks and from the backend.
     pub(super) fn hide(&self) -> [HeaderEdit; 2] {
-        let of_cookie = if self.others.is_empty() {
+        let cookie_edit = if self.others.is_empty() {
             HeaderEdit::Remove("cookie".to_owned())
         } else {
             HeaderEdit::Set("cookie".to_owned(), self.others.join(b"; ".as_slice()))
         };
-        [of_cookie, HeaderEdit::Remove(SESSIONS_HEADER.to_owned())]
+        [cookie_edit, HeaderEdit::Remove(SESSIONS_HEADER.to_owned())]
     }
 
     pub(super) fn session(&self) -> Option<Vec<u8>> {

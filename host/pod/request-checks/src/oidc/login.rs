@@ -9,10 +9,10 @@ use url::{Url, form_urlencoded};
 use super::{
     LoginError,
     cookies::{LOGIN_SECONDS, random_text},
-    needs::Needs,
+    needs::SessionNeeds,
     pages,
     session::now_ms,
-    visit::{Visit, url_on},
+    visit::{OidcRequest, url_on},
 };
 
 /// A longer target does not fit into the login's cookies.
@@ -25,7 +25,7 @@ const MAX_LOOPS: u64 = 3;
 
 /// A login that has begun, as its cookie holds it.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Login {
+pub(super) struct PendingLogin {
     pub(super) nonce: String,
     pub(super) verifier: String,
     began_at: u64,
@@ -36,36 +36,37 @@ pub(super) struct Login {
     loops: u64,
     /// What a shared session needs, because another policy may finish the login.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) needs: Option<Needs>,
+    pub(super) needs: Option<SessionNeeds>,
     /// The origin of `target`, if the callback has another one. No parameter can choose it.
     #[serde(skip_serializing_if = "Option::is_none")]
     origin: Option<String>,
 }
 
 /// The parameter `state`. It outlasts the login's cookie, so it has what an expired login needs.
-struct State {
+struct StateParameter {
     /// The name in the cookies of the check that has begun the login.
     owner: String,
     path: String,
 }
 
-// === impl State ===
+// === impl StateParameter ===
 
-impl State {
+impl StateParameter {
     fn parse(text: &str) -> Option<Self> {
         let [owner, _random, path] = text.split('.').collect::<Vec<_>>().try_into().ok()?;
         Some(Self { owner: owner.to_owned(), path: String::from_utf8(URL_SAFE_NO_PAD.decode(path).ok()?).ok()? })
     }
 }
 
-// === impl Visit ===
+// === impl OidcRequest ===
 
-impl Visit<'_> {
+impl OidcRequest<'_> {
     /// `met` is what a shared session that the login replaces has provided for.
-    pub(super) async fn begin_login(&self, target: &str, met: Option<Needs>) -> Result<Decision, LoginError> {
+    pub(super) async fn begin_login(&self, target: &str, met: Option<SessionNeeds>) -> Result<Decision, LoginError> {
         let needs = self.oidc.client.shared_needs(met.as_ref());
         // A session that only lacks something for this policy is not lost. Needs only grow, but rules can alternate.
-        let is_lost = met.is_none_or(|met| needs == Some(Needs { rules: self.oidc.client.needs.rules.clone(), ..met }));
+        let is_lost =
+            met.is_none_or(|met| needs == Some(SessionNeeds { rules: self.oidc.client.needs.rules.clone(), ..met }));
         let last = self.cookies.last_login().filter(|[at, _]| is_lost && at.abs_diff(now_ms()) < LOOP_MS);
         let loops = last.map_or(0, |[_, loops]| loops + 1);
         if loops >= MAX_LOOPS {
@@ -79,7 +80,7 @@ impl Visit<'_> {
         let target = [target, path].into_iter().find(is_usable).unwrap_or("/").to_owned();
         let nonce = random_text::<16>()?;
         let verifier = random_text::<32>()?;
-        let login = Login { nonce, verifier, began_at: now_ms(), target, loops, needs, origin };
+        let login = PendingLogin { nonce, verifier, began_at: now_ms(), target, loops, needs, origin };
         let short_path = URL_SAFE_NO_PAD.encode(if path.len() <= MAX_STATE_PATH_BYTES { path } else { "/" });
         let state = format!("{}.{}.{short_path}", self.oidc.cookie_key.name, random_text::<16>()?);
         let url = self.oidc.client.login_url(&redirect_uri, &state, &login).await?;
@@ -111,13 +112,13 @@ impl Visit<'_> {
     }
 
     /// Returns the login that this browser has begun with the request's `state`.
-    fn begun_login(&self) -> Option<Login> {
+    fn begun_login(&self) -> Option<PendingLogin> {
         serde_json::from_slice(&self.cookies.login(&self.parameter("state")?)?).ok()
     }
 
     /// Returns whether a request for the redirect path belongs to an inner policy with the same path.
     pub(super) fn is_for_another_login(&self) -> bool {
-        let owner = self.parameter("login").or_else(|| Some(State::parse(&self.parameter("state")?)?.owner));
+        let owner = self.parameter("login").or_else(|| Some(StateParameter::parse(&self.parameter("state")?)?.owner));
         let is_name = |name: &str| name.len() == 8 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
         let mut keys = [&self.oidc.cookie_key].into_iter().chain(&self.oidc.unshared_key);
         owner.is_some_and(|owner| is_name(&owner) && keys.all(|key| key.name != owner))
@@ -128,7 +129,7 @@ impl Visit<'_> {
         if self.parameter("login").is_some() && self.parameter("state").is_none() {
             return self.begin_login(&self.return_path(), None).await;
         }
-        let is_recent = |login: &Login| now_ms() < login.began_at.saturating_add(LOGIN_SECONDS * 1000);
+        let is_recent = |login: &PendingLogin| now_ms() < login.began_at.saturating_add(LOGIN_SECONDS * 1000);
         let Some(login) = self.begun_login().filter(is_recent) else {
             let cause = "The login has expired, or this browser did not begin it or blocks its cookie.";
             return Ok(self.abandon(400, cause, &self.absolute_url(&self.return_path()), Vec::new()).await);
@@ -167,7 +168,7 @@ impl Visit<'_> {
 
     /// Ends a login that the provider has denied. Another policy that has begun it may need more than this one's
     /// session has, and would begin it again.
-    async fn deny(&self, login: &Login, status: u16, cause: &str, url: &str, cookies: Headers) -> Decision {
+    async fn deny(&self, login: &PendingLogin, status: u16, cause: &str, url: &str, cookies: Headers) -> Decision {
         if login.needs.as_ref().is_some_and(|needs| *needs != self.oidc.client.needs) {
             return self.page(status, cause).respond(cookies);
         }
@@ -186,7 +187,7 @@ impl Visit<'_> {
     fn return_path(&self) -> String {
         let own_paths = [&self.oidc.redirect_path, &self.oidc.logout_path];
         let wanted = if self.request.path() == self.oidc.redirect_path {
-            self.parameter("target").or_else(|| Some(State::parse(&self.parameter("state")?)?.path))
+            self.parameter("target").or_else(|| Some(StateParameter::parse(&self.parameter("state")?)?.path))
         } else {
             [&*self.request.target, self.request.path()]
                 .into_iter()

@@ -8,15 +8,15 @@ use url::Url;
 
 use super::{
     pages::{self, Page},
-    visit::Visit,
+    visit::OidcRequest,
 };
 
 /// A logout removes the cookies even if the provider does not respond.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
-// === impl Visit ===
+// === impl OidcRequest ===
 
-impl Visit<'_> {
+impl OidcRequest<'_> {
     pub(super) async fn log_out(&self) -> Decision {
         if self.request.header_values("sec-fetch-site").any(|site| site == b"cross-site") {
             let page = Page::new(self.request, 403, "Another site cannot log you out.");

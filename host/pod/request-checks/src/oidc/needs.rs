@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Needs {
+pub(super) struct SessionNeeds {
     /// The claims of requirements and headers.
     pub(super) claims: BTreeSet<String>,
     /// The scopes besides `openid`.
@@ -20,7 +20,7 @@ pub(super) struct Needs {
     pub(super) rules: String,
 }
 
-impl Needs {
+impl SessionNeeds {
     /// Returns these needs with those of the other policies that use a session.
     pub(super) fn with(&self, others: &Self) -> Self {
         Self {

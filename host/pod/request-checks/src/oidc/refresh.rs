@@ -19,7 +19,7 @@ use super::{
     Client, LoginError,
     cookies::Cipher,
     session::{Session, now_ms},
-    storage::{Entry, Storage},
+    storage::{SessionStorage, StoreEntry},
 };
 use crate::cache::cache_key;
 
@@ -53,7 +53,7 @@ pub(super) enum Freshness {
 
 pub(super) async fn keep_fresh(
     client: &Arc<Client>,
-    storage: &Storage,
+    storage: &SessionStorage,
     cipher: &Cipher,
     mut session: Session,
 ) -> Result<Freshness, LoginError> {
@@ -87,7 +87,12 @@ pub(super) async fn keep_fresh(
 }
 
 /// Refreshes a session that is still valid. If the provider is slow, a later request gets the result.
-async fn refresh_early(client: &Arc<Client>, storage: &Storage, cipher: &Cipher, session: &Session) -> Option<Session> {
+async fn refresh_early(
+    client: &Arc<Client>,
+    storage: &SessionStorage,
+    cipher: &Cipher,
+    session: &Session,
+) -> Option<Session> {
     let mut is_slow = client.provider.is_slow.subscribe();
     tokio::select! {
         biased;
@@ -106,7 +111,12 @@ fn refresh_time(session: &Session) -> u64 {
     session.issued_at + thousandth * (500 + POD.hash_one(session.issued_at) % 400)
 }
 
-async fn refresh_once(client: &Arc<Client>, storage: &Storage, cipher: &Cipher, session: &Session) -> RefreshResult {
+async fn refresh_once(
+    client: &Arc<Client>,
+    storage: &SessionStorage,
+    cipher: &Cipher,
+    session: &Session,
+) -> RefreshResult {
     let times = [session.logged_in_at, session.issued_at].map(u64::to_be_bytes).concat();
     let key = cache_key(&[
         client.session_owner.as_bytes(),
@@ -144,7 +154,7 @@ async fn refresh_once(client: &Arc<Client>, storage: &Storage, cipher: &Cipher, 
 }
 
 /// Refreshes, unless the store shows that another pod does.
-async fn refresh_among_pods(client: &Client, entry: &Entry<'_>, session: &Session) -> RefreshResult {
+async fn refresh_among_pods(client: &Client, entry: &StoreEntry<'_>, session: &Session) -> RefreshResult {
     let deadline = Instant::now() + LOCK_LIFETIME;
     while matches!(entry.set(RUNNING, LOCK_LIFETIME, Some("NX")).await, Ok(false)) && Instant::now() < deadline {
         match entry.get().await {

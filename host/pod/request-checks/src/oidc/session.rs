@@ -6,7 +6,7 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use miniz_oxide::{deflate::compress_to_vec, inflate::decompress_to_vec_with_limit};
 use serde::{Deserialize, Serialize};
 
-use super::needs::Needs;
+use super::needs::SessionNeeds;
 use crate::{claims::Claims, token::unverified_claims};
 
 const VERSION: u8 = 1;
@@ -30,13 +30,13 @@ pub(super) struct Session {
     pub(super) refresh_token: String,
     /// Empty unless the backend gets it.
     pub(super) access_token: String,
-    pub(super) details: Details,
+    pub(super) details: SessionDetails,
 }
 
 /// What follows the tokens as JSON, unless it is empty.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Details {
+pub(super) struct SessionDetails {
     /// The claims from UserInfo, or those that remain of a dropped ID token.
     pub(super) claims: Claims,
     /// Identifies the claim rules to which the claims were reduced. Other rules need a new login.
@@ -46,7 +46,7 @@ pub(super) struct Details {
     /// The user of an outer policy's login. A logout there does not reach this session, so it is bound to that user.
     pub(super) outer_user: Option<String>,
     /// What the login and its refreshes have provided for. A session of an earlier release does not record it.
-    pub(super) needs: Option<Needs>,
+    pub(super) needs: Option<SessionNeeds>,
 }
 
 pub(super) fn now_ms() -> u64 {
@@ -60,8 +60,8 @@ impl Session {
     pub(super) fn claims(&self) -> Claims {
         let mut claims = self.details.claims.clone();
         let is_added = |name: &String| self.details.claims.contains_key(name);
-        let of_token = unverified_claims(self.id_token.as_bytes()).into_iter();
-        claims.extend(of_token.filter(|(name, value)| !value.is_null() || !is_added(name)));
+        let token_claims = unverified_claims(self.id_token.as_bytes()).into_iter();
+        claims.extend(token_claims.filter(|(name, value)| !value.is_null() || !is_added(name)));
         claims
     }
 
@@ -80,7 +80,7 @@ impl Session {
     fn encode(&self, compress: fn(&[u8]) -> Option<Vec<u8>>) -> Vec<u8> {
         let mut bytes = vec![VERSION];
         bytes.extend([self.logged_in_at, self.issued_at, self.expires_at].into_iter().flat_map(u64::to_be_bytes));
-        let details = serde_json::to_vec(&self.details).ok().filter(|_| self.details != Details::default());
+        let details = serde_json::to_vec(&self.details).ok().filter(|_| self.details != SessionDetails::default());
         let details = details.map(|json| URL_SAFE_NO_PAD.encode(json));
         for token in [&self.id_token, &self.refresh_token, &self.access_token].into_iter().chain(&details) {
             for part in token.splitn(MAX_PARTS, '.') {
@@ -115,7 +115,7 @@ impl Session {
             refresh_token: take_token(rest)?,
             access_token: take_token(rest)?,
             details: if rest.is_empty() {
-                Details::default()
+                SessionDetails::default()
             } else {
                 serde_json::from_slice(&URL_SAFE_NO_PAD.decode(take_token(rest)?).ok()?).ok()?
             },

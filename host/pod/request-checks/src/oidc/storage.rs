@@ -34,42 +34,42 @@ const DELETE_BACKOFF: Duration = Duration::from_secs(5);
 const CACHE_BYTES: usize = 4 << 20;
 
 /// Each tenant has its own caches, so that it cannot evict the entries of another. They outlast a change of a check.
-static TENANTS: Mutex<BTreeMap<String, Weak<Caches>>> = Mutex::new(BTreeMap::new());
+static TENANTS: Mutex<BTreeMap<String, Weak<TenantCaches>>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone)]
-pub(super) struct Storage {
+pub(super) struct SessionStorage {
     tenant: Arc<str>,
     store: Store,
-    pub(super) caches: Arc<Caches>,
+    pub(super) caches: Arc<TenantCaches>,
 }
 
-pub(super) struct Caches {
+pub(super) struct TenantCaches {
     pub(super) refreshes: Mutex<Cache<Refresh>>,
     /// The stored sessions as this pod last saw them, for the time in which the store is down.
     sessions: Mutex<Cache<Option<Vec<u8>>>>,
 }
 
 /// The place of a session.
-pub(super) enum Place {
+pub(super) enum SessionLocation {
     Cookies,
     Store(CacheKey),
 }
 
 /// One encrypted value in the store.
-pub(super) struct Entry<'a> {
+pub(super) struct StoreEntry<'a> {
     store: &'a Store,
     cipher: &'a Cipher,
     key: String,
 }
 
-// === impl Storage ===
+// === impl SessionStorage ===
 
-impl Storage {
+impl SessionStorage {
     pub(super) fn new(tenant: &str, store: Store) -> Self {
         store.start();
         let mut tenants = TENANTS.lock();
         let caches = tenants.get(tenant).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let caches = Arc::new(Caches {
+            let caches = Arc::new(TenantCaches {
                 refreshes: Cache::new(CACHE_BYTES).into(),
                 sessions: Cache::new(CACHE_BYTES).into(),
             });
@@ -80,10 +80,10 @@ impl Storage {
         Self { tenant: tenant.into(), store, caches }
     }
 
-    pub(super) async fn load(&self, cookies: &Cookies<'_>) -> Result<Option<(Session, Place)>, LoginError> {
+    pub(super) async fn load(&self, cookies: &Cookies<'_>) -> Result<Option<(Session, SessionLocation)>, LoginError> {
         let Some(content) = cookies.session() else { return Ok(None) };
         if content.first() != Some(&STORED) {
-            return Ok(Session::from_bytes(&content).map(|session| (session, Place::Cookies)));
+            return Ok(Session::from_bytes(&content).map(|session| (session, SessionLocation::Cookies)));
         }
         let id = cache_key(&[&content]);
         let remembered = self.caches.sessions.lock().get(&id);
@@ -97,7 +97,7 @@ impl Storage {
         } else {
             remembered.ok_or_else(|| LoginError::Failed("the store of the sessions is unavailable".to_owned()))?
         };
-        Ok(bytes.and_then(|bytes| Session::from_bytes(&bytes)).map(|session| (session, Place::Store(id))))
+        Ok(bytes.and_then(|bytes| Session::from_bytes(&bytes)).map(|session| (session, SessionLocation::Store(id))))
     }
 
     /// Returns the cookies that the browser needs. A new session prefers the store, and one in cookies stays there.
@@ -106,11 +106,11 @@ impl Storage {
         cookies: &Cookies<'_>,
         client: &Client,
         session: &Session,
-        place: Option<&Place>,
+        location: Option<&SessionLocation>,
         lifetime: Duration,
     ) -> Result<Headers, LoginError> {
         let stored = || fit(session, client, MAX_STORED_BYTES);
-        if let Some(Place::Store(id)) = place {
+        if let Some(SessionLocation::Store(id)) = location {
             let bytes = stored()?;
             self.remember(id, Some(&bytes));
             // A refresh must not undo a logout. Without the store, only cookies bring the new tokens to other pods.
@@ -119,7 +119,7 @@ impl Storage {
                 return Ok(Vec::new());
             }
         }
-        if place.is_none() {
+        if location.is_none() {
             let content = [&[STORED], &random::<32>()?[..]].concat();
             let bytes = stored()?;
             let id = cache_key(&[&content]);
@@ -146,8 +146,8 @@ impl Storage {
         Some(loaded.ok()?.0)
     }
 
-    pub(super) fn entry<'a>(&'a self, kind: &str, id: &CacheKey, cipher: &'a Cipher) -> Entry<'a> {
-        Entry {
+    pub(super) fn entry<'a>(&'a self, kind: &str, id: &CacheKey, cipher: &'a Cipher) -> StoreEntry<'a> {
+        StoreEntry {
             store: &self.store,
             cipher,
             key: format!("haptic:{kind}:{}:{}", self.tenant, URL_SAFE_NO_PAD.encode(id)),
@@ -190,9 +190,9 @@ fn fit(session: &Session, client: &Client, limit: usize) -> Result<Vec<u8>, Logi
     )))
 }
 
-// === impl Entry ===
+// === impl StoreEntry ===
 
-impl Entry<'_> {
+impl StoreEntry<'_> {
     /// A value that cannot be decrypted counts as missing.
     pub(super) async fn get(&self) -> Result<Option<Vec<u8>>, StoreUnavailable> {
         let sealed: Option<String> = self.store.query(&Cmd::get(&self.key), STORE_TIMEOUT).await?;

@@ -8,11 +8,11 @@ use url::Url;
 use super::{
     LoginError, Oidc,
     cookies::Cookies,
-    needs::Needs,
+    needs::SessionNeeds,
     pages::{self, Page},
     refresh::{Freshness, keep_fresh},
     session::{Session, now_ms},
-    storage::Place,
+    storage::SessionLocation,
 };
 use crate::{
     claims::{self, Claims},
@@ -24,7 +24,7 @@ use crate::{
 const MAX_IDENTITY_BYTES: usize = 12 << 10;
 
 /// One request to a check.
-pub(super) struct Visit<'a> {
+pub(super) struct OidcRequest<'a> {
     pub(super) oidc: &'a Oidc,
     pub(super) request: &'a CheckRequest,
     /// The URL of the redirect path on the request's host.
@@ -34,9 +34,9 @@ pub(super) struct Visit<'a> {
     pub(super) unshared: Option<Cookies<'a>>,
 }
 
-// === impl Visit ===
+// === impl OidcRequest ===
 
-impl<'a> Visit<'a> {
+impl<'a> OidcRequest<'a> {
     pub(super) fn new(oidc: &'a Oidc, request: &'a CheckRequest, callback: Url) -> Self {
         let host = callback.host_str().unwrap_or_default();
         let cookies = Cookies::new(&oidc.cookie_key, request, host);
@@ -56,14 +56,14 @@ impl<'a> Visit<'a> {
             return Ok(self.without_session(anonymous([].into_iter())));
         }
         let has_token = self.request.header_values("authorization").any(|value| bearer_token(value).is_some());
-        let of_token = match oidc.bearer.as_ref().filter(|_| has_token) {
+        let bearer_result = match oidc.bearer.as_ref().filter(|_| has_token) {
             Some(jwt) => Some(jwt.check(self.request).await),
             None => None,
         };
-        if let Some(Ok(decision @ Decision::Continue { .. })) = of_token {
+        if let Some(Ok(decision @ Decision::Continue { .. })) = bearer_result {
             return Ok(self.without_session(decision));
         }
-        match (self.fresh_session().await, of_token) {
+        match (self.fresh_session().await, bearer_result) {
             (Ok(Some((session, cookies))), _) => self.admit(&session, cookies),
             (_, Some(result)) => Ok(result?),
             // A new login can solve any error of a provider that is running.
@@ -76,12 +76,12 @@ impl<'a> Visit<'a> {
 
     /// Returns the session with valid tokens, and the cookies that the browser needs for it.
     pub(super) async fn fresh_session(&self) -> Result<Option<(Session, Headers)>, LoginError> {
-        let Some((session, place)) = self.session().await? else { return Ok(None) };
+        let Some((session, location)) = self.session().await? else { return Ok(None) };
         let Oidc { client, storage, .. } = self.oidc;
         Ok(match keep_fresh(client, storage, &self.session_cookies().cipher, session).await? {
             Freshness::Current(session) => Some((session, Vec::new())),
             Freshness::Refreshed(session) => {
-                let cookies = self.save(&session, Some(&place)).await?;
+                let cookies = self.save(&session, Some(&location)).await?;
                 Some((session, cookies))
             }
             // The cookies stay, because another pod may just have replaced them with valid ones.
@@ -89,11 +89,11 @@ impl<'a> Visit<'a> {
         })
     }
 
-    async fn session(&self) -> Result<Option<(Session, Place)>, LoginError> {
-        let is_valid = |(session, _): &(Session, Place)| {
+    async fn session(&self) -> Result<Option<(Session, SessionLocation)>, LoginError> {
+        let is_valid = |(session, _): &(Session, SessionLocation)| {
             let outer_users = session.details.outer_user.as_ref().zip(self.outer_user());
             remaining_ms(session, self.oidc.client.needs.lifetime_ms) > 0
-                && self.oidc.client.is_served_by(session)
+                && self.oidc.client.accepts_session(session)
                 && outer_users.is_none_or(|(then, now)| *then == now)
         };
         Ok(self.oidc.storage.load(self.session_cookies()).await?.filter(is_valid))
@@ -104,18 +104,22 @@ impl<'a> Visit<'a> {
     }
 
     /// Returns what the request's session has provided for, even if this policy cannot use it.
-    async fn met_needs(&self) -> Option<Needs> {
+    async fn met_needs(&self) -> Option<SessionNeeds> {
         self.oidc.unshared_key.as_ref()?;
         self.oidc.storage.load(&self.cookies).await.ok()??.0.details.needs
     }
 
-    /// Returns the cookies for a session. `place` is `None` for a new one.
-    pub(super) async fn save(&self, session: &Session, place: Option<&Place>) -> Result<Headers, LoginError> {
+    /// Returns the cookies for a session. `location` is `None` for a new one.
+    pub(super) async fn save(
+        &self,
+        session: &Session,
+        location: Option<&SessionLocation>,
+    ) -> Result<Headers, LoginError> {
         let Oidc { client, storage, .. } = self.oidc;
         let needs = session.details.needs.as_ref().unwrap_or(&client.needs);
         let lifetime = Duration::from_millis(remaining_ms(session, needs.lifetime_ms).max(1));
-        let cookies = if place.is_some() { self.session_cookies() } else { &self.cookies };
-        storage.save(cookies, client, session, place, lifetime).await
+        let cookies = if location.is_some() { self.session_cookies() } else { &self.cookies };
+        storage.save(cookies, client, session, location, lifetime).await
     }
 
     /// Returns the user whom the check of an outer policy has authenticated.
@@ -145,8 +149,9 @@ impl<'a> Visit<'a> {
     fn identity_edits(&self, session: &Session, claims: &Claims) -> Result<Vec<HeaderEdit>, LoginError> {
         let client = &self.oidc.client;
         // The backend of a route that accepts bearer tokens may take any such token for a verified one.
-        let of_bearer = self.oidc.bearer.iter().flat_map(|jwt| jwt.claim_rules.header_names().chain(["authorization"]));
-        let mut edits: Vec<_> = of_bearer.map(|name| HeaderEdit::Remove(name.to_owned())).collect();
+        let bearer_headers =
+            self.oidc.bearer.iter().flat_map(|jwt| jwt.claim_rules.header_names().chain(["authorization"]));
+        let mut edits: Vec<_> = bearer_headers.map(|name| HeaderEdit::Remove(name.to_owned())).collect();
         edits.extend(client.claim_rules.header_edits(claims));
         let access = client.needs.access_token.then_some(("authorization", &session.access_token));
         for (name, token) in access.into_iter().chain(client.id_token_header.as_deref().zip(Some(&session.id_token))) {

@@ -64,10 +64,10 @@ impl Source {
             KeySource::Discovery { issuer } => (None, Some(issuer), false),
             KeySource::CustomDiscovery { issuer, url, has_tenants } => (url, Some(issuer), has_tenants),
         };
-        let of_issuer = issuer.filter(|issuer| parse_url(issuer).is_some() && !issuer.contains(['?', '#']));
-        let of_issuer =
-            of_issuer.map(|issuer| format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/')));
-        let url = url.or(of_issuer.as_deref());
+        let discovery_url = issuer.filter(|issuer| parse_url(issuer).is_some() && !issuer.contains(['?', '#']));
+        let discovery_url =
+            discovery_url.map(|issuer| format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/')));
+        let url = url.or(discovery_url.as_deref());
         let url = url.ok_or_else(|| invalid("the issuer must be an http or https URL without a query"))?;
 
         let [ca, token] = ["ca.crt", "token"].map(|key| spec.secrets.get(key).map(|value| trimmed(value)));
@@ -75,9 +75,9 @@ impl Source {
             return Err(invalid("`token` must be one word"));
         }
         // A credential for one provider must not reach the policy's others.
-        let of_tokens = spec.bearer_key_sources(spec.settings.get("bearer").unwrap_or(&spec.settings));
+        let bearer_sources = spec.bearer_key_sources(spec.settings.get("bearer").unwrap_or(&spec.settings));
         let is_login_only = matches!(spec.kind, CheckKind::Oidc { .. }) && spec.settings.get("bearer").is_none();
-        let token = token.filter(|_| is_login_only || of_tokens.first() == Some(&source));
+        let token = token.filter(|_| is_login_only || bearer_sources.first() == Some(&source));
         let http = HttpClient::new(urls)?;
         let http = if let Some(pem) = ca { http.with_ca(pem)? } else { http };
         let url = http.allowed_url(url).map_err(|reason| {

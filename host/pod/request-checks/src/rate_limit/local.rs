@@ -28,14 +28,14 @@ pub(super) struct LocalLimit {
 #[derive(Default)]
 pub(crate) struct Budgets {
     token: Arc<()>,
-    tenants: Mutex<HashMap<String, Weak<Share>>>,
+    tenants: Mutex<HashMap<String, Weak<TenantShare>>>,
 }
 
 /// One tenant's share. Its clones divide it equally.
 #[derive(Clone)]
-pub(super) struct Budget(Arc<Share>);
+pub(super) struct Budget(Arc<TenantShare>);
 
-struct Share {
+struct TenantShare {
     token: Arc<()>,
 }
 
@@ -94,7 +94,7 @@ impl Budgets {
     pub(super) fn tenant_budget(&self, tenant: &str) -> Budget {
         let mut tenants = self.tenants.lock();
         Budget(tenants.get(tenant).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let share = Arc::new(Share { token: Arc::clone(&self.token) });
+            let share = Arc::new(TenantShare { token: Arc::clone(&self.token) });
             tenants.retain(|_, share| share.strong_count() > 0);
             tenants.insert(tenant.to_owned(), Arc::downgrade(&share));
             share

@@ -43,7 +43,7 @@ pub(super) struct Address {
 }
 
 /// A connection that has passed a probe, and how it was found.
-pub(super) struct Connected {
+pub(super) struct ProbedConnection {
     pub(super) connection: Connection,
     pub(super) address: Address,
     pub(super) sentinel: Option<Sentinel>,
@@ -131,12 +131,14 @@ fn split_urls(list: &str) -> Vec<&str> {
 // === impl Address ===
 
 impl Address {
-    pub(super) async fn connect(&self) -> RedisResult<Connected> {
+    pub(super) async fn connect(&self) -> RedisResult<ProbedConnection> {
         let connecting = async {
             let tls = self.certificates()?;
             match self.connect_to_server(tls.as_ref()).await {
                 Err(error) if !error.is_io_error() => self.connect_by_sentinel(tls.as_ref()).await?.ok_or(error),
-                result => result.map(|connection| Connected { connection, address: self.clone(), sentinel: None }),
+                result => {
+                    result.map(|connection| ProbedConnection { connection, address: self.clone(), sentinel: None })
+                }
             }
         };
         timeout(ADDRESS_TIMEOUT, connecting).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
@@ -165,7 +167,7 @@ impl Address {
     }
 
     /// Returns `None` if the server is no Sentinel.
-    async fn connect_by_sentinel(&self, tls: Option<&TlsCertificates>) -> RedisResult<Option<Connected>> {
+    async fn connect_by_sentinel(&self, tls: Option<&TlsCertificates>) -> RedisResult<Option<ProbedConnection>> {
         // A Sentinel has no databases, and often no password.
         for login in [self.info.redis_settings().clone().set_db(0), RedisConnectionInfo::default()] {
             let Ok(mut server) = open(self.info.clone().set_redis_settings(login), tls).await else { continue };
@@ -185,7 +187,7 @@ impl Address {
             let mut connection = Connection { transport, has_slots: false };
             connection.probe().await?;
             let sentinel = Some(Sentinel { connection: server, name: name.clone(), primary });
-            return Ok(Some(Connected { connection, sentinel, address: self.clone() }));
+            return Ok(Some(ProbedConnection { connection, sentinel, address: self.clone() }));
         }
         Ok(None)
     }

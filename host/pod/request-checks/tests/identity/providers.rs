@@ -26,7 +26,7 @@ async fn next_keys(providers: &mut Providers) -> FetchedKeys {
 /// Creates a check in another process, which has been offered `keys`.
 fn with_offer(spec: &CheckSpec, keys: &FetchedKeys) -> Jwt {
     let mut providers = Providers::default();
-    providers.offer(keys.clone());
+    providers.seed_keys(keys.clone());
     Jwt::new(spec, &mut providers).unwrap()
 }
 

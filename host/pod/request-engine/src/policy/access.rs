@@ -10,7 +10,7 @@ use bstr::ByteSlice as _;
 use route_model::{Access, ApiKey, BasicAuth, ClientCertificate, text};
 use sha2::{Digest as _, Sha256};
 
-use super::{Evaluation, Step, Stop};
+use super::{PolicyEvaluation, PolicyExit, PolicyResult};
 use crate::{
     Engine, EngineError, Environment, Field, Interrupt, MapName,
     passwords::{PasswordAttempt, PasswordVerdict, StoredHash},
@@ -26,7 +26,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 );
 
 /// The result of one kind of access control.
-pub(super) enum Verdict {
+pub(super) enum AccessVerdict {
     NotApplicable,
     Allow,
     Deny(Denial),
@@ -40,7 +40,7 @@ pub(super) struct Denial {
 }
 
 /// A user of a Secret, and the password that the client has sent.
-struct Login {
+struct BasicCredentials {
     user: Vec<u8>,
     password: Vec<u8>,
     hash: String,
@@ -62,15 +62,15 @@ fn first_rule<'r>(
     Ok(None)
 }
 
-impl Verdict {
+impl AccessVerdict {
     pub(super) fn deny(status: u16) -> Self {
         Self::Deny(Denial { status, ..Denial::default() })
     }
 }
 
-impl Evaluation<'_> {
+impl PolicyEvaluation<'_> {
     /// Responds unless the current level admits the request.
-    pub(super) fn enforce_access(&mut self) -> Step {
+    pub(super) fn enforce_access(&mut self) -> PolicyResult {
         let policy = &self.level.policy;
         self.remove_forged_headers(self.copied_names());
         let consumer_header = policy.api_key.as_ref().and_then(|key| key.consumer.as_deref());
@@ -82,17 +82,16 @@ impl Evaluation<'_> {
             self.headers.set("connection", if self.headers.has("upgrade") { b"upgrade" } else { b"" });
         }
         let mut denied: Option<Denial> = None;
-        for verdict_of in [Self::check_addresses, Self::check_password, Self::check_api_key, Self::check_external_auth]
-        {
-            match verdict_of(self)? {
-                Verdict::Allow if policy.satisfy_any => {
+        for check in [Self::check_addresses, Self::check_password, Self::check_api_key, Self::check_external_auth] {
+            match check(self)? {
+                AccessVerdict::Allow if policy.satisfy_any => {
                     denied = None;
                     break;
                 }
-                Verdict::Allow | Verdict::NotApplicable => {}
-                Verdict::Deny(denial) if !policy.satisfy_any => return Err(self.deny(denial)),
+                AccessVerdict::Allow | AccessVerdict::NotApplicable => {}
+                AccessVerdict::Deny(denial) if !policy.satisfy_any => return Err(self.deny(denial)),
                 // A challenge lets the client try again, so it wins over other denials.
-                Verdict::Deny(denial) => {
+                AccessVerdict::Deny(denial) => {
                     let is_challenge = |challenge: &Denial| {
                         challenge.status == 401 && (!challenge.headers.is_empty() || denial.headers.is_empty())
                     };
@@ -109,7 +108,7 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    fn deny(&mut self, Denial { status, headers, body }: Denial) -> Stop {
+    fn deny(&mut self, Denial { status, headers, body }: Denial) -> PolicyExit {
         let signin = self.level.policy.auth.as_ref().and_then(|auth| auth.signin.as_deref());
         match signin.filter(|_| status == 401).map(|url| self.expand(url)) {
             Some(Ok(url)) => self.redirect(302, &url),
@@ -118,12 +117,12 @@ impl Evaluation<'_> {
         }
     }
 
-    fn check_addresses(&mut self) -> Step<Verdict> {
+    fn check_addresses(&mut self) -> PolicyResult<AccessVerdict> {
         let engine = self.engine;
         let client = self.client;
-        let of_snippet = self.rules.blocks.iter().map(|block| &block.access).rfind(|list| !list.is_empty());
-        let of_snippet = of_snippet.into_iter().flatten().map(|[access, list]| (access == "allow", list));
-        let by_snippet = first_rule(engine, self.environment, client, of_snippet)?;
+        let snippet_rules = self.rules.blocks.iter().map(|block| &block.access).rfind(|list| !list.is_empty());
+        let snippet_rules = snippet_rules.into_iter().flatten().map(|[access, list]| (access == "allow", list));
+        let by_snippet = first_rule(engine, self.environment, client, snippet_rules)?;
         if by_snippet == Some(false) && self.rules.is_in_location {
             return Err(self.reply(403));
         }
@@ -133,15 +132,17 @@ impl Evaluation<'_> {
         } else {
             first_rule(engine, self.environment, client, own)?.or(by_snippet)
         };
-        let Some(is_allowed) = result else { return Ok(Verdict::NotApplicable) };
+        let Some(is_allowed) = result else { return Ok(AccessVerdict::NotApplicable) };
         self.environment
             .note(format_args!("an address list {} the client", if is_allowed { "allows" } else { "denies" }));
-        Ok(if is_allowed { Verdict::Allow } else { Verdict::deny(403) })
+        Ok(if is_allowed { AccessVerdict::Allow } else { AccessVerdict::deny(403) })
     }
 
-    fn check_password(&mut self) -> Step<Verdict> {
-        let Some(BasicAuth { secret, realm, .. }) = &self.level.policy.basic else { return Ok(Verdict::NotApplicable) };
-        if let Some(Login { user, password, hash, slow_hash }) = self.find_login(secret)? {
+    fn check_password(&mut self) -> PolicyResult<AccessVerdict> {
+        let Some(BasicAuth { secret, realm, .. }) = &self.level.policy.basic else {
+            return Ok(AccessVerdict::NotApplicable);
+        };
+        if let Some(BasicCredentials { user, password, hash, slow_hash }) = self.find_basic_credentials(secret)? {
             let hash = match hash.strip_prefix("{CRYPT}") {
                 Some(user) => StoredHash::Slow { user, hash: slow_hash.as_deref() },
                 None => StoredHash::Quick(&hash),
@@ -151,7 +152,7 @@ impl Evaluation<'_> {
                 PasswordVerdict::Valid => {
                     self.environment.note(format_args!("the password is valid"));
                     self.identity.user = user;
-                    return Ok(Verdict::Allow);
+                    return Ok(AccessVerdict::Allow);
                 }
                 PasswordVerdict::Invalid => self.identity.user.clear(),
                 PasswordVerdict::Busy => return Err(self.reply(429)),
@@ -160,14 +161,14 @@ impl Evaluation<'_> {
         }
         self.environment.note(format_args!("the request has no valid password"));
         let challenge = format!("Basic realm=\"{}\"", realm.replace('\\', r"\\").replace('"', "\\\""));
-        Ok(Verdict::Deny(Denial {
+        Ok(AccessVerdict::Deny(Denial {
             status: 401,
             headers: vec![(b"www-authenticate".to_vec(), challenge.into())],
             body: None,
         }))
     }
 
-    fn find_login(&mut self, secret: &str) -> Step<Option<Login>> {
+    fn find_basic_credentials(&mut self, secret: &str) -> PolicyResult<Option<BasicCredentials>> {
         let header = self.authorization();
         let encoded = header.split_once_str(" ").filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"basic"));
         let decoded = encoded.and_then(|(_, text)| BASE64.decode(text.trim_ascii_start()).ok()).unwrap_or_default();
@@ -184,23 +185,28 @@ impl Evaluation<'_> {
         let slow_key = hash.strip_prefix("{CRYPT}").map(|digest| format!("crypt|{digest}"));
         let slow_hash =
             slow_key.map(|key| self.environment.lookup(MapName::Credentials, key.as_bytes())).transpose()?;
-        Ok(Some(Login { user: user.to_vec(), password: password.to_vec(), hash, slow_hash: slow_hash.flatten() }))
+        Ok(Some(BasicCredentials {
+            user: user.to_vec(),
+            password: password.to_vec(),
+            hash,
+            slow_hash: slow_hash.flatten(),
+        }))
     }
 
-    fn check_api_key(&mut self) -> Step<Verdict> {
-        let Some(wanted) = &self.level.policy.api_key else { return Ok(Verdict::NotApplicable) };
+    fn check_api_key(&mut self) -> PolicyResult<AccessVerdict> {
+        let Some(wanted) = &self.level.policy.api_key else { return Ok(AccessVerdict::NotApplicable) };
         let key = self.take_key(wanted);
         let Some(consumer) = self.find_consumer(wanted, &key)? else {
             self.environment.note(format_args!("the request has no valid API key"));
-            return Ok(Verdict::deny(401));
+            return Ok(AccessVerdict::deny(401));
         };
         self.environment.note(format_args!("the API key is valid"));
         wanted.consumer.iter().for_each(|name| self.headers.set(name, &paths::decode(consumer.as_bytes())));
-        Ok(Verdict::Allow)
+        Ok(AccessVerdict::Allow)
     }
 
     /// The map has digests, so the time of the lookup reveals nothing about a key. A key may also be a bearer token.
-    fn find_consumer(&mut self, wanted: &ApiKey, value: &[u8]) -> Step<Option<Rc<str>>> {
+    fn find_consumer(&mut self, wanted: &ApiKey, value: &[u8]) -> PolicyResult<Option<Rc<str>>> {
         let is_bearer = |scheme: &[u8]| {
             scheme.eq_ignore_ascii_case(b"bearer ") && wanted.header.eq_ignore_ascii_case("authorization")
         };
@@ -216,10 +222,10 @@ impl Evaluation<'_> {
     }
 
     /// Looks up all credentials before the request waits, because the map may then belong to a later policy.
-    pub(super) fn read_credentials(&mut self) -> Step {
+    pub(super) fn read_credentials(&mut self) -> PolicyResult {
         for policy in self.target.levels.iter().map(|level| &level.policy) {
             if let Some(basic) = &policy.basic {
-                self.find_login(&basic.secret)?;
+                self.find_basic_credentials(&basic.secret)?;
             }
             if let Some(key) = &policy.api_key {
                 self.find_consumer(key, &self.headers.joined(&key.header).unwrap_or_default())?;
@@ -228,7 +234,7 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    pub(super) fn check_certificate(&mut self, wanted: &ClientCertificate) -> Step {
+    pub(super) fn check_certificate(&mut self, wanted: &ClientCertificate) -> PolicyResult {
         let session = self.environment.tls_session()?;
         self.identity.has_verified_certificate = if wanted.ca.is_empty() {
             session.is_verified_by_listener

@@ -4,7 +4,7 @@ use bstr::ByteSlice as _;
 use route_model::{Affinity, Canary, text};
 use sha1::{Digest as _, Sha1};
 
-use super::{Evaluation, Step};
+use super::{PolicyEvaluation, PolicyResult};
 use crate::Headers;
 
 /// Backends share one cookie name, so that the route's own needs no reload.
@@ -16,7 +16,7 @@ const CANARY_SUFFIX: &str = ".c";
 
 /// The route's cookie. It lists the servers of all Services that share it, the latest first. Its suffix marks a canary,
 /// or names one of a rule's weighted backends.
-pub(crate) struct Stickiness {
+pub(crate) struct AffinityCookie {
     affinity: Affinity,
     is_secure: bool,
     servers: Vec<String>,
@@ -32,11 +32,11 @@ fn parse_cookie(value: &[u8]) -> Option<(String, String)> {
         .then(|| (servers.to_owned(), suffix.to_owned()))
 }
 
-impl Evaluation<'_> {
-    pub(super) fn select_backend(&mut self) -> Step {
+impl PolicyEvaluation<'_> {
+    pub(super) fn select_backend(&mut self) -> PolicyResult {
         let policy = &self.level.policy;
         let names = policy.replace.iter().flat_map(|replace| &replace.variables);
-        let variables = names.map(|name| Ok((name.clone(), self.variable(name)?))).collect::<Step<_>>()?;
+        let variables = names.map(|name| Ok((name.clone(), self.variable(name)?))).collect::<PolicyResult<_>>()?;
         let cookie = policy.affinity.as_ref().and_then(|affinity| parse_cookie(&self.cookie(&affinity.name)?));
         let (servers, sent_suffix) = cookie.unzip();
         let mut suffix = sent_suffix.clone().unwrap_or_default();
@@ -52,14 +52,14 @@ impl Evaluation<'_> {
             suffix = String::from(if is_canary { CANARY_SUFFIX } else { "" });
         }
         let servers = servers.unwrap_or_default();
-        let stickiness = policy.affinity.as_ref().map(|affinity| self.keep_server(affinity, &servers, suffix));
-        self.prepare_backend_edits(variables, stickiness);
+        let affinity_cookie = policy.affinity.as_ref().map(|affinity| self.keep_server(affinity, &servers, suffix));
+        self.prepare_backend_edits(variables, affinity_cookie);
         let key = policy.hash.as_deref().map(|key| self.expand(key)).transpose()?.filter(|key| !key.is_empty());
         self.forward.hash = key.map(|key| text::hex(&Sha1::digest(key)).to_ascii_uppercase());
         Ok(())
     }
 
-    fn selects_canary(&mut self, canary: &Canary) -> Step<bool> {
+    fn selects_canary(&mut self, canary: &Canary) -> PolicyResult<bool> {
         let choice =
             |value: &[u8]| [&b"never"[..], b"always"].iter().position(|word| *word == value).map(|index| index == 1);
         let by_header =
@@ -78,7 +78,7 @@ impl Evaluation<'_> {
     }
 
     /// Passes the cookie's servers to the backend. The backend in its suffix wins over the weights.
-    fn keep_server(&mut self, affinity: &Affinity, servers: &str, mut suffix: String) -> Stickiness {
+    fn keep_server(&mut self, affinity: &Affinity, servers: &str, mut suffix: String) -> AffinityCookie {
         let current = self.forward.backend.as_deref().unwrap_or(self.request.backend);
         let named = affinity.backends.iter().find(|[tag, _]| suffix.strip_prefix('.') == Some(tag));
         if let Some([tag, backend]) = named.or(affinity.backends.iter().rfind(|[_, backend]| backend == current)) {
@@ -91,11 +91,11 @@ impl Evaluation<'_> {
             let own = servers.iter().map(|server| format!("{BACKEND_COOKIE}={server}").into_bytes());
             self.headers.set("cookie", &bstr::join("; ", own.chain(self.headers.joined("cookie"))));
         }
-        Stickiness { affinity: affinity.clone(), is_secure: affinity.secure || self.is_https, servers, suffix }
+        AffinityCookie { affinity: affinity.clone(), is_secure: affinity.secure || self.is_https, servers, suffix }
     }
 }
 
-impl Stickiness {
+impl AffinityCookie {
     /// Returns the route's cookie in the place of the one that the proxy has set for the backend.
     pub(crate) fn cookie(&self, cookie: &[u8], headers: &mut Headers<'_>) -> Option<Vec<u8>> {
         let value = cookie.strip_prefix(BACKEND_COOKIE.as_bytes())?.strip_prefix(b"=")?;

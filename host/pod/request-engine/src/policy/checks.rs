@@ -2,11 +2,11 @@
 
 use route_model::Check;
 
-use super::{Evaluation, Step};
-use crate::{CheckCall, CheckResult, FirewallVerdict, HeaderEdits, Reply, response::Edit};
+use super::{PolicyEvaluation, PolicyResult};
+use crate::{CheckCall, CheckResult, FirewallVerdict, HeaderEdits, Reply, response::ResponseEdit};
 
-impl Evaluation<'_> {
-    pub(super) fn run_checks(&mut self) -> Step {
+impl PolicyEvaluation<'_> {
+    pub(super) fn run_checks(&mut self) -> PolicyResult {
         let checks = &self.level.checks;
         let is_outer = self.entered <= self.target.outer_count;
         if checks.is_empty() {
@@ -40,16 +40,16 @@ impl Evaluation<'_> {
                 if has_login {
                     let added = self.sessions.keep_issued(&response.added);
                     let others = HeaderEdits { removed: response.removed.clone(), added };
-                    self.response.checks.extend(Edit::from_header_edits(&others));
+                    self.response.checks.extend(ResponseEdit::from_header_edits(&others));
                 } else {
-                    self.response.checks.extend(Edit::from_header_edits(response));
+                    self.response.checks.extend(ResponseEdit::from_header_edits(response));
                 }
                 Ok(())
             }
         }
     }
 
-    pub(super) fn run_firewalls(&mut self, names: &[&str]) -> Step {
+    pub(super) fn run_firewalls(&mut self, names: &[&str]) -> PolicyResult {
         if names.is_empty() {
             return Ok(());
         }

@@ -4,16 +4,16 @@ use std::net::IpAddr;
 
 use route_model::Policy;
 
-use super::{Evaluation, Step};
+use super::{PolicyEvaluation, PolicyResult};
 use crate::{addresses::last_address, headers::names_https};
 
 /// The headers that the proxy has replaced with the address that it knows.
 const ADDRESS_HEADERS: [&str; 2] = ["x-forwarded-for", "x-real-ip"];
 const MAX_PROXIES: usize = 8;
 
-impl Evaluation<'_> {
+impl PolicyEvaluation<'_> {
     /// Returns the client for a policy, or `None` if it is `peer`.
-    pub(super) fn client_for(&self, policy: &Policy, peer: Option<IpAddr>) -> Step<Option<IpAddr>> {
+    pub(super) fn client_for(&self, policy: &Policy, peer: Option<IpAddr>) -> PolicyResult<Option<IpAddr>> {
         let header = policy.address_header.as_deref();
         let is_replaced = |name: &str| ADDRESS_HEADERS.iter().any(|known| known.eq_ignore_ascii_case(name));
         let Some(proxies) = &policy.trusted_proxies else {
@@ -53,7 +53,7 @@ impl Evaluation<'_> {
     }
 
     /// Takes the scheme from `X-Forwarded-Proto`, if the current level trusts the peer.
-    pub(super) fn take_forwarded_scheme(&mut self) -> Step {
+    pub(super) fn take_forwarded_scheme(&mut self) -> PolicyResult {
         let Some(proxies) = &self.level.policy.trusted_proxies else { return Ok(()) };
         let sent = self.request.forwarding.sent("x-forwarded-proto").unwrap_or_default();
         let last = sent.rsplit(|byte| *byte == b',').next().unwrap_or_default();

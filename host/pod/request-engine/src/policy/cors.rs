@@ -4,8 +4,8 @@
 
 use route_model::Filters;
 
-use super::{Evaluation, Step};
-use crate::{Reply, response::Edit};
+use super::{PolicyEvaluation, PolicyResult};
+use crate::{Reply, response::ResponseEdit};
 
 /// Returns whether an origin in lower case matches a text in which `*` stands for letters, digits and `others`.
 fn is_allowed(allowed: &str, origin: &[u8], others: &[u8]) -> bool {
@@ -17,9 +17,9 @@ fn is_allowed(allowed: &str, origin: &[u8], others: &[u8]) -> bool {
     allowed == "*" || allowed.as_bytes() == origin || middle.is_some_and(is_labels)
 }
 
-impl Evaluation<'_> {
+impl PolicyEvaluation<'_> {
     /// Prepares the headers of the response, and responds to a preflight.
-    pub(super) fn apply_cors(&mut self) -> Step {
+    pub(super) fn apply_cors(&mut self) -> PolicyResult {
         let Filters { cors: Some(origins), cors_mode: mode, .. } = self.filters else { return Ok(()) };
         let granted = self.granted_origin(origins)?;
         let is_preflight = self.request.method == b"OPTIONS"
@@ -33,11 +33,11 @@ impl Evaluation<'_> {
         let replaced =
             ["access-control-allow-origin", "access-control-allow-credentials", "access-control-expose-headers"];
         let mut edits: Vec<_> =
-            replaced[..if self.target.is_nginx() { 2 } else { 3 }].iter().map(Edit::remove).collect();
+            replaced[..if self.target.is_nginx() { 2 } else { 3 }].iter().map(ResponseEdit::remove).collect();
         for (name, value) in granted.map(|origin| self.cors_headers(origin, is_preflight)).unwrap_or_default() {
-            edits.extend([Edit::remove(name), Edit::add(name, value)]);
+            edits.extend([ResponseEdit::remove(name), ResponseEdit::add(name, value)]);
         }
-        edits.push(Edit::add("vary", "Origin"));
+        edits.push(ResponseEdit::add("vary", "Origin"));
         self.response.cors = edits;
         match is_preflight {
             true if self.entered < self.target.outer_count => Err(self.reply(204)),
@@ -46,7 +46,7 @@ impl Evaluation<'_> {
         }
     }
 
-    fn granted_origin(&mut self, origins: &[String]) -> Step<Option<Vec<u8>>> {
+    fn granted_origin(&mut self, origins: &[String]) -> PolicyResult<Option<Vec<u8>>> {
         let has_mode = self.filters.cors_mode.is_some();
         if has_mode && origins.iter().any(|origin| origin == "*") {
             return Ok(Some(b"*".to_vec()));

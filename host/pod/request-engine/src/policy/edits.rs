@@ -4,38 +4,38 @@ use std::{mem::take, rc::Rc};
 
 use route_model::{Block, Filters};
 
-use super::{Evaluation, Step, Stickiness, plugins::placeholder_edits};
+use super::{AffinityCookie, PolicyEvaluation, PolicyResult, plugins::placeholder_edits};
 use crate::{
     ResponsePlan, Subrequest,
     headers::escape_value,
     paths,
-    response::{BackendEdits, Edit, ErrorService},
+    response::{BackendEdits, ErrorService, ResponseEdit},
 };
 
 /// The parts of the plan, which the steps prepare in another order than that in which they apply.
 #[derive(Default)]
-pub(super) struct ResponseEdits {
+pub(super) struct ResponsePlanParts {
     pub(super) hsts: Option<String>,
-    pub(super) cors: Vec<Edit>,
+    pub(super) cors: Vec<ResponseEdit>,
     /// The edits of the current level's blocks, once they are expanded.
-    pub(super) policy: Option<Vec<Edit>>,
+    pub(super) policy: Option<Vec<ResponseEdit>>,
     /// The cookies of authentication services, and whether errors get them too.
     pub(super) cookies: Vec<Vec<u8>>,
     pub(super) always_sets_cookies: bool,
-    pub(super) checks: Vec<Edit>,
+    pub(super) checks: Vec<ResponseEdit>,
     /// The `Cache-Control` of a check's reply, which no edit may change.
     pub(super) check_caching: Option<Vec<u8>>,
     /// The edits of each outer level, the outermost first.
-    pub(super) outer: Vec<Vec<Edit>>,
+    pub(super) outer: Vec<Vec<ResponseEdit>>,
     backend: Option<Box<BackendEdits>>,
     error_service: Option<Box<ErrorService>>,
 }
 
-impl Evaluation<'_> {
-    pub(super) fn edit_request(&mut self) -> Step {
+impl PolicyEvaluation<'_> {
+    pub(super) fn edit_request(&mut self) -> PolicyResult {
         let policy = &self.level.policy;
         let edits = self.rules.blocks.clone().into_iter().flat_map(|block| &block.request);
-        let edits: Vec<_> = edits.map(|[name, text]| Ok((name, self.expand(text)?))).collect::<Step<_>>()?;
+        let edits: Vec<_> = edits.map(|[name, text]| Ok((name, self.expand(text)?))).collect::<PolicyResult<_>>()?;
         if policy.basic.as_ref().is_some_and(|basic| !basic.forward) {
             self.headers.remove("authorization");
         }
@@ -49,7 +49,7 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    fn policy_target(&mut self) -> Step<Vec<u8>> {
+    fn policy_target(&mut self) -> PolicyResult<Vec<u8>> {
         let policy = &self.level.policy;
         let mut target =
             if self.rules.is_rewritten { paths::escape_path(self.rules.path()) } else { self.raw_path().to_vec() };
@@ -75,7 +75,7 @@ impl Evaluation<'_> {
 
     /// Expands the response headers of the current blocks. As in nginx, `add` and `hide` lines replace those of outer
     /// blocks.
-    pub(super) fn prepare_response(&mut self) -> Step {
+    pub(super) fn prepare_response(&mut self) -> PolicyResult {
         if self.response.policy.is_some() {
             return Ok(());
         }
@@ -91,30 +91,34 @@ impl Evaluation<'_> {
                 let name = name.to_ascii_lowercase().into_bytes();
                 let value = escape_value(&self.expand(text)?);
                 match kind.as_str() {
-                    "set" => edits.push(Edit::remove(&name)),
-                    "hide" => edits.push(Edit::Hide(name.clone())),
+                    "set" => edits.push(ResponseEdit::remove(&name)),
+                    "hide" => edits.push(ResponseEdit::Hide(name.clone())),
                     _ => {}
                 }
-                let add = if kind == "add" { Edit::AddOnSuccess } else { Edit::Add };
+                let add = if kind == "add" { ResponseEdit::AddOnSuccess } else { ResponseEdit::Add };
                 edits.extend((!value.is_empty()).then(|| add(name, value)));
             }
         }
-        let add = if self.response.always_sets_cookies { Edit::Add } else { Edit::AddOnSuccess };
+        let add = if self.response.always_sets_cookies { ResponseEdit::Add } else { ResponseEdit::AddOnSuccess };
         edits.extend(self.response.cookies.iter().map(|cookie| add(b"set-cookie".to_vec(), cookie.clone())));
         self.response.policy = Some(edits);
         Ok(())
     }
 
     /// Prepares the rewrites of the backend's cookies and redirects.
-    pub(super) fn prepare_backend_edits(&mut self, variables: Vec<(String, Vec<u8>)>, stickiness: Option<Stickiness>) {
-        if stickiness.is_some() || self.level.policy.replace.is_some() {
+    pub(super) fn prepare_backend_edits(
+        &mut self,
+        variables: Vec<(String, Vec<u8>)>,
+        affinity_cookie: Option<AffinityCookie>,
+    ) {
+        if affinity_cookie.is_some() || self.level.policy.replace.is_some() {
             let target = Rc::clone(self.target);
             let tenant = self.tenant().to_owned();
-            self.response.backend = Some(Box::new(BackendEdits { target, tenant, stickiness, variables }));
+            self.response.backend = Some(Box::new(BackendEdits { target, tenant, affinity_cookie, variables }));
         }
     }
 
-    pub(super) fn prepare_error_service(&mut self) -> Step {
+    pub(super) fn prepare_error_service(&mut self) -> PolicyResult {
         let Some(errors) = &self.level.policy.errors else { return Ok(()) };
         let mut headers = self.forwardable_headers();
         headers.remove("accept-encoding");
@@ -138,28 +142,31 @@ impl Evaluation<'_> {
 
     /// Puts the edits in their order. The response passes the objects in reverse, so the outermost edit wins.
     pub(super) fn response_plan(&mut self) -> ResponsePlan {
-        let ResponseEdits { cors: mut edits, policy, checks, check_caching, outer, backend, error_service, .. } =
+        let ResponsePlanParts { cors: mut edits, policy, checks, check_caching, outer, backend, error_service, .. } =
             take(&mut self.response);
         let Filters { response_remove, response_add, .. } = self.filters;
-        edits.push(Edit::Origin);
+        edits.push(ResponseEdit::Origin);
         edits.extend(policy.into_iter().flatten());
-        edits.extend(response_remove.iter().flat_map(|names| &names.0).map(Edit::remove));
+        edits.extend(response_remove.iter().flat_map(|names| &names.0).map(ResponseEdit::remove));
         edits.extend(
-            response_add.iter().flat_map(|headers| &headers.0).map(|[name, value]| Edit::add(name, value.as_str())),
+            response_add
+                .iter()
+                .flat_map(|headers| &headers.0)
+                .map(|[name, value]| ResponseEdit::add(name, value.as_str())),
         );
         edits.extend(checks);
         edits.extend(self.target.levels[self.target.outer_count..].iter().flat_map(placeholder_edits));
-        for (mut level, of_object) in outer.into_iter().zip(&self.target.levels).rev() {
-            level.extend(placeholder_edits(of_object));
+        for (mut level, policy_level) in outer.into_iter().zip(&self.target.levels).rev() {
+            level.extend(placeholder_edits(policy_level));
             let edits_caching = level.iter().any(|edit| edit.concerns("cache-control"));
-            edits.extend(edits_caching.then_some(Edit::BeginOuter));
+            edits.extend(edits_caching.then_some(ResponseEdit::BeginOuter));
             edits.extend(level);
-            edits.extend(edits_caching.then_some(Edit::EndOuter));
+            edits.extend(edits_caching.then_some(ResponseEdit::EndOuter));
         }
         edits.extend(
             check_caching
                 .into_iter()
-                .flat_map(|value| [Edit::remove("cache-control"), Edit::add("cache-control", value)]),
+                .flat_map(|value| [ResponseEdit::remove("cache-control"), ResponseEdit::add("cache-control", value)]),
         );
         edits.extend(take(&mut self.sessions).into_edits());
         ResponsePlan { edits, backend, error_service, checks: self.response_checks() }

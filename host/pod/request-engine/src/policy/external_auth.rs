@@ -9,8 +9,8 @@ use bstr::ByteSlice as _;
 use route_model::{Destination, ExternalAuth, text};
 
 use super::{
-    Evaluation, Step,
-    access::{Denial, Verdict},
+    PolicyEvaluation, PolicyResult,
+    access::{AccessVerdict, Denial},
 };
 use crate::{
     EngineError, Field, Headers, Remote, Subrequest, Subresponse,
@@ -25,22 +25,22 @@ fn fields_named(response: &Subresponse, name: &str) -> Vec<Field> {
     response.headers.iter().filter(|(own, _)| own == name.as_bytes()).cloned().collect()
 }
 
-impl<'a> Evaluation<'a> {
-    pub(super) fn check_external_auth(&mut self) -> Step<Verdict> {
-        let Some(auth) = &self.level.policy.auth else { return Ok(Verdict::NotApplicable) };
+impl<'a> PolicyEvaluation<'a> {
+    pub(super) fn check_external_auth(&mut self) -> PolicyResult<AccessVerdict> {
+        let Some(auth) = &self.level.policy.auth else { return Ok(AccessVerdict::NotApplicable) };
         let is_under =
             |start: &String| [self.rules.path(), self.request.target].iter().all(|path| path.starts_with_str(start));
         if auth.exempt.as_ref().is_some_and(is_under) {
-            return Ok(Verdict::NotApplicable);
+            return Ok(AccessVerdict::NotApplicable);
         }
         let response = self.with_exchanged_headers(|evaluation| evaluation.call_auth_service(auth))?;
-        let Some(response) = response else { return Ok(Verdict::deny(500)) };
+        let Some(response) = response else { return Ok(AccessVerdict::deny(500)) };
         let status = response.status;
         self.environment.note(format_args!("the authentication service responds with {status}"));
         // A proxy before the service may have turned its own denial into a gRPC error, which has the status 200.
         let is_grpc_error = response.headers.iter().any(|(name, code)| name == b"grpc-status" && code != b"0");
         if is_grpc_error || auth.only.is_some() && (201..300).contains(&status) {
-            return Ok(Verdict::deny(403));
+            return Ok(AccessVerdict::deny(403));
         }
         self.rules.auth_response = Some(Rc::clone(&response));
         self.response.cookies.extend(fields_named(&response, "set-cookie").into_iter().map(|(_, value)| value));
@@ -51,10 +51,10 @@ impl<'a> Evaluation<'a> {
         }
         if (200..300).contains(&status) {
             self.copy_headers(self.copied_names(), &response)?;
-            return Ok(Verdict::Allow);
+            return Ok(AccessVerdict::Allow);
         }
         let location = fields_named(&response, "location");
-        Ok(Verdict::Deny(match status {
+        Ok(AccessVerdict::Deny(match status {
             _ if auth.relay => {
                 self.response.cookies.clear();
                 let is_relayed =
@@ -70,7 +70,7 @@ impl<'a> Evaluation<'a> {
         }))
     }
 
-    fn call_auth_service(&mut self, auth: &'a ExternalAuth) -> Step<Option<Rc<Subresponse>>> {
+    fn call_auth_service(&mut self, auth: &'a ExternalAuth) -> PolicyResult<Option<Rc<Subresponse>>> {
         let (blocks, status) = self.run_auth_rules(auth.block.as_ref())?;
         if let Some(status) = status {
             return Ok(Some(Rc::new(Subresponse { status, ..Subresponse::default() })));
@@ -107,7 +107,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Several headers repeat the target. A service may decide on any of them but the one for a sign-in's redirect.
-    fn fit_into_buffer(&mut self, request: &mut Subrequest) -> Step {
+    fn fit_into_buffer(&mut self, request: &mut Subrequest) -> PolicyResult {
         let capacity = self.engine.settings.buffer_bytes();
         let size = |request: &Subrequest| {
             request.target.len() + buffered_size(request.headers.iter().map(|(name, value)| (&name[..], &value[..])))
@@ -119,7 +119,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Prepares Gateway API's external authorization, which gets the request's own method and path. Returns the method.
-    fn keep_only(&mut self, names: &[String], headers: &mut Headers<'_>) -> Step<&'a str> {
+    fn keep_only(&mut self, names: &[String], headers: &mut Headers<'_>) -> PolicyResult<&'a str> {
         let is_method =
             |method: &&str| text::is_word(method, 1..=usize::MAX, "_-") && !method.contains(char::is_numeric);
         // The service could resolve such a path to one outside of its prefix.
@@ -152,7 +152,11 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Returns a GET request for a destination. It keeps the marks that stop a loop of mirrors.
-    pub(super) fn subrequest(&mut self, destination: &Destination, mut headers: Headers<'_>) -> Step<Subrequest> {
+    pub(super) fn subrequest(
+        &mut self,
+        destination: &Destination,
+        mut headers: Headers<'_>,
+    ) -> PolicyResult<Subrequest> {
         let mut target = paths::escape(&self.expand(&destination.path)?, "#");
         if !target.starts_with(b"/") {
             target.insert(0, b'/');

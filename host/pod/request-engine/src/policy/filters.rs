@@ -2,15 +2,15 @@
 
 use route_model::Filters;
 
-use super::{Evaluation, Step, to_status};
+use super::{PolicyEvaluation, PolicyResult, to_status};
 use crate::{Reply, headers::split_port, paths};
 
 pub(super) fn without_port(host: &[u8]) -> &[u8] {
     split_port(host).0
 }
 
-impl Evaluation<'_> {
-    pub(super) fn apply_filters(&mut self) -> Step {
+impl PolicyEvaluation<'_> {
+    pub(super) fn apply_filters(&mut self) -> PolicyResult {
         let Filters { host, path, cut, redirect, request_remove, request_add, .. } = self.filters;
         if let Some(host) = host {
             self.headers.set("host", host.as_bytes());

@@ -4,7 +4,7 @@ use std::{borrow::Cow, rc::Rc};
 
 use route_model::ApiKey;
 
-use super::{Evaluation, Step};
+use super::{PolicyEvaluation, PolicyResult};
 use crate::{
     Field, Reply, Subresponse,
     headers::{is_hop_header, is_same_name},
@@ -16,8 +16,8 @@ const CERTIFICATE_HEADERS: [&str; 4] =
 const CREDENTIAL_HEADERS: [&[u8]; 3] = [b"authorization", b"proxy-authorization", b"cookie"];
 
 #[derive(Default)]
-pub(super) struct Identity<'a> {
-    reservations: Vec<Reservation<'a>>,
+pub(super) struct IdentityState<'a> {
+    reservations: Vec<HeaderReservation<'a>>,
     /// The `Authorization` header that an outer level has taken out of the request, and the number of that level.
     pub(super) hidden_password: Option<(Vec<u8>, usize)>,
     /// The client's headers that the current level's authentication service reads, and then replaces.
@@ -31,7 +31,7 @@ pub(super) struct Identity<'a> {
 }
 
 /// Headers that a level decides on.
-enum Reservation<'a> {
+enum HeaderReservation<'a> {
     Name(Vec<u8>),
     /// The names that are copied from the response of an authentication service.
     Copied(&'a [String], Option<Rc<Subresponse>>),
@@ -50,15 +50,15 @@ fn is_copied(names: &[String], name: &[u8], is_returned: impl Fn() -> bool) -> b
     names.iter().any(covers) && !is_hop_header(&bstr::ByteSlice::replace(name, "_", "-"))
 }
 
-// === impl Identity ===
+// === impl IdentityState ===
 
-impl<'a> Identity<'a> {
+impl<'a> IdentityState<'a> {
     pub(super) fn reserve(&mut self, name: &[u8]) {
-        self.reservations.push(Reservation::Name(name.to_vec()));
+        self.reservations.push(HeaderReservation::Name(name.to_vec()));
     }
 
     pub(super) fn reserve_copied(&mut self, names: &'a [String], response: Option<Rc<Subresponse>>) {
-        self.reservations.push(Reservation::Copied(names, response));
+        self.reservations.push(HeaderReservation::Copied(names, response));
     }
 
     pub(super) fn reservation_count(&self) -> usize {
@@ -67,8 +67,8 @@ impl<'a> Identity<'a> {
 
     pub(super) fn is_reserved_by_first(&self, count: usize, name: &[u8]) -> bool {
         self.reservations[..count].iter().any(|reservation| match reservation {
-            Reservation::Name(own) => is_same_name(own, name) && !is_hop_header(name),
-            Reservation::Copied(names, response) => is_copied(names, name, || {
+            HeaderReservation::Name(own) => is_same_name(own, name) && !is_hop_header(name),
+            HeaderReservation::Copied(names, response) => is_copied(names, name, || {
                 response.iter().flat_map(|response| &response.headers).any(|(returned, _)| is_same_name(returned, name))
             }),
         })
@@ -79,9 +79,9 @@ impl<'a> Identity<'a> {
     }
 }
 
-// === impl Evaluation ===
+// === impl PolicyEvaluation ===
 
-impl<'a> Evaluation<'a> {
+impl<'a> PolicyEvaluation<'a> {
     /// Runs first on each level, so that no variable, service or check can read its credentials or a forged identity.
     pub(super) fn hide_identity(&mut self) {
         let policy = &self.level.policy;
@@ -182,7 +182,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Copies headers from a service's response. One that an earlier level decides on stays as it is.
-    pub(super) fn copy_headers(&mut self, names: &[String], response: &Subresponse) -> Step {
+    pub(super) fn copy_headers(&mut self, names: &[String], response: &Subresponse) -> PolicyResult {
         for (name, _) in &response.headers {
             if !is_copied(names, name, || true) || self.identity.is_reserved(name) {
                 continue;
@@ -199,7 +199,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Copies further headers from the service of `default_annotations`, for an object without one of its own.
-    pub(super) fn copy_default_headers(&mut self, names: &'a [String]) -> Step {
+    pub(super) fn copy_default_headers(&mut self, names: &'a [String]) -> PolicyResult {
         self.remove_forged_headers(names);
         let response = self.identity.default_response.clone();
         response.iter().try_for_each(|response| self.copy_headers(names, response))?;
@@ -208,7 +208,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Some backends merge trailers into the headers. Only those that have arrived or are announced can be seen.
-    pub(super) fn reject_trailers(&mut self) -> Step {
+    pub(super) fn reject_trailers(&mut self) -> PolicyResult {
         let body = self.request.body;
         let may_have_any =
             !body.is_complete || self.headers.has("transfer-encoding") || !self.request.version.starts_with('1');

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::{Evaluation, Step, to_status};
+use super::{PolicyEvaluation, PolicyResult, to_status};
 use crate::{Reply, rates::RateLimit};
 
 #[derive(Default)]
@@ -15,9 +15,9 @@ pub(super) struct LimitState {
     exceeded: Option<usize>,
 }
 
-impl Evaluation<'_> {
+impl PolicyEvaluation<'_> {
     /// Counts the request for some levels, of which it has entered the first. One that is exceeded spares the later ones.
-    pub(super) fn count_rates(&mut self, levels: Range<usize>) -> Step {
+    pub(super) fn count_rates(&mut self, levels: Range<usize>) -> PolicyResult {
         let mut client = self.client;
         for level in levels {
             let policy = &self.target.levels[level].policy;
@@ -43,7 +43,7 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    pub(super) fn enforce_limits(&mut self, level: usize) -> Step {
+    pub(super) fn enforce_limits(&mut self, level: usize) -> PolicyResult {
         let Some(limits) = self.level.policy.limits.as_ref().filter(|_| self.limits.limiting.contains(&level)) else {
             return Ok(());
         };
@@ -65,7 +65,7 @@ impl Evaluation<'_> {
         self.request.body.known_bytes.max(self.content_length().unwrap_or(0))
     }
 
-    pub(super) fn limit_body(&mut self) -> Step {
+    pub(super) fn limit_body(&mut self) -> PolicyResult {
         let Some(limit) = self.filters.body else { return Ok(()) };
         if self.body_bytes() > limit {
             self.environment.note(format_args!("the body is larger than {limit} bytes"));

@@ -5,16 +5,16 @@
 
 use bstr::ByteSlice as _;
 
-use super::{Evaluation, Step};
+use super::{PolicyEvaluation, PolicyResult};
 use crate::{EngineError, Headers, Mirror, Subrequest};
 
 const HOP_HEADERS: [&[u8]; 5] = [b"connection", b"content-length", b"expect", b"te", b"upgrade"];
 const BODILESS_METHODS: [&[u8]; 4] = [b"GET", b"HEAD", b"DELETE", b"OPTIONS"];
 const MILLION: u64 = 1_000_000;
 
-impl Evaluation<'_> {
+impl PolicyEvaluation<'_> {
     /// Returns the policy's own destination for copies. Its variables see the request before the edits.
-    pub(super) fn locate_mirror(&mut self) -> Step<Option<Subrequest>> {
+    pub(super) fn locate_mirror(&mut self) -> PolicyResult<Option<Subrequest>> {
         self.level
             .policy
             .mirror
@@ -23,7 +23,7 @@ impl Evaluation<'_> {
             .transpose()
     }
 
-    pub(super) fn send_mirrors(&mut self, destination: Option<&Subrequest>) -> Step {
+    pub(super) fn send_mirrors(&mut self, destination: Option<&Subrequest>) -> PolicyResult {
         let Some(mirrors) = &self.filters.mirror else { return Ok(()) };
         let omits_body = self.level.policy.mirror.as_ref().is_some_and(|mirror| mirror.body.as_deref() == Some(""));
         let Some(body_bytes) = omits_body.then_some(0).or_else(|| self.mirrored_bytes()) else { return Ok(()) };

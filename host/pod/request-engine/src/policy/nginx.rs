@@ -3,12 +3,12 @@
 use bstr::ByteSlice as _;
 use route_model::text;
 
-use super::{Evaluation, Step};
+use super::{PolicyEvaluation, PolicyResult};
 use crate::{MapName, paths};
 
 const MAX_FORWARDED_HOST_BYTES: usize = 260;
 
-impl<'a> Evaluation<'a> {
+impl<'a> PolicyEvaluation<'a> {
     pub(super) fn start_nginx_defaults(&mut self) {
         if self.target.is_nginx() {
             let sent = self.request.forwarding.sent("x-forwarded-host").unwrap_or_default();
@@ -20,7 +20,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// These come after the policy, so that an authentication service never sees them. A route's own edits win.
-    pub(super) fn finish_nginx_defaults(&mut self) -> Step {
+    pub(super) fn finish_nginx_defaults(&mut self) -> PolicyResult {
         if !self.target.is_nginx() {
             return Ok(());
         }
@@ -52,7 +52,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Returns whether the request comes from the `auth-url` of a route that this one may describe.
-    fn is_auth_request(&mut self) -> Step<bool> {
+    fn is_auth_request(&mut self) -> PolicyResult<bool> {
         if !self.request.headers.has("x-haptic-depth") || paths::has_parent_segment(self.raw_path()) {
             return Ok(false);
         }

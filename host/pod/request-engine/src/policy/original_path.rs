@@ -1,10 +1,10 @@
 //! Whether the backend gets the path as the client has sent it.
 
-use super::{Evaluation, Step};
+use super::{PolicyEvaluation, PolicyResult};
 use crate::{paths, routing::Router};
 
-impl<'a> Evaluation<'a> {
-    pub(super) fn decide_on_original_path(&mut self) -> Step {
+impl<'a> PolicyEvaluation<'a> {
+    pub(super) fn decide_on_original_path(&mut self) -> PolicyResult {
         let Some(sent) = self.request.sent_target.filter(|sent| *sent != self.request.target) else { return Ok(()) };
         let is_wanted = self.target.model.policy.preserve_path
             || self.engine.settings.restores_nginx_paths && self.target.follows_nginx("path");
@@ -22,7 +22,7 @@ impl<'a> Evaluation<'a> {
 
     /// Returns whether no reading of the path has other access control than the route, or lies elsewhere than the
     /// normalized path, which is all that a user's own rules have tested.
-    fn may_restore(&mut self, sent: &[u8]) -> Step<bool> {
+    fn may_restore(&mut self, sent: &[u8]) -> PolicyResult<bool> {
         let request = self.request;
         let segments = paths::lenient_segments(sent);
         // Snippets, checks and authentication services get the normalized path too, so they allow no `.` segments either.
@@ -34,9 +34,9 @@ impl<'a> Evaluation<'a> {
         if has_host || segments.iter().any(|segment| segment == b".." || reads_path && segment == b".") {
             return Ok(false);
         }
-        for reading in paths::other_readings(sent, self.raw_path()) {
+        for interpretation in paths::other_interpretations(sent, self.raw_path()) {
             let mut router = Router::for_request(self.engine, self.environment, request);
-            if router.has_other_protection(request, &reading)? {
+            if router.has_other_protection(request, &interpretation)? {
                 return Ok(false);
             }
         }

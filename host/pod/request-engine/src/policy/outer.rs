@@ -4,8 +4,8 @@ use std::mem::take;
 
 use route_model::{Block, Header};
 
-use super::{Evaluation, Step};
-use crate::{Field, headers::escape_value, response::Edit};
+use super::{PolicyEvaluation, PolicyResult};
+use crate::{Field, headers::escape_value, response::ResponseEdit};
 
 /// Inner logins and affinity edit their own cookies, and each level edits `connection`.
 const SHARED_HEADERS: [&[u8]; 2] = [b"cookie", b"connection"];
@@ -20,8 +20,8 @@ pub(super) struct KeptHeaders {
     host: Option<Vec<u8>>,
 }
 
-impl Evaluation<'_> {
-    pub(super) fn pass_outer_levels(&mut self) -> Step {
+impl PolicyEvaluation<'_> {
+    pub(super) fn pass_outer_levels(&mut self) -> PolicyResult {
         let outer = &self.target.levels[..self.target.outer_count];
         if outer.is_empty() {
             return Ok(());
@@ -44,13 +44,13 @@ impl Evaluation<'_> {
     }
 
     /// Discards what applied only to the replies of the previous object.
-    fn start_object(&mut self, index: usize) -> Step {
+    fn start_object(&mut self, index: usize) -> PolicyResult {
         self.response.cors.clear();
         self.rules.leave();
         self.target.levels[index].default_copy.as_deref().map_or(Ok(()), |names| self.copy_default_headers(names))
     }
 
-    fn enter_outer(&mut self, index: usize) -> Step {
+    fn enter_outer(&mut self, index: usize) -> PolicyResult {
         if self.entered > index {
             return Ok(());
         }
@@ -67,12 +67,12 @@ impl Evaluation<'_> {
     }
 
     /// Expands a level's response headers. One name can have several values, so all removals come first.
-    fn prepare_outer_response(&mut self, index: usize) -> Step {
+    fn prepare_outer_response(&mut self, index: usize) -> PolicyResult {
         let headers = &self.target.levels[index].response;
-        let mut edits: Vec<_> = headers.iter().map(|[name, _]| Edit::remove(name)).collect();
+        let mut edits: Vec<_> = headers.iter().map(|[name, _]| ResponseEdit::remove(name)).collect();
         for [name, text] in headers {
             let value = escape_value(&self.expand(text)?);
-            edits.extend((!value.is_empty()).then(|| Edit::add(name, value)));
+            edits.extend((!value.is_empty()).then(|| ResponseEdit::add(name, value)));
         }
         self.response.outer.truncate(index);
         self.response.outer.push(edits);
@@ -80,12 +80,12 @@ impl Evaluation<'_> {
     }
 
     /// Applies the edits of a level that has admitted the request, and records them.
-    fn leave_outer(&mut self, index: usize) -> Step {
+    fn leave_outer(&mut self, index: usize) -> PolicyResult {
         self.check_blocks()?;
         self.prepare_response()?;
         self.prepare_outer_response(index)?;
-        let of_policy = self.response.policy.take().unwrap_or_default();
-        self.response.outer[index].extend(of_policy.into_iter().chain(take(&mut self.response.checks)));
+        let policy_edits = self.response.policy.take().unwrap_or_default();
+        self.response.outer[index].extend(policy_edits.into_iter().chain(take(&mut self.response.checks)));
         self.response.cookies = Vec::new();
         self.response.always_sets_cookies = false;
         self.edit_outer_request()?;
@@ -103,9 +103,9 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    fn edit_outer_request(&mut self) -> Step {
-        let of_blocks = self.rules.blocks.iter().map(|block: &&Block| &block.request);
-        let lists: Vec<&Vec<Header>> = [&self.level.request].into_iter().chain(of_blocks).collect();
+    fn edit_outer_request(&mut self) -> PolicyResult {
+        let block_edits = self.rules.blocks.iter().map(|block: &&Block| &block.request);
+        let lists: Vec<&Vec<Header>> = [&self.level.request].into_iter().chain(block_edits).collect();
         let mut edits = Vec::new();
         for list in lists {
             for (position, [name, text]) in list.iter().enumerate() {
@@ -142,6 +142,6 @@ impl Evaluation<'_> {
     }
 }
 
-fn is_kept(name: &[u8], kept: &KeptHeaders, identity: &super::Identity<'_>) -> bool {
+fn is_kept(name: &[u8], kept: &KeptHeaders, identity: &super::IdentityState<'_>) -> bool {
     !SHARED_HEADERS.contains(&name) && identity.is_reserved_by_first(kept.reservations, name)
 }

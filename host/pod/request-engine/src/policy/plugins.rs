@@ -2,25 +2,30 @@
 
 use route_model::Check;
 
-use super::{Evaluation, Step, Stop};
+use super::{PolicyEvaluation, PolicyExit, PolicyResult};
 use crate::{
     Interrupt, Reply, ResponseChecks, ResponsePlan, TargetEdit,
     headers::buffered_size,
     paths,
-    response::Edit,
+    response::ResponseEdit,
     routing::{Router, TargetText},
-    target::Level,
+    target::PolicyLevel,
 };
 
 /// Returns the IDs of a level's response phases as places in the plan, in the order in which the response passes them.
-pub(super) fn placeholder_edits(level: &Level) -> impl Iterator<Item = Edit> {
-    level.checks.iter().rev().filter(|check| check.sees_responses).map(|check| Edit::OfCheck(check.id.clone()))
+pub(super) fn placeholder_edits(level: &PolicyLevel) -> impl Iterator<Item = ResponseEdit> {
+    level
+        .checks
+        .iter()
+        .rev()
+        .filter(|check| check.sees_responses)
+        .map(|check| ResponseEdit::CheckPlaceholder(check.id.clone()))
 }
 
-impl Evaluation<'_> {
+impl PolicyEvaluation<'_> {
     /// Stops before any step has an effect, if a check needs more of the body than fits into the buffer. The request then
     /// comes back with its body.
-    pub(super) fn await_large_body(&mut self) -> Step {
+    pub(super) fn await_large_body(&mut self) -> PolicyResult {
         let readers = self.target.model.checks.iter().filter(|check| check.body_bytes > 0);
         // HAProxy shows a WebSocket over HTTP/2 as an upgrade that has not ended. Such a client cannot send that header itself.
         let is_tunnel = !self.request.version.starts_with('1') && self.headers.has("upgrade");
@@ -41,7 +46,7 @@ impl Evaluation<'_> {
         {
             return Ok(());
         }
-        Err(Stop::Upload { bytes })
+        Err(PolicyExit::Upload { bytes })
     }
 
     /// Records a check's new path or query. That of an outer object stays.
@@ -61,7 +66,7 @@ impl Evaluation<'_> {
         [self.target_edit.path.as_deref().unwrap_or(path), if query.is_empty() { b"" } else { b"?" }, query].concat()
     }
 
-    pub(super) fn apply_target_edit(&mut self) -> Step {
+    pub(super) fn apply_target_edit(&mut self) -> PolicyResult {
         if self.target_edit == TargetEdit::default() {
             return Ok(());
         }
@@ -78,18 +83,18 @@ impl Evaluation<'_> {
     }
 
     /// Returns whether a client that has sent this target could meet access control which this request has not met.
-    fn bypasses_access_control(&mut self, target: &[u8]) -> Step<bool> {
+    fn bypasses_access_control(&mut self, target: &[u8]) -> PolicyResult<bool> {
         let request = self.request;
         let (path, query) = paths::split_target(target);
         // Snippets have tested the original path and query.
-        if self.target.levels.iter().any(Level::has_blocks) {
+        if self.target.levels.iter().any(PolicyLevel::has_blocks) {
             return Ok(true);
         }
         let text = TargetText { backend: request.backend, route: request.route, parameters: request.parameters };
         let mut router = Router::for_request(self.engine, self.environment, request).with_query(query);
-        for reading in [path.to_vec()].into_iter().chain(paths::other_readings(path, path)) {
-            if router.has_other_protection(request, &reading)?
-                || router.is_closed(request.listener, text, &reading, 3)?
+        for interpretation in [path.to_vec()].into_iter().chain(paths::other_interpretations(path, path)) {
+            if router.has_other_protection(request, &interpretation)?
+                || router.is_closed(request.listener, text, &interpretation, 3)?
             {
                 return Ok(true);
             }

@@ -6,15 +6,15 @@ use std::{borrow::Cow, cell::OnceCell, rc::Rc};
 
 use route_model::{AccessControl, Block, Filters, Policy, Rule};
 
-use super::{Evaluation, Step, Stop};
+use super::{PolicyEvaluation, PolicyExit, PolicyResult};
 use crate::{
     Field, Search, Subresponse, paths,
     pattern::{Groups, find_groups},
     routing::{Router, TargetText},
-    target::Level,
+    target::PolicyLevel,
 };
 
-const MAX_REWRITE_ROUNDS: usize = 11;
+const MAX_LOCATION_SEARCHES: usize = 11;
 
 /// The request as nginx's rules see it.
 #[derive(Default)]
@@ -46,7 +46,7 @@ pub(super) struct RuleState<'a> {
 
 /// The way in which a list of rules has ended.
 #[derive(PartialEq)]
-enum Flow {
+enum RuleFlow {
     Continue,
     Break,
     /// A location is selected again.
@@ -79,7 +79,7 @@ impl<'a> RuleState<'a> {
         self.path.get_or_init(|| paths::normalize(&paths::decode(self.raw_path)))
     }
 
-    pub(super) fn enter(&mut self, level: &'a Level) {
+    pub(super) fn enter(&mut self, level: &'a PolicyLevel) {
         self.leave();
         self.blocks.push(&level.block);
         self.auth_response = None;
@@ -92,10 +92,10 @@ impl<'a> RuleState<'a> {
     }
 }
 
-// === impl Evaluation ===
+// === impl PolicyEvaluation ===
 
-impl<'a> Evaluation<'a> {
-    pub(super) fn run_rules(&mut self) -> Step {
+impl<'a> PolicyEvaluation<'a> {
+    pub(super) fn run_rules(&mut self) -> PolicyResult {
         let level = self.level;
         if let Some(pattern) = &level.policy.pattern {
             // An encoded slash can make the decoded path leave the route.
@@ -113,12 +113,12 @@ impl<'a> Evaluation<'a> {
         self.rules.blocks.extend(&level.server);
         let mut flow = self.run_list(level.server.as_ref().map_or(&[], |server| &server.rules))?;
         let server_path = self.rules.has_moved.then(|| paths::escape_path(self.rules.path()));
-        if !matches!(flow, Flow::Return(..)) {
+        if !matches!(flow, RuleFlow::Return(..)) {
             flow = self.run_locations()?;
         }
         self.rules.is_running = false;
         match (flow, server_path) {
-            (Flow::Return(status, text), _) => Err(self.respond(status, text)),
+            (RuleFlow::Return(status, text), _) => Err(self.respond(status, text)),
             (_, Some(path)) => self.check_server_rewrite(&path),
             _ => Ok(()),
         }
@@ -126,30 +126,30 @@ impl<'a> Evaluation<'a> {
 
     /// Runs the rules of a location. After a rewrite, it selects a location again. A path that has left the route keeps
     /// the route's backend.
-    fn run_locations(&mut self) -> Step<Flow> {
+    fn run_locations(&mut self) -> PolicyResult<RuleFlow> {
         let level = self.level;
         let outer = self.rules.blocks.len();
-        for round in 0..MAX_REWRITE_ROUNDS {
+        for attempt in 0..MAX_LOCATION_SEARCHES {
             self.rules.blocks.truncate(outer);
             let location = self.select_location()?;
             self.rules.is_in_location = location.is_some();
             self.rules.is_not_found = location.is_some_and(|location| !location.proxy);
-            if round > 0 && location.is_none() && !self.is_on_route()? {
-                return Ok(Flow::Break);
+            if attempt > 0 && location.is_none() && !self.is_on_route()? {
+                return Ok(RuleFlow::Break);
             }
             self.rules.has_moved = false;
             let mut flow = self.run_list(location.or(level.location.as_ref()).map_or(&[], |block| &block.rules))?;
-            if flow == Flow::Continue && location.is_none() {
+            if flow == RuleFlow::Continue && location.is_none() {
                 flow = self.run_list(&level.policy.rules)?;
             }
-            if matches!(flow, Flow::Break | Flow::Return(..)) || !self.rules.has_moved {
+            if matches!(flow, RuleFlow::Break | RuleFlow::Return(..)) || !self.rules.has_moved {
                 return Ok(flow);
             }
         }
         Err(self.reply(500))
     }
 
-    fn is_on_route(&mut self) -> Step<bool> {
+    fn is_on_route(&mut self) -> PolicyResult<bool> {
         let Policy { pattern, path, .. } = &self.level.policy;
         match pattern {
             Some(pattern) => Ok(self.find_in_path(pattern)?.is_some()),
@@ -158,15 +158,15 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Runs rules, and adds the block of each condition that holds to the current ones.
-    fn run_list(&mut self, rules: &'a [Rule]) -> Step<Flow> {
+    fn run_list(&mut self, rules: &'a [Rule]) -> PolicyResult<RuleFlow> {
         let mut lists = vec![rules.iter()];
         while let Some(list) = lists.last_mut() {
             let flow = match list.next() {
                 None => {
                     lists.pop();
-                    Flow::Continue
+                    RuleFlow::Continue
                 }
-                Some(Rule::Break) => Flow::Break,
+                Some(Rule::Break) => RuleFlow::Break,
                 Some(Rule::Rewrite { regex, replacement, flag }) => self.rewrite(regex, replacement, flag)?,
                 Some(Rule::Return { status, text }) => {
                     self.rules.is_returning = true;
@@ -176,30 +176,30 @@ impl<'a> Evaluation<'a> {
                         if is_redirect(*status) { escape_for_url } else { <[u8]>::to_vec },
                     );
                     self.rules.is_returning = false;
-                    Flow::Return(*status, text?)
+                    RuleFlow::Return(*status, text?)
                 }
                 Some(Rule::Set { variable, text }) => {
                     let value = self.expand(text)?;
                     self.rules.variables.push((variable, value));
-                    Flow::Continue
+                    RuleFlow::Continue
                 }
                 Some(Rule::If { condition, block }) => {
                     if self.holds(condition)? {
                         self.rules.blocks.push(block);
                         lists.push(block.rules.iter());
                     }
-                    Flow::Continue
+                    RuleFlow::Continue
                 }
             };
-            if flow != Flow::Continue {
+            if flow != RuleFlow::Continue {
                 return Ok(flow);
             }
         }
-        Ok(Flow::Continue)
+        Ok(RuleFlow::Continue)
     }
 
     /// Runs the rules of an `auth-snippet`. Returns the blocks that apply, and the status that replaces the subrequest.
-    pub(super) fn run_auth_rules(&mut self, block: Option<&'a Block>) -> Step<(Vec<&'a Block>, Option<u16>)> {
+    pub(super) fn run_auth_rules(&mut self, block: Option<&'a Block>) -> PolicyResult<(Vec<&'a Block>, Option<u16>)> {
         let Some(block) = block else { return Ok((Vec::new(), None)) };
         let rules = &mut self.rules;
         let saved = (
@@ -211,23 +211,23 @@ impl<'a> Evaluation<'a> {
         let flow = self.run_list(&block.rules);
         let blocks = std::mem::take(&mut self.rules.blocks);
         (self.rules.blocks, self.rules.path, self.rules.query, self.rules.is_rewritten) = saved;
-        Ok((blocks, if let Flow::Return(status, _) = flow? { Some(status) } else { None }))
+        Ok((blocks, if let RuleFlow::Return(status, _) = flow? { Some(status) } else { None }))
     }
 
-    fn matches(&mut self, pattern: &str, subject: &[u8]) -> Step<bool> {
+    fn matches(&mut self, pattern: &str, subject: &[u8]) -> PolicyResult<bool> {
         Ok(self.find(pattern, subject)?.map(|groups| self.rules.groups = groups).is_some())
     }
 
-    fn matches_path(&mut self, pattern: &str) -> Step<bool> {
+    fn matches_path(&mut self, pattern: &str) -> PolicyResult<bool> {
         Ok(self.find_in_path(pattern)?.map(|groups| self.rules.groups = groups).is_some())
     }
 
-    fn find_in_path(&mut self, pattern: &str) -> Step<Option<Groups>> {
+    fn find_in_path(&mut self, pattern: &str) -> PolicyResult<Option<Groups>> {
         let tenant = self.tenant();
         Ok(find_groups(self.environment, tenant, Search { pattern, subject: self.rules.path() })?)
     }
 
-    fn holds(&mut self, [text, operator, operand]: &[String; 3]) -> Step<bool> {
+    fn holds(&mut self, [text, operator, operand]: &[String; 3]) -> PolicyResult<bool> {
         let value = self.expand(text)?;
         let is_true = match operator.trim_start_matches('!') {
             "" => !value.is_empty() && value != b"0",
@@ -238,9 +238,9 @@ impl<'a> Evaluation<'a> {
         Ok(is_true != operator.starts_with('!'))
     }
 
-    fn rewrite(&mut self, pattern: &str, replacement: &str, flag: &str) -> Step<Flow> {
+    fn rewrite(&mut self, pattern: &str, replacement: &str, flag: &str) -> PolicyResult<RuleFlow> {
         if !self.matches_path(pattern)? {
-            return Ok(Flow::Continue);
+            return Ok(RuleFlow::Continue);
         }
         let (path, arguments) = replacement.split_once('?').unwrap_or((replacement, ""));
         let mut query = self.expand_with(arguments.strip_suffix('?').unwrap_or(arguments), None, escape_for_query)?;
@@ -252,7 +252,7 @@ impl<'a> Evaluation<'a> {
         if is_url || ["redirect", "permanent"].contains(&flag) {
             let separator = if query.is_empty() { "" } else { "?" }.as_bytes();
             let location = [&self.expand_with(path, None, escape_for_url)?, separator, &query].concat();
-            return Ok(Flow::Return(if flag == "permanent" { 301 } else { 302 }, location));
+            return Ok(RuleFlow::Return(if flag == "permanent" { 301 } else { 302 }, location));
         }
         self.environment.note(format_args!("a rewrite with the pattern {pattern} changes the path"));
         self.rules.path = self.expand(path)?.into();
@@ -260,18 +260,18 @@ impl<'a> Evaluation<'a> {
         self.rules.is_rewritten = true;
         self.rules.has_moved = true;
         Ok(match flag {
-            "" => Flow::Continue,
-            "break" => Flow::Break,
-            _ => Flow::Last,
+            "" => RuleFlow::Continue,
+            "break" => RuleFlow::Break,
+            _ => RuleFlow::Last,
         })
     }
 
     /// Sends the result of a `return` or of a redirecting rewrite.
-    fn respond(&mut self, status: u16, text: Vec<u8>) -> Stop {
+    fn respond(&mut self, status: u16, text: Vec<u8>) -> PolicyExit {
         self.environment.note(format_args!("a rule responds with {status}"));
         match status {
             _ if is_redirect(status) => self.redirect(status, &text),
-            444 => Stop::Close,
+            444 => PolicyExit::Close,
             _ if text.is_empty() || [204, 304].contains(&status) => self.reply(status),
             _ => {
                 let kind = self.rules.blocks.iter().rev().find_map(|block| block.content_type.as_deref());
@@ -285,7 +285,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Rejects a request that has passed the access control of a level, but that its blocks do not serve.
-    pub(super) fn check_blocks(&mut self) -> Step {
+    pub(super) fn check_blocks(&mut self) -> PolicyResult {
         // Conditions see only the resolved path, but the backend may not resolve it.
         if self.level.has_blocks() && paths::has_parent_segment(self.raw_path()) {
             return Err(self.reply(400));
@@ -295,7 +295,7 @@ impl<'a> Evaluation<'a> {
 
     /// A server snippet runs on every route of its host, and the request stays on its route. Its rewrite must not lead to
     /// the path of a route that has other access control.
-    fn check_server_rewrite(&mut self, path: &[u8]) -> Step {
+    fn check_server_rewrite(&mut self, path: &[u8]) -> PolicyResult {
         let request = self.request;
         let mut router = Router::for_request(self.engine, self.environment, request).with_query(&self.rules.query);
         let targets = router.find_rewritten(request, path)?;

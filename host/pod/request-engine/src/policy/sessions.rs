@@ -6,8 +6,8 @@
 use bstr::ByteSlice as _;
 use route_model::Check;
 
-use super::Evaluation;
-use crate::{Field, Headers, response::Edit};
+use super::PolicyEvaluation;
+use crate::{Field, Headers, response::ResponseEdit};
 
 /// The rules for older interfaces set this header in place of [`crate::StageSettings::hides_sessions`].
 const HIDE_SESSIONS: &str = "x-haptic-hide-sessions";
@@ -17,14 +17,14 @@ const SESSIONS: &str = "x-haptic-sessions";
 const ID_DIGITS: usize = 8;
 
 #[derive(Default)]
-pub(super) struct Sessions {
+pub(super) struct SessionCookies {
     /// The request's `NAME=VALUE` pairs.
     received: Vec<Vec<u8>>,
     /// The values of the response's `Set-Cookie` headers.
     issued: Vec<Vec<u8>>,
 }
 
-impl Evaluation<'_> {
+impl PolicyEvaluation<'_> {
     /// Removes the cookies of all logins, before a step can copy them or send them anywhere.
     pub(super) fn withhold_sessions(&mut self) {
         let hides_all = self.engine.settings.stages.hides_sessions || self.headers.has(HIDE_SESSIONS);
@@ -35,7 +35,7 @@ impl Evaluation<'_> {
     }
 }
 
-impl Sessions {
+impl SessionCookies {
     /// Returns the headers for a login, or `None` if the request has no cookies for it.
     pub(super) fn added_to<'a>(&self, headers: &Headers<'a>) -> Option<Headers<'a>> {
         (!self.received.is_empty()).then(|| {
@@ -48,7 +48,7 @@ impl Sessions {
     /// Keeps a login's `Set-Cookie` headers, and returns the other fields.
     pub(super) fn keep_issued(&mut self, fields: &[Field]) -> Vec<Field> {
         let (cookies, others): (Vec<_>, _) =
-            fields.iter().cloned().partition(|(name, value)| name == b"set-cookie" && is_of_login(value));
+            fields.iter().cloned().partition(|(name, value)| name == b"set-cookie" && is_login_cookie(value));
         for (_, cookie) in cookies {
             // Nested logins that share a session both send it after a refresh.
             self.issued.retain(|earlier| cookie_name(earlier) != cookie_name(&cookie));
@@ -58,31 +58,31 @@ impl Sessions {
     }
 
     /// Returns the last edits of the response. A shared cache would give the cookies to other users.
-    pub(super) fn into_edits(self) -> Vec<Edit> {
+    pub(super) fn into_edits(self) -> Vec<ResponseEdit> {
         if self.issued.is_empty() {
             return Vec::new();
         }
-        let cookies = self.issued.into_iter().map(|cookie| Edit::add("set-cookie", cookie));
-        cookies.chain([Edit::remove("cache-control"), Edit::add("cache-control", "no-store")]).collect()
+        let cookies = self.issued.into_iter().map(|cookie| ResponseEdit::add("set-cookie", cookie));
+        cookies.chain([ResponseEdit::remove("cache-control"), ResponseEdit::add("cache-control", "no-store")]).collect()
     }
 }
 
 /// Removes the cookies of logins from a request, and returns them.
 fn take_cookies(headers: &mut Headers<'_>) -> Vec<Vec<u8>> {
     let pairs = headers.values("cookie").flat_map(|value| value.split_str(";")).map(<[u8]>::trim_ascii);
-    let (of_logins, others): (Vec<_>, Vec<_>) =
-        pairs.filter(|pair| !pair.is_empty()).partition(|pair| is_of_login(pair));
-    if of_logins.is_empty() {
+    let (login_cookies, others): (Vec<_>, Vec<_>) =
+        pairs.filter(|pair| !pair.is_empty()).partition(|pair| is_login_cookie(pair));
+    if login_cookies.is_empty() {
         return Vec::new();
     }
-    let taken = of_logins.into_iter().map(<[u8]>::to_vec).collect();
+    let taken = login_cookies.into_iter().map(<[u8]>::to_vec).collect();
     let others = bstr::join("; ", others);
     headers.set("cookie", &others);
     taken
 }
 
 /// Returns whether a cookie's name starts with `haptic-ID-`, after a prefix that restricts it in browsers.
-fn is_of_login(cookie: &[u8]) -> bool {
+fn is_login_cookie(cookie: &[u8]) -> bool {
     let name = cookie.strip_prefix(b"__Host-").or_else(|| cookie.strip_prefix(b"__Secure-")).unwrap_or(cookie);
     let parts = name.strip_prefix(b"haptic-").and_then(|rest| rest.split_at_checked(ID_DIGITS));
     parts.is_some_and(|(id, rest)| id.iter().all(u8::is_ascii_hexdigit) && rest.starts_with(b"-"))

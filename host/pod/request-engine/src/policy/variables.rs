@@ -5,13 +5,13 @@ use bstr::ByteSlice as _;
 use route_model::text;
 use sha1::{Digest as _, Sha1};
 
-use super::{Evaluation, Step};
+use super::{PolicyEvaluation, PolicyResult};
 use crate::{
     EngineError, TlsSession,
     headers::is_same_name,
     paths,
     pattern::Groups,
-    template::{Part, parts},
+    template::{TemplatePart, parts},
 };
 
 const MAX_EXPANDED_BYTES: usize = 512 * 1024;
@@ -32,8 +32,8 @@ fn escape_except(text: &[u8], kept: &[u8]) -> Vec<u8> {
     paths::encode(text, |byte| !byte.is_ascii_alphanumeric() && !kept.contains(&byte))
 }
 
-impl Evaluation<'_> {
-    pub(super) fn expand(&mut self, text: &str) -> Step<Vec<u8>> {
+impl PolicyEvaluation<'_> {
+    pub(super) fn expand(&mut self, text: &str) -> PolicyResult<Vec<u8>> {
         self.expand_with(text, None, <[u8]>::to_vec)
     }
 
@@ -43,18 +43,18 @@ impl Evaluation<'_> {
         text: &str,
         groups: Option<&Groups>,
         escape: fn(&[u8]) -> Vec<u8>,
-    ) -> Step<Vec<u8>> {
+    ) -> PolicyResult<Vec<u8>> {
         let mut expanded = Vec::with_capacity(text.len());
         for part in parts(text) {
             let value = match part {
-                Part::Text(text) => {
+                TemplatePart::Text(text) => {
                     expanded.extend(text.bytes());
                     continue;
                 }
-                Part::Group(index) => {
+                TemplatePart::Group(index) => {
                     groups.unwrap_or(&self.rules.groups).get(index).map(|group| escape(group)).unwrap_or_default()
                 }
-                Part::Variable(name) => {
+                TemplatePart::Variable(name) => {
                     // Even a variable without a value may have scanned a long header.
                     self.environment.charge(self.tenant())?;
                     self.variable(&name)?
@@ -67,15 +67,15 @@ impl Evaluation<'_> {
         Ok(expanded)
     }
 
-    pub(super) fn variable(&mut self, name: &str) -> Step<Vec<u8>> {
+    pub(super) fn variable(&mut self, name: &str) -> PolicyResult<Vec<u8>> {
         let request = self.request;
         let header = |name| self.headers.last(name).unwrap_or_default();
         let target = if self.rules.is_returning { self.sent_target() } else { request.target };
         let text = match name {
             "host" => request.host,
             "server_name" => {
-                let of_rule = self.target.model.policy.variables.iter().find(|[own, _]| own == name);
-                of_rule.map_or(request.host, |[_, host]| host.as_bytes())
+                let configured_name = self.target.model.policy.variables.iter().find(|[own, _]| own == name);
+                configured_name.map_or(request.host, |[_, host]| host.as_bytes())
             }
             "scheme" | "pass_access_scheme" => self.scheme(),
             "https" => if self.is_https { "on" } else { "" }.as_bytes(),
@@ -103,7 +103,7 @@ impl Evaluation<'_> {
         Ok(text.to_vec())
     }
 
-    fn family_variable(&mut self, name: &str) -> Step<Vec<u8>> {
+    fn family_variable(&mut self, name: &str) -> PolicyResult<Vec<u8>> {
         let header = name.strip_prefix("http_").map(|rest| rest.replace('_', "-"));
         // The proxy replaces these headers, but nginx's variables have the client's own.
         if let Some((header, sent)) =
@@ -159,7 +159,7 @@ impl Evaluation<'_> {
     fn tls_variable(&self, name: &str, session: &TlsSession) -> Option<Vec<u8>> {
         let is_verified = self.identity.has_verified_certificate;
         let certificate = &session.certificate;
-        let of_certificate = match name {
+        let certificate_value = match name {
             "protocol" => return Some(session.protocol.clone()),
             "cipher" => return Some(session.cipher.clone()),
             "client_verify" if is_verified => return Some("SUCCESS".into()),
@@ -182,6 +182,6 @@ impl Evaluation<'_> {
             }
             _ => return None,
         };
-        Some(if is_verified { of_certificate } else { Vec::new() })
+        Some(if is_verified { certificate_value } else { Vec::new() })
     }
 }

@@ -17,14 +17,14 @@ use crate::{CACHE_BYTES, Cache, EngineError, HashMap, Interrupt, MapName, Search
 const MAX_READ_BYTES: usize = 3 << 20;
 
 pub(crate) struct RouteCaches {
-    pages: Cache<Page>,
+    pages: Cache<CandidatePage>,
     /// The texts of fragments, by their keys. A key is a digest, so no text becomes outdated.
     texts: Cache<String>,
     pub(super) restrictions: Cache<Restrictions>,
 }
 
 /// The candidates of a line, or of one page of a long line.
-pub(super) struct Page {
+pub(super) struct CandidatePage {
     pub(super) candidates: Vec<Candidate>,
     /// The namespace with most of the text.
     pub(super) tenant: String,
@@ -35,27 +35,27 @@ pub(super) enum Candidate {
     Target(Rc<str>),
     /// The key of a page.
     Page(String),
-    Conditional(Conditional),
+    Conditional(ConditionalCandidate),
 }
 
-pub(super) struct Conditional {
+pub(super) struct ConditionalCandidate {
     /// The length of the path in the line's key.
     pub(super) key_length: usize,
-    tests: Vec<Test>,
+    tests: Vec<MatchTest>,
     /// `WEIGHT*TARGET!…`, the keys of its fragments, or nothing for a pointer to a path pattern.
     targets: String,
     tenant: String,
 }
 
-struct Test {
+struct MatchTest {
     subject: Subject,
     name: Vec<u8>,
     /// A text that is equal for tests that compare the same value.
     source: Rc<str>,
-    expected: Expected,
+    expected: ExpectedValue,
 }
 
-enum Expected {
+enum ExpectedValue {
     Value(Vec<u8>),
     /// The first half of the SHA-256 of a long value.
     Digest(Vec<u8>),
@@ -96,7 +96,7 @@ impl<'a> TableLookup<'a> {
     }
 }
 
-impl Conditional {
+impl ConditionalCandidate {
     pub(super) fn is_pointer(&self) -> bool {
         self.targets.is_empty()
     }
@@ -114,7 +114,11 @@ fn whole_match(encoded: &str) -> Option<String> {
 
 impl Router<'_> {
     /// Parses a line, or the page with this key.
-    pub(super) fn read_page(&mut self, lookup: &mut TableLookup<'_>, line: &str) -> Result<Rc<Page>, Interrupt> {
+    pub(super) fn read_page(
+        &mut self,
+        lookup: &mut TableLookup<'_>,
+        line: &str,
+    ) -> Result<Rc<CandidatePage>, Interrupt> {
         let page = self.engine.routes.pages.get_sized(line, || {
             let mut own = TableLookup::new(&[], None);
             let text = if line.starts_with('@') { self.expand(&mut own, line)? } else { line.to_owned() };
@@ -129,7 +133,7 @@ impl Router<'_> {
             }
             let tenant = shares.into_iter().max_by_key(|(_, share)| *share).map(|(name, _)| name).unwrap_or_default();
             let bytes = line.len() + own.read_bytes;
-            Ok::<_, Interrupt>((Page { candidates, tenant, bytes }, bytes * 2))
+            Ok::<_, Interrupt>((CandidatePage { candidates, tenant, bytes }, bytes * 2))
         })?;
         lookup.count(page.bytes)?;
         Ok(page)
@@ -146,7 +150,7 @@ impl Router<'_> {
         let tests = tests.map(|test| self.parse_test(lookup, test)).collect::<Result<_, _>>()?;
         let first = TargetText::split(targets.split('!').next().unwrap_or_default());
         let targets = if targets.starts_with(['@', '|']) { first.backend } else { targets }.to_owned();
-        Ok(Candidate::Conditional(Conditional {
+        Ok(Candidate::Conditional(ConditionalCandidate {
             key_length,
             tests,
             targets,
@@ -154,7 +158,7 @@ impl Router<'_> {
         }))
     }
 
-    fn parse_test(&mut self, lookup: &mut TableLookup<'_>, text: &str) -> Result<Test, Interrupt> {
+    fn parse_test(&mut self, lookup: &mut TableLookup<'_>, text: &str) -> Result<MatchTest, Interrupt> {
         let fields: Vec<_> = text.split(':').collect();
         let [kind, name, operator, value, ref digest @ ..] = fields[..] else {
             return Err(EngineError::InvalidTarget.into());
@@ -167,14 +171,14 @@ impl Router<'_> {
             _ => return Err(EngineError::InvalidTarget.into()),
         };
         let expected = match (operator, digest) {
-            ("equals", []) => Expected::Value(paths::decode(value.as_bytes())),
-            ("equals", [digest]) => Expected::Digest(digest.as_bytes().to_ascii_lowercase()),
-            ("matches", []) if Fragments::are_in(value) => Expected::StoredPattern(value.to_owned()),
-            ("matches", []) => Expected::Pattern(whole_match(value).ok_or(EngineError::InvalidPattern)?),
+            ("equals", []) => ExpectedValue::Value(paths::decode(value.as_bytes())),
+            ("equals", [digest]) => ExpectedValue::Digest(digest.as_bytes().to_ascii_lowercase()),
+            ("matches", []) if Fragments::are_in(value) => ExpectedValue::StoredPattern(value.to_owned()),
+            ("matches", []) => ExpectedValue::Pattern(whole_match(value).ok_or(EngineError::InvalidPattern)?),
             _ => return Err(EngineError::InvalidTarget.into()),
         };
         let source = format!("{kind}:{name}:{}", digest.len()).into();
-        Ok(Test { subject, name: paths::decode(self.expand(lookup, name)?.as_bytes()), source, expected })
+        Ok(MatchTest { subject, name: paths::decode(self.expand(lookup, name)?.as_bytes()), source, expected })
     }
 
     /// Replaces each key of a fragment with its text.
@@ -194,7 +198,11 @@ impl Router<'_> {
         Ok(expanded)
     }
 
-    pub(super) fn passes(&mut self, lookup: &mut TableLookup<'_>, candidate: &Conditional) -> Result<bool, Interrupt> {
+    pub(super) fn passes(
+        &mut self,
+        lookup: &mut TableLookup<'_>,
+        candidate: &ConditionalCandidate,
+    ) -> Result<bool, Interrupt> {
         for test in &candidate.tests {
             if !lookup.values.contains_key(&test.source) {
                 let value = self.tested_value(test, lookup.path);
@@ -202,15 +210,15 @@ impl Router<'_> {
             }
             let stored = match (&lookup.values[&test.source], &test.expected) {
                 (None, _) => return Ok(false),
-                (_, Expected::StoredPattern(keys)) => whole_match(&self.expand(lookup, keys)?),
+                (_, ExpectedValue::StoredPattern(keys)) => whole_match(&self.expand(lookup, keys)?),
                 _ => None,
             };
             let subject = lookup.values[&test.source].as_deref().unwrap_or_default();
             let pattern = match &test.expected {
-                Expected::Value(value) | Expected::Digest(value) if value == subject => continue,
-                Expected::Value(_) | Expected::Digest(_) => return Ok(false),
-                Expected::Pattern(pattern) => pattern,
-                Expected::StoredPattern(_) => stored.as_ref().ok_or(EngineError::InvalidPattern)?,
+                ExpectedValue::Value(value) | ExpectedValue::Digest(value) if value == subject => continue,
+                ExpectedValue::Value(_) | ExpectedValue::Digest(_) => return Ok(false),
+                ExpectedValue::Pattern(pattern) => pattern,
+                ExpectedValue::StoredPattern(_) => stored.as_ref().ok_or(EngineError::InvalidPattern)?,
             };
             if self.environment.search(&candidate.tenant, Search { pattern, subject })?.is_none() {
                 return Ok(false);
@@ -219,7 +227,7 @@ impl Router<'_> {
         Ok(true)
     }
 
-    fn tested_value(&mut self, test: &Test, path: &[u8]) -> Option<Vec<u8>> {
+    fn tested_value(&mut self, test: &MatchTest, path: &[u8]) -> Option<Vec<u8>> {
         let value = match test.subject {
             Subject::Method => self.method.to_ascii_uppercase(),
             Subject::Path => path.to_vec(),
@@ -231,7 +239,7 @@ impl Router<'_> {
                 paths::decode(&self.parameters.get_or_insert_with(decoded).get(&test.name)?.replace("+", " "))
             }
         };
-        let is_digest = matches!(test.expected, Expected::Digest(_));
+        let is_digest = matches!(test.expected, ExpectedValue::Digest(_));
         Some(if is_digest { text::hex(&Sha256::digest(value)[..16]).into_bytes() } else { value })
     }
 
@@ -239,7 +247,7 @@ impl Router<'_> {
     pub(super) fn select_target(
         &mut self,
         lookup: &mut TableLookup<'_>,
-        candidate: &Conditional,
+        candidate: &ConditionalCandidate,
     ) -> Result<Rc<str>, Interrupt> {
         let stored = candidate.targets.starts_with('@').then(|| self.expand(lookup, &candidate.targets)).transpose()?;
         let targets = stored.as_ref().unwrap_or(&candidate.targets).split('!').map(|text| {

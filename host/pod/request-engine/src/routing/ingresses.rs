@@ -24,7 +24,7 @@ enum PlainKind {
 }
 
 /// A plain route with which patterns compete.
-struct Rival<'a> {
+struct CompetingRoute<'a> {
     route: &'a PlainRoute,
     /// The key of its lookup: the host name and the request's path.
     host: &'a [u8],
@@ -39,7 +39,7 @@ struct PatternLine {
     owners: Rc<str>,
 }
 
-struct Candidate {
+struct PatternCandidate {
     rank: usize,
     /// Whether the pattern also has the entries of a plain path.
     claims_prefix: bool,
@@ -70,7 +70,7 @@ impl Router<'_> {
     }
 
     /// Returns the target of a path that a backend or a rewrite may reach.
-    pub(crate) fn find_reading(&mut self, path: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
+    pub(crate) fn find_ingress_target(&mut self, path: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
         let (FoundRoute { target: Some(target), .. }, hosts) = self.search_hosts(path, paths::decode, None)? else {
             return Ok(None);
         };
@@ -96,9 +96,9 @@ impl Router<'_> {
         let is_preset = found.is_some() && found != plain.as_ref().and_then(|plain| plain.target.split('^').next());
         for (number, host) in (1..).zip(&hosts[..if is_preset { 1 } else { tried }]) {
             let own = plain.as_ref().filter(|_| number == tried);
-            let rival = own.map(|route| Rival { route, host, path, stem: OnceCell::new() });
+            let competitor = own.map(|route| CompetingRoute { route, host, path, stem: OnceCell::new() });
             if own.is_none_or(|own| own.kind != PlainKind::Exact)
-                && let Some(route) = self.find_pattern(host, path, subject, rival.as_ref())?
+                && let Some(route) = self.find_pattern(host, path, subject, competitor.as_ref())?
             {
                 return Ok((route, tried));
             }
@@ -123,41 +123,42 @@ impl Router<'_> {
     }
 
     /// Returns the length of a plain route's path without a final slash, or `None` for the host's default route.
-    fn stem(&mut self, rival: &Rival<'_>) -> Result<Option<usize>, Interrupt> {
-        if let Some(stem) = rival.stem.get() {
+    fn stem(&mut self, competitor: &CompetingRoute<'_>) -> Result<Option<usize>, Interrupt> {
+        if let Some(stem) = competitor.stem.get() {
             return Ok(*stem);
         }
-        let stem = match rival.route.kind {
-            PlainKind::Exact | PlainKind::PrefixItself => Some(stem_length(rival.path)),
+        let stem = match competitor.route.kind {
+            PlainKind::Exact | PlainKind::PrefixItself => Some(stem_length(competitor.path)),
             PlainKind::Prefix => {
-                let key_length =
-                    self.environment.prefix_length(&[rival.host, rival.path].concat(), &rival.route.target)?;
-                let length = key_length.saturating_sub(rival.host.len()).min(rival.path.len());
-                Some(stem_length(&rival.path[..length]))
+                let key_length = self
+                    .environment
+                    .prefix_length(&[competitor.host, competitor.path].concat(), &competitor.route.target)?;
+                let length = key_length.saturating_sub(competitor.host.len()).min(competitor.path.len());
+                Some(stem_length(&competitor.path[..length]))
             }
             PlainKind::HostDefault => None,
         };
-        Ok(*rival.stem.get_or_init(|| stem))
+        Ok(*competitor.stem.get_or_init(|| stem))
     }
 
     /// Within a namespace the longer text wins, but a wider open pattern never takes a protected path.
     fn wins(
         &mut self,
-        candidate: &Candidate,
+        candidate: &PatternCandidate,
         target: &str,
         namespace: &str,
-        rival: &Rival<'_>,
+        competitor: &CompetingRoute<'_>,
     ) -> Result<bool, Interrupt> {
-        if *target == *rival.route.target {
+        if *target == *competitor.route.target {
             return Ok(true);
         }
-        let rival_stem = self.stem(rival)?;
+        let competitor_stem = self.stem(competitor)?;
         let own = TargetText::split(target);
-        let other = TargetText::split(&rival.route.target);
+        let other = TargetText::split(&competitor.route.target);
         let is_by_text = namespace == other.namespace()
             && (!candidate.claims_prefix || own.has("nginx=") && other.has("nginx="))
-            && (Some(candidate.stem) >= rival_stem || own.is_guarded() || !other.is_guarded());
-        Ok(Some(if is_by_text { candidate.rank } else { candidate.stem }) > rival_stem)
+            && (Some(candidate.stem) >= competitor_stem || own.is_guarded() || !other.is_guarded());
+        Ok(Some(if is_by_text { candidate.rank } else { candidate.stem }) > competitor_stem)
     }
 
     /// Returns the pattern of `host` that wins over its plain route. Namespaces take turns by longer literal prefix, and
@@ -167,7 +168,7 @@ impl Router<'_> {
         host: &[u8],
         path: &[u8],
         subject: fn(&[u8]) -> Vec<u8>,
-        rival: Option<&Rival<'_>>,
+        competitor: Option<&CompetingRoute<'_>>,
     ) -> Result<Option<FoundRoute>, Interrupt> {
         let lower_path = path.to_ascii_lowercase();
         let lines = self.pattern_lines(host, &lower_path)?;
@@ -179,9 +180,9 @@ impl Router<'_> {
         for line in &lines {
             let stem = Some(stem_length(&lower_path[..line.prefix_length]));
             for (namespace, _) in line.owners() {
-                let contends = match rival {
-                    Some(rival) if TargetText::split(&rival.route.target).namespace() != namespace => {
-                        stem > self.stem(rival)?
+                let contends = match competitor {
+                    Some(competitor) if TargetText::split(&competitor.route.target).namespace() != namespace => {
+                        stem > self.stem(competitor)?
                     }
                     _ => true,
                 };
@@ -194,8 +195,8 @@ impl Router<'_> {
             for candidate in self.candidates(host, &lower_path, &lines, namespace)? {
                 let key = [host, b"~", candidate.key.as_bytes()];
                 let Some(target) = self.lookup(MapName::PathRegexTargets, &key)? else { continue };
-                if let Some(rival) = rival
-                    && !self.wins(&candidate, &target, namespace, rival)?
+                if let Some(competitor) = competitor
+                    && !self.wins(&candidate, &target, namespace, competitor)?
                 {
                     continue;
                 }
@@ -231,14 +232,15 @@ impl Router<'_> {
         path: &[u8],
         lines: &[PatternLine],
         namespace: &str,
-    ) -> Result<Vec<Candidate>, Interrupt> {
+    ) -> Result<Vec<PatternCandidate>, Interrupt> {
         let mut candidates = Vec::new();
         for line in lines {
             let prefix = &path[..line.prefix_length];
             for (_, object) in line.owners().filter(|(owner, _)| *owner == namespace) {
                 let key = [host, prefix, b"~", namespace.as_bytes(), b":", object.as_bytes()];
                 let patterns = self.lookup(MapName::PathRegexTargets, &key)?.unwrap_or_default();
-                candidates.extend(patterns.split('^').filter_map(|text| Candidate::parse(text, stem_length(prefix))));
+                candidates
+                    .extend(patterns.split('^').filter_map(|text| PatternCandidate::parse(text, stem_length(prefix))));
             }
         }
         candidates.sort_by_key(|candidate| Reverse(candidate.rank));
@@ -253,7 +255,7 @@ impl PatternLine {
     }
 }
 
-impl Candidate {
+impl PatternCandidate {
     fn parse(text: &str, stem: usize) -> Option<Self> {
         let (rank, rest) = text.split_once(':')?;
         let (claims, key) = rest.split_once(':')?;

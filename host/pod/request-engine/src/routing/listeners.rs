@@ -19,7 +19,7 @@ use route_model::{Restrictions, Target, Winner};
 
 use super::{
     AMBIGUOUS_BACKEND, DEFAULT_BACKEND, FoundRoute, MISDIRECTED_BACKEND, Router, TargetText,
-    candidates::{Candidate, Page, TableLookup},
+    candidates::{Candidate, CandidatePage, TableLookup},
     host_names,
 };
 use crate::{EngineError, Interrupt, Listener, MapName};
@@ -32,16 +32,16 @@ const MAX_ATTEMPTS: usize = 4;
 
 /// The result of one line.
 #[derive(Default)]
-struct Choice {
+struct LineMatch {
     target: Option<Rc<str>>,
     /// The length of the path in the line's key.
     key_length: usize,
     /// The pages that have pointers to path patterns.
-    pointers: Vec<Rc<Page>>,
+    pointers: Vec<Rc<CandidatePage>>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Among {
+enum CandidateFilter {
     All,
     PathPatterns,
 }
@@ -82,7 +82,7 @@ impl Router<'_> {
 
     /// Returns the target of a line in the maps of the Ingresses.
     pub(super) fn choose_in_line(&mut self, line: &str, path: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
-        Ok(self.choose(&mut TableLookup::new(path, None), line, Among::All)?.target)
+        Ok(self.choose(&mut TableLookup::new(path, None), line, CandidateFilter::All)?.target)
     }
 
     /// `routed` is the request's target if `path` is another reading of its path.
@@ -111,7 +111,7 @@ impl Router<'_> {
             while !path.is_empty()
                 && let Some(line) = self.lookup(MapName::Routes, &[&host, path])?
             {
-                let Choice { target, key_length, pointers } = self.choose(lookup, &line, Among::All)?;
+                let LineMatch { target, key_length, pointers } = self.choose(lookup, &line, CandidateFilter::All)?;
                 if let Some(target) = target {
                     return self.follow_pointers(lookup, &host, &pointers, target).map(Some);
                 }
@@ -122,8 +122,13 @@ impl Router<'_> {
     }
 
     /// Selects a target of the first candidate that passes its tests.
-    fn choose(&mut self, lookup: &mut TableLookup<'_>, line: &str, among: Among) -> Result<Choice, Interrupt> {
-        let mut choice = Choice::default();
+    fn choose(
+        &mut self,
+        lookup: &mut TableLookup<'_>,
+        line: &str,
+        filter: CandidateFilter,
+    ) -> Result<LineMatch, Interrupt> {
+        let mut choice = LineMatch::default();
         let mut open = vec![(self.read_page(lookup, line)?, 0)];
         while let Some((page, start)) = open.pop() {
             for (position, candidate) in page.candidates.iter().enumerate().skip(start) {
@@ -132,14 +137,16 @@ impl Router<'_> {
                         open.extend([(Rc::clone(&page), position + 1), (self.read_page(lookup, key)?, 0)]);
                         break;
                     }
-                    Candidate::Target(target) => choice.target = (among == Among::All).then(|| Rc::clone(target)),
+                    Candidate::Target(target) => {
+                        choice.target = (filter == CandidateFilter::All).then(|| Rc::clone(target))
+                    }
                     Candidate::Conditional(conditional) => {
                         choice.key_length = conditional.key_length;
                         if conditional.is_pointer() {
                             if !choice.pointers.last().is_some_and(|last| Rc::ptr_eq(last, &page)) {
                                 choice.pointers.push(Rc::clone(&page));
                             }
-                        } else if (among == Among::All || conditional.tests_path())
+                        } else if (filter == CandidateFilter::All || conditional.tests_path())
                             && self.passes(lookup, conditional)?
                         {
                             choice.target = Some(self.select_target(lookup, conditional)?);
@@ -161,7 +168,7 @@ impl Router<'_> {
         &mut self,
         lookup: &mut TableLookup<'_>,
         host: &[u8],
-        pages: &[Rc<Page>],
+        pages: &[Rc<CandidatePage>],
         prefix: Rc<str>,
     ) -> Result<Rc<str>, Interrupt> {
         for page in pages {
@@ -171,7 +178,7 @@ impl Router<'_> {
                     && self.passes(lookup, pointer)?
                 {
                     let patterns = self.lookup(MapName::Routes, &[host, b"/"])?.unwrap_or_default();
-                    return match self.choose(lookup, &patterns, Among::PathPatterns)?.target {
+                    return match self.choose(lookup, &patterns, CandidateFilter::PathPatterns)?.target {
                         Some(pattern) => self.select_stricter(pattern, prefix),
                         None => Ok(prefix),
                     };
@@ -184,14 +191,14 @@ impl Router<'_> {
 
     /// Returns the target for a request that both match. It has the access control of both, or rejects the request.
     fn select_stricter(&mut self, pattern: Rc<str>, prefix: Rc<str>) -> Result<Rc<str>, Interrupt> {
-        let of_pattern = TargetText::split(&pattern);
-        let of_prefix = TargetText::split(&prefix);
+        let pattern_target = TargetText::split(&pattern);
+        let prefix_target = TargetText::split(&prefix);
         let restrictions = |text| {
             Target::decode(text).map(|(target, _)| Restrictions::from_target(&target)).ok_or(EngineError::InvalidTarget)
         };
-        let winner = if !of_prefix.is_guarded() || of_pattern.is_closed() {
+        let winner = if !prefix_target.is_guarded() || pattern_target.is_closed() {
             Winner::Pattern
-        } else if !of_pattern.is_guarded() || of_prefix.is_closed() {
+        } else if !pattern_target.is_guarded() || prefix_target.is_closed() {
             Winner::Prefix
         } else {
             let [own, other] =

@@ -8,7 +8,7 @@ use super::{AMBIGUOUS_BACKEND, Router, TargetText};
 use crate::{Engine, EngineError, Interrupt, MapName, Request, paths, target::ParsedTarget};
 
 /// The access control of a target.
-enum Protection {
+enum TargetProtection {
     Closed,
     /// A policy, checks or a firewall.
     Enforced(Rc<ParsedTarget>),
@@ -25,15 +25,15 @@ impl Router<'_> {
     }
 
     /// Returns the target of another reading of the path that has selected `routed`.
-    fn find_other_reading(
+    fn find_interpretation_target(
         &mut self,
         listener: Option<&str>,
-        reading: &[u8],
+        interpretation: &[u8],
         routed: &str,
     ) -> Result<Option<Rc<str>>, Interrupt> {
         match listener {
-            Some(listener) => self.search_tables(listener, reading, Some(routed)),
-            None => self.find_reading(reading),
+            Some(listener) => self.search_tables(listener, interpretation, Some(routed)),
+            None => self.find_ingress_target(interpretation),
         }
     }
 
@@ -41,8 +41,8 @@ impl Router<'_> {
     pub(crate) fn has_other_protection(&mut self, request: &Request<'_>, path: &[u8]) -> Result<bool, Interrupt> {
         let routed = [request.backend, request.route, request.parameters].join("|");
         for target in self.find_other_targets(request, path, &routed)? {
-            let other = Protection::decode(self.engine, TargetText::split(&target))?;
-            if other.is_some() && other != Protection::decode(self.engine, TargetText::split(&routed))? {
+            let other = TargetProtection::decode(self.engine, TargetText::split(&target))?;
+            if other.is_some() && other != TargetProtection::decode(self.engine, TargetText::split(&routed))? {
                 return Ok(true);
             }
         }
@@ -56,10 +56,10 @@ impl Router<'_> {
         path: &[u8],
         routed: &str,
     ) -> Result<Vec<Rc<str>>, Interrupt> {
-        let mut targets = Vec::from_iter(self.find_other_reading(request.listener, path, routed)?);
+        let mut targets = Vec::from_iter(self.find_interpretation_target(request.listener, path, routed)?);
         // On a half-moved host, the Gateway's tables lack the paths of the remaining Ingresses.
         if request.listener.is_some() && self.environment.is_moved_path()? {
-            targets.extend(self.find_reading(path)?.filter(|target| !TargetText::split(target).is_moved()));
+            targets.extend(self.find_ingress_target(path)?.filter(|target| !TargetText::split(target).is_moved()));
         }
         Ok(targets)
     }
@@ -86,7 +86,7 @@ impl Router<'_> {
     }
 
     /// Returns the target that has the access control of all readings. `routed` is the path that has selected `target`.
-    pub(super) fn apply_readings(
+    pub(super) fn apply_interpretations(
         &mut self,
         listener: Option<&str>,
         path: &[u8],
@@ -97,29 +97,31 @@ impl Router<'_> {
         {
             return Ok(target);
         }
-        let mut protection = Protection::decode(self.engine, TargetText::split(&target))?;
-        for reading in paths::other_readings(path, if listener.is_some() { path } else { routed }) {
-            if protection == Some(Protection::Closed) {
+        let mut protection = TargetProtection::decode(self.engine, TargetText::split(&target))?;
+        for interpretation in paths::other_interpretations(path, if listener.is_some() { path } else { routed }) {
+            if protection == Some(TargetProtection::Closed) {
                 break;
             }
-            let Some(other) = self.find_other_reading(listener, &reading, &target)? else { continue };
-            let Some(of_other) = Protection::decode(self.engine, TargetText::split(&other))? else { continue };
-            if protection.as_ref() == Some(&of_other) {
+            let Some(other) = self.find_interpretation_target(listener, &interpretation, &target)? else { continue };
+            let Some(other_protection) = TargetProtection::decode(self.engine, TargetText::split(&other))? else {
+                continue;
+            };
+            if protection.as_ref() == Some(&other_protection) {
                 continue;
             }
-            let shown = bstr::BStr::new(&reading);
+            let shown = bstr::BStr::new(&interpretation);
             self.environment.note(format_args!("a backend may read the path as {shown}, which has access control"));
-            if protection.is_some() && of_other != Protection::Closed {
+            if protection.is_some() && other_protection != TargetProtection::Closed {
                 return Ok(AMBIGUOUS_BACKEND.into());
             }
             target = other;
-            protection = Some(of_other);
+            protection = Some(other_protection);
         }
         Ok(target)
     }
 }
 
-impl Protection {
+impl TargetProtection {
     /// Returns `None` for an open target.
     fn decode(engine: &Engine, text: TargetText<'_>) -> Result<Option<Self>, EngineError> {
         if !text.is_guarded() || text.is_closed() {
@@ -156,7 +158,7 @@ fn may_return<'a>(rules: &'a [Rule], blocks: [&'a Block; 2]) -> bool {
     false
 }
 
-impl PartialEq for Protection {
+impl PartialEq for TargetProtection {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Closed, Self::Closed) => true,

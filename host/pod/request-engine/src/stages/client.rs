@@ -2,7 +2,7 @@
 
 use bstr::ByteSlice as _;
 
-use super::{Protocol, StageRun, Step, Stop};
+use super::{Protocol, StageExit, StageResult, StageRun};
 use crate::{Action, Decision, MapName, Reply, addresses::parse_address, headers::names_https};
 
 /// The number of trusted proxies that a request can pass.
@@ -15,7 +15,7 @@ const REQUEST_ID_BYTES: [bool; 256] = alphanumeric_or(b"._:+/=@-");
 
 impl StageRun<'_, '_> {
     /// Repeats the checks that HAProxy skips in order to admit bytes above 127 in a URL.
-    pub(super) fn validate_syntax(&self) -> Step {
+    pub(super) fn validate_syntax(&self) -> StageResult {
         if !self.settings.admits_raw_urls {
             return Ok(());
         }
@@ -28,12 +28,12 @@ impl StageRun<'_, '_> {
             Protocol::Multiplexed => true,
             Protocol::Foreign => false,
         };
-        if is_valid_url && is_valid_message { Ok(()) } else { Err(Stop::with_page(400)) }
+        if is_valid_url && is_valid_message { Ok(()) } else { Err(StageExit::with_page(400)) }
     }
 
     /// Each trusted proxy appends its peer to the header, so the client is the last entry that is not trusted. The search
     /// stops at an entry that is not an address.
-    pub(super) fn find_client(&mut self) -> Step {
+    pub(super) fn find_client(&mut self) -> StageResult {
         let headers = &self.request.headers;
         let variables = &mut self.request.variables;
         let mut is_trusted = |address: &str| {
@@ -60,7 +60,7 @@ impl StageRun<'_, '_> {
         Ok(())
     }
 
-    pub(super) fn respond_to_health_check(&mut self) -> Step {
+    pub(super) fn respond_to_health_check(&mut self) -> StageResult {
         let health_path = self.settings.health_path.as_bytes();
         if health_path.is_empty() || self.request.path() != health_path {
             return Ok(());
@@ -68,7 +68,7 @@ impl StageRun<'_, '_> {
         self.environment.note(format_args!("the path is that of the health check"));
         let reply =
             if self.environment.is_draining()? { Reply::text(503, "draining\n") } else { Reply::text(200, "ok\n") };
-        Err(Stop::Decided(Box::new(Decision { is_silent: true, ..Decision::new(Action::Reply(reply)) })))
+        Err(StageExit::Decided(Box::new(Decision { is_silent: true, ..Decision::new(Action::Reply(reply)) })))
     }
 
     /// Keeps an incoming ID, so that a request can be traced across proxies, unless it could not be logged as it is.

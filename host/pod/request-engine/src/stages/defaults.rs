@@ -5,7 +5,7 @@ use std::rc::Rc;
 use bstr::ByteSlice as _;
 
 use super::{
-    IncomingRequest, StageRun, Step, Stop,
+    IncomingRequest, StageExit, StageResult, StageRun,
     client::{alphanumeric_or, consists_of},
 };
 use crate::{
@@ -90,7 +90,7 @@ impl Engine {
 
 impl StageRun<'_, '_> {
     /// The filter `nginx` marks the routes that get these defaults, and lists the exceptions.
-    pub(super) fn apply_nginx_defaults(&mut self) -> Step {
+    pub(super) fn apply_nginx_defaults(&mut self) -> StageResult {
         if !self.settings.has_nginx_defaults {
             return Ok(());
         }
@@ -99,7 +99,7 @@ impl StageRun<'_, '_> {
         };
         if self.request.method == b"TRACE" {
             self.environment.note(format_args!("nginx does not allow the method TRACE"));
-            return Err(Stop::with_page(405));
+            return Err(StageExit::with_page(405));
         }
         let headers = &mut self.request.headers;
         let variables = &self.request.variables;
@@ -128,7 +128,7 @@ impl StageRun<'_, '_> {
     }
 
     /// The map has the backends that differ from the setting.
-    pub(super) fn redirect_to_https(&mut self) -> Step {
+    pub(super) fn redirect_to_https(&mut self) -> StageResult {
         let request = &*self.request;
         let variables = &request.variables;
         if variables.scheme != b"http" || request.target.starts_with(CHALLENGE_PATH) {
@@ -151,11 +151,11 @@ impl StageRun<'_, '_> {
         let host = split_port(request.headers.last_item("host").unwrap_or_default()).0;
         let port = self.settings.public_https_port.map(|port| format!(":{port}")).unwrap_or_default();
         let location = [b"https://", host, port.as_bytes(), &request.target].concat();
-        Err(Stop::with_reply(Reply::empty(308, vec![(b"location".to_vec(), location)])))
+        Err(StageExit::with_reply(Reply::empty(308, vec![(b"location".to_vec(), location)])))
     }
 
     /// The route's filter wins over the map of backends, and that over the setting.
-    pub(super) fn select_hsts(&mut self) -> Step {
+    pub(super) fn select_hsts(&mut self) -> StageResult {
         if !self.request.variables.is_https() {
             return Ok(());
         }

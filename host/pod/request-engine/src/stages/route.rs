@@ -5,7 +5,7 @@ use std::rc::Rc;
 use bstr::ByteSlice as _;
 use route_model::MOVED_BACKEND;
 
-use super::{StageRun, Step, Stop};
+use super::{StageExit, StageResult, StageRun};
 use crate::{
     CLOSED_PATH_BACKEND, Engine, Environment, FoundRoute, Headers, INVALID_BACKEND, Interrupt, Listener, MapName,
     Reply, RouteQuery, TargetText,
@@ -48,23 +48,23 @@ impl Engine {
         host: &[u8],
         path: &[u8],
     ) -> Result<Option<Rc<str>>, Interrupt> {
-        let mut holder = None;
+        let mut owner = None;
         if path.starts_with(CHALLENGE_PATH) {
-            holder = environment.lookup(MapName::SharedHosts, &[host, path].concat())?;
+            owner = environment.lookup(MapName::SharedHosts, &[host, path].concat())?;
         }
-        if holder.is_none() {
-            holder = environment.lookup(MapName::SharedHosts, host)?;
+        if owner.is_none() {
+            owner = environment.lookup(MapName::SharedHosts, host)?;
         }
-        if holder.is_none()
+        if owner.is_none()
             && let Some((_, parent)) = host.split_once_str(".")
         {
-            holder = environment.lookup(MapName::SharedParents, parent)?;
+            owner = environment.lookup(MapName::SharedParents, parent)?;
         }
-        if holder.is_none() {
-            holder = Self::find_holder(environment, host)?;
+        if owner.is_none() {
+            owner = Self::find_wildcard_owner(environment, host)?;
         }
         // The value for the Ingresses is `-`.
-        Ok(holder.filter(|holder| holder.contains('/')))
+        Ok(owner.filter(|owner| owner.contains('/')))
     }
 }
 
@@ -72,17 +72,17 @@ impl Engine {
 
 impl StageRun<'_, '_> {
     /// The key in the maps is the host followed by the path, so a host must not contain a slash.
-    pub(super) fn set_key(&mut self) -> Step {
+    pub(super) fn set_key(&mut self) -> StageResult {
         let host = host_name(&self.request.headers);
         if host.contains(&b'/') {
-            return Err(Stop::with_page(400));
+            return Err(StageExit::with_page(400));
         }
         self.request.variables.host = host;
         self.request.variables.path = self.request.path().to_vec();
         Ok(())
     }
 
-    pub(super) fn decode_slashes(&mut self) -> Step {
+    pub(super) fn decode_slashes(&mut self) -> StageResult {
         let variables = &mut self.request.variables;
         if !variables.path.iter().any(|byte| *byte == b'%' || !byte.is_ascii()) {
             return Ok(());
@@ -96,7 +96,7 @@ impl StageRun<'_, '_> {
         Ok(())
     }
 
-    pub(super) fn find_route(&mut self) -> Step {
+    pub(super) fn find_route(&mut self) -> StageResult {
         let found = match self.search() {
             Ok(found) => found,
             Err(Interrupt::Failed(error)) => {
@@ -114,8 +114,8 @@ impl StageRun<'_, '_> {
         self.request.found = found;
         // A backend's own response would not suffice, since an operator's rule may select another.
         match &*variables.backend {
-            CLOSED_PATH_BACKEND => Err(Stop::with_page(403)),
-            MISDIRECTED_BACKEND => Err(Stop::with_reply(Reply::text(421, "misdirected request\n"))),
+            CLOSED_PATH_BACKEND => Err(StageExit::with_page(403)),
+            MISDIRECTED_BACKEND => Err(StageExit::with_reply(Reply::text(421, "misdirected request\n"))),
             _ => Ok(()),
         }
     }

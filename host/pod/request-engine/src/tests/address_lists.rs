@@ -31,8 +31,8 @@ impl Random {
 }
 
 /// Returns maps with the pages of a list, and its reference.
-fn store(networks: &[String]) -> (World, String) {
-    let mut world = World::default();
+fn store(networks: &[String]) -> (TestEnvironment, String) {
+    let mut world = TestEnvironment::default();
     let mut fragments = Fragments::default();
     let reference = store_networks(networks.iter().map(String::as_str), &mut fragments).unwrap();
     for (key, page) in fragments {
@@ -53,7 +53,7 @@ fn with_neighbours(address: IpAddr) -> [IpAddr; 3] {
     }
 }
 
-fn status(world: &mut World, addresses: &Value) -> u16 {
+fn status(world: &mut TestEnvironment, addresses: &Value) -> u16 {
     let target: Target =
         serde_json::from_value(json!({ "backend": "web", "policy": { "addresses": addresses } })).unwrap();
     match world.decide(&target, "GET /").unwrap().action {
@@ -92,7 +92,7 @@ fn the_longest_list_has_small_pages_and_an_edit_changes_few() {
     }
 
     networks.remove(20_000);
-    let keys = |world: World| world.entries.into_iter().map(|(_, key, _)| key).collect::<BTreeSet<_>>();
+    let keys = |world: TestEnvironment| world.entries.into_iter().map(|(_, key, _)| key).collect::<BTreeSet<_>>();
     let added = keys(store(&networks).0).difference(&keys(world)).count();
     assert!((1..=10).contains(&added), "{added} pages are new");
 }
@@ -113,6 +113,6 @@ fn a_policy_applies_a_stored_list_and_fails_without_its_page() {
     assert_eq!(status(&mut world, &json!([["allow", reference], ["deny", "all"]])), 200);
     assert_eq!(status(&mut world, &json!([["deny", inverted]])), 200);
     for list in [reference, inverted] {
-        assert_eq!(status(&mut World::default(), &json!([["deny", list]])), 500);
+        assert_eq!(status(&mut TestEnvironment::default(), &json!([["deny", list]])), 500);
     }
 }

@@ -15,7 +15,7 @@ fn auth(fields: Value) -> Value {
 }
 
 /// Returns the backend's target, or the status followed by the location or the body.
-fn outcome(world: &mut World, target: &Target, request: &str) -> String {
+fn outcome(world: &mut TestEnvironment, target: &Target, request: &str) -> String {
     match world.decide(target, request).unwrap().action {
         Action::Forward(forward) => {
             forward.target.map_or("unchanged".to_owned(), |target| target.to_str_lossy().into())
@@ -31,7 +31,7 @@ fn outcome(world: &mut World, target: &Target, request: &str) -> String {
 }
 
 fn assert_outcomes(target: &Target, cases: &[(&str, &str)]) {
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     for (request, expected) in cases {
         assert_eq!(outcome(world, target, request), *expected, "{request}");
     }
@@ -98,7 +98,7 @@ fn a_cycle_of_rewrites_stops_with_500() {
 fn variables_are_expanded_once_and_cannot_end_a_header() {
     let policy = json!({ "request": [["X-A", "$$ ${uri}! $arg_id $cookie_b $http_x_b"]] });
     let edits = forward(
-        World::default()
+        TestEnvironment::default()
             .decide(&target(json!({}), policy), "GET /$args%0D%0A?x&ID=7\ncookie: a=1; B=2\nx_b: c\nx_a: forged"),
     );
     assert_eq!(
@@ -109,7 +109,7 @@ fn variables_are_expanded_once_and_cannot_end_a_header() {
 
 #[test]
 fn with_satisfy_any_one_kind_of_access_control_suffices() {
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     world.add(MapName::Credentials, "shop/users|ann", "%7BPLAIN%7Dsecret");
     let policy = |network: &str, satisfy_any: bool| {
         let addresses = json!([["allow", network], ["deny", "all"]]);
@@ -139,7 +139,7 @@ fn an_outer_login_decides_first_and_keeps_its_headers() {
     let access =
         serde_json::from_value(json!({ "auth": auth(json!({ "copy": ["X-User"], "signin": "/in" })) })).unwrap();
     route.enclose(&[OuterPolicy { access, filters: Filters::default(), ..OuterPolicy::default() }]);
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     let request = "GET /\nx-user: bob\nx_user: bob";
 
     assert_eq!(world.decide(&route, request).err(), Some(Pending));
@@ -198,7 +198,7 @@ fn a_connection_limit_counts_only_what_an_outer_login_admits_and_reads_its_heade
         target(json!({}), json!({ "address_header": "x-client", "limits": { "status": 503, "connections": 2 } }));
     let access = serde_json::from_value(json!({ "auth": auth(json!({ "copy": ["X-Client"] })) })).unwrap();
     route.enclose(&[OuterPolicy { access, ..OuterPolicy::default() }]);
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     let request = "GET /\nx-client: 192.0.2.66";
 
     assert_eq!(world.decide(&route, request).err(), Some(Pending));
@@ -213,7 +213,8 @@ fn a_connection_limit_counts_only_what_an_outer_login_admits_and_reads_its_heade
 fn only_a_grpc_call_gets_a_denial_as_a_grpc_status() {
     let route = target(json!({}), json!({ "addresses": [["deny", "all"]] }));
     for (kind, expected) in [("grpc", Some("7")), ("grpc+proto", Some("7")), ("grpc-web", None), ("json", None)] {
-        let decision = World::default().decide(&route, &format!("POST /\ncontent-type: application/{kind}")).unwrap();
+        let decision =
+            TestEnvironment::default().decide(&route, &format!("POST /\ncontent-type: application/{kind}")).unwrap();
         let Action::Reply(reply) = decision.action else { panic!("the request is not denied") };
         let code = reply.headers.iter().find(|(name, _)| name == b"grpc-status").map(|(_, code)| &code[..]);
         assert_eq!((reply.status, code), (if expected.is_some() { 200 } else { 403 }, expected.map(str::as_bytes)));
@@ -227,7 +228,7 @@ fn a_grpc_error_is_no_approval_and_an_authentication_request_gets_none() {
         ["GET /\ncontent-type: application/grpc", "POST /\ncontent-type: application/grpc\nx-haptic-depth: 1"];
     assert_outcomes(&denied, &requests.map(|request| (request, "403 forbidden")));
 
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     world.responses.push_back(Subresponse { status: 200, headers: vec![field("grpc-status", "7")], body: None });
     assert_eq!(outcome(world, &target(json!({}), json!({ "auth": auth(json!({})) })), "GET /"), "403 forbidden");
 }
@@ -235,7 +236,8 @@ fn a_grpc_error_is_no_approval_and_an_authentication_request_gets_none() {
 #[test]
 fn cors_grants_only_listed_origins_and_answers_preflights() {
     let route = target(json!({ "cors": ["https://*.a.test"], "cors_methods": ["*"] }), json!({}));
-    let added = |request| World::default().decide(&route, request).unwrap().response.fixed_edits().unwrap().added;
+    let added =
+        |request| TestEnvironment::default().decide(&route, request).unwrap().response.fixed_edits().unwrap().added;
     let origin = field("access-control-allow-origin", "https://B.c.a.test");
     let vary = field("vary", "Origin");
     assert_eq!(added("GET /\norigin: https://B.c.a.test"), [origin.clone(), vary.clone()]);
@@ -251,7 +253,7 @@ fn the_backends_cookies_and_redirects_are_rewritten() {
         json!({ "location": [["^http://in(/.*)", "https://$host$1"]], "path": [["^/a", "/b"]], "variables": ["host"] });
     let policy =
         json!({ "replace": replace, "affinity": { "name": "s", "attributes": "" }, "response": [["add", "X-A", "1"]] });
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     let decision = world.decide(&target(json!({}), policy), "GET /\ncookie: s=0a").unwrap();
     let headers = b"location: http://in/x\nset-cookie: a=1; Path=/a\nset-cookie: haptic-affinity=1b; path=/";
     let cookies = [field("set-cookie", "a=1; Path=/b"), field("set-cookie", "s=1b-0a; HttpOnly")];

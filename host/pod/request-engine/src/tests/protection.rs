@@ -125,7 +125,11 @@ fn targets() -> impl Strategy<Value = Target> {
 /// Sends a request while the authentication services deny it, and the request host is down.
 fn is_forwarded(target: &Target, client: &str, request: &str) -> bool {
     let denial = || Subresponse { status: 401, ..Subresponse::default() };
-    let mut world = World { responses: [denial(), denial()].into(), client: client.parse().ok(), ..World::default() };
+    let mut world = TestEnvironment {
+        responses: [denial(), denial()].into(),
+        client: client.parse().ok(),
+        ..TestEnvironment::default()
+    };
     matches!(world.decide(target, request).unwrap().action, Action::Forward(_))
 }
 
@@ -209,7 +213,7 @@ fn a_stored_list_is_expanded_if_it_has_one_page() {
     };
     let many = || (0..5_000).map(|number| format!("2001:db8:{number:x}::/64"));
     assert_eq!(store(vec!["10.0.0.0/8".to_owned()]).0, networks(&["10.0.0.0/8"]));
-    let (of_many, reference) = store(many().collect());
-    assert_eq!(of_many, networks(&[&reference]));
+    let (large_list_protection, reference) = store(many().collect());
+    assert_eq!(large_list_protection, networks(&[&reference]));
     assert_eq!(store(many().chain(["0.0.0.0/0".to_owned()]).collect()).0, Protection::None);
 }

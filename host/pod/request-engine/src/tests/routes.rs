@@ -4,20 +4,26 @@ use super::*;
 
 const LISTED: &str = r#"{"addresses": [["deny", "all"]]}"#;
 
-fn ingress(world: &mut World, name: &str, kind: &str, path: &str, policy: &str) {
+fn ingress(world: &mut TestEnvironment, name: &str, kind: &str, path: &str, policy: &str) {
     let target = json!({ "backend": name.replace('/', "_"), "policy": serde_json::from_str::<Value>(policy).unwrap() });
     world.declare(
         json!({ "name": name, "hosts": ["shop.test"], "match": { "type": kind, "path": path }, "targets": [target] }),
     );
 }
 
-fn on_listener(world: &mut World, host: &str, matching: Value, targets: Value) {
+fn on_listener(world: &mut TestEnvironment, host: &str, matching: Value, targets: Value) {
     world.declare(
         json!({ "name": "HTTPRoute/shop/a", "listener": "l", "hosts": [host], "match": matching, "targets": targets }),
     );
 }
 
-fn find(world: &mut World, socket: Option<&str>, host: &str, target: &str, headers: &str) -> Result<String, Interrupt> {
+fn find(
+    world: &mut TestEnvironment,
+    socket: Option<&str>,
+    host: &str,
+    target: &str,
+    headers: &str,
+) -> Result<String, Interrupt> {
     let query = RouteQuery {
         method: Some(b"GET"),
         target: target.as_bytes(),
@@ -31,7 +37,7 @@ fn find(world: &mut World, socket: Option<&str>, host: &str, target: &str, heade
     Ok(found.split('|').next().unwrap().to_owned())
 }
 
-fn assert_ingresses(world: &mut World, cases: &[(&str, &str)]) {
+fn assert_ingresses(world: &mut TestEnvironment, cases: &[(&str, &str)]) {
     for (path, backend) in cases {
         assert_eq!(find(world, None, "shop.test", path, "").as_deref(), Ok(*backend), "{path}");
     }
@@ -39,7 +45,7 @@ fn assert_ingresses(world: &mut World, cases: &[(&str, &str)]) {
 
 #[test]
 fn a_pattern_takes_no_longer_prefix_of_another_namespace() {
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     ingress(world, "shop/api", "prefix", "/api", "{}");
     ingress(world, "shop/exact", "exact", "/a.css", "{}");
     ingress(world, "other/styles", "regex", r"/(?!static/).*\.css$", "{}");
@@ -50,7 +56,7 @@ fn a_pattern_takes_no_longer_prefix_of_another_namespace() {
 
 #[test]
 fn the_access_control_of_every_reading_applies() {
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     ingress(world, "shop/open", "prefix", "/", "{}");
     ingress(world, "shop/admin", "prefix", "/admin", LISTED);
     ingress(world, "shop/other", "prefix", "/other", r#"{"basic": {"secret": "shop/a", "realm": ""}}"#);
@@ -60,7 +66,7 @@ fn the_access_control_of_every_reading_applies() {
 
 #[test]
 fn a_closed_path_concerns_only_its_own_namespace() {
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     ingress(world, "shop/open", "prefix", "/", "{}");
     ingress(world, "other/open", "prefix", "/a/other", "{}");
     world.add(MapName::ClosedNamespaces, "shop", "true");
@@ -70,7 +76,7 @@ fn a_closed_path_concerns_only_its_own_namespace() {
 
 #[test]
 fn a_wildcards_pattern_does_not_replace_the_backend_that_a_users_rule_has_chosen() {
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     let matching = json!({ "type": "regex", "path": "/a.*" });
     world.declare(
         json!({ "name": "shop/a", "hosts": ["*.test"], "match": matching, "targets": [{ "backend": "shop_a" }] }),
@@ -87,7 +93,7 @@ fn a_wildcards_pattern_does_not_replace_the_backend_that_a_users_rule_has_chosen
 
 #[test]
 fn a_listener_tries_tests_then_shorter_paths_then_wider_names() {
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     let long = "v".repeat(3000);
     world.add(MapName::Listeners, "s|*.test", "l");
     world.add(MapName::Listeners, "s|other.test", "m");
@@ -117,7 +123,7 @@ fn a_listener_tries_tests_then_shorter_paths_then_wider_names() {
 
 #[test]
 fn a_missing_or_endless_fragment_is_an_error_and_not_another_route() {
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     let key = format!("@{}", "0".repeat(32));
     world.add(MapName::Listeners, "s|", "l");
     world.add(MapName::Routes, "l||/", "open");
@@ -129,7 +135,7 @@ fn a_missing_or_endless_fragment_is_an_error_and_not_another_route() {
 
 #[test]
 fn a_server_rewrite_does_not_pass_the_access_control_of_a_route() {
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     let policy: Value = serde_json::from_str(LISTED).unwrap();
     on_listener(world, "shop.test", json!({ "path": "/admin" }), json!([{ "backend": "web", "policy": policy }]));
     world.add(MapName::Listeners, "routes:shop/edge:https|", "l");
@@ -161,9 +167,9 @@ fn a_server_rewrite_does_not_pass_the_access_control_of_a_route() {
 
 #[test]
 fn a_server_rewrite_of_a_moved_path_does_not_pass_the_access_control_of_an_ingress() {
-    let world = &mut World { listener: Some("l"), ..World::default() };
+    let world = &mut TestEnvironment { listener: Some("l"), ..TestEnvironment::default() };
     ingress(world, "shop/admin", "prefix", "/admin", LISTED);
-    let is_denied = |world: &mut World, replacement: &str| {
+    let is_denied = |world: &mut TestEnvironment, replacement: &str| {
         let regex = "^/old/(.*)".to_owned();
         let flag = "last".to_owned();
         let mut target = Target::new("web");

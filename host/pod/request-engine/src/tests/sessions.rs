@@ -17,7 +17,7 @@ fn admission(response: Vec<Field>) -> CheckResult {
     CheckResult::Continue { request, response, target: TargetEdit::default() }
 }
 
-fn request_edits(world: &mut World, target: &Target, headers: &str) -> HeaderEdits {
+fn request_edits(world: &mut TestEnvironment, target: &Target, headers: &str) -> HeaderEdits {
     let request = format!("GET /\ncookie: cart=7; {OWN}\ncookie: {OTHER};haptic-theme=dark\n{headers}");
     match world.decide(target, &request).unwrap().action {
         Action::Forward(forward) => forward.headers,
@@ -30,7 +30,7 @@ fn each_login_gets_all_sessions_and_the_backend_none() {
     let mut target = Target { checks: login("a"), ..Target::new("web") };
     target.enclose(&[OuterPolicy { checks: login("b"), ..OuterPolicy::default() }]);
     let results = [admission(Vec::new()), admission(Vec::new())];
-    let mut world = World { check_results: results.into(), ..World::default() };
+    let mut world = TestEnvironment { check_results: results.into(), ..TestEnvironment::default() };
     assert_eq!(request_edits(&mut world, &target, "").added, [field("cookie", "cart=7; haptic-theme=dark")]);
     let sessions = field("x-haptic-sessions", &format!("{OWN}; {OTHER}"));
     assert!(world.check_headers.len() == 2 && world.check_headers.iter().all(|headers| headers.contains(&sessions)));
@@ -38,7 +38,7 @@ fn each_login_gets_all_sessions_and_the_backend_none() {
 
 #[test]
 fn a_route_without_a_login_loses_sessions_only_with_a_cookie_domain() {
-    let world = &mut World::default();
+    let world = &mut TestEnvironment::default();
     let target = Target::new("web");
     assert!(request_edits(world, &target, "").is_empty());
     let edits = request_edits(world, &target, "x-haptic-hide-sessions: 1");
@@ -54,7 +54,7 @@ fn no_edit_of_the_response_removes_the_cookies_of_a_login() {
     let target = Target { checks: login("a"), ..target };
     let redirect = CheckResult::Respond { status: 303, headers: vec![cookie.clone()], body: Vec::new() };
     for result in [redirect, admission(vec![cookie.clone()])] {
-        let mut world = World { check_results: [result].into(), ..World::default() };
+        let mut world = TestEnvironment { check_results: [result].into(), ..TestEnvironment::default() };
         let decision = world.decide(&target, "GET /").unwrap();
         let edits = match &decision.action {
             Action::Reply(reply) => decision.response.edits_of_reply(reply),

@@ -22,8 +22,8 @@ fn nginx_engine() -> Engine {
 }
 
 /// Returns a world with a route of nginx, and with trusted proxies in 10.0.0.0/8.
-fn shop() -> World {
-    let mut world = World::default();
+fn shop() -> TestEnvironment {
+    let mut world = TestEnvironment::default();
     let target = json!({ "backend": "shop_web", "filters": { "plain": "any", "nginx": [] } });
     let matching = json!({ "type": "prefix", "path": "/" });
     world.declare(json!({ "name": "shop/web", "hosts": ["shop.test"], "match": matching, "targets": [target] }));
@@ -47,7 +47,7 @@ fn incoming<'a>(peer: &str, url: &'a str, headers: &'a str) -> IncomingRequest<'
 }
 
 /// Runs all stages, and returns the reply of one.
-fn run(world: &mut World, request: &mut IncomingRequest<'_>) -> Option<Reply> {
+fn run(world: &mut TestEnvironment, request: &mut IncomingRequest<'_>) -> Option<Reply> {
     match nginx_engine().run_stages(world, request, Stage::Client..=Stage::Decision).unwrap()?.action {
         Action::Reply(reply) => Some(reply),
         other => panic!("a stage has decided on {other:?}"),

@@ -49,14 +49,15 @@ fn normalization_merges_slashes_and_resolves_dot_segments() {
 fn every_spelling_of_a_path_has_that_reading() {
     for path in ["/x/..%2Fadmin", "/admin;a", "/%61dmin", r"/x\..\admin", "//host/admin", "///admin", "/x/..;/admin"] {
         assert!(paths::is_ambiguous(path.as_bytes()), "{path}");
-        assert!(paths::other_readings(path.as_bytes(), path.as_bytes()).contains(&b"/admin".to_vec()), "{path}");
+        assert!(paths::other_interpretations(path.as_bytes(), path.as_bytes()).contains(&b"/admin".to_vec()), "{path}");
     }
-    assert!(paths::other_readings(b"/a%20b", b"/a%20b").is_empty());
+    assert!(paths::other_interpretations(b"/a%20b", b"/a%20b").is_empty());
 }
 
 #[test]
 fn only_an_anchored_pattern_must_match_at_the_start() {
-    let search = |pattern, subject: &str| World::default().search("", Search { pattern, subject: subject.as_bytes() });
+    let search =
+        |pattern, subject: &str| TestEnvironment::default().search("", Search { pattern, subject: subject.as_bytes() });
     assert_eq!(search("^b", "ab"), Ok(None));
     assert_eq!(search("^c|b", "ab"), Ok(Some(vec![Some(1..2)])));
     assert_eq!(search("^/(a)?(b)", "/b"), Ok(Some(vec![Some(0..2), None, Some(1..2)])));

@@ -18,7 +18,7 @@ use tokio::{
 };
 
 use crate::{
-    check::Decided,
+    check::CheckOutput,
     failure::Failure,
     plugin::{
         PluginRuntime,
@@ -43,7 +43,7 @@ pub(super) struct Pool {
     template: Template,
     account: Arc<Account>,
     runtime: Handle,
-    state: Mutex<State>,
+    state: Mutex<PoolState>,
     /// One permit for each idle instance. It serves the waiting requests in order.
     available: Semaphore,
     /// The latest reason why the pool could not start its only instance.
@@ -51,7 +51,7 @@ pub(super) struct Pool {
 }
 
 #[derive(Default)]
-struct State {
+struct PoolState {
     /// The most recently used instance is last.
     idle: Vec<(Box<Instance>, Instant)>,
     leased: usize,
@@ -145,13 +145,13 @@ impl Pool {
         Lease { pool: Arc::clone(self), instance: Some(instance) }
     }
 
-    fn make_idle(&self, state: &mut State, instance: Box<Instance>) {
+    fn make_idle(&self, state: &mut PoolState, instance: Box<Instance>) {
         state.idle.push((instance, Instant::now()));
         self.available.add_permits(1);
     }
 
     /// Starts another instance if requests wait for one.
-    fn grow(self: &Arc<Self>, state: &mut State) {
+    fn grow(self: &Arc<Self>, state: &mut PoolState) {
         let is_full = state.idle.len() + state.leased >= self.template.max_instances;
         if state.is_growing || is_full || state.waiting <= state.idle.len() {
             return;
@@ -201,10 +201,10 @@ impl Lease {
         }
     }
 
-    pub(super) fn handle(&mut self, request: &CheckRequest, deadline: Instant) -> Result<Decided, Failure> {
+    pub(super) fn handle(&mut self, request: &CheckRequest, deadline: Instant) -> Result<CheckOutput, Failure> {
         let mut instance = self.instance.take().expect("a lease is for one call");
         let result = instance.guest.handle(request, deadline);
-        let result = result.map(|decision| Decided { decision, effects: instance.guest.take_effects() });
+        let result = result.map(|decision| CheckOutput { decision, effects: instance.guest.take_effects() });
         *instance.caller.thread.lock() = None;
         self.instance = Some(instance).filter(|instance| instance.guest.is_usable());
         result.map_err(|failure| match failure {

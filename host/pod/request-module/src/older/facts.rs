@@ -5,7 +5,7 @@ use request_engine::{BodyState, Forwarding, Listener, Request, RouteQuery};
 
 use crate::{
     Txn,
-    lines::{Lines, complete, counted},
+    lines::{FactLines, complete, counted},
 };
 
 const SHORT_ROUTE_FACTS: usize = 10;
@@ -14,16 +14,16 @@ const SHORT_REQUEST_FACTS: usize = 14;
 /// Returns the generator for a request's draws. The converter and the action must draw the same, or a result that needs
 /// the action would be drawn twice.
 pub(super) fn read_random(text: &[u8]) -> Rng {
-    Lines(text).number().flatten().map_or_else(Rng::new, Rng::with_seed)
+    FactLines(text).number().flatten().map_or_else(Rng::new, Rng::with_seed)
 }
 
 pub(super) fn read_route(text: &[u8]) -> Option<RouteQuery<'_>> {
-    let mut lines = Lines(text);
+    let mut lines = FactLines(text);
     lines.next()?;
     let socket = lines.text()?;
     let listener = lines.text()?;
     let is_tls = lines.flag()?;
-    let holder = lines.next()?;
+    let shared_gateway = lines.next()?;
     let method = Some(lines.next()?).filter(|method| !method.is_empty());
     // The lengths of the keys in `path-prefix.map`, which the engine finds itself.
     for _ in 0..3 {
@@ -38,13 +38,13 @@ pub(super) fn read_route(text: &[u8]) -> Option<RouteQuery<'_>> {
         socket,
         name: Some(listener).filter(|name| !["", "?"].contains(name)),
         // On the ports of the Ingresses, a connection can serve any host, also while that host moves.
-        server_name: (is_tls && holder.is_empty()).then_some(server_name),
+        server_name: (is_tls && shared_gateway.is_empty()).then_some(server_name),
     });
     Some(RouteQuery { method, target, headers: lines.headers()?, host, path, listener, found })
 }
 
 pub(super) fn read_request(text: &[u8]) -> Option<Request<'_>> {
-    let mut lines = Lines(text);
+    let mut lines = FactLines(text);
     lines.next()?;
     let client = lines.text()?;
     let scheme = lines.next()?;

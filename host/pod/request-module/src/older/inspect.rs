@@ -3,10 +3,10 @@
 use mlua::{Lua, Result};
 use request_engine::inspection::{agrees_with_host, needs_normalizing, normalize_path};
 
-use crate::{Txn, Worker};
+use crate::{Txn, WorkerThread};
 
 /// Normalizes the path, and returns whether the request is valid.
-pub(super) fn inspect(_: &Lua, worker: &Worker, txn: Txn) -> Result<bool> {
+pub(super) fn inspect(_: &Lua, worker: &WorkerThread, txn: Txn) -> Result<bool> {
     // HAProxy compares the two itself, unless it admits raw URLs.
     if worker.settings.admits_raw_urls && txn.fetch("fc_http_major", ())? == b"1" {
         let url = txn.fetch("url", ())?;

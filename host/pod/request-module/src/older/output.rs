@@ -13,13 +13,13 @@ use crate::{
     txn::SHORT_TEXT_BYTES,
 };
 
-pub(super) struct Output {
+pub(super) struct DecisionOutput {
     pub(super) text: Vec<u8>,
     pub(super) variables: Vec<Variable>,
     pub(super) request_edits: HeaderEdits,
 }
 
-impl Output {
+impl DecisionOutput {
     pub(super) fn new(decision: &Decision, settings: &ModuleSettings, target: &[u8]) -> Self {
         let mut output = Self {
             text: effects::outcome(&decision.action).into_owned().into(),

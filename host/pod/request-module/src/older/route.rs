@@ -8,17 +8,17 @@ use request_engine::{Engine, Interrupt};
 
 use super::facts;
 use crate::{
-    Txn, Worker,
-    host::Host,
+    Txn, WorkerThread,
+    host::EngineHost,
     lines::incomplete,
-    session::{Session, Wait},
+    session::{EngineSession, Wait},
     txn::SHORT_TEXT_BYTES,
 };
 
 const FAILED: &str = "haptic-invalid||";
 
 /// The result of one run.
-enum Found {
+enum RouteOutcome {
     /// `BACKEND|ROUTE|PARAMETERS`, and the listener if the rules have not found it.
     Target(String, Option<Rc<str>>),
     Nothing,
@@ -26,15 +26,17 @@ enum Found {
 }
 
 /// Converts `PATH/HOST` into the path for the lookup. The host may be empty, and has no slash.
-pub(super) fn routing_path(lua: &Lua, worker: &Worker, key: BString) -> BString {
+pub(super) fn routing_path(lua: &Lua, worker: &WorkerThread, key: BString) -> BString {
     let (path, host) = key.rsplit_once_str("/").unwrap_or((&key, &[]));
-    let result = worker.engine.routing_path(&mut Host::new(lua, worker, None, &mut Session::new([])), host, path);
+    let result =
+        worker.engine.routing_path(&mut EngineHost::new(lua, worker, None, &mut EngineSession::new([])), host, path);
     result.unwrap_or_else(|_| path.to_vec()).into()
 }
 
-pub(super) fn find_holder(lua: &Lua, worker: &Worker, host: BString) -> Result<String> {
-    let holder = Engine::find_holder(&mut Host::new(lua, worker, None, &mut Session::new([])), &host);
-    Ok(holder
+pub(super) fn find_wildcard_owner(lua: &Lua, worker: &WorkerThread, host: BString) -> Result<String> {
+    let owner =
+        Engine::find_wildcard_owner(&mut EngineHost::new(lua, worker, None, &mut EngineSession::new([])), &host);
+    Ok(owner
         .map_err(|_| mlua::Error::runtime("shared-domains.map cannot be read"))?
         .as_deref()
         .unwrap_or_default()
@@ -42,28 +44,28 @@ pub(super) fn find_holder(lua: &Lua, worker: &Worker, host: BString) -> Result<S
 }
 
 /// Returns an empty text unless it finds a short target without waiting.
-pub(super) fn convert(lua: &Lua, worker: &Worker, facts: LuaString) -> String {
-    match find(lua, worker, None, &mut Session::new([]), &facts.as_bytes()) {
-        Some(Found::Target(target, None)) if target.len() <= SHORT_TEXT_BYTES => target,
+pub(super) fn convert(lua: &Lua, worker: &WorkerThread, facts: LuaString) -> String {
+    match find(lua, worker, None, &mut EngineSession::new([]), &facts.as_bytes()) {
+        Some(RouteOutcome::Target(target, None)) if target.len() <= SHORT_TEXT_BYTES => target,
         _ => String::new(),
     }
 }
 
 /// Sets `txn.backend`. Until then, the rules read its value as the backend `haptic-invalid`.
-pub(super) fn step(lua: &Lua, worker: &Worker, (txn, is_resumed): (Txn, bool)) -> Result<Wait> {
+pub(super) fn step(lua: &Lua, worker: &WorkerThread, (txn, is_resumed): (Txn, bool)) -> Result<Wait> {
     let mut session = if is_resumed {
-        Session::from_transaction(&txn)?
+        EngineSession::from_transaction(&txn)?
     } else {
-        Session::new(facts::fetch_route(&txn)?).attach(lua, &txn)?
+        EngineSession::new(facts::fetch_route(&txn)?).attach(lua, &txn)?
     };
     if let Some(sleep) = session.remaining_sleep(worker) {
         return Ok(sleep);
     }
     let text = session.facts.clone();
     match find(lua, worker, Some(&txn), &mut session, &text).ok_or_else(incomplete)? {
-        Found::Pending(wait) => return Ok(wait),
-        Found::Nothing => txn.unset("txn.backend")?,
-        Found::Target(target, listener) => {
+        RouteOutcome::Pending(wait) => return Ok(wait),
+        RouteOutcome::Nothing => txn.unset("txn.backend")?,
+        RouteOutcome::Target(target, listener) => {
             listener.map_or(Ok(()), |listener| txn.set("txn.listener", &*listener))?;
             txn.set_text("txn.backend", target.as_bytes()).inspect_err(|_| drop(txn.set("txn.backend", FAILED)))?;
         }
@@ -71,9 +73,15 @@ pub(super) fn step(lua: &Lua, worker: &Worker, (txn, is_resumed): (Txn, bool)) -
     Ok(Wait::None)
 }
 
-fn find(lua: &Lua, worker: &Worker, txn: Option<&Txn>, session: &mut Session, text: &[u8]) -> Option<Found> {
+fn find(
+    lua: &Lua,
+    worker: &WorkerThread,
+    txn: Option<&Txn>,
+    session: &mut EngineSession,
+    text: &[u8],
+) -> Option<RouteOutcome> {
     let query = facts::read_route(text)?;
-    let mut host = Host::new(lua, worker, txn, session);
+    let mut host = EngineHost::new(lua, worker, txn, session);
     host.random = facts::read_random(text);
     let result = worker.engine.find_route(&mut host, &query);
     let is_unknown = query.listener.is_some_and(|listener| listener.name.is_none());
@@ -81,14 +89,16 @@ fn find(lua: &Lua, worker: &Worker, txn: Option<&Txn>, session: &mut Session, te
     Some(match result.map(|found| found.target) {
         // A connection without a route is closed, and the default backend would take it for HTTP.
         Ok(Some(target)) if query.method.is_none() && target.starts_with("haptic-default") => {
-            Found::Target("none||".to_owned(), listener)
+            RouteOutcome::Target("none||".to_owned(), listener)
         }
-        Ok(Some(target)) => Found::Target([&target, &"||"[target.matches('|').count().min(2)..]].concat(), listener),
-        Ok(None) => Found::Nothing,
-        Err(Interrupt::Pending) => Found::Pending(host.wait),
+        Ok(Some(target)) => {
+            RouteOutcome::Target([&target, &"||"[target.matches('|').count().min(2)..]].concat(), listener)
+        }
+        Ok(None) => RouteOutcome::Nothing,
+        Err(Interrupt::Pending) => RouteOutcome::Pending(host.wait),
         Err(Interrupt::Failed(error)) => {
             worker.warn(error);
-            Found::Target(FAILED.to_owned(), None)
+            RouteOutcome::Target(FAILED.to_owned(), None)
         }
     })
 }

@@ -22,7 +22,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::{
     client::{AgentAddress, ClientError, HandshakeError, error::alert_in},
-    tls::{ClientIdentity, Current, NotAfter},
+    tls::{ActiveClientConfig, ClientIdentity, NotAfter},
 };
 
 /// Maximum number of concurrent requests. Additional ones wait.
@@ -64,7 +64,7 @@ pub(super) struct PooledConnection {
 
 /// Whether a connection is new, or is reused and may have been closed in the meantime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Age {
+pub(super) enum ConnectionAge {
     Fresh,
     Reused,
 }
@@ -89,13 +89,13 @@ impl Pool {
     }
 
     /// Returns an idle connection that is still open, or a new one.
-    pub(super) async fn take(&self) -> Result<(PooledConnection, Age), ClientError> {
+    pub(super) async fn take(&self) -> Result<(PooledConnection, ConnectionAge), ClientError> {
         while let Some(mut conn) = self.pop() {
             if poll_fn(|cx| conn.sender.poll_ready(cx)).await.is_ok() {
-                return Ok((conn, Age::Reused));
+                return Ok((conn, ConnectionAge::Reused));
             }
         }
-        Ok((self.connect().await?, Age::Fresh))
+        Ok((self.connect().await?, ConnectionAge::Fresh))
     }
 
     /// Returns a connection to the pool after its response has been read completely.
@@ -155,7 +155,7 @@ impl Pool {
         &self,
         address: SocketAddr,
         identity: &ClientIdentity,
-        current: Current,
+        current: ActiveClientConfig,
     ) -> Result<PooledConnection, ClientError> {
         let stream = TcpStream::connect(address).await.map_err(|error| self.unreachable(error))?;
         // An apply is one write and one response, so Nagle's algorithm would only add latency.

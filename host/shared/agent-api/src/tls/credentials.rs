@@ -33,11 +33,11 @@ pub struct Credentials {
 #[derive(Debug)]
 pub struct ClientIdentity {
     agent_name: PeerName,
-    current: RwLock<Current>,
+    current: RwLock<ActiveClientConfig>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Current {
+pub(crate) struct ActiveClientConfig {
     /// Incremented on every rotation.
     pub(crate) generation: u64,
     pub(crate) config: Arc<ClientConfig>,
@@ -250,7 +250,7 @@ impl ClientIdentity {
     /// See [`Credentials::client_config`].
     pub fn for_agents_named(agent_name: PeerName, credentials: &Credentials) -> Result<Self, CredentialsError> {
         let config = credentials.client_config(&agent_name)?;
-        let current = Current { generation: 0, config, not_after: credentials.not_after() };
+        let current = ActiveClientConfig { generation: 0, config, not_after: credentials.not_after() };
         Ok(Self { agent_name, current: RwLock::new(current) })
     }
 
@@ -264,7 +264,7 @@ impl ClientIdentity {
         let config = credentials.client_config(&self.agent_name)?;
         let mut current = self.current.write();
         let generation = current.generation + 1;
-        *current = Current { generation, config, not_after: credentials.not_after() };
+        *current = ActiveClientConfig { generation, config, not_after: credentials.not_after() };
         Ok(())
     }
 
@@ -278,7 +278,7 @@ impl ClientIdentity {
         &self.agent_name
     }
 
-    pub(crate) fn current(&self) -> Current {
+    pub(crate) fn current(&self) -> ActiveClientConfig {
         self.current.read().clone()
     }
 }

@@ -28,7 +28,7 @@ pub struct CertificateReloader {
     key: PathBuf,
     /// The CA file and the name that a client must present. `None` disables client authentication.
     client_auth: Option<(PathBuf, PeerName)>,
-    state: Mutex<State>,
+    state: Mutex<ReloaderState>,
 }
 
 /// The result of reading the files.
@@ -80,7 +80,7 @@ pub enum TlsFilesError {
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct ReloaderState {
     current: Option<(Arc<ServerConfig>, NotAfter)>,
     last_read: Option<LastRead>,
     reported_expiry: Option<Expiry>,
@@ -149,7 +149,7 @@ impl CertificateReloader {
         match self.parse(&contents) {
             Ok((config, not_after)) => {
                 let last_read = Some(LastRead::Valid(digest));
-                *state = State { current: Some((config, not_after)), last_read, reported_expiry: None };
+                *state = ReloaderState { current: Some((config, not_after)), last_read, reported_expiry: None };
                 Reload::Loaded(not_after)
             }
             Err(source) => {
@@ -202,9 +202,9 @@ impl CertificateReloader {
     }
 }
 
-// === impl State ===
+// === impl ReloaderState ===
 
-impl State {
+impl ReloaderState {
     fn fail(&mut self, read: LastRead, error: TlsFilesError) -> Reload {
         let repeated = self.last_read.as_ref() == Some(&read);
         self.last_read = Some(read);

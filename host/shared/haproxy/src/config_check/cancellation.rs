@@ -11,10 +11,10 @@ use rustix::event::{EventfdFlags, eventfd};
 /// A token that cancels configuration checks from another thread. Clones share their state, and cancellation is
 /// permanent.
 #[derive(Clone, Debug)]
-pub struct Cancellation(Arc<State>);
+pub struct Cancellation(Arc<CancellationState>);
 
 #[derive(Debug)]
-struct State {
+struct CancellationState {
     cancelled: AtomicBool,
     /// An eventfd that wakes `poll`. `None` if the process had run out of file descriptors, in which case cancellation
     /// is noticed only when the check ends.
@@ -26,7 +26,7 @@ struct State {
 impl Cancellation {
     pub fn new() -> Self {
         let event = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK).ok();
-        Self(Arc::new(State { cancelled: AtomicBool::new(false), event }))
+        Self(Arc::new(CancellationState { cancelled: AtomicBool::new(false), event }))
     }
 
     pub fn cancel(&self) {

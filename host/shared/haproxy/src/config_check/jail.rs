@@ -68,7 +68,7 @@ pub(super) struct JailRequest {
 }
 
 /// A confined check that has not read its file set yet.
-pub(super) struct Jailed {
+pub(super) struct JailedCheck {
     child: Child,
     pub(super) report: JailReport,
 }
@@ -87,7 +87,7 @@ pub(super) enum Parent {
 const GATE: &str = "/proc/self/fd/0";
 
 /// Spawns a confined check.
-pub(super) fn spawn(request: &JailRequest, parent: Parent) -> io::Result<Jailed> {
+pub(super) fn spawn(request: &JailRequest, parent: Parent) -> io::Result<JailedCheck> {
     let JailRequest { binary, tree, limits, .. } = request;
     let command = command(request, parent);
     let readable = readable_paths(binary, tree);
@@ -99,7 +99,7 @@ pub(super) fn spawn(request: &JailRequest, parent: Parent) -> io::Result<Jailed>
     })?;
     let (child, [namespaces, landlock, seccomp]) = started?;
     let rlimits = Enforcement::from_result(set_limits(&child, limits));
-    Ok(Jailed { child, report: JailReport { namespaces, landlock, seccomp, rlimits } })
+    Ok(JailedCheck { child, report: JailReport { namespaces, landlock, seccomp, rlimits } })
 }
 
 fn command(request: &JailRequest, parent: Parent) -> Command {
@@ -328,9 +328,9 @@ pub(super) fn denied_calls(parent: Parent) -> Rules {
     rules
 }
 
-// === impl Jailed ===
+// === impl JailedCheck ===
 
-impl Jailed {
+impl JailedCheck {
     /// Closes the check's standard input, so that it proceeds to read the file set.
     pub(super) fn release(mut self) -> Child {
         drop(self.child.stdin.take());

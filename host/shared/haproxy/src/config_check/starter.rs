@@ -27,7 +27,7 @@ pub enum Starter {
 }
 
 /// A running check.
-pub(super) struct Started {
+pub(super) struct RunningCheck {
     pub(super) child: Child,
     /// `None` if the report is the first line of the output; see [`split_report`].
     pub(super) report: Option<JailReport>,
@@ -86,12 +86,12 @@ pub(super) fn split_report(output: &[u8]) -> io::Result<(JailReport, &[u8])> {
 // === impl Starter ===
 
 impl Starter {
-    pub(super) fn start(&self, request: &JailRequest) -> io::Result<Started> {
+    pub(super) fn start(&self, request: &JailRequest) -> io::Result<RunningCheck> {
         match self {
             Self::InProcess => {
                 let jailed = jail::spawn(request, Parent::Watcher)?;
                 let report = Some(jailed.report.clone());
-                Ok(Started { child: jailed.release(), report })
+                Ok(RunningCheck { child: jailed.release(), report })
             }
             Self::Process { program, arguments } => {
                 // The standard library spawns this command without copying the current process.
@@ -104,7 +104,7 @@ impl Starter {
                     .stderr(Stdio::piped())
                     .process_group(0)
                     .spawn()?;
-                Ok(Started { child, report: None })
+                Ok(RunningCheck { child, report: None })
             }
         }
     }

@@ -21,7 +21,7 @@ const MIN_EXTENSION: Duration = Duration::from_millis(100);
 /// Interval at which the exit of a process without a pidfd is polled.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-pub(super) struct Watched {
+pub(super) struct FinishedCheck {
     pub(super) outcome: ConfigCheckExit,
     pub(super) output: Vec<u8>,
 }
@@ -47,7 +47,7 @@ pub(super) fn until_exit(
     limit: Duration,
     output_bytes: usize,
     cancellation: &Cancellation,
-) -> io::Result<Watched> {
+) -> io::Result<FinishedCheck> {
     let mut group = Group(child);
     let mut stderr = group.0.stderr.take().expect("standard error is piped");
     let mut stdout = group.0.stdout.take().expect("standard output is piped");
@@ -89,7 +89,7 @@ pub(super) fn until_exit(
             wait(&[], exit, cancellation, deadline)?;
         }
     };
-    Ok(Watched { outcome, output })
+    Ok(FinishedCheck { outcome, output })
 }
 
 /// Waits until a pipe is readable, the process exits, the check is cancelled or the deadline passes. May return early.

@@ -22,7 +22,7 @@ const SYSTEM_CA: &str = "@system-ca";
 
 /// The client certificates of the servers that this diff adds and removes.
 #[derive(Default)]
-pub(super) struct Referenced {
+pub(super) struct ServerCertificates {
     /// Certificates that must be loaded for new servers.
     pub(super) certificates: BTreeSet<FilePath>,
     /// Certificates that removed servers hold until their last connection closes.
@@ -32,11 +32,11 @@ pub(super) struct Referenced {
 struct BackendDiffer<'a, 's> {
     input: DiffInput<'a>,
     script: &'s mut Script,
-    referenced: Referenced,
+    referenced: ServerCertificates,
 }
 
-pub(super) fn compare(input: DiffInput<'_>, changed: &ChangedBackends, script: &mut Script) -> Referenced {
-    let mut differ = BackendDiffer { input, script, referenced: Referenced::default() };
+pub(super) fn compare(input: DiffInput<'_>, changed: &ChangedBackends, script: &mut Script) -> ServerCertificates {
+    let mut differ = BackendDiffer { input, script, referenced: ServerCertificates::default() };
     for name in &changed.0 {
         match (input.old.backends.get(name), input.next.backends.get(name)) {
             (Some(old), Some(next)) => differ.change(old, next),
@@ -170,7 +170,7 @@ impl BackendDiffer<'_, '_> {
             let names = removed.iter().map(|server| (old.name.clone(), server.name.clone()));
             self.script.retirable.extend(names);
         }
-        if let Some(message) = server_order::obstacle(old, next, &defaults) {
+        if let Some(message) = server_order::find_reload_reason(old, next, &defaults) {
             self.reload(ReasonCode::ServerNotDynamic, next, message);
         }
     }

@@ -6,7 +6,7 @@ use haptic_model::{Entries, FileKind, FilePath, Op, ReasonCode};
 
 use crate::plan::{
     DiffInput,
-    backends::Referenced,
+    backends::ServerCertificates,
     references::{References, Usage},
     script::Script,
 };
@@ -18,7 +18,7 @@ const COMPANIONS: &[&str] = &["dsa", "ecdsa", "issuer", "key", "ocsp", "rsa", "s
 pub(super) struct Certificates<'a> {
     input: DiffInput<'a>,
     references: &'a References<'a>,
-    servers: &'a Referenced,
+    servers: &'a ServerCertificates,
     /// Certificates of the entries and servers that this diff adds.
     needed: BTreeSet<FilePath>,
     /// The changed files that are certificates in the crt-lists of the next plan.
@@ -31,7 +31,7 @@ impl<'a> Certificates<'a> {
     pub(super) fn new(
         input: DiffInput<'a>,
         references: &'a References<'a>,
-        servers: &'a Referenced,
+        servers: &'a ServerCertificates,
         script: &Script,
     ) -> Self {
         let mut needed = servers.certificates.clone();

@@ -4,7 +4,7 @@ use haptic_model::{CONFIG_PATH, FileKind, FilePath, FileRecord, Op, ReasonCode};
 use imbl::ordmap::DiffItem;
 
 use crate::plan::{
-    DiffInput, backends::Referenced, certificates::Certificates, crt_lists, guards::MapGuards, maps,
+    DiffInput, backends::ServerCertificates, certificates::Certificates, crt_lists, guards::MapGuards, maps,
     references::References, script::Script, sni,
 };
 
@@ -22,7 +22,7 @@ struct Difference<'a> {
     change: Change<'a>,
 }
 
-pub(super) fn compare(input: DiffInput<'_>, servers: &Referenced, script: &mut Script) {
+pub(super) fn compare(input: DiffInput<'_>, servers: &ServerCertificates, script: &mut Script) {
     let mut differences = differences(input, script);
     differences.retain(|difference| !difference.reloads_by_kind(script));
     let references = References::new(input, differences.iter().map(|difference| difference.path).collect());

@@ -80,7 +80,7 @@ struct Steps<'a> {
 }
 
 /// The entries that remain of two maps after removing their common prefix and suffix.
-struct Differing<'a> {
+struct DifferingEntries<'a> {
     old: Vec<&'a MapEntry>,
     next: Vec<&'a MapEntry>,
     all: &'a SharedList<MapEntry>,
@@ -126,7 +126,7 @@ fn diff_unordered<'a>(old: &'a SharedList<MapEntry>, next: &'a SharedList<MapEnt
 /// other change.
 fn diff_ordered<'a>(old: &'a SharedList<MapEntry>, next: &'a SharedList<MapEntry>) -> Option<Steps<'a>> {
     let differing = differing(old, next);
-    let Differing { old, next, end, .. } = &differing;
+    let DifferingEntries { old, next, end, .. } = &differing;
     let mut wanted: HashMap<&str, usize> = HashMap::with_capacity(next.len());
     for entry in next {
         *wanted.entry(&entry.key).or_default() += 1;
@@ -164,10 +164,10 @@ fn diff_ordered<'a>(old: &'a SharedList<MapEntry>, next: &'a SharedList<MapEntry
     steps.have_unique_keys(&differing, usize::MAX).then_some(steps)
 }
 
-fn differing<'a>(old: &'a SharedList<MapEntry>, next: &'a SharedList<MapEntry>) -> Differing<'a> {
+fn differing<'a>(old: &'a SharedList<MapEntry>, next: &'a SharedList<MapEntry>) -> DifferingEntries<'a> {
     let (start, end) = old.common_ends(next);
     let middle = |entries: &'a SharedList<MapEntry>| entries.range(start..entries.len() - end).collect();
-    Differing { old: middle(old), next: middle(next), all: next, start, end }
+    DifferingEntries { old: middle(old), next: middle(next), all: next, start, end }
 }
 
 // === impl Steps ===
@@ -179,8 +179,8 @@ impl<'a> Steps<'a> {
     }
 
     /// Returns whether no unchanged entry within `distance` of the differing ones shares a key with a changed one.
-    fn have_unique_keys(&self, differing: &Differing<'_>, distance: usize) -> bool {
-        let Differing { all, start, end, .. } = *differing;
+    fn have_unique_keys(&self, differing: &DifferingEntries<'_>, distance: usize) -> bool {
+        let DifferingEntries { all, start, end, .. } = *differing;
         let touched: BTreeSet<&str> = self.all().map(|entry| &*entry.key).collect();
         let mut same = all
             .range(start.saturating_sub(distance)..start)

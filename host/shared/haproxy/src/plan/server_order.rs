@@ -9,7 +9,11 @@ use haptic_model::{
 };
 
 /// Returns why the servers of `old` cannot become those of `next` at run time.
-pub(super) fn obstacle(old: &BackendRecord, next: &BackendRecord, defaults: &ServerDefaults) -> Option<&'static str> {
+pub(super) fn find_reload_reason(
+    old: &BackendRecord,
+    next: &BackendRecord,
+    defaults: &ServerDefaults,
+) -> Option<&'static str> {
     if old.servers.iter().map(|server| &server.name).eq(next.servers.iter().map(|server| &server.name)) {
         return None;
     }

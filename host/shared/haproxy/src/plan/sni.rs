@@ -37,7 +37,7 @@ struct BoundCertificate<'a> {
 
 /// The ranks that a script's operations assign.
 #[derive(Default)]
-struct Moves<'a> {
+struct CertificateMoves<'a> {
     certificates: HashMap<&'a str, usize>,
     /// Keyed by crt-list and line.
     entries: HashMap<(&'a str, CrtListLine<'a>), usize>,
@@ -48,8 +48,8 @@ struct Moves<'a> {
 }
 
 /// The certificates of a bind that move, or that may share a name with an earlier one that moves.
-struct Holders<'a> {
-    moves: &'a Moves<'a>,
+struct CertificateCollector<'a> {
+    moves: &'a CertificateMoves<'a>,
     files: &'a FileSet,
     bind: &'a TlsBind<'a>,
     kept: Vec<BoundCertificate<'a>>,
@@ -65,7 +65,7 @@ struct Holders<'a> {
 
 /// Adds a reload reason if the script's operations would change which certificate is presented for a name.
 pub(super) fn check(input: DiffInput<'_>, references: &References<'_>, script: &mut Script) {
-    let moves = Moves::from_script(script);
+    let moves = CertificateMoves::from_script(script);
     if moves.certificates.is_empty() && moves.entries.is_empty() && moves.trust.is_empty() {
         return;
     }
@@ -76,26 +76,26 @@ pub(super) fn check(input: DiffInput<'_>, references: &References<'_>, script: &
         .map(|list| TlsBind { sources: vec![CertificateSource::CrtList(list.path.as_str())], ..TlsBind::default() })
         .collect();
     let mut binds = references.binds().iter().chain(&unbound);
-    if let Some(message) = binds.find_map(|bind| inversion(input.files, &moves.holders(input, bind))) {
+    if let Some(message) = binds.find_map(|bind| inversion(input.files, &moves.affected_certificates(input, bind))) {
         script.reload(ReasonCode::CrtListNotLoaded, message);
     }
 }
 
 /// Describes the first pair of certificates that share a name and end up in the wrong order.
-fn inversion(files: &FileSet, holders: &[BoundCertificate<'_>]) -> Option<String> {
+fn inversion(files: &FileSet, certificates: &[BoundCertificate<'_>]) -> Option<String> {
     // The earlier certificates that move, by name. `None` collects those whose names are unknown.
     let mut moved = HashMap::<Option<String>, Vec<&BoundCertificate<'_>>>::new();
-    for holder in holders.iter().skip_while(|holder| holder.rank == 0) {
-        let names = holder.names(files);
+    for bound in certificates.iter().skip_while(|bound| bound.rank == 0) {
+        let names = bound.names(files);
         let rivals: Vec<_> = if names.contains(&None) {
             moved.iter().collect()
         } else {
             names.iter().chain([&None]).filter_map(|name| moved.get_key_value(name)).collect()
         };
         for (name, rivals) in rivals {
-            if let Some(rival) = rivals.iter().find(|rival| rival.rank > holder.rank && !rival.equals(holder, files)) {
+            if let Some(rival) = rivals.iter().find(|rival| rival.rank > bound.rank && !rival.equals(bound, files)) {
                 let first = rival.line.certificate;
-                let second = holder.line.certificate;
+                let second = bound.line.certificate;
                 let name = name.as_ref().map_or("a name that both may have".to_owned(), |name| format!("`{name}`"));
                 return Some(format!(
                     "certificate {first} must precede {second} for {name}, and HAProxy can only append entries at \
@@ -103,18 +103,18 @@ fn inversion(files: &FileSet, holders: &[BoundCertificate<'_>]) -> Option<String
                 ));
             }
         }
-        if holder.rank > 0 {
+        if bound.rank > 0 {
             for name in names {
-                moved.entry(name).or_default().push(holder);
+                moved.entry(name).or_default().push(bound);
             }
         }
     }
     None
 }
 
-// === impl Moves ===
+// === impl CertificateMoves ===
 
-impl<'a> Moves<'a> {
+impl<'a> CertificateMoves<'a> {
     fn from_script(script: &'a Script) -> Self {
         let mut moves = Self::default();
         for (op, rank) in script.credentials.iter().chain(&script.crt_list_adds).zip(1..) {
@@ -136,10 +136,10 @@ impl<'a> Moves<'a> {
         moves
     }
 
-    /// Lists the [`Holders`] of a bind in the order in which a fresh worker loads them.
-    fn holders(&'a self, input: DiffInput<'a>, bind: &'a TlsBind<'a>) -> Vec<BoundCertificate<'a>> {
+    /// Lists the [`CertificateCollector`] of a bind in the order in which a fresh worker loads them.
+    fn affected_certificates(&'a self, input: DiffInput<'a>, bind: &'a TlsBind<'a>) -> Vec<BoundCertificate<'a>> {
         let files = input.files;
-        let mut holders = Holders {
+        let mut collector = CertificateCollector {
             moves: self,
             files,
             bind,
@@ -155,29 +155,29 @@ impl<'a> Moves<'a> {
                     if let Some(Entries::CrtList(entries)) = input.next.files.get(list).map(|file| &file.entries) {
                         for entry in entries {
                             let sni = entry.sni.iter().map(|name| &**name);
-                            holders.push(source, entry.certificate.as_str(), &entry.options, sni);
+                            collector.push(source, entry.certificate.as_str(), &entry.options, sni);
                         }
                     } else {
                         let content = files.get(list).and_then(|file| std::str::from_utf8(&file.content).ok());
                         for line in lines::crt_list(content.unwrap_or_default()) {
-                            holders.push(source, line.certificate, line.options, line.sni.iter().copied());
+                            collector.push(source, line.certificate, line.options, line.sni.iter().copied());
                         }
                     }
                 }
                 CertificateSource::Crt(path) | CertificateSource::DefaultCrt(path) => {
                     for certificate in certificates_at(files, path) {
-                        holders.push(source, certificate, "", std::iter::empty());
+                        collector.push(source, certificate, "", std::iter::empty());
                     }
                 }
             }
         }
-        holders.kept
+        collector.kept
     }
 }
 
-// === impl Holders ===
+// === impl CertificateCollector ===
 
-impl<'a> Holders<'a> {
+impl<'a> CertificateCollector<'a> {
     fn push(
         &mut self,
         source: CertificateSource<'a>,
@@ -202,14 +202,14 @@ impl<'a> Holders<'a> {
             let appended = moves.entries.get(&(list, line.clone()));
             appended.or_else(|| moves.certificates.get(certificate)).copied().unwrap_or(0)
         };
-        let holder = BoundCertificate { line, is_default, rank };
+        let bound = BoundCertificate { line, is_default, rank };
         if rank > 0 {
-            for name in holder.names(self.files) {
+            for name in bound.names(self.files) {
                 self.has_unknown_names |= name.is_none();
                 self.names.extend(name);
             }
         }
-        self.kept.push(holder);
+        self.kept.push(bound);
     }
 
     /// Returns whether a certificate with these SNI filters may share a name with an earlier one that moves.
@@ -247,7 +247,7 @@ impl BoundCertificate<'_> {
 
     /// Returns whether a client gets the same handshake from both certificates.
     fn equals(&self, other: &Self, files: &FileSet) -> bool {
-        let digest = |holder: &Self| files.get(holder.line.certificate).map(|file| file.digest);
+        let digest = |bound: &Self| files.get(bound.line.certificate).map(|file| file.digest);
         self.line.options == other.line.options && digest(self).is_some() && digest(self) == digest(other)
     }
 }
@@ -324,7 +324,7 @@ mod tests {
     fn only_entries_that_share_a_name_are_compared() {
         let mut script = Script::default();
         script.credentials.push(Op::CertSet { certificate: path("3.pem") });
-        let moves = Moves::from_script(&script);
+        let moves = CertificateMoves::from_script(&script);
         let bind = TlsBind { line: "", sources: vec![CertificateSource::CrtList(LIST)], strict_sni: true };
         let files = FileSet::new();
         let inventory = Inventory::default();
@@ -340,10 +340,12 @@ mod tests {
                 pending: None,
                 deletes_crt_list_entries: true,
             };
-            let holders =
-                moves.holders(DiffInput { next: &plan, files: &files, old: &plan, baseline: &baseline }, &bind);
-            assert_eq!(holders.len(), 2);
-            assert!(inversion(&files, &holders).is_some());
+            let certificates = moves.affected_certificates(
+                DiffInput { next: &plan, files: &files, old: &plan, baseline: &baseline },
+                &bind,
+            );
+            assert_eq!(certificates.len(), 2);
+            assert!(inversion(&files, &certificates).is_some());
         }
     }
 }

@@ -51,11 +51,11 @@ mod tests {
 
     #[test]
     fn reports_an_address_that_is_in_use() {
-        let holder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = holder.local_addr().unwrap().port();
+        let occupant = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = occupant.local_addr().unwrap().port();
         let error = test_bind(Some(Ipv4Addr::LOCALHOST.into()), port).unwrap_err();
         assert!(error.to_string().contains(&format!("127.0.0.1:{port}")), "{error}");
-        drop(holder);
+        drop(occupant);
         test_bind(Some(Ipv4Addr::LOCALHOST.into()), port).unwrap();
     }
 

@@ -39,7 +39,7 @@ enum Store {
     Crl,
 }
 
-struct Run<'a> {
+struct ScriptRun<'a> {
     client: &'a RuntimeClient,
     version: MinorVersion,
     base_dir: &'a Path,
@@ -61,7 +61,7 @@ pub(crate) async fn run(
     ops: &[Op],
     base_dir: &Path,
 ) -> Result<Executed, RuntimeError> {
-    let mut run = Run {
+    let mut run = ScriptRun {
         client,
         version,
         base_dir,
@@ -145,9 +145,9 @@ fn deletion_state(deletion: &Deletion, response: &RuntimeResponse) -> Option<Del
     response.failed().then_some(DeletionState::Stuck)
 }
 
-// === impl Run ===
+// === impl ScriptRun ===
 
-impl Run<'_> {
+impl ScriptRun<'_> {
     async fn op(&mut self, op: &Op) -> Result<(), RuntimeError> {
         let phase = phase(op);
         if self.phase.is_some_and(|before| before != phase) {

@@ -114,13 +114,13 @@ fn guards_precede_a_replacement_that_only_another_entry_needs() {
 #[test]
 fn no_step_opens_a_path_that_both_plans_keep_closed() {
     const KEYS: [&str; 5] = ["/", "/a", "/a/b", "/a/b/c", "/d"];
-    type State = BTreeMap<(String, String), String>;
-    let is_open = |state: &State, request: &str| {
+    type MapContents = BTreeMap<(String, String), String>;
+    let is_open = |state: &MapContents, request: &str| {
         let prefix = state.iter().rev().find(|((map, key), _)| map == PREFIX && request.starts_with(key));
         let exact = state.get(&(EXACT.to_owned(), request.to_owned()));
         exact.or(prefix.map(|(_, value)| value)).is_some_and(|value| value == "b1")
     };
-    let state_of = |build: &Build| -> State {
+    let map_contents = |build: &Build| -> MapContents {
         let entries = build.maps.iter().flat_map(|(map, _, entries)| entries.iter().map(move |entry| (map, entry)));
         entries.map(|(map, &(key, value))| ((map.clone(), key.to_owned()), value.to_owned())).collect()
     };
@@ -131,8 +131,8 @@ fn no_step_opens_a_path_that_both_plans_keep_closed() {
     for _ in 0..500 {
         let old = maps(&entries(), &entries());
         let next = maps(&entries(), &entries());
-        let mut state = state_of(&old);
-        let last = state_of(&next);
+        let mut state = map_contents(&old);
+        let last = map_contents(&next);
         let closed: Vec<_> = KEYS.into_iter().filter(|key| !is_open(&state, key) && !is_open(&last, key)).collect();
         let ops = on_3_0(&old, &next).ops;
         for op in &ops {

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::{
     Credentials, FetchError, ImageReference, MAX_DATA_BYTES, MAX_MODULE_BYTES, Reason,
     registry::{
-        Access, Repository,
+        Repository, RepositoryAccess,
         manifest::{Descriptor, MANIFEST_TYPE, Manifest, WASM_CONFIG_TYPE, WASM_LAYER_TYPE},
         success, with_authorization,
     },
@@ -125,7 +125,7 @@ async fn upload(
         let message = format!("cannot push to {image}, because it contains a digest");
         return Err(FetchError::new(Reason::InvalidSource, message, "push to a tag"));
     }
-    let repository = Repository::new(transport, image, credentials, Access::PullAndPush);
+    let repository = Repository::new(transport, image, credentials, RepositoryAccess::PullAndPush);
     let manifest = Bytes::from(serde_json::to_vec(&artifact.manifest).expect("a manifest serializes to JSON"));
     let pushed = Digest::compute(&artifact.layer);
     repository.put_blob(artifact.layer).await?;

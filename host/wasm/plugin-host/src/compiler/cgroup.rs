@@ -36,12 +36,13 @@ pub fn memory_budget() -> Option<u64> {
 /// Returns the smallest budget of the process's cgroup and its ancestors. `groups` has lines of the form
 /// `ID:CONTROLLERS:/PATH`.
 fn budget_in(root: &Path, groups: &str) -> Option<u64> {
-    let path_of = |controller: &str| {
+    let controller_path = |controller: &str| {
         let mut entries = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(":/"));
         entries.find(|(controllers, _)| controllers.split(',').any(|name| name == controller)).map(|(_, path)| path)
     };
     // A host with both versions has the memory controller in v1 if that lists it.
-    let (layout, path) = path_of("memory").map(|path| (V1, path)).or_else(|| Some((V2, path_of("")?)))?;
+    let (layout, path) =
+        controller_path("memory").map(|path| (V1, path)).or_else(|| Some((V2, controller_path("")?)))?;
     // A container without a cgroup namespace sees the host's path, but its own cgroup is at the mount point.
     Path::new(path).ancestors().filter_map(|group| layout.budget(&root.join(layout.mount).join(group))).min()
 }

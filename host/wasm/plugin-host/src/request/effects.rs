@@ -6,7 +6,7 @@ use wasmtime::component::Linker;
 
 use crate::{
     call::Call,
-    request::grants::{Granted, Phase, define, require},
+    request::grants::{GrantedServices, Phase, define, require},
 };
 
 const MAX_TARGET_PART_BYTES: usize = 4096;
@@ -38,7 +38,7 @@ fn may_escape(path: &str) -> bool {
         || segments.any(|segment| segment == b".." || segment.starts_with(b"..;"))
 }
 
-impl Granted {
+impl GrantedServices {
     fn set_path(&mut self, path: String) -> Result<(), String> {
         self.validate_target_part(&path)?;
         ensure(path.starts_with('/') && !path.contains('?') && !may_escape(&path), || {

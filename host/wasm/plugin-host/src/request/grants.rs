@@ -30,7 +30,7 @@ pub trait HttpCaller: Send + Sync {
 }
 
 /// The grants of a configured request handler. All other instances have none.
-pub(crate) struct Granted {
+pub(crate) struct GrantedServices {
     pub(super) grants: Grants,
     pub(super) secrets: Arc<BTreeMap<String, String>>,
     pub(super) http: Arc<dyn HttpCaller>,
@@ -81,7 +81,7 @@ pub(crate) fn link(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
 pub(super) fn define<Arguments: ComponentNamedList + Lift + 'static, Output: Lower + 'static>(
     interface: &mut LinkerInstance<'_, Call>,
     name: &str,
-    function: fn(&mut Granted, Arguments) -> Result<Output, String>,
+    function: fn(&mut GrantedServices, Arguments) -> Result<Output, String>,
 ) -> wasmtime::Result<()> {
     interface.func_wrap(name, move |mut store: StoreContextMut<'_, Call>, arguments: Arguments| {
         let granted = store.data_mut().granted.as_mut();
@@ -96,9 +96,9 @@ pub(super) fn require(is_granted: bool, grant: &str) -> Result<(), String> {
     is_granted.then_some(()).ok_or_else(message)
 }
 
-// === impl Granted ===
+// === impl GrantedServices ===
 
-impl Granted {
+impl GrantedServices {
     /// Like [`require`], for a grant that a plugin can hardly do without. A trial reports its absence.
     pub(super) fn need(&mut self, is_granted: bool, grant: &str) -> Result<(), String> {
         require(is_granted, grant).map_err(|denial| self.usage.deny(denial))

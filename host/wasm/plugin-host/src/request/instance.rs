@@ -15,7 +15,7 @@ use crate::{
     request::{
         DataFiles, ManualState, PolicyState, abi,
         decision::validate_decision,
-        grants::{Granted, HttpCaller, NoHttp, Phase},
+        grants::{GrantedServices, HttpCaller, NoHttp, Phase},
         module::RequestModule,
         trial::Usage,
     },
@@ -120,7 +120,7 @@ impl RequestModule {
             return Err(StartError::ResponsesNotGranted);
         }
         // Granted only now, because the contract promises that `configure` depends on its arguments alone.
-        store.data_mut().granted = Some(Granted {
+        store.data_mut().granted = Some(GrantedServices {
             grants,
             secrets,
             http,

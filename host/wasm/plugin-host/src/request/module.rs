@@ -8,7 +8,7 @@ use crate::{
     component::check_before_compiling,
     engine::on_demand_engine,
     image::TrustedImage,
-    inspect::Shape,
+    inspect::ComponentShape,
     load::{self, HostError, LoadErrorReason, Purity},
     plugin::LoadedPlugin,
     request::abi::HandlerIndices,
@@ -73,7 +73,7 @@ impl RequestEngine {
     }
 
     fn link(&self, digest: Digest, component: &Component) -> Result<RequestModule, LoadErrorReason> {
-        let shape = Shape::from_component(component, self.linker.engine());
+        let shape = ComponentShape::from_component(component, self.linker.engine());
         load::check_shape(&shape, Purity::Wasi)?;
         if !shape.contracts().contains(&Contract::Request) {
             return Err(LoadErrorReason::Type(wasmtime::Error::msg("it does not export `request-handler`")));

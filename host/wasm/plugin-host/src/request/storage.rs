@@ -17,7 +17,7 @@ use wasmtime_wasi::HostWallClock as _;
 
 use crate::{
     call::Call,
-    request::grants::{Granted, define},
+    request::grants::{GrantedServices, define},
     wasi::ManualClock,
 };
 
@@ -56,9 +56,9 @@ fn lifetime(seconds: u32) -> Result<Duration, String> {
     ttl.ok_or_else(|| format!("a lifetime must be 1 to {} seconds", MAX_TTL.as_secs()))
 }
 
-// === impl Granted ===
+// === impl GrantedServices ===
 
-impl Granted {
+impl GrantedServices {
     fn execute(&mut self, key: String, operation: StateOperation) -> Result<Option<Vec<u8>>, String> {
         self.need(self.grants.state, "state")?;
         if !(1..=MAX_KEY_BYTES).contains(&key.len()) {

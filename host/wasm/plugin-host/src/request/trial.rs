@@ -64,7 +64,7 @@ pub(super) struct Usage {
     pub(super) has_sent: bool,
 }
 
-struct Offline;
+struct OfflineHttp;
 
 // === impl RequestModule ===
 
@@ -75,7 +75,7 @@ impl RequestModule {
     pub fn trial(&self, options: InstanceOptions, limits: TrialLimits) -> Result<bool, TrialError> {
         let secrets = Arc::clone(&options.secrets);
         let options = InstanceOptions {
-            http: Arc::new(Offline),
+            http: Arc::new(OfflineHttp),
             state: Arc::new(ManualState::new(ManualClock::default(), usize::MAX)),
             ..options
         };
@@ -168,9 +168,9 @@ impl Usage {
     }
 }
 
-// === impl Offline ===
+// === impl OfflineHttp ===
 
-impl HttpCaller for Offline {
+impl HttpCaller for OfflineHttp {
     fn call(&self, _: &str, _: &str, _: &Headers, _: Vec<u8>, _: Instant) -> Result<Response, CheckError> {
         Err(CheckError::Unavailable("the controller's trial request has no network".to_owned()))
     }

@@ -101,26 +101,26 @@ fn only_a_validator_that_reads_routes_gets_their_list() {
 #[test]
 fn rejects_invalid_sets() {
     let fault = named("a", json!({}));
-    let use_of = |plugin: &Arc<LoadedPlugin>, validators: &[ValidatorScope]| PluginUse {
+    let plugin_use = |plugin: &Arc<LoadedPlugin>, validators: &[ValidatorScope]| PluginUse {
         plugin: Arc::clone(plugin),
         validators: validators.to_vec(),
     };
     let set_error = |uses| PluginSet::new(uses).err().unwrap();
-    assert!(matches!(set_error(vec![use_of(&fault, &[scope(&["["], &[])])]), InvalidPluginSet::Glob { .. }));
+    assert!(matches!(set_error(vec![plugin_use(&fault, &[scope(&["["], &[])])]), InvalidPluginSet::Glob { .. }));
     assert!(matches!(
-        set_error(vec![use_of(&fault, &[]), use_of(&fault, &[])]),
+        set_error(vec![plugin_use(&fault, &[]), plugin_use(&fault, &[])]),
         InvalidPluginSet::DuplicatePlugin { .. }
     ));
     let modes = [false, true]
         .map(|is_audit| ValidatorScope { enforcement: enforcement(is_audit), ..ValidatorScope::default() });
-    assert!(matches!(set_error(vec![use_of(&fault, &modes)]), InvalidPluginSet::MixedModes { .. }));
+    assert!(matches!(set_error(vec![plugin_use(&fault, &modes)]), InvalidPluginSet::MixedModes { .. }));
     let other = named("b", json!({}));
     assert!(matches!(
-        set_error(vec![use_of(&fault, &[]), use_of(&other, &[])]),
+        set_error(vec![plugin_use(&fault, &[]), plugin_use(&other, &[])]),
         InvalidPluginSet::DuplicateFilter { .. }
     ));
     let network = shared_host().load("network", &plugin("network"), None, &settings(json!({}))).unwrap();
-    let error = set_error(vec![use_of(&network, &[scope(&["**"], &[])])]);
+    let error = set_error(vec![plugin_use(&network, &[scope(&["**"], &[])])]);
     assert!(matches!(error, InvalidPluginSet::NoValidator { .. }), "{error}");
 }
 

@@ -2,11 +2,11 @@
 
 use route_model::{Block, Location, LocationMatch};
 
-use crate::policy::{Evaluation, Step};
+use crate::policy::{PolicyEvaluation, PolicyResult};
 
-impl<'a> Evaluation<'a> {
+impl<'a> PolicyEvaluation<'a> {
     /// Adds the blocks for the current path, and returns the innermost location. `None` stands for the route's own.
-    pub(super) fn select_location(&mut self) -> Step<Option<&'a Block>> {
+    pub(super) fn select_location(&mut self) -> PolicyResult<Option<&'a Block>> {
         let level = self.level;
         let mut chain =
             self.find_locations(level.server.as_ref(), level.policy.path.as_ref().map_or(0, String::len))?;
@@ -22,7 +22,7 @@ impl<'a> Evaluation<'a> {
     ///
     /// The search descends through the longest prefixes. It then tries the patterns beside them, the innermost first, and
     /// descends again from the one that matches.
-    fn find_locations(&mut self, root: Option<&'a Block>, shortest: usize) -> Step<Vec<&'a Location>> {
+    fn find_locations(&mut self, root: Option<&'a Block>, shortest: usize) -> PolicyResult<Vec<&'a Location>> {
         let Some(root) = root else { return Ok(Vec::new()) };
         let parent = |outer: &[&'a Location]| outer.last().map_or(root, |location| &location.block);
         let is_exact = |location: &&Location| location.matching == LocationMatch::Exact;
@@ -69,7 +69,7 @@ impl<'a> Evaluation<'a> {
         best
     }
 
-    fn first_pattern(&mut self, block: &'a Block) -> Step<Option<&'a Location>> {
+    fn first_pattern(&mut self, block: &'a Block) -> PolicyResult<Option<&'a Location>> {
         for location in &block.locations {
             let is_match = match location.matching {
                 LocationMatch::Regex => self.matches_path(&location.path)?,
