@@ -349,7 +349,7 @@ impl AgentTask {
                 }
                 self.report_outcome(&summary, &outcome);
                 let _ = reply.send(outcome);
-                // The woken connection waits for this thread, so it goes first.
+                // The connection's task runs on this thread, so yield to let it send the response first.
                 tokio::task::yield_now().await;
             }
             AgentRequest::PutPlan { plan_id, document, reply } => {

@@ -76,7 +76,8 @@ pub const MAX_PLAN_BYTES: usize = 256 << 20;
 /// Default maximum number of old workers.
 pub const MAX_OLD_WORKERS: NonZeroUsize = NonZeroUsize::new(32).expect("not zero");
 
-/// Returns those of the addresses on which a process other than the agent's HAProxy listens, each with an error message.
+/// A function that returns the given addresses that are in use by a process other than the agent's HAProxy, each with
+/// an error message.
 pub type PortCheck = Arc<dyn Fn(&[SocketAddr]) -> Vec<(SocketAddr, String)> + Send + Sync>;
 
 /// The agent's settings. Missing directories are created.
@@ -342,7 +343,8 @@ impl Agent {
     }
 
     fn is_out_of_date(&self) -> bool {
-        /// The leader renews the mark. Without a leader, this pod may be the only one that works.
+        /// How long the out-of-date mark lasts unless the leading controller renews it. It must expire, because without
+        /// a leader this pod may be the only one that works.
         const MARK_LIFETIME: Duration = Duration::from_mins(1);
         let Some(path) = &self.out_of_date_file else { return false };
         let age = path.metadata().and_then(|file| file.modified()).ok().and_then(|time| time.elapsed().ok());

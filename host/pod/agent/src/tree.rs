@@ -458,7 +458,8 @@ pub(crate) fn write_file(path: &Path, mode: u32, content: &Content) -> Result<()
     written.map_err(file_error("write", path))
 }
 
-/// Returns whether a controller means this content, whose own digest is `digest`, by `named`.
+/// Returns whether the digest `named` from a manifest identifies `content`, whose own digest is `digest`. A large file
+/// may also be identified by its SHA-256.
 fn is_named(content: &Content, digest: Digest, named: Digest) -> bool {
     digest == named || (content.is_large() && content.sha256() == named)
 }

@@ -100,7 +100,8 @@ impl ClaimRules {
         self.names().any(|name| is_within(name, claim))
     }
 
-    /// Reduces claims to what the rules read. A list that is only required keeps just the items that count.
+    /// Reduces claims to what the rules read. A list that no header uses keeps one matching item for each of its
+    /// requirements.
     pub(crate) fn reduce(&self, claims: &mut Claims) {
         claims.retain(|claim, value| claim == "sub" || self.reads(claim) || text(value).len() <= MAX_UNUSED_BYTES);
         for (claim, value) in claims {

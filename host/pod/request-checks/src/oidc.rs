@@ -50,7 +50,7 @@ const DEADLINE_MARGIN: Duration = Duration::from_millis(500);
 /// The check `oidc`.
 pub struct Oidc {
     pub(crate) client: Arc<Client>,
-    /// The check of a bearer token that replaces a login.
+    /// Verifies a bearer token, which a client may send instead of logging in.
     pub(crate) bearer: Option<Jwt>,
     pub(crate) redirect_path: String,
     /// The host of the redirect URI for all hosts of the cookie domain, with its port if that differs from theirs.
@@ -59,7 +59,8 @@ pub struct Oidc {
     /// A URL, or a path on the request's host.
     pub(crate) post_logout_url: Option<String>,
     cookie_key: CookieKey,
-    /// With a cookie domain, the key of this policy alone. It opens sessions from before the policies shared them.
+    /// The per-policy key, if a cookie domain is set. It decrypts older sessions, created before the policies of a
+    /// domain shared one key.
     unshared_key: Option<CookieKey>,
     storage: SessionStorage,
     passes_preflight: bool,
@@ -181,7 +182,8 @@ impl Check for Oidc {
 // === impl OidcSettings ===
 
 impl OidcSettings {
-    /// Returns the key of new sessions, and with a cookie domain also the key of this policy alone.
+    /// Returns the key for new sessions. With a cookie domain that key is shared, and the per-policy key is returned
+    /// too.
     fn cookie_keys(&self, spec: &CheckSpec, secret: &str) -> (CookieKey, Option<CookieKey>) {
         let key = |parts: &[&str]| {
             let parts: Vec<_> = parts.iter().copied().chain(self.cookie_domain.as_deref()).map(str::as_bytes).collect();
@@ -191,9 +193,10 @@ impl OidcSettings {
         if self.cookie_domain.is_none() {
             return (own, None);
         }
-        // With the secret in their names, the cookies of policies that cannot share them do not replace each other.
+        // The secret affects the cookie names, so policies with different secrets do not overwrite each other's
+        // cookies.
         let discovery_url = self.discovery_url.as_deref().unwrap_or_default();
-        // Login parameters may ask for a stronger login, so a session serves only the policies with the same ones.
+        // Login parameters may request a stronger login, so only policies with the same parameters share a session.
         let parameters = self.login_parameters.trim_start_matches('?');
         (key(&[&spec.tenant, &self.issuer, discovery_url, &self.client_id, secret, parameters]), Some(own))
     }

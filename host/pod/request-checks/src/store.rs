@@ -37,7 +37,8 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between two requests to a Sentinel. It limits the writes that a failover loses.
 const SENTINEL_INTERVAL: Duration = Duration::from_millis(100);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
-/// They admit every probe, so that each one writes. A cluster rejects their keys unless these have a hash tag.
+/// The rates for health probes. They admit every probe, so that each probe writes. There are two, so that a cluster
+/// rejects the probe unless its keys have a hash tag.
 const PROBE_RATES: [Rate; 2] = [Rate { interval: 1, tolerance: 1_000_000 }, Rate { interval: 2, tolerance: 1_000_000 }];
 
 static ADMIT: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("store/admit.lua")));
@@ -214,8 +215,8 @@ impl Monitor {
         }
     }
 
-    /// Uses a connection and its successors until one fails. A server that works can still be another one than the other
-    /// pods use, so probes alone do not keep the pods together.
+    /// Uses a connection, and each one that replaces it, until one fails. Probes alone are not enough: a healthy server
+    /// may not be the one that the other pods use.
     async fn serve(&self, mut connected: ProbedConnection) -> RedisResult<Infallible> {
         loop {
             let ProbedConnection { connection, address, sentinel } = connected;

@@ -6,7 +6,7 @@ pub struct Decision {
     pub action: Action,
     /// The edits of the response, whether it is a reply or the backend's.
     pub response: ResponsePlan,
-    /// The value of `Strict-Transport-Security`, if the rules would send another or none.
+    /// The value of `Strict-Transport-Security`, if it must override the one that HAProxy's rules would send.
     pub hsts: Option<String>,
     /// Whether the request has no line in the access log.
     pub is_silent: bool,

@@ -1,4 +1,4 @@
-//! What the engine needs from its caller.
+//! The interface through which the engine reads maps and calls services. Its caller implements it.
 //!
 //! Besides the maps of routes, which the crate `route-model` describes, the engine reads these:
 //!
@@ -31,10 +31,10 @@ pub trait Environment {
     /// Returns the value of the key, or in a [prefix map](MapName::is_prefix) that of the longest key which starts it.
     fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt>;
 
-    /// Returns the length of the entry's key at which a lookup of `key` in [`MapName::PathPrefix`] has found `value`.
+    /// Returns the length of the prefix in [`MapName::PathPrefix`] that matched `key` and returned `value`.
     fn prefix_length(&mut self, key: &[u8], value: &str) -> Result<usize, Interrupt>;
 
-    /// Matches [`Search::source`] with PCRE2, at the expense of a tenant.
+    /// Matches [`Search::source`] with PCRE2, and charges the CPU time to a tenant.
     fn search(&mut self, tenant: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt>;
 
     /// Charges the engine's work since the last charge to a tenant.
@@ -43,12 +43,14 @@ pub trait Environment {
     /// Returns a random number that is less than `limit`.
     fn draw(&mut self, limit: u64) -> u64;
 
-    /// Returns a text that is the same in this pod for each purpose, and that no client can compute.
+    /// Returns a marker for loop detection. It is constant for each purpose within this pod, and no client can compute
+    /// it.
     fn mark(&mut self, purpose: &str) -> Result<String, Interrupt>;
 
     fn tls_session(&mut self) -> Result<Rc<TlsSession>, Interrupt>;
 
-    /// Returns whether the maps of the Ingresses have passed the request on to a Gateway, as on a half-moved host.
+    /// Returns whether the Ingress maps have delegated the request to a Gateway. That happens on a half-moved host,
+    /// where Ingresses still serve some paths and a Gateway serves the rest.
     fn is_moved_path(&mut self) -> Result<bool, Interrupt>;
 
     fn has_trailers(&mut self) -> Result<bool, Interrupt>;
@@ -67,7 +69,8 @@ pub trait Environment {
     /// Runs checks in the request host. Returns `None` if it has no result.
     fn run_checks(&mut self, call: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt>;
 
-    /// Returns whether the decision may be to upload a body that exceeds a buffer. After an upload, it may not.
+    /// Returns whether the engine may decide on [`crate::Action::Upload`] for a body that exceeds a buffer. This is
+    /// false after an upload.
     fn may_upload(&mut self) -> Result<bool, Interrupt> {
         Ok(false)
     }
@@ -212,7 +215,7 @@ pub struct CheckCall<'a> {
     pub client: Option<IpAddr>,
     pub headers: &'a Headers<'a>,
     pub reads_body: bool,
-    /// Whether the checks belong to an object around the route.
+    /// Whether the checks belong to an outer object, such as the route's Gateway.
     pub is_outer: bool,
 }
 
@@ -230,7 +233,7 @@ pub struct TargetEdit {
     pub query: Option<Vec<u8>>,
 }
 
-/// The plugins that see a response, and what they learn about its request.
+/// The plugins that inspect a response, and the request data that they receive.
 pub struct ResponseChecks {
     /// Separated by commas.
     pub ids: String,

@@ -12,7 +12,7 @@ pub type Field = (Vec<u8>, Vec<u8>);
 type Text<'a> = Cow<'a, [u8]>;
 
 const USUAL_FIELDS: usize = 32;
-/// What the index of a buffer needs for a header.
+/// The size of a header's entry in the index of an HAProxy buffer.
 const INDEX_BYTES: usize = 8;
 /// The headers that concern only one connection or the framing.
 const HOP_HEADERS: [&str; 8] =
@@ -198,7 +198,7 @@ impl<'a> Headers<'a> {
         HeaderEdits { removed: self.removed, added }
     }
 
-    /// Makes the current fields those from which later edits differ.
+    /// Clears the recorded edits, so that later edits are relative to the current fields.
     pub fn forget_edits(&mut self) {
         self.removed.clear();
         for field in &mut self.fields {

@@ -8,7 +8,7 @@ pub fn needs_normalizing(path: &[u8]) -> bool {
     path.contains(&b'%') || path.windows(2).any(|pair| pair == b"//" || pair == b"/.")
 }
 
-/// Returns the path as the maps have it, or `None` if it has an invalid escape.
+/// Returns the path in the normalized form of the map keys, or `None` if it has an invalid escape.
 pub fn normalize_path(path: &[u8]) -> Option<Vec<u8>> {
     let is_escape = |rest: &[u8]| rest.get(..2).is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit));
     if !path.split_str("%").skip(1).all(is_escape) {

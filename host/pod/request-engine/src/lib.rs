@@ -1,4 +1,4 @@
-//! Decides on requests: who has sent one, which route takes it, and what the route's filters and policy do to it.
+//! Processes requests: identifies the client, selects the route, and applies the route's filters and policy.
 //!
 //! The engine has no I/O. Map lookups, pattern matching and everything that waits belong to an [`Environment`]. If that
 //! returns [`Pending`], the caller obtains the result and runs the engine again from the start. A run therefore depends

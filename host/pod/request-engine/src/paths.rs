@@ -1,4 +1,4 @@
-//! Escapes, dot segments, and the ways in which backends read a path.
+//! Percent-encoding, dot segments, and the different ways in which backends interpret a path.
 
 use bstr::ByteSlice as _;
 use percent_encoding::{percent_decode, percent_encode_byte};
@@ -30,7 +30,7 @@ pub(crate) fn escape_path(path: &[u8]) -> Vec<u8> {
     escape(path, "\"#%<>?\\^`{|}")
 }
 
-/// Writes bytes above 127 as the maps have them.
+/// Percent-encodes bytes above 127, as in the map keys.
 pub(crate) fn escape_non_ascii(path: &[u8]) -> Vec<u8> {
     encode(path, |byte| !byte.is_ascii())
 }
@@ -65,7 +65,7 @@ pub(crate) fn is_ambiguous(path: &[u8]) -> bool {
         || path.windows(2).any(|pair| pair == b"//" || pair == b"/.")
 }
 
-/// Returns the distinct paths for which a backend may take this one, except `routed`.
+/// Returns the distinct paths that a backend may interpret this path as, except `routed`.
 pub(crate) fn other_interpretations(path: &[u8], routed: &[u8]) -> Vec<Vec<u8>> {
     let path = escape_non_ascii(path);
     let decoded = decode_path_characters(&path);

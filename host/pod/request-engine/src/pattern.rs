@@ -15,10 +15,10 @@ const MAX_AUTOMATON_BYTES: usize = 1 << 16;
 /// The syntax that both engines accept with different meanings, such as possessive quantifiers.
 const AMBIGUOUS: [&str; 12] = ["++", "*+", "?+", "}+", "{,", "{ ", ", ", " }", r"\v", r"\<", r"\>", r"\b{"];
 
-/// The places of a match and of its groups.
+/// The byte ranges of a match and of its groups.
 pub type GroupRanges = Vec<Option<Range<usize>>>;
 
-/// The texts of a match and of its groups. That of a group which took no part is empty.
+/// The texts of a match and of its groups. A group that did not participate is empty.
 pub(crate) type Groups = Vec<Vec<u8>>;
 
 #[derive(Clone, Copy)]
@@ -43,8 +43,8 @@ impl Search<'_> {
         MAX_SCANNED_BYTES / self.subject.len().next_power_of_two().max(512)
     }
 
-    /// Searches without backtracking, after PCRE2 has reached its limit. That engine comes first, because its machine
-    /// code is much faster for ordinary subjects.
+    /// Searches without backtracking, after PCRE2 has reached its limit. PCRE2 is tried first, because its JIT code is
+    /// much faster for ordinary subjects.
     pub fn in_linear_time(self) -> Result<Option<GroupRanges>, EngineError> {
         let size_limit = (MAX_LINEAR_BYTES / self.subject.len().max(1)).min(MAX_AUTOMATON_BYTES);
         let regex = RegexBuilder::new(self.pattern).size_limit(size_limit).build();

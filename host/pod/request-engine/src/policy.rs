@@ -1,4 +1,5 @@
-//! Applies a route's filters and policy, and those of the objects around it. docs/routing/route-policies.md states the order.
+//! Applies a route's filters and policy, and those of its outer objects, such as its Gateway. The policy of each object
+//! is one level. docs/routing/route-policies.md states the order.
 
 mod access;
 mod backends;
@@ -38,7 +39,7 @@ use crate::{
     target::{ParsedTarget, PolicyLevel},
 };
 
-/// One request on its way through the levels of its target.
+/// The state of one request while the policy levels of its target are applied.
 struct PolicyEvaluation<'a> {
     engine: &'a Engine,
     environment: &'a mut dyn Environment,
@@ -47,9 +48,10 @@ struct PolicyEvaluation<'a> {
     /// The current level, and the number of those that the request has entered.
     level: &'a PolicyLevel,
     entered: usize,
-    /// The number of levels that see the response, because all before the last of them have admitted the request.
+    /// The number of levels that the request has reached, which means that all earlier ones admitted it. Only these
+    /// levels see the response.
     reached: usize,
-    /// The filters that apply to a reply. Those of the route do not while an outer level decides.
+    /// The filters that apply to a reply: those of the current outer level while one runs, and otherwise the route's.
     filters: &'a Filters,
     headers: Headers<'a>,
     client: Option<IpAddr>,
@@ -89,7 +91,8 @@ impl Engine {
             Err(PolicyExit::Interrupt(Interrupt::Pending)) => return Err(Pending),
             outcome => outcome,
         };
-        // The rules send the route's own header, unless only the engine knows that the client has used HTTPS.
+        // HAProxy's rules send the route's HSTS header, unless only a policy's trusted proxies revealed that the client
+        // used HTTPS.
         let route_hsts = evaluation.filters.hsts.as_ref().filter(|_| evaluation.is_https && !request.is_https);
         let hsts = evaluation.response.hsts.take().or(route_hsts.cloned());
         let is_silent = target.model.policy.silent;
@@ -181,7 +184,8 @@ impl<'a> PolicyEvaluation<'a> {
         self.send_mirrors(mirror.as_ref())
     }
 
-    /// Runs the steps of a level that precede its limits. A redirect needs no access to the backend, so it is among them.
+    /// Runs the steps of a level that precede its limits. Redirects are among them, because they do not reach the
+    /// backend and need no access control.
     fn enter_level(&mut self, index: usize) -> PolicyResult {
         if self.entered > index {
             return Ok(());

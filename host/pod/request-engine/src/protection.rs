@@ -1,4 +1,5 @@
-//! Which requests without credentials can pass a target. This mirrors `policy/access.rs`, and errs towards "any".
+//! Computes which clients can reach a target without credentials. This mirrors `policy/access.rs`. When in doubt, it
+//! reports less protection.
 
 use std::{
     collections::BTreeSet,
@@ -47,7 +48,7 @@ impl Protection {
         let Some(target) = ParsedTarget::parse(parameters) else { return Self::None };
         let has_snippet_lists =
             target.levels.iter().flat_map(|level| level.server.iter().chain(&level.location)).any(has_address_list);
-        // The peers that can name any client. `None` if every peer can.
+        // The peers that are trusted to state any client address. `None` if every peer is.
         let mut proxies = trusted_peers.iter().try_fold(ClientSet::default(), |known, peer| known.with(peer, fragment));
         let mut admitted: Option<ClientSet> = None;
         for level in &target.levels {
@@ -69,7 +70,7 @@ impl Protection {
             let denies_others = policy.satisfy_any && has_login;
             let own = match ClientSet::default().with_allowed(policy, denies_others, fragment) {
                 _ if can_be_skipped => None,
-                // No address passes, so naming one gains nothing.
+                // No address is allowed, so a trusted proxy cannot get through by stating another one.
                 Some(allowed) if allowed.is_empty() => Some(allowed),
                 _ => proxies.clone().and_then(|proxies| proxies.with_allowed(policy, denies_others, fragment)),
             };

@@ -1,4 +1,4 @@
-//! The facts of a request. Text from the client is bytes, because it need not be UTF-8.
+//! The engine's view of a request. Text from the client is bytes, because it need not be UTF-8.
 
 use std::net::IpAddr;
 
@@ -8,7 +8,7 @@ use crate::Headers;
 const MAX_EARLIER_LINES: usize = 3;
 const USUAL_FORWARDING_BYTES: usize = 128;
 
-/// What selects a route.
+/// The parts of a request that select its route.
 pub struct RouteQuery<'a> {
     /// `None` for a TCP or TLS connection.
     pub method: Option<&'a [u8]>,
@@ -21,7 +21,7 @@ pub struct RouteQuery<'a> {
     pub path: &'a [u8],
     /// `None` on the ports of the Ingresses.
     pub listener: Option<Listener<'a>>,
-    /// The target that a rule has chosen.
+    /// The target that an HAProxy rule has already chosen, if any.
     pub found: Option<&'a str>,
 }
 

@@ -33,9 +33,9 @@ pub(crate) enum ResponseEdit {
     Hide(Vec<u8>),
     Add(Vec<u8>, Vec<u8>),
     AddOnSuccess(Vec<u8>, Vec<u8>),
-    /// The place of a reply's own headers, or of the [`BackendEdits`].
+    /// The position at which a reply's own headers or the [`BackendEdits`] are applied.
     Origin,
-    /// The place of the edits from the response phase of the check with this ID.
+    /// A placeholder for the edits from the response phase of the check with this ID.
     CheckPlaceholder(String),
     /// These enclose the edits of an outer policy, which must not make the session cookie of an inner login cacheable.
     BeginOuter,

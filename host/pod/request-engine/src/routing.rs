@@ -1,5 +1,5 @@
 //! Finds the route in the maps: plain paths, patterns, tests, weights, wildcards, closed paths, and the access control
-//! of a path's other readings. `route.rs` in the crate `route-model` has the formats of the routes.
+//! of a path's other interpretations. `route.rs` in the crate `route-model` has the formats of the routes.
 
 mod candidates;
 mod ingresses;
@@ -114,7 +114,7 @@ impl Engine {
         Ok(if is_decoded { paths::normalize(&decoded) } else { path.to_vec() })
     }
 
-    /// Returns the shared Gateway whose wildcard route holds a host, or `-` for the Ingresses.
+    /// Returns the shared Gateway whose wildcard route owns a host, or `-` if the Ingresses own it.
     pub fn find_wildcard_owner(environment: &mut dyn Environment, host: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
         parent_domains(host)
             .find_map(|domain| environment.lookup(MapName::SharedDomains, domain).transpose())
@@ -200,7 +200,8 @@ impl<'a> TargetText<'a> {
         Self { backend, route, parameters }
     }
 
-    /// Returns whether the text has a parameter. It works on fragments too, which hide only values.
+    /// Returns whether a parameter starts with `start`. Fragments need not be expanded first, because they replace only
+    /// values.
     fn has(self, start: &str) -> bool {
         self.parameters.split('&').any(|parameter| parameter.starts_with(start))
     }
@@ -209,7 +210,7 @@ impl<'a> TargetText<'a> {
         self.backend.starts_with(CLOSED_BACKEND)
     }
 
-    /// Returns whether the path continues in the tables of a Gateway.
+    /// Returns whether this target delegates the request to the route tables of a Gateway.
     fn is_moved(self) -> bool {
         self.backend == route_model::MOVED_BACKEND
     }

@@ -17,7 +17,7 @@ use crate::{
     Reply, Request, inspection, paths,
 };
 
-/// A step between which and the next one an operator's rules may run.
+/// One step of request processing. An operator's rules may run between any two stages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
     /// Validates the request's syntax, and finds the client's address and scheme.
@@ -136,7 +136,7 @@ pub struct Variables {
     pub hsts: Vec<u8>,
 }
 
-/// One run of some stages.
+/// The context for running a range of stages on one request.
 struct StageRun<'r, 'a> {
     engine: &'r Engine,
     settings: &'r StageSettings,
@@ -259,7 +259,8 @@ impl StageRun<'_, '_> {
         Ok(())
     }
 
-    /// HAProxy never accepts an offer of h2c, but 3.0 leaves its headers, which a hop would take for an upgrade.
+    /// Removes a request to upgrade to h2c. HAProxy never accepts one, but 3.0 leaves its headers in place, and a hop
+    /// would treat them as an upgrade.
     fn remove_h2c_upgrade(&mut self) {
         let offers_h2c = self.request.headers.values("upgrade").any(|value| value.eq_ignore_ascii_case(b"h2c"));
         let names_upgrade = self.request.headers.items("connection").any(|item| item.eq_ignore_ascii_case(b"upgrade"));

@@ -1,4 +1,4 @@
-//! A target's parameters, divided among the objects that they come from.
+//! Parses a target's parameters into one policy level for each object that contributes to them.
 
 use std::mem::take;
 
@@ -6,15 +6,15 @@ use route_model::{Block, Check, Filters, Header, Policy, Target};
 
 pub(crate) struct ParsedTarget {
     pub(crate) model: Target,
-    /// The objects around the route that run one by one, then the rest of `guards`, and last the route itself.
+    /// The levels in their order: the outer objects, then the remaining `guards`, and last the route itself.
     pub(crate) levels: Vec<PolicyLevel>,
-    /// The number of the first kind.
+    /// The number of outer objects at the start of `levels`.
     pub(crate) outer_count: usize,
     /// Whether a backend may get an identity in a header.
     pub(crate) sets_identity: bool,
 }
 
-/// What one object does to a request.
+/// The policy, filters and checks of one object, such as a Gateway or a route.
 #[derive(Default)]
 pub(crate) struct PolicyLevel {
     pub(crate) policy: Policy,
@@ -87,7 +87,7 @@ impl ParsedTarget {
         self.levels.last().expect("the route is a level")
     }
 
-    /// Returns whether the route has nginx's defaults, without an exception for this one.
+    /// Returns whether the route uses nginx's defaults and has not opted out of the one named `default`.
     pub(crate) fn follows_nginx(&self, default: &str) -> bool {
         self.model
             .filters

@@ -28,7 +28,7 @@ pub(crate) struct Call {
     pub(crate) upload: Option<String>,
 }
 
-/// What the calls for one request add up. HAProxy keeps it between them.
+/// The data that accumulates over the calls for one request. HAProxy stores it between calls.
 #[derive(Default)]
 pub(crate) struct Record {
     /// `NAME=OUTCOME` for each check, separated by commas.

@@ -13,7 +13,7 @@ pub(crate) struct NetEdits {
 // === impl NetEdits ===
 
 impl NetEdits {
-    /// Nets the edits of a response that has at least the fields `headers`.
+    /// Reduces the edits of a response to removals and additions. The response has at least the fields `headers`.
     pub(crate) fn for_response(headers: Headers, edits: Vec<HeaderEdit>) -> Self {
         let mut net = Self::default();
         let own = headers.into_iter().map(|(name, value)| HeaderEdit::Add(name, value));

@@ -184,7 +184,7 @@ impl CheckReport {
         outcome
     }
 
-    /// Adds to a counter. All that exceed the number of series add to one more.
+    /// Adds to a plugin's counter. Beyond `max_series`, new counters share the series [`OTHER_EVENTS`].
     fn count(&self, Count { name, label, amount }: &Count, max_series: usize) {
         let mut series = self.event_series.lock();
         let mut event = (name.clone(), label.clone());

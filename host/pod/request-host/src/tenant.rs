@@ -20,9 +20,9 @@ const BUDGET_QUEUE_BYTES: usize = 2 * CHECK_QUEUE_BYTES;
 const MAX_HTTP_REQUESTS: usize = 64;
 const IDLE_SWEEP_ENTRIES: usize = 1024;
 
-/// A budget has the event loop's time divided by this number. Further work runs on other threads.
+/// A budget may use at most the event loop's time divided by this number. Further work runs on other threads.
 const INLINE_DIVISOR: u32 = 4;
-/// The time that it may take from the event loop at once.
+/// The event loop time that a budget may use in one burst.
 const INLINE_BURST: Duration = Duration::from_millis(2);
 
 pub(crate) struct Tenant {
@@ -42,7 +42,7 @@ pub(crate) struct Budget {
     pub(crate) queue: Semaphore,
     /// One permit for each thread that computes.
     threads: Arc<Semaphore>,
-    /// The time at which the inline work so far is within the share.
+    /// The time from which this budget's past work on the event loop is within its share again.
     inline_paid_at: Mutex<Instant>,
 }
 

@@ -24,14 +24,14 @@ const NEARLY_FULL_BYTES: (usize, usize) = (3 * 1024, 17 * 1024);
 /// The level of `set_loglevel` that logs nothing.
 const SILENT: i32 = -1;
 
-/// How the rules of one interface pass a request to the engine, and get its decision.
+/// The functions that read a request and publish its decision for one version of the interface to HAProxy's rules.
 pub(crate) struct Interface {
     pub(crate) start: fn(&WorkerThread, &Txn) -> Result<EngineSession>,
     /// Runs the engine once, and [publishes](publish) the decision. Returns `None` if the engine must wait.
     pub(crate) run: fn(&mut EngineHost<'_>, &Txn) -> Result<Option<Decision>>,
 }
 
-/// What remains to do after the decision.
+/// The state of a request after the engine's decision: the response edits, the reply, body buffering and mirrors.
 pub(crate) struct DecidedRequest {
     pub(crate) response: ResponsePlan,
     pub(crate) reply: Option<Reply>,
@@ -87,7 +87,8 @@ fn advance(
     }
     if session.decided.is_none() {
         if read_service_result(worker, txn, session, result)?.is_some_and(ServiceResult::is_outage) {
-            // HAProxy also skips a service if the client has left. Only the attempt to wait shows that.
+            // A missing result may also mean that the client has disconnected, because HAProxy then skips the service.
+            // Sleeping reveals that: HAProxy abandons the action.
             return Ok(Wait::Sleep(TICK));
         }
         let mut host = EngineHost::new(lua, worker, Some(txn), session);

@@ -8,13 +8,15 @@ use std::{
 use request_engine::{EngineError, HashMap};
 use rustix::time::{ClockId, clock_gettime};
 
-/// A request that has worked for a slice waits for its namespace's turn. It then starts again, with a longer slice if needed.
+/// The CPU time that a request may use before it must wait until its namespace is within its budget. The engine then
+/// runs again from the start, with a longer slice if needed.
 const FIRST_SLICE: Duration = Duration::from_millis(5);
 const MAX_SLICE: Duration = Duration::from_millis(200);
 /// The precision of [`CpuClock`].
 pub(crate) const TICK: Duration = Duration::from_millis(1);
 
-/// The time at which the work of each namespace so far is within its share.
+/// The CPU budgets of the namespaces on one thread. For each, it stores the time from which it may use the thread
+/// again.
 pub(crate) struct Budgets {
     busy_until: RefCell<HashMap<String, Instant>>,
     /// The inverse of the share.
@@ -22,19 +24,20 @@ pub(crate) struct Budgets {
     max_wait: Duration,
 }
 
-/// Measures work without the time for which the kernel has paused the thread. It needs at most one system call per tick.
+/// Measures CPU time, excluding the time for which the thread was descheduled. It needs at most one system call per
+/// tick.
 #[derive(Default)]
 pub(crate) struct CpuClock {
     last_sample: Cell<Option<(Instant, Duration)>>,
 }
 
-/// The work of one request.
+/// The CPU time that one request has used.
 pub(crate) struct WorkMeter {
     measured_until: Instant,
     /// The work of this run of the engine, and the part of it that is not charged yet.
     total: Duration,
     uncharged: Duration,
-    /// The part of it that the next run will not repeat.
+    /// The part of `total` whose results are cached, so that the next run will not repeat it.
     cached: Duration,
     slice: Duration,
     pub(crate) is_slow: bool,
@@ -107,7 +110,8 @@ impl WorkMeter {
         Self { measured_until: Instant::now(), total, uncharged, cached, slice: FIRST_SLICE, is_slow, deadline }
     }
 
-    /// Starts a run, whose slice has room for the work that it must repeat. Returns the time.
+    /// Starts a run of the engine, and returns the current time. The slice grows to cover the work that this run must
+    /// repeat.
     pub(crate) fn start_run(&mut self, clock: &CpuClock) -> Instant {
         self.slice = self.slice.max(self.total.saturating_sub(self.cached) * 2).min(MAX_SLICE);
         self.measured_until = clock.start();

@@ -1,4 +1,4 @@
-//! Reads the facts of a call, which the snippet `_engine-facts` formats.
+//! Parses the facts: the request data that the snippet `_engine-facts` formats as one text for each call of the engine.
 
 use std::ops::RangeInclusive;
 

@@ -49,11 +49,11 @@ pub(crate) struct CompiledPattern(Regex, RefCell<CaptureLocations>);
 pub(crate) struct EngineHost<'a> {
     pub(crate) lua: &'a Lua,
     pub(crate) worker: &'a WorkerThread,
-    /// A converter has none, so every service is pending for it.
+    /// `None` in a converter, where every call to a service therefore returns `Pending`.
     txn: Option<&'a Txn>,
     pub(crate) session: &'a mut EngineSession,
     pub(crate) random: Rng,
-    /// The number of the session's answers that this run has used.
+    /// The number of the session's service results that this run has consumed.
     used: usize,
     has_had_turn: bool,
     /// The reason for a pending result.
@@ -88,7 +88,7 @@ pub(crate) fn read_service_result<'a>(
         }
     };
     session.service_results.push(service_result);
-    // The time of this wait does not count towards that for a turn.
+    // The time spent on this wait does not count towards the deadline for the CPU budget.
     session.meter.deadline = None;
     Ok(session.service_results.last())
 }
@@ -114,7 +114,8 @@ impl<'a> EngineHost<'a> {
         EngineError::Proxy.into()
     }
 
-    /// Returns the next answer. If an earlier run has not got it, `obtain` returns it or starts a wait.
+    /// Returns the next service result, replaying those of earlier runs in their order. If there is none yet, `obtain`
+    /// returns it or starts a wait.
     fn service_result(
         &mut self,
         obtain: impl FnOnce(&mut Self) -> Result<ServiceResult, Interrupt>,
@@ -133,7 +134,8 @@ impl<'a> EngineHost<'a> {
         Interrupt::Pending
     }
 
-    /// Ends the action, so that the rules for a step run. `prepare` returns its name.
+    /// Ends the action, so that HAProxy's rules can call a service. `prepare` sets their input, and returns the value
+    /// of `txn.waits` that selects them.
     fn wait_for_rules<T>(
         &mut self,
         awaited: AwaitedService,

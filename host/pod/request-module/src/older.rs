@@ -1,5 +1,6 @@
-//! The functions for the rules of the interfaces 1 and 2, which do the plain lookups themselves and call the engine for
-//! each remaining step. Those rules are frozen in `host/controller/editions/libraries`, so these formats cannot change.
+//! The Lua functions for interface versions 1 and 2. Their HAProxy rules do the plain lookups themselves, and call the
+//! engine for each remaining step. Those rules are frozen in `host/controller/editions/libraries`, so these formats
+//! cannot change.
 
 mod decide;
 mod facts;

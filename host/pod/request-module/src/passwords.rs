@@ -1,4 +1,4 @@
-//! Verifies passwords, and remembers the results. The agent computes the slow hashes, and without one HAProxy does.
+//! Verifies passwords, and caches the results. The agent computes the slow hashes. Without an agent, HAProxy does.
 
 use std::{
     cell::RefCell,
@@ -94,7 +94,7 @@ impl PasswordVerifier {
         Ok(verdict)
     }
 
-    /// Returns the time until the next look at an attempt, if the agent is verifying it.
+    /// Returns the time until the next poll, if the agent is still verifying this attempt.
     pub(crate) fn poll_delay(&self, key: &AttemptKey) -> Option<Duration> {
         let state = self.attempts.borrow().get(key).copied();
         matches!(state, Some(AttemptState::AtAgentUntil(time)) if time > Instant::now()).then_some(POLL_INTERVAL)

@@ -83,8 +83,8 @@ pub(crate) fn for_converter(
     (result.len() <= SHORT_TEXT_BYTES).then_some(result)
 }
 
-/// Returns the result of a converter that leaves the call to the action. That must draw the same random numbers, or a
-/// result that needs the action would be drawn twice.
+/// Returns the result of a converter that defers to the action. The action must use the same seed. Otherwise a random
+/// choice that needs the action would be made again, which would skew the weights.
 pub(crate) fn pending(seed: u64) -> Vec<u8> {
     format!("pending={seed}").into()
 }

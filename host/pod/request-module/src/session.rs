@@ -17,12 +17,13 @@ use crate::{
 
 pub(crate) struct EngineSession {
     pub(crate) facts: Rc<[u8]>,
-    /// The start of the request's random numbers.
+    /// The seed of the request's random numbers.
     pub(crate) seed: u64,
     pub(crate) routed: Option<RoutedRequest>,
     /// The results of the services, in the order in which the engine needs them.
     pub(crate) service_results: Vec<ServiceResult>,
-    /// The credentials that the request has read. Later runs must not see those of a later policy.
+    /// The credentials that the request has read. Later runs reuse them, because the map may be updated for a newer
+    /// policy.
     pub(crate) lookups: Vec<(MapName, Vec<u8>, Option<Rc<str>>)>,
     pub(crate) tls: Option<Rc<TlsSession>>,
     /// The results of slow searches, by the digest of the pattern and the subject.
@@ -32,7 +33,7 @@ pub(crate) struct EngineSession {
     pub(crate) sleep_reason: Option<SleepReason>,
     /// The number of times that the request has paused for its trailers.
     pub(crate) trailer_pauses: u8,
-    /// What the next answer is read from.
+    /// The service whose result the request is waiting for.
     pub(crate) awaited: Option<AwaitedService>,
     pub(crate) decided: Option<DecidedRequest>,
 }

@@ -73,7 +73,7 @@ fn run(host: &mut EngineHost<'_>, txn: &Txn) -> Result<Option<Decision>> {
     }
 }
 
-/// Runs the stages before the decision. Returns `None` if they must wait, and else the reply of one, if any.
+/// Runs the stages before the decision. Returns `None` if they must wait, and `Some(Some(_))` if a stage responds.
 #[expect(clippy::option_option, reason = "a stage may wait or respond")]
 fn run_stages(host: &mut EngineHost<'_>, call: &mut EngineCall<'_>) -> Option<Option<Decision>> {
     host.random = Rng::with_seed(host.session.seed);
@@ -99,13 +99,14 @@ fn finish(
     if *call.stages.end() < Stage::Decision || !needs.filters {
         return Ok((call.request.forward(), needs));
     }
-    // Each run draws the same numbers, whether or not it has found the route.
+    // Reseed, so that the decision gets the same random numbers whether or not this run has repeated the routing.
     host.random = Rng::with_seed(!host.session.seed);
     let decision = engine.decide_on(host, &call.request).map_err(|_| Interrupt::Pending)?;
     Ok((decision, needs))
 }
 
-/// Shows the results of the stages to the rules and services that the decision waits for, and to the access log.
+/// Stores the results of the stages in HAProxy's variables, for the access log and for the rules and services that run
+/// during a wait.
 fn set_variables(txn: &Txn, call: &EngineCall<'_>) -> Result<()> {
     let request = &call.request;
     result::named_variables(&request.variables).try_for_each(|(name, value)| txn.set_text(name, value))?;

@@ -1,6 +1,6 @@
 //! The requests that go through HAProxy's HTTP client to the frontend `haptic-subrequests`.
 //!
-//! That client has few methods and cannot select a backend, so a header names both.
+//! That client supports few methods and cannot select a backend, so a header carries the method and the backend.
 //!
 //! That frontend can reach any backend, and limits the response to one buffer. Both connections are reused.
 

@@ -7,7 +7,7 @@ use route_model::{read_block, write_block};
 
 use crate::{Txn, WorkerThread, host::read_tls_session};
 
-/// The name by which the checks refer to the body. Only the request behind the hop has it.
+/// The variable with the ID by which checks refer to the uploaded body. It is set only after the hop.
 pub(crate) const TICKET: &str = "txn.upload_ticket";
 /// The TLS session of the client, behind the hop.
 pub(crate) const TLS_SESSION: &str = "txn.tls_session";

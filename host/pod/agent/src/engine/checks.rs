@@ -31,7 +31,8 @@ const CONFINED: &str = "HAProxy cannot reach the request host, because it runs a
 /// The engine's state of the checks.
 #[derive(Default)]
 pub(super) struct CheckSync {
-    /// The checks that follow the current or a delayed apply instead of the files on disk.
+    /// The checks whose state in the request host comes from the current or a delayed apply, not from the files on
+    /// disk.
     staged: BTreeSet<FilePath>,
     delayed: Option<DelayedApply>,
     /// The restored checks that the next start or reload waits for.
@@ -129,7 +130,7 @@ impl AgentTask {
         now < since + MAX_DELAY
     }
 
-    /// Makes the staged checks follow the files on disk again, whether or not their apply has succeeded.
+    /// Synchronizes the staged checks with the files on disk, whether or not their apply has succeeded.
     pub(super) fn settle_checks(&mut self) {
         self.checks.delayed = None;
         for path in std::mem::take(&mut self.checks.staged) {
@@ -137,7 +138,7 @@ impl AgentTask {
         }
     }
 
-    /// Makes all checks follow the files on disk, after these have changed other than by a delta.
+    /// Synchronizes all checks with the files on disk, after these have changed other than by a delta.
     pub(super) fn sync_checks(&mut self) {
         let following = self.tree.files.range::<str, _>((Bound::Included(CHECKS_DIRECTORY), Bound::Unbounded));
         let on_disk = following.map(|(path, _)| path).take_while(|path| path.as_str().starts_with(CHECKS_DIRECTORY));

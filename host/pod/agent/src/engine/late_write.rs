@@ -20,7 +20,7 @@ use crate::{
     tree::{Changes, write_file},
 };
 
-/// Fewer bytes are written in a millisecond or two.
+/// The minimum size for a late write. Smaller writes take only a millisecond or two.
 const MIN_BYTES: usize = 1 << 20;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 

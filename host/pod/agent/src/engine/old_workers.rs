@@ -21,7 +21,7 @@ const RELOAD_PERCENT: u64 = 80;
 /// Share of the memory limit that all processes may use between reloads.
 const RUNNING_PERCENT: u64 = 90;
 
-/// The occasion on which the limits of old workers are enforced.
+/// The event that causes the limits of old workers to be enforced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LimitTrigger {
     /// The current worker is about to become an old one, next to a new worker of its size.

@@ -30,7 +30,7 @@ const RESTART_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Durati
 /// A failure after this time resets the backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// It applies while the first fetch of a provider's keys is running.
+/// The poll interval while the first fetch of a provider's keys is running.
 const KEY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Longer than the interval at which the host measures its memory.
 const MEMORY_CHECK_DELAY: Duration = Duration::from_millis(250);

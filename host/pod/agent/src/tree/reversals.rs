@@ -34,8 +34,8 @@ struct Reversal {
 // === impl Tree ===
 
 impl Tree {
-    /// Replaces those backups of `undo` by patches that folding it into `to_lkg` does not need. Returns the total size of
-    /// the others. The files remain until [`Self::release_replaced`].
+    /// Replaces backups in `undo` with patches, but only for paths that `to_lkg` already has a backup for. Returns the
+    /// total size of the other backups. The files remain until [`Self::release_replaced`].
     pub(crate) fn replace_backups(&mut self, undo: &Journal, to_lkg: &Journal) -> u64 {
         for (path, before) in &undo.entries {
             if let PreviousFile::Kept(number) = before

@@ -1,8 +1,8 @@
 //! Talks to the provider: the code flow, UserInfo, refresh, logout and revocation.
 //!
 //! If the ID token lacks a claim that the policy requires or passes in a header, the client also reads UserInfo, at the
-//! login and at each refresh. A signed response is verified. If UserInfo fails, so does the login, but its claims
-//! outlast one refresh at which it is unavailable.
+//! login and at each refresh. A signed response is verified. A UserInfo error fails the login. If UserInfo is
+//! unavailable during a refresh, the session keeps its previous claims, but not for two refreshes in a row.
 
 use std::{cell::LazyCell, sync::Arc};
 
@@ -158,7 +158,8 @@ impl Client {
         }
         let fields = [("code", code), ("code_verifier", &login.verifier), ("redirect_uri", callback.as_str())];
         let tokens = self.grant("authorization_code", &fields).await.map_err(|error| match error {
-            // Only this one is the browser's error. The operator must learn of the others.
+            // Only `invalid_grant` is caused by the browser. Other codes become failures, so that the operator sees
+            // them.
             LoginError::Rejected(code) if code != "invalid_grant" => token_endpoint_error(&code),
             other => other,
         })?;
@@ -218,7 +219,7 @@ impl Client {
         SessionNeeds { scopes: met.scopes.clone(), ..needs }
     }
 
-    /// Returns whether a new login would give the policy nothing that the session lacks.
+    /// Returns whether the session has everything that a new login would provide for this policy.
     pub(super) fn accepts_session(&self, session: &Session) -> bool {
         let claims = LazyCell::new(|| session.claims());
         let has_claim = |name: &str| claims::find(&claims, name).is_some();
@@ -248,7 +249,8 @@ impl Client {
         ];
         let mut fields: Vec<_> =
             fields.into_iter().filter_map(|(name, value)| Some((name, value?.to_owned()))).collect();
-        // Cognito accepts no form, and needs no hint. No document states that, but Cognito's has only the basic fields.
+        // Cognito rejects a logout by form POST, and needs no hint. No discovery field states that, so Cognito is
+        // recognized by its claims or by the absence of `claims_supported`.
         let is_cognito_session = |session: &Session| session.claims().keys().any(|name| name.starts_with("cognito:"));
         let accepts_form = !metadata.list("claims_supported").is_empty() && !session.is_some_and(is_cognito_session);
         if !accepts_form && pages::with_query(url.clone(), &fields).is_none() {
@@ -340,7 +342,8 @@ impl Client {
             .collect()
     }
 
-    /// Verifies a token that the provider has signed for this client. The inner error is the token's fault.
+    /// Verifies a token that the provider has signed for this client. The inner error means that the token is invalid,
+    /// and the outer one that it could not be verified.
     async fn verify(
         &self,
         token: &[u8],
@@ -465,7 +468,8 @@ fn token_issuer(claims: &Claims) -> Option<&str> {
     claims.get("iss")?.as_str()
 }
 
-/// A subject is unique only for its issuer. Google has two spellings, and a reduced session lacks a long one.
+/// Compares subject and issuer, because a subject is unique only for its issuer. Google writes its issuer with or
+/// without `https://`, and a session that was reduced in size may have dropped a long issuer.
 fn is_same_user(known: &Claims, other: &Claims) -> bool {
     let [known_issuer, issuer] =
         [known, other].map(|claims| token_issuer(claims).map(|issuer| issuer.trim_start_matches("https://")));

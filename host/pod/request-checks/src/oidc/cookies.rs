@@ -20,7 +20,7 @@ const CHUNK_BYTES: usize = 3800;
 const SESSION_COOKIES: [&str; 3] = ["0", "1", "2"];
 const SALT_BYTES: usize = 24;
 const TAG_BYTES: usize = 16;
-/// The largest session that fits into the cookies, after its number of chunks.
+/// The largest session that fits into the cookies. The first character of the first cookie is the number of chunks.
 pub(super) const MAX_SESSION_BYTES: usize = (SESSION_COOKIES.len() * CHUNK_BYTES - 1) / 4 * 3 - SALT_BYTES - TAG_BYTES;
 const LOGIN: &str = "login-";
 pub(super) const LOGIN_SECONDS: u64 = 15 * 60;
@@ -177,7 +177,8 @@ impl<'a> Cookies<'a> {
         login_names(state).iter().filter(|name| self.get(name).is_some()).map(|name| self.set(name, "", 0)).collect()
     }
 
-    /// Returns the end of a login within the last seconds, and how many came directly before it.
+    /// Returns the time at which a login finished in the last few seconds, and the number of logins directly before it.
+    /// This detects redirect loops.
     pub(super) fn last_login(&self) -> Option<[u64; 2]> {
         let (time, loops) = self.get(LAST_LOGIN)?.split_once('.')?;
         Some([time.parse().ok()?, loops.parse::<u8>().ok()?.into()])
@@ -187,7 +188,7 @@ impl<'a> Cookies<'a> {
         self.set(LAST_LOGIN, &format!("{time}.{loops}"), 5)
     }
 
-    /// Records the page at which a logout ends, for as long as the provider may take.
+    /// Records the post-logout page. The cookie lasts long enough for the user to finish logging out at the provider.
     pub(super) fn set_logout_page(&self, page: &str) -> (String, Vec<u8>) {
         self.set(LOGOUT, &short_digest(page), LOGIN_SECONDS)
     }

@@ -23,7 +23,7 @@ const MAX_STATE_PATH_BYTES: usize = 128;
 const LOOP_MS: u64 = 1000;
 const MAX_LOOPS: u64 = 3;
 
-/// A login that has begun, as its cookie holds it.
+/// A login in progress. It is stored in an encrypted cookie until the callback.
 #[derive(Serialize, Deserialize)]
 pub(super) struct PendingLogin {
     pub(super) nonce: String,
@@ -34,7 +34,7 @@ pub(super) struct PendingLogin {
     /// How many logins directly before this one have left no session.
     #[serde(default)]
     loops: u64,
-    /// What a shared session needs, because another policy may finish the login.
+    /// The needs of a shared session. They are stored because another policy may handle the callback.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) needs: Option<SessionNeeds>,
     /// The origin of `target`, if the callback has another one. No parameter can choose it.
@@ -42,9 +42,10 @@ pub(super) struct PendingLogin {
     origin: Option<String>,
 }
 
-/// The parameter `state`. It outlasts the login's cookie, so it has what an expired login needs.
+/// The OAuth parameter `state`. It is still available after the login's cookie has expired, so it contains the data to
+/// restart the login.
 struct StateParameter {
-    /// The name in the cookies of the check that has begun the login.
+    /// The ID in the cookie names of the check that started the login.
     owner: String,
     path: String,
 }
@@ -61,10 +62,13 @@ impl StateParameter {
 // === impl OidcRequest ===
 
 impl OidcRequest<'_> {
-    /// `met` is what a shared session that the login replaces has provided for.
+    /// Redirects to the provider's login page. `met` has the needs recorded in the shared session that this login
+    /// replaces, if there is one.
     pub(super) async fn begin_login(&self, target: &str, met: Option<SessionNeeds>) -> Result<Decision, LoginError> {
         let needs = self.oidc.client.shared_needs(met.as_ref());
-        // A session that only lacks something for this policy is not lost. Needs only grow, but rules can alternate.
+        // Only a lost session counts towards a redirect loop, not one that lacks something for this policy: adding
+        // needs cannot loop. A login that changes only the claim rules does count, because two policies could alternate
+        // forever.
         let is_lost =
             met.is_none_or(|met| needs == Some(SessionNeeds { rules: self.oidc.client.needs.rules.clone(), ..met }));
         let last = self.cookies.last_login().filter(|[at, _]| is_lost && at.abs_diff(now_ms()) < LOOP_MS);
@@ -88,7 +92,8 @@ impl OidcRequest<'_> {
         Ok(pages::redirect(url.as_str(), self.cookies.set_login(&state, &json)?))
     }
 
-    /// Returns the URL to which the provider redirects. The central one gets no cookies of a host outside the domain.
+    /// Returns the URL to which the provider redirects. `redirect_host` is used only for hosts in the cookie domain,
+    /// because it would not receive the cookies of other hosts.
     fn redirect_uri(&self) -> Url {
         let central = self.oidc.redirect_host.as_ref().filter(|_| self.cookies.has_domain).and_then(|host| {
             let port = self.callback.port().filter(|_| !host.contains(':')).map(|port| format!(":{port}"));
@@ -166,8 +171,8 @@ impl OidcRequest<'_> {
         Ok(pages::redirect(&url, cookies))
     }
 
-    /// Ends a login that the provider has denied. Another policy that has begun it may need more than this one's
-    /// session has, and would begin it again.
+    /// Handles a login that the provider has denied. If it was started with other needs than this policy's, this always
+    /// responds with an error page: after a redirect, the policy that started it could start it again.
     async fn deny(&self, login: &PendingLogin, status: u16, cause: &str, url: &str, cookies: Headers) -> Decision {
         if login.needs.as_ref().is_some_and(|needs| *needs != self.oidc.client.needs) {
             return self.page(status, cause).respond(cookies);
@@ -175,7 +180,8 @@ impl OidcRequest<'_> {
         self.abandon(status, cause, url, cookies).await
     }
 
-    /// Ends a login that cannot finish. A browser that has a session, as after Back or in a second tab, does not need it.
+    /// Handles a login that cannot finish. A browser that already has a session, such as after the Back button or in a
+    /// second tab, is redirected to `url`. Others get an error page.
     async fn abandon(&self, status: u16, cause: &str, url: &str, cookies: Headers) -> Decision {
         match self.fresh_session().await {
             Ok(Some((_, refreshed))) => pages::redirect(url, [cookies, refreshed].concat()),

@@ -51,7 +51,7 @@ impl OidcRequest<'_> {
         }
     }
 
-    /// Returns whether the browser has logged out, and requests the page at which that ends.
+    /// Returns whether the browser has just logged out and now requests the post-logout page.
     pub(super) fn ends_logout(&self) -> bool {
         strip_query(&self.absolute_url(&self.request.target)).is_some_and(|page| self.cookies.is_logout_page(&page))
     }

@@ -1,5 +1,5 @@
-//! What policies need of a session. A session records the needs that its login has met, so that a policy can tell a
-//! claim that the user lacks from one that nobody has requested.
+//! The claims, scopes and tokens that policies need from a session. A session records the needs for which it was
+//! created, so that a policy can distinguish a claim that the user lacks from one that was never requested.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ pub(super) struct SessionNeeds {
 }
 
 impl SessionNeeds {
-    /// Returns these needs with those of the other policies that use a session.
+    /// Returns the union of these needs and those of the other policies that share the session.
     pub(super) fn with(&self, others: &Self) -> Self {
         Self {
             claims: &self.claims | &others.claims,
@@ -33,7 +33,8 @@ impl SessionNeeds {
         }
     }
 
-    /// Returns whether a session that has met `met` is enough. A refresh can add the tokens.
+    /// Returns whether a session that was created for the needs `met` also satisfies these. Missing tokens do not
+    /// matter, because a refresh can add them.
     pub(super) fn are_covered_by(&self, met: &Self, has_claim: impl Fn(&str) -> bool) -> bool {
         let has_scopes = self.scopes.is_subset(&met.scopes);
         (has_scopes || !self.access_token)

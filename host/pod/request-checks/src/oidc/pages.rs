@@ -6,7 +6,7 @@ use url::Url;
 
 use crate::response::{header, respond};
 
-/// The room for the cookies and the location in the 12 KiB of headers that a response can have.
+/// The size limit for the cookies and the location. A response can have 12 KiB of headers in total.
 const MAX_REDIRECT_BYTES: usize = 11_900;
 /// Servers limit the length of a URL.
 const MAX_URL_BYTES: usize = 4096;

@@ -1,8 +1,8 @@
 //! Decides when a session is refreshed, and uses each refresh token once.
 //!
-//! A provider that rotates refresh tokens can end the session if it gets one twice. The requests of a pod share one
-//! refresh, and so do the pods if they have a store. Without one, each pod refreshes at another time, and the browser
-//! brings the result to the others.
+//! A provider that rotates refresh tokens can end the session if it receives one twice. The requests of a pod share one
+//! refresh, and so do all pods if they have a store. Without a store, each pod refreshes at a different time, and the
+//! others receive the new tokens in the browser's cookies.
 
 use std::{
     hash::{BuildHasher as _, RandomState},
@@ -27,21 +27,21 @@ use crate::cache::cache_key;
 const MIN_RESULT_LIFETIME: Duration = Duration::from_mins(1);
 const MAX_RESULT_LIFETIME: Duration = Duration::from_hours(24);
 const ERROR_LIFETIME: Duration = Duration::from_secs(5);
-/// How long a request waits for the provider while its tokens are still valid. Once one has waited in vain,
-/// no other waits until a refresh is fast again.
+/// How long a request waits for the provider while its tokens are still valid. After one timeout, requests stop waiting
+/// until a refresh is fast again.
 const MAX_EARLY_WAIT: Duration = Duration::from_secs(2);
-/// Limits how many remembered results, which have expired in turn, one request follows.
+/// A cached refresh result may have expired too, and then leads to the next one. This limits the length of that chain.
 const MAX_STEPS: usize = 64;
 /// How long other pods wait for the one that has begun a refresh. It exceeds the timeout of a request to the provider.
 const LOCK_LIFETIME: Duration = Duration::from_secs(12);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The values in the store that are no session.
+/// The markers that the store holds in place of a refreshed session.
 const RUNNING: &[u8] = b"running";
 const ENDED: &[u8] = b"ended";
 
 static POD: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
-/// Has the result and its expiry once the provider has responded.
+/// A channel that receives the result of a refresh and the time until which it is cached.
 pub(super) type Refresh = watch::Receiver<Option<(Instant, RefreshResult)>>;
 type RefreshResult = Result<Option<Session>, LoginError>;
 
@@ -173,7 +173,8 @@ async fn refresh_among_pods(client: &Client, entry: &StoreEntry<'_>, session: &S
     result
 }
 
-/// A session that has ended keeps its used refresh token, so that result is kept longest.
+/// Returns how long a result is cached. The cookies of an ended session still contain the used refresh token, so that
+/// result is cached longest.
 fn result_lifetime(result: &RefreshResult) -> Duration {
     match result {
         Ok(Some(newer)) => Duration::from_millis(newer.expires_at.saturating_sub(now_ms()))

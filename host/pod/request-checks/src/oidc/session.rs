@@ -16,7 +16,7 @@ const MAX_PARTS: usize = 5;
 const MAX_PLAIN_BYTES: usize = 2800;
 const MAX_PART_BYTES: usize = 128 << 10;
 
-/// It has no `Debug`, because it contains tokens. Times are in Unix milliseconds.
+/// A user's session. It has no `Debug`, because it contains tokens. Times are in Unix milliseconds.
 #[derive(Clone, Default)]
 pub(super) struct Session {
     pub(super) logged_in_at: u64,
@@ -24,7 +24,7 @@ pub(super) struct Session {
     pub(super) issued_at: u64,
     /// When the access token expires.
     pub(super) expires_at: u64,
-    /// Empty if the session has no room for it.
+    /// Empty if it was dropped to meet the size limit.
     pub(super) id_token: String,
     /// Empty if the provider gave none.
     pub(super) refresh_token: String,
@@ -33,7 +33,7 @@ pub(super) struct Session {
     pub(super) details: SessionDetails,
 }
 
-/// What follows the tokens as JSON, unless it is empty.
+/// Further data of a session. It is encoded as JSON after the tokens, and omitted if empty.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct SessionDetails {
@@ -45,7 +45,7 @@ pub(super) struct SessionDetails {
     pub(super) is_stale: bool,
     /// The user of an outer policy's login. A logout there does not reach this session, so it is bound to that user.
     pub(super) outer_user: Option<String>,
-    /// What the login and its refreshes have provided for. A session of an earlier release does not record it.
+    /// The needs for which the session was created or last refreshed. Sessions from earlier releases lack them.
     pub(super) needs: Option<SessionNeeds>,
 }
 
@@ -56,7 +56,8 @@ pub(super) fn now_ms() -> u64 {
 // === impl Session ===
 
 impl Session {
-    /// Returns the claims, which were verified before they became part of the session. The ID token's win.
+    /// Returns the claims, which were verified before they became part of the session. The ID token's claims override
+    /// those from UserInfo, unless they are null.
     pub(super) fn claims(&self) -> Claims {
         let mut claims = self.details.claims.clone();
         let is_added = |name: &String| self.details.claims.contains_key(name);

@@ -45,11 +45,11 @@ pub(super) struct SessionStorage {
 
 pub(super) struct TenantCaches {
     pub(super) refreshes: Mutex<Cache<Refresh>>,
-    /// The stored sessions as this pod last saw them, for the time in which the store is down.
+    /// The stored sessions that this pod last read or wrote, used while the store is down.
     sessions: Mutex<Cache<Option<Vec<u8>>>>,
 }
 
-/// The place of a session.
+/// Where a session is stored.
 pub(super) enum SessionLocation {
     Cookies,
     Store(CacheKey),
@@ -100,7 +100,8 @@ impl SessionStorage {
         Ok(bytes.and_then(|bytes| Session::from_bytes(&bytes)).map(|session| (session, SessionLocation::Store(id))))
     }
 
-    /// Returns the cookies that the browser needs. A new session prefers the store, and one in cookies stays there.
+    /// Saves a session and returns the cookies to set. A new session goes to the store if that is available. A session
+    /// that is in cookies stays there.
     pub(super) async fn save(
         &self,
         cookies: &Cookies<'_>,
@@ -162,8 +163,8 @@ impl SessionStorage {
     }
 }
 
-/// Encodes a session within a limit. If it must, it replaces the ID token with the claims that policies read. If these
-/// are too large too, it keeps only what counts for this policy.
+/// Encodes a session within a size limit. If it is too large, the ID token is replaced with those of its claims that
+/// are needed or short. If it is still too large, long claims are reduced to what this policy's rules use.
 fn fit(session: &Session, client: &Client, limit: usize) -> Result<Vec<u8>, LoginError> {
     let mut bytes = session.to_bytes();
     let needs = session.details.needs.as_ref().unwrap_or(&client.needs);
@@ -173,7 +174,8 @@ fn fit(session: &Session, client: &Client, limit: usize) -> Result<Vec<u8>, Logi
         let is_needed = |claim: &str| claim == "sub" || needs.reads(claim);
         reduced.details.claims.retain(|claim, value| is_needed(claim) || claims::text(value).len() <= MAX_UNUSED_BYTES);
         bytes = reduced.to_bytes();
-        // The policy of a central callback does not know the rules of the one that has begun the login.
+        // On a shared `redirect_host`, this policy may not be the one that started the login, and lacks its claim
+        // rules.
         if bytes.len() > limit && needs.rules == client.needs.rules {
             client.claim_rules.reduce(&mut reduced.details.claims);
             reduced.details.reduced_for = Some(needs.rules.clone());

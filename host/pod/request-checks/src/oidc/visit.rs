@@ -1,4 +1,4 @@
-//! Decides on one request: with its session or its bearer token.
+//! Allows, denies or redirects one request, based on its session or its bearer token.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,14 +23,14 @@ use crate::{
 /// The size of the request headers that the request host lets a check set.
 const MAX_IDENTITY_BYTES: usize = 12 << 10;
 
-/// One request to a check.
+/// One request to an `oidc` check, with its cookies.
 pub(super) struct OidcRequest<'a> {
     pub(super) oidc: &'a Oidc,
     pub(super) request: &'a CheckRequest,
     /// The URL of the redirect path on the request's host.
     pub(super) callback: Url,
     pub(super) cookies: Cookies<'a>,
-    /// The cookies of a session from before the policies of the cookie domain shared one, if the request has them.
+    /// The cookies of an older per-policy session, if the request has one. See `Oidc::unshared_key`.
     pub(super) unshared: Option<Cookies<'a>>,
 }
 
@@ -66,7 +66,8 @@ impl<'a> OidcRequest<'a> {
         match (self.fresh_session().await, bearer_result) {
             (Ok(Some((session, cookies))), _) => self.admit(&session, cookies),
             (_, Some(result)) => Ok(result?),
-            // A new login can solve any error of a provider that is running.
+            // A new login can fix any error except an unavailable provider, but only a navigation can be redirected to
+            // one.
             (Err(error), _) if matches!(error, LoginError::Unavailable(_)) || !self.is_navigation() => Err(error),
             _ if self.is_navigation() && self.ends_logout() => Ok(self.logged_out().respond(Vec::new())),
             _ if self.is_navigation() => self.begin_login(&self.request.target, self.met_needs().await).await,
@@ -103,7 +104,7 @@ impl<'a> OidcRequest<'a> {
         self.unshared.as_ref().filter(|_| !self.cookies.has_session()).unwrap_or(&self.cookies)
     }
 
-    /// Returns what the request's session has provided for, even if this policy cannot use it.
+    /// Returns the needs recorded in the request's shared session, even if this policy cannot use that session.
     async fn met_needs(&self) -> Option<SessionNeeds> {
         self.oidc.unshared_key.as_ref()?;
         self.oidc.storage.load(&self.cookies).await.ok()??.0.details.needs

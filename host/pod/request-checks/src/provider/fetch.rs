@@ -18,7 +18,7 @@ use crate::{
 /// The part of an issuer that Entra ID replaces with each user's tenant.
 pub(crate) const TENANT_PLACEHOLDER: &str = "{tenantid}";
 
-/// The place from which a check gets its keys.
+/// The URL and the credentials with which a check fetches its keys.
 pub(crate) struct Source {
     pub(crate) id: SourceId,
     /// A digest of the allowed URLs, the CA and the credential.

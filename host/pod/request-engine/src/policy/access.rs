@@ -221,7 +221,8 @@ impl PolicyEvaluation<'_> {
         Ok(None)
     }
 
-    /// Looks up all credentials before the request waits, because the map may then belong to a later policy.
+    /// Looks up all credentials before the request waits. After a wait, the map may have been updated for a newer
+    /// policy.
     pub(super) fn read_credentials(&mut self) -> PolicyResult {
         for policy in self.target.levels.iter().map(|level| &level.policy) {
             if let Some(basic) = &policy.basic {

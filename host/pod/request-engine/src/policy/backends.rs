@@ -7,7 +7,8 @@ use sha1::{Digest as _, Sha1};
 use super::{PolicyEvaluation, PolicyResult};
 use crate::Headers;
 
-/// Backends share one cookie name, so that the route's own needs no reload.
+/// All HAProxy backends use this cookie name. The engine translates it to the route's, so that name can change without
+/// a reload.
 const BACKEND_COOKIE: &str = "haptic-affinity";
 /// The number of Services for which one cookie names a server.
 const MAX_SERVERS: usize = 8;
@@ -96,7 +97,7 @@ impl PolicyEvaluation<'_> {
 }
 
 impl AffinityCookie {
-    /// Returns the route's cookie in the place of the one that the proxy has set for the backend.
+    /// Converts the affinity cookie that HAProxy has set into the route's cookie. Returns `None` for any other cookie.
     pub(crate) fn cookie(&self, cookie: &[u8], headers: &mut Headers<'_>) -> Option<Vec<u8>> {
         let value = cookie.strip_prefix(BACKEND_COOKIE.as_bytes())?.strip_prefix(b"=")?;
         let latest = value[..value.iter().take_while(|byte| byte.is_ascii_hexdigit()).count()].to_str().ok()?;

@@ -35,7 +35,8 @@ impl PolicyEvaluation<'_> {
             Some(CheckResult::Continue { request, response, target }) => {
                 self.record_target_edit(target);
                 self.headers.apply(request);
-                // A header that the checks only add to may also have the client's values, so they do not decide on it.
+                // Reserve only the headers that the checks remove or replace. A header that they only add to may still
+                // contain the client's values.
                 request.removed.iter().filter(|_| is_outer).for_each(|name| self.identity.reserve(name));
                 if has_login {
                     let added = self.sessions.keep_issued(&response.added);

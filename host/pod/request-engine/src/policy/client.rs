@@ -12,12 +12,13 @@ const ADDRESS_HEADERS: [&str; 2] = ["x-forwarded-for", "x-real-ip"];
 const MAX_PROXIES: usize = 8;
 
 impl PolicyEvaluation<'_> {
-    /// Returns the client for a policy, or `None` if it is `peer`.
+    /// Returns the client address that a policy takes from the headers, or `None` if the client is `peer`.
     pub(super) fn client_for(&self, policy: &Policy, peer: Option<IpAddr>) -> PolicyResult<Option<IpAddr>> {
         let header = policy.address_header.as_deref();
         let is_replaced = |name: &str| ADDRESS_HEADERS.iter().any(|known| known.eq_ignore_ascii_case(name));
         let Some(proxies) = &policy.trusted_proxies else {
-            // After a proxy that the settings trust, the replaced headers have the client that it names.
+            // With globally trusted proxies, the replaced headers already contain the client's address. Without them,
+            // use the value that the peer sent.
             let prefers_sent = |name: &&str| is_replaced(name) && !self.engine.settings.has_trusted_proxies;
             let sent = header.filter(prefers_sent).and_then(|name| self.request.forwarding.sent(name));
             return Ok(sent.or(header.and_then(|name| self.headers.last(name))).and_then(last_address));
@@ -28,7 +29,8 @@ impl PolicyEvaluation<'_> {
             name.eq_ignore_ascii_case(ADDRESS_HEADERS[0]).then_some(self.request.forwarding.earlier_addresses);
         let lines = text.into_iter().chain(earlier);
         let mut entries = lines.flat_map(|line| line.rsplit(|byte| *byte == b',')).map(last_address);
-        // Each proxy appends its peer. The settings or an outer policy may have passed some of them already.
+        // Each proxy appends its peer. Skip the entries that the global settings or an outer policy have already
+        // consumed.
         let has_passed = self.request.forwarding.is_from_trusted_proxy
             || peer != self.request.client.as_ref().map(IpAddr::to_canonical);
         if has_passed && is_replaced(name) {

@@ -12,7 +12,8 @@ use crate::{
     response::{BackendEdits, ErrorService, ResponseEdit},
 };
 
-/// The parts of the plan, which the steps prepare in another order than that in which they apply.
+/// The parts of the [`ResponsePlan`]. They are collected separately, because they are prepared and applied in different
+/// orders.
 #[derive(Default)]
 pub(super) struct ResponsePlanParts {
     pub(super) hsts: Option<String>,

@@ -1,4 +1,4 @@
-//! Lets an authentication service decide.
+//! External authentication: a subrequest to a service allows or denies the request.
 //!
 //! The URL may lead back to HAProxy. Each pod therefore adds a mark to `X-Haptic-Depth`, which a client cannot compute,
 //! and ignores all other text there. It responds with 500 instead of a fourth nested request.
@@ -106,7 +106,8 @@ impl<'a> PolicyEvaluation<'a> {
         Ok(self.environment.fetch(&request)?)
     }
 
-    /// Several headers repeat the target. A service may decide on any of them but the one for a sign-in's redirect.
+    /// Makes the subrequest fit into a buffer, or responds with 414. Several headers repeat the URL, but only
+    /// `X-Auth-Request-Redirect` can be dropped, because the service may base its decision on the others.
     fn fit_into_buffer(&mut self, request: &mut Subrequest) -> PolicyResult {
         let capacity = self.engine.settings.buffer_bytes();
         let size = |request: &Subrequest| {

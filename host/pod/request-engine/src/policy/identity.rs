@@ -30,7 +30,7 @@ pub(super) struct IdentityState<'a> {
     pub(super) default_response: Option<Rc<Subresponse>>,
 }
 
-/// Headers that a level decides on.
+/// Headers that one level controls, so that later levels cannot set them.
 enum HeaderReservation<'a> {
     Name(Vec<u8>),
     /// The names that are copied from the response of an authentication service.
@@ -108,8 +108,8 @@ impl<'a> PolicyEvaluation<'a> {
         self.remove_forged_headers(self.copied_names());
     }
 
-    /// Returns the client's headers that the level's authentication service gets although it may set them. nginx passes
-    /// on all of them.
+    /// Returns the client's headers that are sent to the level's authentication service although its response may
+    /// replace them. For nginx routes, that is all such headers.
     fn exchanged_headers(&self) -> Vec<Field> {
         let names = self.copied_names();
         if names.is_empty() {
@@ -135,7 +135,7 @@ impl<'a> PolicyEvaluation<'a> {
         }
         let read_before = self.rules.read_headers.len();
         let result = step(self);
-        // The service's own rules have not taken these for an identity.
+        // Reads of these headers by the `auth-snippet` do not count as reads of a forged identity.
         let read_since = self.rules.read_headers.split_off(read_before);
         let is_exchanged = |read: &[u8]| exchanged.iter().any(|(name, _)| is_same_name(name, read));
         self.rules.read_headers.extend(read_since.into_iter().filter(|(name, _)| !is_exchanged(name)));
@@ -181,7 +181,7 @@ impl<'a> PolicyEvaluation<'a> {
         }
     }
 
-    /// Copies headers from a service's response. One that an earlier level decides on stays as it is.
+    /// Copies headers from a service's response, except those that an earlier level has reserved.
     pub(super) fn copy_headers(&mut self, names: &[String], response: &Subresponse) -> PolicyResult {
         for (name, _) in &response.headers {
             if !is_copied(names, name, || true) || self.identity.is_reserved(name) {
@@ -189,7 +189,8 @@ impl<'a> PolicyEvaluation<'a> {
             }
             let values = response.headers.iter().filter(|(other, _)| other == name).map(|(_, value)| value);
             let value = bstr::join(", ", values);
-            // With a lone `*`, it is known only now that a rule has read a forged identity.
+            // With a lone `*`, the identity headers are known only now. Reject the request if a rule has already read a
+            // different, forged value.
             if self.rules.read_headers.iter().any(|(read, used)| is_same_name(read, name) && *used != value) {
                 return Err(self.reply(400));
             }
@@ -207,7 +208,8 @@ impl<'a> PolicyEvaluation<'a> {
         Ok(())
     }
 
-    /// Some backends merge trailers into the headers. Only those that have arrived or are announced can be seen.
+    /// Rejects trailers on a route that passes an identity, because some backends merge trailers into the headers. Only
+    /// trailers that have arrived or are announced can be detected.
     pub(super) fn reject_trailers(&mut self) -> PolicyResult {
         let body = self.request.body;
         let may_have_any =

@@ -16,7 +16,8 @@ pub(super) struct LimitState {
 }
 
 impl PolicyEvaluation<'_> {
-    /// Counts the request for some levels, of which it has entered the first. One that is exceeded spares the later ones.
+    /// Counts the request against the limits of `levels`, the first of which it has entered. Once a rate is exceeded,
+    /// the rates of later levels are not counted.
     pub(super) fn count_rates(&mut self, levels: Range<usize>) -> PolicyResult {
         let mut client = self.client;
         for level in levels {

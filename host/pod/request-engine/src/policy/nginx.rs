@@ -51,7 +51,8 @@ impl<'a> PolicyEvaluation<'a> {
         Ok(())
     }
 
-    /// Returns whether the request comes from the `auth-url` of a route that this one may describe.
+    /// Returns whether this is an authentication subrequest to an `auth-url` listed in `auth-endpoints.map`, for the
+    /// route's namespace or for all namespaces.
     fn is_auth_request(&mut self) -> PolicyResult<bool> {
         if !self.request.headers.has("x-haptic-depth") || paths::has_parent_segment(self.raw_path()) {
             return Ok(false);

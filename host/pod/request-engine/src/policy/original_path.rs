@@ -20,8 +20,9 @@ impl<'a> PolicyEvaluation<'a> {
         self.request.sent_target.filter(|_| self.forward.restores_target).unwrap_or(self.request.target)
     }
 
-    /// Returns whether no reading of the path has other access control than the route, or lies elsewhere than the
-    /// normalized path, which is all that a user's own rules have tested.
+    /// Returns whether it is safe to forward the path as it was sent. No interpretation of it may have different access
+    /// control than the route. It must also not resolve to another location than the normalized path, because
+    /// user-defined rules have tested only that.
     fn may_restore(&mut self, sent: &[u8]) -> PolicyResult<bool> {
         let request = self.request;
         let segments = paths::lenient_segments(sent);

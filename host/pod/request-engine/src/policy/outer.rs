@@ -1,4 +1,5 @@
-//! The policies around a route. They run one by one, the outermost first, and keep their headers against inner edits.
+//! Applies the policies of a route's outer objects, the outermost first. Inner levels cannot change the headers that
+//! these set.
 
 use std::mem::take;
 
@@ -10,7 +11,7 @@ use crate::{Field, headers::escape_value, response::ResponseEdit};
 /// Inner logins and affinity edit their own cookies, and each level edits `connection`.
 const SHARED_HEADERS: [&[u8]; 2] = [b"cookie", b"connection"];
 
-/// The request headers that the outer levels have decided on.
+/// The request headers that the outer levels have reserved, with the values to restore after inner edits.
 #[derive(Default)]
 pub(super) struct KeptHeaders {
     /// The number of the reservations that cover them.
@@ -131,7 +132,7 @@ impl PolicyEvaluation<'_> {
         self.kept.fields.iter().for_each(|(name, value)| self.headers.add(name, &**value));
     }
 
-    /// Reverts the route's edits of the headers that the outer levels have decided on.
+    /// Reverts the route's edits of the headers that the outer levels have reserved.
     pub(super) fn restore_outer_headers(&mut self) {
         if self.kept.reservations > 0 {
             self.restore_kept_headers();

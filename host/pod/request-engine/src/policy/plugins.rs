@@ -1,4 +1,4 @@
-//! What plugins need besides a call: a body that exceeds a buffer, a new target, and the response.
+//! Support for plugins that read a large body, change the path or the query, or inspect the response.
 
 use route_model::Check;
 
@@ -12,7 +12,8 @@ use crate::{
     target::PolicyLevel,
 };
 
-/// Returns the IDs of a level's response phases as places in the plan, in the order in which the response passes them.
+/// Returns a placeholder in the response plan for each check of a level that inspects responses, in the order in which
+/// they run.
 pub(super) fn placeholder_edits(level: &PolicyLevel) -> impl Iterator<Item = ResponseEdit> {
     level
         .checks
@@ -49,7 +50,7 @@ impl PolicyEvaluation<'_> {
         Err(PolicyExit::Upload { bytes })
     }
 
-    /// Records a check's new path or query. That of an outer object stays.
+    /// Records a check's new path or query. The first change wins, so an inner object cannot override an outer one.
     pub(super) fn record_target_edit(&mut self, edit: &TargetEdit) {
         self.target_edit.path = self.target_edit.path.take().or_else(|| edit.path.clone());
         self.target_edit.query = self.target_edit.query.take().or_else(|| edit.query.clone());
@@ -82,7 +83,8 @@ impl PolicyEvaluation<'_> {
         Ok(())
     }
 
-    /// Returns whether a client that has sent this target could meet access control which this request has not met.
+    /// Returns whether a direct request for `target` could be subject to access control that this request has not
+    /// passed.
     fn bypasses_access_control(&mut self, target: &[u8]) -> PolicyResult<bool> {
         let request = self.request;
         let (path, query) = paths::split_target(target);

@@ -284,7 +284,8 @@ impl<'a> PolicyEvaluation<'a> {
         }
     }
 
-    /// Rejects a request that has passed the access control of a level, but that its blocks do not serve.
+    /// Rejects a request that has passed a level's access control, if the level has snippets and the path has a `..`
+    /// segment, or if the selected location has no backend.
     pub(super) fn check_blocks(&mut self) -> PolicyResult {
         // Conditions see only the resolved path, but the backend may not resolve it.
         if self.level.has_blocks() && paths::has_parent_segment(self.raw_path()) {

@@ -45,7 +45,7 @@ impl SessionCookies {
         })
     }
 
-    /// Keeps a login's `Set-Cookie` headers, and returns the other fields.
+    /// Stores a login's `Set-Cookie` headers for [`Self::into_edits`], and returns the other fields.
     pub(super) fn keep_issued(&mut self, fields: &[Field]) -> Vec<Field> {
         let (cookies, others): (Vec<_>, _) =
             fields.iter().cloned().partition(|(name, value)| name == b"set-cookie" && is_login_cookie(value));

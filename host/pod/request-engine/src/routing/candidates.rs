@@ -67,7 +67,7 @@ enum ExpectedValue {
 /// The state of the lookup for one path.
 pub(super) struct TableLookup<'a> {
     pub(super) path: &'a [u8],
-    /// The target of the path that the client has sent, if `path` is another reading of it.
+    /// The target of the path that the client has sent, if `path` is another interpretation of that path.
     pub(super) routed: Option<&'a str>,
     read_bytes: usize,
     values: HashMap<Rc<str>, Option<Vec<u8>>>,
@@ -243,7 +243,8 @@ impl Router<'_> {
         Some(if is_digest { text::hex(&Sha256::digest(value)[..16]).into_bytes() } else { value })
     }
 
-    /// Draws one of the targets. For another reading of a path, the access control must not depend on a draw.
+    /// Selects a target at random, by weight. For another interpretation of a path the choice is deterministic, because
+    /// access control must not depend on chance.
     pub(super) fn select_target(
         &mut self,
         lookup: &mut TableLookup<'_>,

@@ -56,7 +56,7 @@ impl Router<'_> {
     pub(super) fn find_ingress(&mut self, path: &[u8], found: Option<&str>) -> Result<(FoundRoute, usize), Interrupt> {
         let (mut route, hosts) = self.search_hosts(path, |path| paths::normalize(&paths::decode(path)), found)?;
         if route.pattern.is_none() {
-            // A rule of the user's may have chosen the backend. Otherwise the first claim of a line wins.
+            // A user-defined rule may have chosen the backend. Otherwise the first target in the map entry wins.
             let first_claim = |line: Rc<str>| match line.as_bytes().find_byte(b'^') {
                 Some(end) => line[..end].into(),
                 None => line,
@@ -141,7 +141,8 @@ impl Router<'_> {
         Ok(*competitor.stem.get_or_init(|| stem))
     }
 
-    /// Within a namespace the longer text wins, but a wider open pattern never takes a protected path.
+    /// Returns whether a pattern takes precedence over the plain route. Within a namespace the longer text wins, but a
+    /// wider pattern without access control never wins over a protected path.
     fn wins(
         &mut self,
         candidate: &PatternCandidate,
@@ -161,8 +162,9 @@ impl Router<'_> {
         Ok(Some(if is_by_text { candidate.rank } else { candidate.stem }) > competitor_stem)
     }
 
-    /// Returns the pattern of `host` that wins over its plain route. Namespaces take turns by longer literal prefix, and
-    /// then by age. A long pattern therefore cannot take another tenant's paths, and is not even read for them.
+    /// Returns the pattern of `host` that wins over its plain route. Namespaces are tried by longest literal prefix,
+    /// and then oldest first. A long pattern therefore cannot capture another tenant's paths, and is not even read for
+    /// them.
     fn find_pattern(
         &mut self,
         host: &[u8],

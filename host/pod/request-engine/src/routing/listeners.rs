@@ -30,7 +30,7 @@ const MAX_KEY_PATH_BYTES: usize = 4096;
 /// A change can delete a fragment during a search, which then starts again.
 const MAX_ATTEMPTS: usize = 4;
 
-/// The result of one line.
+/// The result of matching a request against the candidates of one line in a route table.
 #[derive(Default)]
 struct LineMatch {
     target: Option<Rc<str>>,
@@ -85,7 +85,8 @@ impl Router<'_> {
         Ok(self.choose(&mut TableLookup::new(path, None), line, CandidateFilter::All)?.target)
     }
 
-    /// `routed` is the request's target if `path` is another reading of its path.
+    /// Searches a listener's route tables. `routed` is the request's target if `path` is another interpretation of its
+    /// path.
     pub(super) fn search_tables(
         &mut self,
         listener: &str,
@@ -163,7 +164,8 @@ impl Router<'_> {
         Ok(choice)
     }
 
-    /// If a pointer of a prefix passes its tests, the host's first pattern that does competes with the prefix's target.
+    /// Chooses between a prefix's target and the host's path patterns. A pointer is a candidate without targets that
+    /// stands for such a pattern. If one passes its tests, the host's first matching pattern competes with the prefix.
     fn follow_pointers(
         &mut self,
         lookup: &mut TableLookup<'_>,

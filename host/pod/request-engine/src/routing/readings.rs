@@ -1,4 +1,7 @@
-//! Applies the access control of every path that a backend may take the request's path for.
+//! Prevents ambiguous paths from bypassing access control.
+//!
+//! Backends interpret paths differently: one may read `/public/..%2Fadmin` as `/admin`. The access control of every
+//! such interpretation, or reading, therefore applies to the request.
 
 use std::rc::Rc;
 
@@ -24,7 +27,7 @@ impl Router<'_> {
         self.has_any(MapName::DecodedHosts, scopes)
     }
 
-    /// Returns the target of another reading of the path that has selected `routed`.
+    /// Returns the target for another interpretation of a path. `routed` is the target of the original path.
     fn find_interpretation_target(
         &mut self,
         listener: Option<&str>,
@@ -85,7 +88,8 @@ impl Router<'_> {
         Ok(targets)
     }
 
-    /// Returns the target that has the access control of all readings. `routed` is the path that has selected `target`.
+    /// Returns the target that has the access control of all interpretations of `path`, or the backend for status 400
+    /// if they conflict. `routed` is the path that has selected `target`.
     pub(super) fn apply_interpretations(
         &mut self,
         listener: Option<&str>,

@@ -19,7 +19,7 @@ const NAME_BYTES_WITH_UNDERSCORE: [bool; 256] = alphanumeric_or(b"-_");
 /// The forwarding headers that only the decision passes on.
 const RELAYED_HEADERS: [&str; 4] = ["x-forwarded-host", "x-forwarded-method", "x-forwarded-uri", "x-forwarded-prefix"];
 
-/// What the rules after a call must do for a request that has a route.
+/// The further processing that HAProxy's rules must apply to a routed request.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct RouteNeeds {
     /// Whether the route's filters and policy apply. Otherwise the request skips the hook `filters`.
@@ -127,7 +127,7 @@ impl StageRun<'_, '_> {
         Ok(())
     }
 
-    /// The map has the backends that differ from the setting.
+    /// Redirects HTTP to HTTPS. `https-redirect.map` lists the backends that override the global setting.
     pub(super) fn redirect_to_https(&mut self) -> StageResult {
         let request = &*self.request;
         let variables = &request.variables;
@@ -154,7 +154,7 @@ impl StageRun<'_, '_> {
         Err(StageExit::with_reply(Reply::empty(308, vec![(b"location".to_vec(), location)])))
     }
 
-    /// The route's filter wins over the map of backends, and that over the setting.
+    /// Selects the HSTS value from the route's filter, then from `hsts.map`, and then from the global setting.
     pub(super) fn select_hsts(&mut self) -> StageResult {
         if !self.request.variables.is_https() {
             return Ok(());

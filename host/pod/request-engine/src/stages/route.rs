@@ -14,7 +14,7 @@ use crate::{
 
 /// The start of the name of a bind that uses the route tables.
 const LISTENER_SOCKET: &str = "routes:";
-/// The QUIC bind of a port is named like its TCP bind after this.
+/// The name of a QUIC bind is this prefix followed by the name of the port's TCP bind.
 const QUIC_SOCKET: &str = "quic/";
 
 // === impl Engine ===
@@ -42,7 +42,7 @@ impl Engine {
         Ok(found)
     }
 
-    /// Returns the shared Gateway that holds a host on the ports of the Ingresses. The most specific name decides.
+    /// Returns the shared Gateway that owns a host on the Ingress ports. The most specific name wins.
     pub fn find_shared_gateway(
         environment: &mut dyn Environment,
         host: &[u8],
@@ -112,7 +112,7 @@ impl StageRun<'_, '_> {
         target.parameters.clone_into(&mut variables.filters);
         found.listener.as_deref().unwrap_or_default().clone_into(&mut variables.listener);
         self.request.found = found;
-        // A backend's own response would not suffice, since an operator's rule may select another.
+        // Respond here instead of in the backend, because an operator's rule may still select another backend.
         match &*variables.backend {
             CLOSED_PATH_BACKEND => Err(StageExit::with_page(403)),
             MISDIRECTED_BACKEND => Err(StageExit::with_reply(Reply::text(421, "misdirected request\n"))),
@@ -165,7 +165,8 @@ impl StageRun<'_, '_> {
         self.search_listener(&[LISTENER_SOCKET, gateway, ":", scheme].concat(), None)
     }
 
-    /// A listener uses the request's own host and path, whatever an operator's rules have made of the key.
+    /// Searches a listener's routes with the request's own host and path, even if an operator's rules have changed the
+    /// lookup key.
     fn search_listener(&mut self, socket: &str, server_name: Option<&[u8]>) -> Result<FoundRoute, Interrupt> {
         let request = &*self.request;
         let host = host_name(&request.headers);

@@ -12,7 +12,8 @@ use prometheus_client::{metrics::gauge::Gauge, registry::Registry};
 
 use crate::{plugin::pool::Pool, tenant::Tenant};
 
-/// What an instance counts for besides its memories and tables. This also limits the number of instances.
+/// The fixed amount that each instance is charged in addition to its memories and tables. This also limits the number
+/// of instances.
 const OVERHEAD_BYTES: u64 = 256 << 10;
 
 pub(crate) struct Memory {

@@ -11,8 +11,8 @@ use crate::{
 const SHORT_ROUTE_FACTS: usize = 10;
 const SHORT_REQUEST_FACTS: usize = 14;
 
-/// Returns the generator for a request's draws. The converter and the action must draw the same, or a result that needs
-/// the action would be drawn twice.
+/// Returns the request's random number generator. The converter and the action must get the same numbers. Otherwise a
+/// choice that needs the action would be made again, which would skew the weights.
 pub(super) fn read_random(text: &[u8]) -> Rng {
     FactLines(text).number().flatten().map_or_else(Rng::new, Rng::with_seed)
 }

@@ -47,7 +47,7 @@ struct CertificateMoves<'a> {
     trust: Vec<&'a str>,
 }
 
-/// The certificates of a bind that move, or that may share a name with an earlier one that moves.
+/// Collects the certificates of a bind that move, or that may share a name with an earlier one that moves.
 struct CertificateCollector<'a> {
     moves: &'a CertificateMoves<'a>,
     files: &'a FileSet,
@@ -136,7 +136,8 @@ impl<'a> CertificateMoves<'a> {
         moves
     }
 
-    /// Lists the [`CertificateCollector`] of a bind in the order in which a fresh worker loads them.
+    /// Lists the certificates of a bind that [`CertificateCollector`] selects, in the order in which a fresh worker
+    /// loads them.
     fn affected_certificates(&'a self, input: DiffInput<'a>, bind: &'a TlsBind<'a>) -> Vec<BoundCertificate<'a>> {
         let files = input.files;
         let mut collector = CertificateCollector {

@@ -8,7 +8,8 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWrit
 /// The header `BYTES|NAMESPACE|TICKET|SOCKET`: how much of the body to read, and where to send the request.
 const INSTRUCTIONS: &str = "x-haptic-upload";
 const MAX_LINE_BYTES: u64 = 1 << 20;
-/// What a request counts for besides its head and body. This also limits the number of connections.
+/// The fixed amount that each request is charged in addition to its head and body. This also limits the number of
+/// connections.
 pub(super) const CONNECTION_BYTES: usize = 32 << 10;
 
 pub(super) struct BufferedRequest {
