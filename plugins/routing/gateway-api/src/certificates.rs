@@ -7,19 +7,19 @@ use crate::{conditions::Problem, objects::Reference, permissions::Referrer};
 
 /// The resource, namespace and name of a Secret or ConfigMap whose text the templates read.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Source(String, String, String);
+pub(crate) struct CaSource(String, String, String);
 
 /// The result of a reference to a TLS Secret. One with unusable content has both fields.
-pub(crate) struct KeyPairState {
+pub(crate) struct KeyPairCheck {
     pub(crate) exists: bool,
     pub(crate) problem: Option<Problem>,
 }
 
 /// The usable parts of a list of CA references.
 #[derive(Default)]
-pub(crate) struct Authorities {
-    pub(crate) certificates: Vec<Source>,
-    pub(crate) revocations: Vec<Source>,
+pub(crate) struct CaReferences {
+    pub(crate) certificates: Vec<CaSource>,
+    pub(crate) revocations: Vec<CaSource>,
     pub(crate) problem: Option<Problem>,
     /// Why a revocation list is not usable.
     pub(crate) revocation_problem: Option<Problem>,
@@ -31,10 +31,10 @@ pub(crate) fn check_key_pair(
     referrer: Referrer<'_>,
     reference: &Reference,
     reason: Reason,
-) -> Result<KeyPairState> {
+) -> Result<KeyPairCheck> {
     let namespace = reference.namespace_or(referrer.namespace);
     let name = &reference.name;
-    let missing = |problem| Ok(KeyPairState { exists: false, problem: Some(problem) });
+    let missing = |problem| Ok(KeyPairCheck { exists: false, problem: Some(problem) });
     if !reference.is_core() || reference.kind_or("Secret") != "Secret" {
         return missing(Problem(reason, format!("the certificate {name} is not a Secret; refer to a TLS Secret")));
     }
@@ -45,17 +45,17 @@ pub(crate) fn check_key_pair(
         return missing(Problem(reason, format!("Secret {namespace}/{name} does not exist; create it")));
     };
     let problem = error.map(|error| Problem(reason, format!("Secret {namespace}/{name} is not usable: {error}")));
-    Ok(KeyPairState { exists: true, problem })
+    Ok(KeyPairCheck { exists: true, problem })
 }
 
 /// Checks references to CA certificates. `wrong_kind` is the reason for an object that cannot hold any.
-pub(crate) fn check_authorities(
+pub(crate) fn check_ca_references(
     translation: &mut Translation,
     referrer: Referrer<'_>,
     references: &[Reference],
     wrong_kind: Reason,
-) -> Result<Authorities> {
-    let mut all = Authorities::default();
+) -> Result<CaReferences> {
+    let mut all = CaReferences::default();
     for reference in references {
         let kind = &*reference.kind;
         let namespace = reference.namespace_or(referrer.namespace);
@@ -80,7 +80,7 @@ pub(crate) fn check_authorities(
             all.problem = unusable("it does not exist");
             continue;
         };
-        let source = Source(resource.to_owned(), namespace.to_owned(), name.clone());
+        let source = CaSource(resource.to_owned(), namespace.to_owned(), name.clone());
         match authority.error {
             _ if !authority.has_certificates => all.problem = unusable("it has no key ca.crt"),
             Some(error) => all.problem = unusable(&error),

@@ -8,7 +8,7 @@ use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 use crate::{
     certificates::check_key_pair,
     conditions::{Problem, report_failure},
-    objects::{Family, GatewayInput, GatewaySpec, Listener, Reference, read},
+    objects::{GatewayInput, GatewaySpec, Listener, ProtocolFamily, Reference, read},
     permissions::{Referrer, admits},
     tenants,
 };
@@ -36,13 +36,13 @@ pub(crate) struct ListenerSet {
     pub(crate) gateway: String,
     pub(crate) problem: Option<Problem>,
     /// With `untrusted_tenants`, why each listener of a tenant cannot have its host name, or the empty text.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) verdicts: Option<Vec<String>>,
+    #[serde(rename = "verdicts", default, skip_serializing_if = "Option::is_none")]
+    pub(crate) host_conflicts: Option<Vec<String>>,
 }
 
 /// The rank, namespace and name of an object with listeners. A Gateway's rank 0 wins over its ListenerSets' rank 1.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Owner(pub(crate) u8, pub(crate) String, pub(crate) String);
+pub(crate) struct ListenerOwner(pub(crate) u8, pub(crate) String, pub(crate) String);
 
 pub(crate) fn claim_for_gateway(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     report_failure(translation);
@@ -73,7 +73,7 @@ pub(crate) fn claim_for_gateway(translation: &mut Translation, input: GatewayInp
         translation.warn(&Finding::warning(Reason::UnsupportedValue, "spec.defaultScope has no effect", hint));
     }
     if gateway.problem.is_none() {
-        let owner = Owner::from_gateway(&metadata);
+        let owner = ListenerOwner::from_gateway(&metadata);
         gateway.claim_ports(translation, &metadata.id(), &owner, metadata.created(), &spec);
         claim_hosts(translation, &metadata.id(), &owner, spec.listeners.iter());
     }
@@ -97,7 +97,7 @@ pub(crate) fn claim_for_set(translation: &mut Translation, input: GatewayInput) 
     let is_gateway = parent.is_gateway_api() && parent.kind_or("Gateway") == "Gateway";
     let Some(gateway) = Gateway::find(translation, &id)?.filter(|_| is_gateway) else { return Ok(()) };
     report_failure(translation);
-    let mut verdicts = None;
+    let mut host_conflicts = None;
     let problem = if !admits(translation, &gateway.allowed_sets, &gateway.namespace, &metadata.namespace) {
         let message =
             format!("Gateway {id} does not allow ListenerSets of this namespace; see its spec.allowedListeners");
@@ -105,13 +105,13 @@ pub(crate) fn claim_for_set(translation: &mut Translation, input: GatewayInput) 
     } else if gateway.problem.is_some() {
         Some(Problem(Reason::ParentNotAccepted, format!("Gateway {id} is not accepted; see its status")))
     } else {
-        let owner = Owner::from_set(&metadata);
+        let owner = ListenerOwner::from_set(&metadata);
         let spec: GatewaySpec = input.spec()?;
         if input.settings.untrusted_tenants && tenants::is_tenant(&id, &metadata.namespace) {
-            verdicts = tenants::sets::verdicts(translation, &id, &metadata.namespace, &spec.listeners)?;
+            host_conflicts = tenants::sets::host_conflicts(translation, &id, &metadata.namespace, &spec.listeners)?;
         }
         gateway.claim_ports(translation, &id, &owner, metadata.created(), &spec);
-        let has_host = |index: usize| verdicts.as_ref().is_none_or(|all| all[index].is_empty());
+        let has_host = |index: usize| host_conflicts.as_ref().is_none_or(|all| all[index].is_empty());
         let listeners = spec.listeners.iter().enumerate().filter(|(index, _)| has_host(*index));
         claim_hosts(translation, &id, &owner, listeners.map(|(_, listener)| listener));
         None
@@ -119,7 +119,7 @@ pub(crate) fn claim_for_set(translation: &mut Translation, input: GatewayInput) 
     translation.emit(
         "gateway-sets",
         json!([metadata.namespace, metadata.name]),
-        json!(ListenerSet { gateway: id, problem, verdicts }),
+        json!(ListenerSet { gateway: id, problem, host_conflicts }),
     );
     Ok(())
 }
@@ -129,11 +129,16 @@ pub(crate) fn wider_hosts(host: &str) -> impl Iterator<Item = String> {
     crate::permissions::with_wildcards(host).chain([String::new()]).filter(move |wider| wider != host)
 }
 
-fn claim_hosts<'a>(translation: &mut Translation, id: &str, owner: &Owner, all: impl Iterator<Item = &'a Listener>) {
+fn claim_hosts<'a>(
+    translation: &mut Translation,
+    id: &str,
+    owner: &ListenerOwner,
+    all: impl Iterator<Item = &'a Listener>,
+) {
     for listener in all {
         let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else { continue };
         translation.emit("gateway-host-claims", json!([id, port, family, listener.hostname, owner.0]), json!(owner));
-        if family == Family::Tls {
+        if family == ProtocolFamily::Tls {
             for wider in wider_hosts(&listener.hostname) {
                 translation.emit("_gateway-wider-listeners", json!([id, port, wider]), true.into());
             }
@@ -174,7 +179,14 @@ impl Gateway {
         }
     }
 
-    fn claim_ports(&self, translation: &mut Translation, id: &str, owner: &Owner, created: &str, spec: &GatewaySpec) {
+    fn claim_ports(
+        &self,
+        translation: &mut Translation,
+        id: &str,
+        owner: &ListenerOwner,
+        created: &str,
+        spec: &GatewaySpec,
+    ) {
         let rank = owner.0;
         for (index, listener) in spec.listeners.iter().enumerate() {
             let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else { continue };
@@ -198,9 +210,9 @@ impl ListenerSet {
     }
 }
 
-// === impl Owner ===
+// === impl ListenerOwner ===
 
-impl Owner {
+impl ListenerOwner {
     pub(crate) fn from_gateway(metadata: &Metadata) -> Self {
         Self(0, metadata.namespace.clone(), metadata.name.clone())
     }

@@ -12,31 +12,33 @@ use translation::{Query, Reason, Result, Translation};
 
 pub(crate) use self::certificates::{KeyPair, MAX_EXCLUSIONS, closest_certificates};
 use crate::{
-    claims::{Gateway, ListenerSet, Owner},
+    claims::{Gateway, ListenerOwner, ListenerSet},
     conditions::{Problem, report_failure},
-    objects::{Family, GatewayInput, GatewaySettings, GatewaySpec, Listener, Mode, Reference, or_default},
+    objects::{
+        GatewayInput, GatewaySettings, GatewaySpec, Listener, ListenerMode, ProtocolFamily, Reference, or_default,
+    },
     permissions::{covers, is_name},
-    ports::Port,
+    ports::GatewayPort,
     tenants,
 };
 
 /// A value of the collection `gateway-listeners`: what routes can attach to.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Parent {
+pub(crate) struct RouteParent {
     pub(crate) gateway: String,
     pub(crate) client: String,
-    pub(crate) listeners: Vec<Section>,
+    pub(crate) listeners: Vec<ParentListener>,
 }
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Section {
+pub(crate) struct ParentListener {
     pub(crate) name: String,
     /// The listener's name in the route tables.
     pub(crate) id: String,
     #[serde(default)]
     pub(crate) port: Value,
     pub(crate) host: String,
-    pub(crate) mode: Mode,
+    pub(crate) mode: ListenerMode,
     pub(crate) kinds: Vec<String>,
     pub(crate) namespaces: Value,
     pub(crate) valid: bool,
@@ -51,7 +53,7 @@ pub(crate) struct Section {
 /// An item of a value of the collection `gateway-listener-reports`.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Report {
+pub(crate) struct ListenerReport {
     pub(crate) name: String,
     pub(crate) id: String,
     pub(crate) kinds: Vec<String>,
@@ -61,7 +63,7 @@ pub(crate) struct Report {
     pub(crate) unresolved: Option<Problem>,
     pub(crate) overlap: Option<Problem>,
     /// The key of its socket in the collection `gateway-sockets`.
-    pub(crate) socket: Option<(String, Value, Mode)>,
+    pub(crate) socket: Option<(String, Value, ListenerMode)>,
     /// Whether HAProxy lacks that socket.
     #[serde(skip)]
     pub(crate) is_unbound: bool,
@@ -71,15 +73,15 @@ pub(crate) struct Report {
 pub(crate) type HostEntry = [String; 3];
 
 /// The listeners of one object.
-struct Listeners<'a> {
+struct ObjectListeners<'a> {
     /// The Gateway as `NAMESPACE/NAME`.
     id: &'a str,
     gateway: &'a Gateway,
-    owner: Owner,
+    owner: ListenerOwner,
     all: &'a [Listener],
     settings: &'a GatewaySettings,
-    /// See [`ListenerSet::verdicts`].
-    verdicts: Option<Vec<String>>,
+    /// See [`ListenerSet::host_conflicts`].
+    host_conflicts: Option<Vec<String>>,
 }
 
 pub(crate) fn gateway_host_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostEntry>> {
@@ -88,9 +90,10 @@ pub(crate) fn gateway_host_entries(translation: &mut Translation, input: Gateway
     report_failure(translation);
     let spec: GatewaySpec = input.spec()?;
     let id = &metadata.id();
-    let owner = Owner::from_gateway(&metadata);
+    let owner = ListenerOwner::from_gateway(&metadata);
     let settings = &input.settings;
-    Listeners { id, gateway: &gateway, owner, all: &spec.listeners, settings, verdicts: None }.program(translation)
+    ObjectListeners { id, gateway: &gateway, owner, all: &spec.listeners, settings, host_conflicts: None }
+        .program(translation)
 }
 
 pub(crate) fn set_host_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostEntry>> {
@@ -99,19 +102,19 @@ pub(crate) fn set_host_entries(translation: &mut Translation, input: GatewayInpu
     let Some(gateway) = Gateway::find(translation, &set.gateway)? else { return Ok(Vec::new()) };
     report_failure(translation);
     let spec = if set.problem.is_none() { input.spec()? } else { GatewaySpec::default() };
-    let owner = Owner::from_set(&metadata);
+    let owner = ListenerOwner::from_set(&metadata);
     let settings = &input.settings;
-    let verdicts = set.verdicts;
-    Listeners { id: &set.gateway, gateway: &gateway, owner, all: &spec.listeners, settings, verdicts }
+    let host_conflicts = set.host_conflicts;
+    ObjectListeners { id: &set.gateway, gateway: &gateway, owner, all: &spec.listeners, settings, host_conflicts }
         .program(translation)
 }
 
-// === impl Section ===
+// === impl ParentListener ===
 
-impl Section {
+impl ParentListener {
     /// Returns what a listener's own fields determine.
     pub(crate) fn from_listener(listener: &Listener) -> Self {
-        let mut report = Report::default();
+        let mut report = ListenerReport::default();
         report.read_kinds(listener);
         Self {
             name: listener.name.clone(),
@@ -151,20 +154,23 @@ impl Section {
     }
 }
 
-// === impl Listeners ===
+// === impl ObjectListeners ===
 
-impl Listeners<'_> {
+impl ObjectListeners<'_> {
     fn program(&self, translation: &mut Translation) -> Result<Vec<HostEntry>> {
         let mut checked = Vec::new();
         for (index, listener) in self.all.iter().enumerate() {
-            let port: Option<Port> = match listener.family() {
+            let port: Option<GatewayPort> = match listener.family() {
                 Some(_) if listener.port.is_i64() => {
                     translation.get(Query::first("gateway-ports", json!([self.id, listener.port])))?
                 }
                 _ => None,
             };
-            let mut report =
-                Report { name: listener.name.clone(), id: self.listener_id(listener), ..Report::default() };
+            let mut report = ListenerReport {
+                name: listener.name.clone(),
+                id: self.listener_id(listener),
+                ..ListenerReport::default()
+            };
             self.check(translation, index, port.as_ref(), &mut report)?;
             checked.push((listener, port, report));
         }
@@ -182,22 +188,29 @@ impl Listeners<'_> {
                     self.request_socket(translation, listener, &port);
                     report.socket = Some((self.id.to_owned(), listener.port.clone(), listener.mode()));
                 }
-                if port.http3 && listener.mode() == Mode::Https {
+                if port.http3 && listener.mode() == ListenerMode::Https {
                     translation.emit("_gateway-http3-ports", json!([self.id, listener.port]), true.into());
                 }
             }
             let shared_mode = listener.port.as_u64().and_then(|port| self.settings.sharing.port_mode(self.id, port));
             let id = report.id.clone();
             let shared = shared_mode == Some(listener.mode());
-            let section = Section { id, valid: report.valid, shared, is_unused, ..Section::from_listener(listener) };
-            let may_claim = self.verdicts.is_some() || !tenants::is_tenant(self.id, &self.owner.1);
+            let section = ParentListener {
+                id,
+                valid: report.valid,
+                shared,
+                is_unused,
+                ..ParentListener::from_listener(listener)
+            };
+            let may_claim = self.host_conflicts.is_some() || !tenants::is_tenant(self.id, &self.owner.1);
             if self.settings.untrusted_tenants && may_claim && !is_unused {
                 tenants::add_listener(translation, self.id, &self.owner.1, &section);
             }
             sections.push(section);
             reports.push(report);
         }
-        let parent = Parent { gateway: self.id.to_owned(), client: self.gateway.client.clone(), listeners: sections };
+        let parent =
+            RouteParent { gateway: self.id.to_owned(), client: self.gateway.client.clone(), listeners: sections };
         translation.emit("gateway-listeners", self.owner.key(), json!(parent));
         translation.emit("gateway-listener-reports", self.owner.key(), json!(reports));
         if self.owner.is_set() && reports.iter().any(|report| report.valid) {
@@ -207,13 +220,13 @@ impl Listeners<'_> {
     }
 
     fn listener_id(&self, listener: &Listener) -> String {
-        let Owner(_, namespace, name) = &self.owner;
+        let ListenerOwner(_, namespace, name) = &self.owner;
         let parts: [&str; 4] = [namespace, name, if self.owner.is_set() { "set" } else { "" }, &listener.name];
         parts.iter().filter(|part| !part.is_empty()).map(|part| text::encode(part, "")).collect::<Vec<_>>().join("/")
     }
 
-    fn request_socket(&self, translation: &mut Translation, listener: &Listener, port: &Port) {
-        let Owner(rank, namespace, name) = &self.owner;
+    fn request_socket(&self, translation: &mut Translation, listener: &Listener, port: &GatewayPort) {
+        let ListenerOwner(rank, namespace, name) = &self.owner;
         let mode = listener.mode();
         translation.emit(
             "gateway-sockets",
@@ -224,32 +237,37 @@ impl Listeners<'_> {
         if mode.terminates_tls() && port.client_validation.is_some() {
             translation.emit(
                 "gateway-modes",
-                json!([if mode == Mode::Https { "mtls" } else { "stream-mtls" }]),
+                json!([if mode == ListenerMode::Https { "mtls" } else { "stream-mtls" }]),
                 true.into(),
             );
         }
     }
 
     /// Returns the object that has a host name on a listener's port.
-    fn find_owner(&self, translation: &mut Translation, listener: &Listener, host: &str) -> Result<Option<Owner>> {
+    fn find_owner(
+        &self,
+        translation: &mut Translation,
+        listener: &Listener,
+        host: &str,
+    ) -> Result<Option<ListenerOwner>> {
         translation.get(Query::first("gateway-host-claims", json!([self.id, listener.port, listener.family(), host])))
     }
 }
 
 /// Returns the entries with which a listener holds its host name. It does so even while it is invalid, so that its
 /// requests never reach a wider one.
-fn host_entries(listener: &Listener, port: &Port, id: &str) -> Vec<HostEntry> {
+fn host_entries(listener: &Listener, port: &GatewayPort, id: &str) -> Vec<HostEntry> {
     let entry =
         |suffix: &str, target: &str| [[&port.socket, suffix].concat(), listener.hostname.clone(), target.to_owned()];
-    if port.family != Family::Tls || port.shared.is_some() {
+    if port.family != ProtocolFamily::Tls || port.shared.is_some() {
         return vec![entry("", id)];
     }
     // All three sockets get entries, so that the running worker keeps its routes while a reload changes the binds.
     let mode = listener.mode();
     let hop = format!("{}/{}", port.socket, listener.mode().name());
     vec![
-        entry("/sni", if mode == Mode::Passthrough { id } else { &hop }),
-        entry("/tls", if mode == Mode::Terminate { id } else { "other" }),
-        entry("", if mode == Mode::Https { id } else { "other" }),
+        entry("/sni", if mode == ListenerMode::Passthrough { id } else { &hop }),
+        entry("/tls", if mode == ListenerMode::Terminate { id } else { "other" }),
+        entry("", if mode == ListenerMode::Https { id } else { "other" }),
     ]
 }

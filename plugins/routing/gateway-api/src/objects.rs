@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 use translation::{Metadata, Result, parse, without_nulls};
 
-use crate::sharing::Sharing;
+use crate::sharing::SharingSettings;
 
 pub(crate) const GROUP: &str = "gateway.networking.k8s.io";
 
@@ -32,7 +32,7 @@ pub(crate) struct GatewaySettings {
     #[serde(default)]
     pub(crate) http3: bool,
     #[serde(default)]
-    pub(crate) sharing: Sharing,
+    pub(crate) sharing: SharingSettings,
 }
 
 /// The spec of a Gateway or a ListenerSet.
@@ -108,7 +108,7 @@ pub(crate) struct Reference {
 /// The protocols whose listeners can share a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Family {
+pub(crate) enum ProtocolFamily {
     Http,
     Tls,
     Tcp,
@@ -117,7 +117,7 @@ pub(crate) enum Family {
 /// What a listener does with a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Mode {
+pub(crate) enum ListenerMode {
     Http,
     Https,
     Tcp,
@@ -156,22 +156,22 @@ pub(crate) fn items(list: &Value) -> &[Value] {
 // === impl Listener ===
 
 impl Listener {
-    pub(crate) fn family(&self) -> Option<Family> {
+    pub(crate) fn family(&self) -> Option<ProtocolFamily> {
         match self.protocol.as_str() {
-            "HTTP" => Some(Family::Http),
-            "HTTPS" | "TLS" => Some(Family::Tls),
-            "TCP" => Some(Family::Tcp),
+            "HTTP" => Some(ProtocolFamily::Http),
+            "HTTPS" | "TLS" => Some(ProtocolFamily::Tls),
+            "TCP" => Some(ProtocolFamily::Tcp),
             _ => None,
         }
     }
 
-    pub(crate) fn mode(&self) -> Mode {
+    pub(crate) fn mode(&self) -> ListenerMode {
         match self.protocol.as_str() {
-            "HTTP" => Mode::Http,
-            "HTTPS" => Mode::Https,
-            "TCP" => Mode::Tcp,
-            _ if self.tls.mode == "Passthrough" => Mode::Passthrough,
-            _ => Mode::Terminate,
+            "HTTP" => ListenerMode::Http,
+            "HTTPS" => ListenerMode::Https,
+            "TCP" => ListenerMode::Tcp,
+            _ if self.tls.mode == "Passthrough" => ListenerMode::Passthrough,
+            _ => ListenerMode::Terminate,
         }
     }
 }
@@ -207,9 +207,9 @@ impl Reference {
     }
 }
 
-// === impl Mode ===
+// === impl ListenerMode ===
 
-impl Mode {
+impl ListenerMode {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Http => "http",

@@ -54,12 +54,13 @@ pub(crate) fn admits(translation: &mut Translation, policy: &Value, own: &str, n
             let name = Value::from(namespace);
             let label = |key: &str| if key == "kubernetes.io/metadata.name" { Some(&name) } else { labels.get(key) };
             let has_labels = match &selector["matchLabels"] {
-                Value::Object(wanted) => wanted.iter().all(|(key, value)| label(key) == Some(value)),
+                Value::Object(required_labels) => required_labels.iter().all(|(key, value)| label(key) == Some(value)),
                 other => other.is_null(),
             };
-            let holds = |term: &Value| matches(term, label(term["key"].as_str().unwrap_or_default()));
+            let is_satisfied = |term: &Value| matches(term, label(term["key"].as_str().unwrap_or_default()));
             let expressions = &selector["matchExpressions"];
-            has_labels && (expressions.is_null() || expressions.as_array().is_some_and(|terms| terms.iter().all(holds)))
+            has_labels
+                && (expressions.is_null() || expressions.as_array().is_some_and(|terms| terms.iter().all(is_satisfied)))
         }
         _ => false,
     }

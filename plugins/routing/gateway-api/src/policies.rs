@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use translation::{Finding, Phase, Query, Reason, Result, Stop, Translation, to_text};
 
 use crate::{
-    certificates::{Source, check_authorities},
+    certificates::{CaSource, check_ca_references},
     conditions::{ACCEPTED, Conditions, Problem, RESOLVED_REFS},
     objects::{GROUP, GatewayInput, Reference, items, read},
     permissions::Referrer,
@@ -18,11 +18,11 @@ const MAX_ANCESTORS: usize = 16;
 
 /// A value of the collection `gateway-policies`.
 #[derive(Serialize, Deserialize)]
-struct Policy {
+struct BackendTlsPolicy {
     name: String,
     /// The name that is sent as SNI and verified.
     hostname: String,
-    authorities: Vec<Source>,
+    authorities: Vec<CaSource>,
     uses_system_authorities: bool,
     /// How the use of `subjectAltNames` differs from the specification.
     limitation: Option<String>,
@@ -31,7 +31,7 @@ struct Policy {
 }
 
 /// Emits the policy for its Services. An invalid one is emitted too, so that they are not reached without TLS.
-pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn publish_policy(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let validation = &input.item["spec"]["validation"];
     let references: Vec<Reference> =
@@ -43,7 +43,7 @@ pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Resul
             other => other?,
         };
     let referrer = Referrer { kind: "BackendTLSPolicy", namespace: &metadata.namespace };
-    let authorities = check_authorities(translation, referrer, &references, Reason::InvalidKind)?;
+    let authorities = check_ca_references(translation, referrer, &references, Reason::InvalidKind)?;
     let hostname = validation.get("hostname").filter(|hostname| !hostname.is_null()).map(to_text).unwrap_or_default();
     let invalid = |message| Some(Problem::new(Reason::Invalid, message));
     let well_known = &validation["wellKnownCACertificates"];
@@ -68,7 +68,7 @@ pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Resul
     } else {
         Some(format!("only {verified} is accepted, and it replaces {hostname} as the SNI name"))
     };
-    let policy = Policy {
+    let policy = BackendTlsPolicy {
         name: metadata.name.clone(),
         hostname: verified.to_owned(),
         authorities: authorities.certificates,
@@ -84,14 +84,14 @@ pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Resul
 }
 
 /// Reports to each Gateway that has a route to one of the policy's Services.
-pub(crate) fn report(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn write_policy_status(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let namespace = &*metadata.namespace;
     let mut gateways = BTreeSet::new();
     let mut problem = None;
     let mut own = None;
     for (service, section) in targets(&input) {
-        let policies: Vec<Policy> =
+        let policies: Vec<BackendTlsPolicy> =
             translation.get(Query::collected("gateway-policies", json!([namespace, service, section])))?;
         let ports = translation.value(Query::object("services", &[namespace, service]).field(&["spec", "ports"]));
         let users: Vec<[String; 3]> =

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use translation::{Query, Reason, Result, Translation, parse};
 
 use crate::{
-    certificates::{Source, check_authorities},
-    claims::{Gateway, Owner},
+    certificates::{CaSource, check_ca_references},
+    claims::{Gateway, ListenerOwner},
     conditions::Problem,
-    objects::{Family, GatewayInput, GatewaySettings, Mode, Reference, items, read},
+    objects::{GatewayInput, GatewaySettings, ListenerMode, ProtocolFamily, Reference, items, read},
     permissions::Referrer,
     services,
 };
@@ -23,39 +23,39 @@ const INSECURE_FALLBACK: &str = "AllowInsecureFallback";
 /// A value of the collection `gateway-bindings`.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Binding {
+pub(crate) struct PortBinding {
     pub(crate) port: u64,
     pub(crate) bind_port: Option<u64>,
     address: Option<String>,
     /// An address of the other IP family.
     second_address: Option<String>,
     /// The protocol of the Ingresses' port that takes the place of a bind.
-    shared: Option<Mode>,
+    shared: Option<ListenerMode>,
     pub(crate) problem: Option<Problem>,
 }
 
 /// A value of the collection `gateway-ports`.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Port {
+pub(crate) struct GatewayPort {
     port: u64,
     bind_port: Option<u64>,
     address: Option<String>,
     second_address: Option<String>,
-    pub(crate) shared: Option<Mode>,
+    pub(crate) shared: Option<ListenerMode>,
     /// Whether HTTPS listeners also get a QUIC socket.
     pub(crate) http3: bool,
     pub(crate) problem: Option<Problem>,
-    pub(crate) family: Family,
+    pub(crate) family: ProtocolFamily,
     /// The object whose listener has decided the family.
-    pub(crate) owner: Owner,
+    pub(crate) owner: ListenerOwner,
     pub(crate) socket: String,
     /// The start of the names of its files.
     pub(crate) files: String,
     pub(crate) minimum_tls_version: Option<String>,
     /// The mode in which client certificates are validated.
     pub(crate) client_validation: Option<String>,
-    pub(crate) client_authorities: Vec<Source>,
-    client_revocations: Vec<Source>,
+    pub(crate) client_authorities: Vec<CaSource>,
+    client_revocations: Vec<CaSource>,
     pub(crate) client_problem: Option<Problem>,
     /// Whether an entry for this very port requires client certificates.
     pub(crate) requires_clients: bool,
@@ -66,7 +66,7 @@ pub(crate) struct Port {
 struct PortRequest(String, u64, Vec<String>);
 
 /// The creation time, namespace and name of a ListenerSet, and the position of its listener.
-type Age = (String, String, String, usize);
+type ListenerAge = (String, String, String, usize);
 
 #[derive(Default, Deserialize)]
 struct PodPorts {
@@ -82,28 +82,31 @@ pub(crate) fn bind_own(translation: &mut Translation, input: GatewayInput) -> Re
         ["http_port", "https_port", "metrics_port"].map(|name| translation.value(Query::setting(name))).to_vec();
     let services = translation.value(Query::setting("tcp_services"));
     reserved.extend(services.as_object().into_iter().flatten().map(|(_, service)| service["port"].clone()));
-    let mut holders: BTreeMap<u64, Vec<(String, Vec<String>)>> = BTreeMap::new();
+    let mut bound_gateways: BTreeMap<u64, Vec<(String, Vec<String>)>> = BTreeMap::new();
     for PortRequest(gateway, port, addresses) in requests(translation, &input.settings)? {
-        let holders = holders.entry(port).or_default();
-        let overlaps = |held: &[String]| held.is_empty() || held.iter().any(|address| addresses.contains(address));
-        let holder = holders.iter().find(|(_, held)| addresses.is_empty() || overlaps(held));
+        let bound_gateways = bound_gateways.entry(port).or_default();
+        let overlaps = |bound_addresses: &[String]| {
+            bound_addresses.is_empty() || bound_addresses.iter().any(|address| addresses.contains(address))
+        };
+        let conflicting_gateway =
+            bound_gateways.iter().find(|(_, bound_addresses)| addresses.is_empty() || overlaps(bound_addresses));
         let problem = if reserved.contains(&port.into()) {
             Some(format!(
                 "haptic itself listens on port {port}; choose another port, or change it in http_port, https_port, \
                  metrics_port or tcp_services"
             ))
         } else {
-            holder.map(|(other, _)| {
+            conflicting_gateway.map(|(other, _)| {
                 format!("Gateway {other} uses port {port}; choose another port, or give each Gateway an address")
             })
         };
         if problem.is_none() {
-            holders.push((gateway.clone(), addresses.clone()));
+            bound_gateways.push((gateway.clone(), addresses.clone()));
         }
         let address = addresses.first().or(input.settings.bind_address.as_ref()).cloned();
         let problem = problem.map(|message| Problem(Reason::PortUnavailable, message));
         let second_address = addresses.get(1).cloned();
-        Binding { port, bind_port: Some(port), address, second_address, shared: None, problem }
+        PortBinding { port, bind_port: Some(port), address, second_address, shared: None, problem }
             .emit(translation, &gateway);
     }
     Ok(())
@@ -122,12 +125,12 @@ pub(crate) fn bind_pod(translation: &mut Translation, input: GatewayInput) -> Re
     let services: BTreeMap<&str, &[Value]> =
         names.iter().map(String::as_str).zip(items(&ports).iter().map(items)).collect();
     let own = services.iter().filter(|(name, _)| name.starts_with("gw-")).flat_map(|(_, ports)| *ports);
-    let mut pool = Pool::new(first, count, own.filter_map(|port| port["targetPort"].as_u64()));
+    let mut pool = PodPortPool::new(first, count, own.filter_map(|port| port["targetPort"].as_u64()));
     let mut counts = BTreeMap::new();
     for PortRequest(gateway, port, _) in requests {
         if input.settings.sharing.includes(&gateway) {
             let problem = Some(Problem(Reason::PortUnavailable, input.settings.sharing.other_port_problem()));
-            Binding { port, problem, ..Binding::default() }.emit(translation, &gateway);
+            PortBinding { port, problem, ..PortBinding::default() }.emit(translation, &gateway);
             continue;
         }
         if *counts.entry(gateway.clone()).and_modify(|count| *count += 1).or_insert(1) > MAX_PORTS {
@@ -140,31 +143,33 @@ pub(crate) fn bind_pod(translation: &mut Translation, input: GatewayInput) -> Re
         let message = "all pod ports for Gateways are in use; raise gateway_ports.count";
         let problem = bind_port.is_none().then(|| Problem::new(Reason::PortUnavailable, message));
         let address = input.settings.bind_address.clone();
-        Binding { port, bind_port, address, problem, ..Binding::default() }.emit(translation, &gateway);
+        PortBinding { port, bind_port, address, problem, ..PortBinding::default() }.emit(translation, &gateway);
     }
     Ok(())
 }
 
 /// Decides the protocol family and the validation of client certificates of one port.
-pub(crate) fn describe(translation: &mut Translation, input: GatewayInput) -> Result<Option<Port>> {
+pub(crate) fn configure_port(translation: &mut Translation, input: GatewayInput) -> Result<Option<GatewayPort>> {
     let (id, number): (String, u64) = parse(&input.item)?;
     let gateway = Gateway::find(translation, &id)?.unwrap_or_default();
-    let binding: Option<Binding> = translation.get(Query::first("gateway-bindings", input.item.clone()))?;
+    let binding: Option<PortBinding> = translation.get(Query::first("gateway-bindings", input.item.clone()))?;
     let Some((family, owner)) = translation.get(Query::first("gateway-port-claims", input.item.clone()))? else {
         return Ok(None);
     };
     let message = "no pod port is assigned; a Gateway and its ListenerSets can use up to 64 ports";
-    let Binding { bind_port, address, second_address, shared, problem, .. } = binding
-        .unwrap_or(Binding { problem: Some(Problem::new(Reason::PortUnavailable, message)), ..Binding::default() });
+    let PortBinding { bind_port, address, second_address, shared, problem, .. } = binding.unwrap_or(PortBinding {
+        problem: Some(Problem::new(Reason::PortUnavailable, message)),
+        ..PortBinding::default()
+    });
     let own = items(&gateway.frontend_tls["perPort"]).iter().find(|entry| entry["port"] == number);
     let validation = &own.map_or(&gateway.frontend_tls["default"], |entry| &entry["tls"])["validation"];
     let is_validated = !validation.is_null() && *validation != json!({});
     let mode = validation["mode"].as_str().filter(|mode| !mode.is_empty()).unwrap_or("AllowValidOnly");
-    let applies = is_validated && family == Family::Tls;
+    let applies = is_validated && family == ProtocolFamily::Tls;
     let references: Vec<Reference> =
         if applies { read("caCertificateRefs", &validation["caCertificateRefs"])? } else { Vec::new() };
     let referrer = Referrer { kind: "Gateway", namespace: &gateway.namespace };
-    let mut authorities = check_authorities(translation, referrer, &references, Reason::InvalidCACertificateKind)?;
+    let mut authorities = check_ca_references(translation, referrer, &references, Reason::InvalidCACertificateKind)?;
     if authorities.revocation_problem.is_some() {
         // No revoked certificate may be accepted.
         authorities.certificates.clear();
@@ -175,7 +180,7 @@ pub(crate) fn describe(translation: &mut Translation, input: GatewayInput) -> Re
         let PodPorts { udp_in_use, .. } = translation.get(Query::setting("gateway_ports"))?;
         http3 = bind_port.is_none_or(|port| !udp_in_use.contains(&port));
     }
-    Ok(Some(Port {
+    Ok(Some(GatewayPort {
         port: number,
         bind_port,
         address,
@@ -207,13 +212,13 @@ pub(crate) fn has_insecure_fallback(gateway: &Gateway) -> bool {
 fn requests(translation: &mut Translation, settings: &GatewaySettings) -> Result<Vec<PortRequest>> {
     let mut requests: Vec<PortRequest> = translation.get(Query::collected("gateway-port-requests", json!([])))?;
     // Only the oldest ListenerSet of each port is read, because a port can have thousands.
-    let mut of_sets: Vec<(Age, PortRequest)> = Vec::new();
+    let mut set_requests: Vec<(ListenerAge, PortRequest)> = Vec::new();
     for key in translation.get::<Vec<Value>>(Query::keys("_gateway-set-port-requests", json!([])))? {
-        of_sets.extend(translation.get::<Option<_>>(Query::first("_gateway-set-port-requests", key))?);
+        set_requests.extend(translation.get::<Option<_>>(Query::first("_gateway-set-port-requests", key))?);
     }
     translation.wait()?;
-    of_sets.sort();
-    requests.extend(of_sets.into_iter().map(|(_, request)| request));
+    set_requests.sort();
+    requests.extend(set_requests.into_iter().map(|(_, request)| request));
     let mut seen = BTreeSet::new();
     let mut shared_ports = BTreeMap::new();
     requests.retain(|request| seen.insert(request.clone()));
@@ -222,15 +227,15 @@ fn requests(translation: &mut Translation, settings: &GatewaySettings) -> Result
         let first = *shared_ports.entry((gateway.clone(), mode.name())).or_insert(*port);
         let message = format!("the ports {first} and {port} are the same port of the Ingresses; use only {first}");
         let problem = (first != *port).then_some(Problem(Reason::PortUnavailable, message));
-        Binding { port: *port, shared: Some(mode), problem, ..Binding::default() }.emit(translation, gateway);
+        PortBinding { port: *port, shared: Some(mode), problem, ..PortBinding::default() }.emit(translation, gateway);
         false
     });
     Ok(requests)
 }
 
-// === impl Binding ===
+// === impl PortBinding ===
 
-impl Binding {
+impl PortBinding {
     /// Returns the ports of a Gateway that HAProxy binds.
     pub(crate) fn usable(translation: &mut Translation, gateway: &str) -> Result<Vec<Self>> {
         let all: Vec<Self> = translation.get(Query::collected("gateway-bindings", json!([gateway])))?;
@@ -243,7 +248,7 @@ impl Binding {
 }
 
 /// The range of pod ports.
-pub(crate) struct Pool {
+pub(crate) struct PodPortPool {
     first: u64,
     count: u64,
     /// The ports that any Service has.
@@ -251,7 +256,7 @@ pub(crate) struct Pool {
     assigned: BTreeSet<u64>,
 }
 
-impl Pool {
+impl PodPortPool {
     pub(crate) fn new(first: u64, count: u64, used: impl Iterator<Item = u64>) -> Self {
         let count = count.min(65_536_u64.saturating_sub(first));
         let used = used.filter(|port| (first..first + count).contains(port)).collect();

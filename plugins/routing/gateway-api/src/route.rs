@@ -22,7 +22,10 @@ use translation::{
     policies::{Attached, attached, report_use},
 };
 
-use self::{access::Access, callbacks::Callback, converted::Inheritance, parents::Attachment, problems::Problems};
+use self::{
+    access::RouteAccess, callbacks::Callback, converted::IngressInheritance, parents::Attachment,
+    problems::RouteProblems,
+};
 use crate::{
     objects::{GatewayInput, GatewaySettings, items, read},
     rule::{self, ListenerPort, RouteKind, TranslatedRule},
@@ -47,25 +50,25 @@ struct Route<'a> {
     settings: &'a GatewaySettings,
     /// The RoutePolicies that target the route.
     policies: Vec<Attached>,
-    inheritance: Inheritance,
+    inheritance: IngressInheritance,
     /// Whether it is attached to an HTTPS listener with a host name.
     has_certificate: bool,
 }
 
 /// A route on listeners that have one context.
-pub(crate) struct Scope<'a> {
+pub(crate) struct RouteScope<'a> {
     /// The route's name in logs.
     pub(crate) name: String,
     pub(crate) kind: RouteKind,
     route: &'a Route<'a>,
     group: &'a [&'a Attachment],
-    access: &'a Access,
-    used: &'a mut Used,
+    access: &'a RouteAccess,
+    used: &'a mut UsedReferences,
 }
 
 /// The names of what a route's rules refer to.
 #[derive(Default)]
-struct Used {
+struct UsedReferences {
     backends: BTreeSet<String>,
     policies: BTreeSet<String>,
     /// The redirect paths of its logins, and whether a rule with that login takes each.
@@ -77,7 +80,7 @@ struct Used {
 pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> Result<Vec<RuleRoutes>> {
     let mut route = Route::new(&input)?;
     route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
-    route.inheritance = Inheritance::read(translation, &route.metadata)?;
+    route.inheritance = IngressInheritance::read(translation, &route.metadata)?;
     let (mut parents, attachments) = route.attach(translation)?;
     route.has_certificate = attachments.iter().any(Attachment::has_certificate);
     translation.wait()?;
@@ -85,8 +88,8 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
         return Ok(Vec::new());
     }
     parents::find_unusable(translation, &mut parents, &attachments);
-    let mut problems = Problems::default();
-    let mut used = Used::default();
+    let mut problems = RouteProblems::default();
+    let mut used = UsedReferences::default();
     let mut routes = Vec::new();
     let access = route.access(translation, &attachments, &mut problems)?;
     route.check_hostnames()?;
@@ -102,7 +105,7 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
     for group in non_empty(groups).unwrap_or(vec![Vec::new()]) {
         let name = format!("{}/{}", route.kind, route.metadata.id());
         let kind = route.rule_kind();
-        let mut scope = Scope { name, kind, route: &route, group: &group, access: &access, used: &mut used };
+        let mut scope = RouteScope { name, kind, route: &route, group: &group, access: &access, used: &mut used };
         routes.extend(scope.rules(translation, &mut problems)?);
     }
     for attachment in attachments.iter().filter(|_| problems.is_served) {
@@ -117,7 +120,7 @@ pub(crate) fn translate(translation: &mut Translation, input: GatewayInput) -> R
     }
     route.publish_callbacks(translation, used.callbacks);
     callbacks::report_cookie_domains(translation, &used.cookie_domains);
-    route.report_closure(translation, &attachments);
+    route.report_closed_hosts(translation, &attachments);
     let entries: Vec<_> =
         parents.iter().filter(|parent| parent.problem.is_none()).map(|parent| &parent.entry).collect();
     for backend in used.backends {
@@ -171,9 +174,9 @@ impl<'a> Route<'a> {
     }
 }
 
-// === impl Scope ===
+// === impl RouteScope ===
 
-impl Scope<'_> {
+impl RouteScope<'_> {
     pub(crate) fn is_closed(&self) -> bool {
         self.access.is_closed
     }
@@ -182,7 +185,7 @@ impl Scope<'_> {
         self.group.first().map(|attachment| attachment.context.port.clone()).unwrap_or_default()
     }
 
-    fn rules(&mut self, translation: &mut Translation, problems: &mut Problems) -> Result<Vec<RuleRoutes>> {
+    fn rules(&mut self, translation: &mut Translation, problems: &mut RouteProblems) -> Result<Vec<RuleRoutes>> {
         let rules = non_empty(read("spec.rules", &self.route.spec["rules"])?).unwrap_or(vec![json!({})]);
         let mut routes = Vec::new();
         for (index, rule) in rules.iter().enumerate() {
@@ -217,7 +220,7 @@ impl Scope<'_> {
         }
         let mut rule = SharedRule::inheriting(&translated.matches, &translated.targets);
         if translated.has_access_control {
-            rule.own_access();
+            rule.mark_access_as_own();
         }
         rule.publish(translation, self.route.kind, &self.route.metadata);
     }

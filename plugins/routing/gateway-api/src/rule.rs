@@ -22,7 +22,7 @@ use self::{
     matches::RuleMatch,
     settings::{Retry, RuleSettings, Timeouts},
 };
-use crate::{conditions::Problem, objects::read, route::Scope};
+use crate::{conditions::Problem, objects::read, route::RouteScope};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum RouteKind {
@@ -61,7 +61,7 @@ pub(crate) struct Rule {
 
 /// What the filters of a rule, or of one of its backends, add up to.
 #[derive(Clone, Default)]
-pub(crate) struct Filtered {
+pub(crate) struct CombinedFilters {
     pub(crate) filters: Filters,
     /// The RoutePolicies of its `ExtensionRef` filters.
     pub(crate) policies: Vec<String>,
@@ -91,9 +91,9 @@ pub(crate) struct TranslatedRule {
     pub(crate) has_access_control: bool,
 }
 
-struct Translator<'a, 'b> {
+struct RuleTranslator<'a, 'b> {
     translation: &'a mut Translation,
-    scope: &'a mut Scope<'b>,
+    scope: &'a mut RouteScope<'b>,
     field: &'a str,
     rule: &'a Rule,
     is_closed: bool,
@@ -102,7 +102,7 @@ struct Translator<'a, 'b> {
 
 pub(crate) fn translate(
     translation: &mut Translation,
-    scope: &mut Scope<'_>,
+    scope: &mut RouteScope<'_>,
     field: &str,
     mut rule: Rule,
 ) -> Result<TranslatedRule> {
@@ -116,7 +116,8 @@ pub(crate) fn translate(
             Err(error) => output.invalid_matches.push(format!("{field}.matches[{index}]: {error}")),
         }
     }
-    let mut translator = Translator { is_closed: scope.is_closed(), translation, scope, field, rule: &rule, output };
+    let mut translator =
+        RuleTranslator { is_closed: scope.is_closed(), translation, scope, field, rule: &rule, output };
     let targets = translator.targets()?;
     Ok(TranslatedRule { targets, ..translator.output })
 }
@@ -143,7 +144,7 @@ fn first_of_each(entries: &[NamedValue], name: fn(&str) -> String) -> Vec<(Strin
     entries.iter().map(|entry| (name(&entry.name), entry)).filter(|(name, _)| seen.insert(name.clone())).collect()
 }
 
-impl Translator<'_, '_> {
+impl RuleTranslator<'_, '_> {
     fn targets(&mut self) -> Result<Vec<Vec<Target>>> {
         let rule = self.rule;
         let kind = self.scope.kind;
@@ -154,7 +155,7 @@ impl Translator<'_, '_> {
         };
         let RuleSettings { filters, retry, .. } = self.settings();
         let options = self.session_options();
-        let shared = self.filters(&rule.filters, Filtered { filters, options, ..Filtered::default() })?;
+        let shared = self.filters(&rule.filters, CombinedFilters { filters, options, ..CombinedFilters::default() })?;
         let mut by_backend = Vec::new();
         for reference in &rule.backend_refs {
             let earlier_error = self.output.error.take();
@@ -187,8 +188,8 @@ impl Translator<'_, '_> {
         }
         let mut by_match = Vec::new();
         for index in 0..by_backend.iter().map(Vec::len).max().unwrap_or_default().max(1) {
-            let of_match = by_backend.iter().filter_map(|targets| targets.get(index).or(targets.first()));
-            let mut targets: Vec<_> = of_match.cloned().collect();
+            let match_targets = by_backend.iter().filter_map(|targets| targets.get(index).or(targets.first()));
+            let mut targets: Vec<_> = match_targets.cloned().collect();
             if !sessions::span_backends(&mut targets) {
                 self.serve_without("affinity to one of its backends, because their filters differ");
             }
@@ -212,7 +213,7 @@ impl Translator<'_, '_> {
     }
 
     /// Applies the policies to the filters of one backend.
-    fn effect(&mut self, filtered: &Filtered, backend: Option<&Value>) -> Result<Effect> {
+    fn effect(&mut self, filtered: &CombinedFilters, backend: Option<&Value>) -> Result<Effect> {
         let mut effect =
             self.scope.effect(self.translation, &self.rule.name, filtered, &self.output.matches, backend)?;
         self.output.is_restricted |= effect.is_restricted;
@@ -260,7 +261,7 @@ impl Translator<'_, '_> {
         self.translation.value(Query::setting_keys("annotation_vocabularies")).get(0).is_some()
     }
 
-    fn filters(&mut self, listed: &[Value], mut filtered: Filtered) -> Result<Filtered> {
+    fn filters(&mut self, listed: &[Value], mut filtered: CombinedFilters) -> Result<CombinedFilters> {
         for filter in listed {
             self.output.is_restricted |= ["ExtensionRef", "ExternalAuth"].iter().any(|kind| filter["type"] == *kind);
             self.output.has_access_control |= filter["type"] == "ExternalAuth";
@@ -272,7 +273,7 @@ impl Translator<'_, '_> {
         Ok(filtered)
     }
 
-    fn add_filter(&mut self, filter: RuleFilter, filtered: &mut Filtered) -> Result<()> {
+    fn add_filter(&mut self, filter: RuleFilter, filtered: &mut CombinedFilters) -> Result<()> {
         match (filter.kind.as_str(), &filter.request_mirror, &filter.external_auth) {
             ("ExtensionRef", ..) => match self.scope.find_policy(self.translation, &filter.extension_ref)? {
                 Ok(name) => filtered.policies.push(name),

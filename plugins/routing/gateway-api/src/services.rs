@@ -11,12 +11,12 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use translation::{Finding, Phase, Query, Reason, Result, Translation};
 
-pub(crate) use self::addresses::Addresses;
+pub(crate) use self::addresses::GatewayAddresses;
 use crate::{
     claims::{Gateway, usable_addresses},
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem},
     objects::{GatewayInput, GatewaySettings, Infrastructure, items, read},
-    ports::Binding,
+    ports::PortBinding,
 };
 
 const CLASS_LABEL: &str = "gateway.networking.k8s.io/gateway-class-name";
@@ -129,7 +129,7 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
 fn ports(translation: &mut Translation, gateway: &str) -> Result<Vec<Value>> {
     let quic: Vec<(String, u64)> = translation.get(Query::keys("_gateway-http3-ports", json!([gateway])))?;
     let mut ports = Vec::new();
-    for Binding { port: number, bind_port, .. } in Binding::usable(translation, gateway)? {
+    for PortBinding { port: number, bind_port, .. } in PortBinding::usable(translation, gateway)? {
         let has_quic = quic.iter().any(|(_, other)| *other == number);
         for (prefix, protocol) in [("port", "TCP")].into_iter().chain(has_quic.then_some(("quic", "UDP"))) {
             ports.push(port(&format!("{prefix}-{number}").into(), protocol, &number.into(), &bind_port.into()));
@@ -169,9 +169,9 @@ pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result
     // A name that is too long for a label is not recorded.
     let label = Some(class).filter(|class| class.len() <= MAX_LABEL_BYTES);
     let has_moved = has_class && !recorded.is_null() && recorded["metadata"]["labels"][CLASS_LABEL].as_str() != label;
-    let is_settled =
+    let needs_no_protection =
         if is_served { !service.is_null() || settings.sharing.includes(&metadata.id()) } else { has_moved };
-    if is_settled {
+    if needs_no_protection {
         return Ok(false);
     }
     if !service.is_null() && service["spec"]["selector"] == selector {
@@ -185,7 +185,7 @@ pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result
         translation.warn(&Finding::warning(Reason::ServiceKept, message, hint));
         // The status belongs to the controller of the class. Without one, the address stays, so that DNS records do.
         if !has_class {
-            let addresses = Addresses::find(translation, settings, &metadata.id(), &[])?.assigned;
+            let addresses = GatewayAddresses::find(translation, settings, &metadata.id(), &[])?.assigned;
             let mut conditions = Conditions::default();
             conditions.push(ACCEPTED, "Unknown", json!(Reason::Pending), &problem);
             conditions.add(PROGRAMMED, Some(&Problem(Reason::Pending, problem)));

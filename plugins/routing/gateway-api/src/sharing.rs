@@ -13,15 +13,15 @@ mod tests;
 use serde::Deserialize;
 use serde_json::Value;
 
-pub(crate) use self::certificates::offer_certificates;
-use crate::objects::Mode;
+pub(crate) use self::certificates::publish_certificates;
+use crate::objects::ListenerMode;
 
 const PUBLIC_HTTP_PORT: u64 = 80;
 
 /// The settings of an installation that has shared Gateways.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Sharing {
+pub(crate) struct SharingSettings {
     /// The Gateways as `NAMESPACE/NAME`.
     gateways: Vec<String>,
     http_port: u64,
@@ -33,19 +33,19 @@ pub(crate) struct Sharing {
     pub(crate) ingress_status: Value,
 }
 
-impl Sharing {
+impl SharingSettings {
     pub(crate) fn includes(&self, gateway: &str) -> bool {
         self.gateways.iter().any(|id| id == gateway)
     }
 
     /// Returns the protocol that the Ingresses have on a port of a shared Gateway. A listener can name either the
     /// public port or the one that HAProxy binds.
-    pub(crate) fn port_mode(&self, gateway: &str, port: u64) -> Option<Mode> {
+    pub(crate) fn port_mode(&self, gateway: &str, port: u64) -> Option<ListenerMode> {
         let ports = [
-            (Some(PUBLIC_HTTP_PORT), Mode::Http),
-            (self.https_port.map(|_| self.public_https_port), Mode::Https),
-            (Some(self.http_port), Mode::Http),
-            (self.https_port, Mode::Https),
+            (Some(PUBLIC_HTTP_PORT), ListenerMode::Http),
+            (self.https_port.map(|_| self.public_https_port), ListenerMode::Https),
+            (Some(self.http_port), ListenerMode::Http),
+            (self.https_port, ListenerMode::Https),
         ];
         ports.into_iter().find(|(number, _)| *number == Some(port) && self.includes(gateway)).map(|(_, mode)| mode)
     }

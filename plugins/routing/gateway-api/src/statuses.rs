@@ -4,29 +4,29 @@ use serde_json::{Value, json};
 use translation::{Phase, Query, Reason, Result, Translation};
 
 use crate::{
-    claims::{Gateway, ListenerSet, Owner},
+    claims::{Gateway, ListenerOwner, ListenerSet},
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem, RESOLVED_REFS},
-    listeners::Report,
-    objects::{GROUP, GatewayInput, Mode},
+    listeners::ListenerReport,
+    objects::{GROUP, GatewayInput, ListenerMode},
     ports::has_insecure_fallback,
-    services::Addresses,
+    services::GatewayAddresses,
 };
 
 pub(crate) fn write_gateway_status(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let id = metadata.id();
-    let reports = collect_reports(translation, &Owner::from_gateway(&metadata))?;
+    let reports = collect_reports(translation, &ListenerOwner::from_gateway(&metadata))?;
     let sets: u64 = translation.get(Query::count("gateway-attached-sets", json!([id])))?;
     let (Some(gateway), Some(reports)) = (Gateway::find(translation, &id)?, reports) else { return Ok(()) };
     let serves = sets > 0 || reports.iter().any(|report| report.valid);
     let listeners = listener_statuses(translation, &reports, gateway.problem.as_ref())?;
     let addresses = match gateway.problem {
-        None => Addresses::find(translation, &input.settings, &id, &gateway.addresses)?,
-        Some(_) => Addresses::default(),
+        None => GatewayAddresses::find(translation, &input.settings, &id, &gateway.addresses)?,
+        Some(_) => GatewayAddresses::default(),
     };
-    let mut conditions = accepted(translation, gateway.problem.as_ref(), &reports, serves);
+    let mut conditions = accepted_conditions(translation, gateway.problem.as_ref(), &reports, serves);
     let unserved = Problem::new(Reason::Invalid, "the Gateway has no valid listener");
-    let waiting = unbound(&reports).or(addresses.waiting);
+    let waiting = unbound_socket_problem(&reports).or(addresses.waiting);
     conditions.add(PROGRAMMED, Some(&if serves { waiting.clone().unwrap_or_else(pending) } else { unserved }));
     if gateway.client_problem.is_some() {
         conditions.report(translation, RESOLVED_REFS, gateway.client_problem.as_ref(), "");
@@ -43,36 +43,38 @@ pub(crate) fn write_gateway_status(translation: &mut Translation, input: Gateway
         "conditions": conditions, "addresses": addresses.assigned, "listeners": listeners, "attachedListenerSets": sets,
     });
     translation.status(Phase::Rendered, fields);
-    translation.status(Phase::Deployed, deployed(&reports, serves && waiting.is_none()));
+    translation.status(Phase::Deployed, deployed_status(&reports, serves && waiting.is_none()));
     Ok(())
 }
 
 pub(crate) fn write_set_status(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    let reports = collect_reports(translation, &Owner::from_set(&metadata))?;
+    let reports = collect_reports(translation, &ListenerOwner::from_set(&metadata))?;
     let (Some(set), Some(reports)) = (ListenerSet::find(translation, &metadata)?, reports) else { return Ok(()) };
     let serves = reports.iter().any(|report| report.valid);
     let listeners = listener_statuses(translation, &reports, None)?;
-    let mut conditions = accepted(translation, set.problem.as_ref(), &reports, serves);
+    let mut conditions = accepted_conditions(translation, set.problem.as_ref(), &reports, serves);
     let unserved =
         set.problem.unwrap_or(Problem::new(Reason::ListenersNotValid, "the ListenerSet has no valid listener"));
-    let waiting = unbound(&reports);
+    let waiting = unbound_socket_problem(&reports);
     conditions.add(PROGRAMMED, Some(&if serves { waiting.clone().unwrap_or_else(pending) } else { unserved }));
     translation.status(Phase::Rendered, json!({ "conditions": conditions, "listeners": listeners }));
-    translation.status(Phase::Deployed, deployed(&reports, serves && waiting.is_none()));
+    translation.status(Phase::Deployed, deployed_status(&reports, serves && waiting.is_none()));
     Ok(())
 }
 
-fn collect_reports(translation: &mut Translation, owner: &Owner) -> Result<Option<Vec<Report>>> {
-    let mut reports: Option<Vec<Report>> = translation.get(Query::first("gateway-listener-reports", owner.key()))?;
+fn collect_reports(translation: &mut Translation, owner: &ListenerOwner) -> Result<Option<Vec<ListenerReport>>> {
+    let mut reports: Option<Vec<ListenerReport>> =
+        translation.get(Query::first("gateway-listener-reports", owner.key()))?;
     if translation.value(Query::first("_gateway-tracks-binds", json!([]))) == true {
         for report in reports.iter_mut().flatten() {
             let Some((gateway, port, mode)) = &report.socket else { continue };
             // Beside TLS listeners, the frontend that routes by SNI name binds the port.
-            let modes: Vec<(Value, Value, Mode)> =
+            let modes: Vec<(Value, Value, ListenerMode)> =
                 translation.get(Query::keys("gateway-sockets", json!([gateway, port])))?;
-            let by_sni = modes.iter().any(|(_, _, mode)| matches!(mode, Mode::Passthrough | Mode::Terminate));
-            let needed = [(*mode != Mode::Passthrough).then(|| mode.name()), by_sni.then_some("sni")];
+            let by_sni =
+                modes.iter().any(|(_, _, mode)| matches!(mode, ListenerMode::Passthrough | ListenerMode::Terminate));
+            let needed = [(*mode != ListenerMode::Passthrough).then(|| mode.name()), by_sni.then_some("sni")];
             let query = |name| Query::first("_gateway-bound-sockets", json!([gateway, port, name]));
             report.is_unbound = needed.into_iter().flatten().any(|name| translation.value(query(name)).is_null());
         }
@@ -80,7 +82,7 @@ fn collect_reports(translation: &mut Translation, owner: &Owner) -> Result<Optio
     Ok(reports)
 }
 
-fn unbound(reports: &[Report]) -> Option<Problem> {
+fn unbound_socket_problem(reports: &[ListenerReport]) -> Option<Problem> {
     let message = "HAProxy cannot open a port of the listeners; see the Events of the HAProxyTemplateConfig";
     reports.iter().any(|report| report.is_unbound).then(|| Problem::new(Reason::Invalid, message))
 }
@@ -88,12 +90,12 @@ fn unbound(reports: &[Report]) -> Option<Problem> {
 /// Returns the status of each listener. The problem of a rejected Gateway replaces their findings.
 fn listener_statuses(
     translation: &mut Translation,
-    reports: &[Report],
+    reports: &[ListenerReport],
     rejection: Option<&Problem>,
 ) -> Result<Vec<Value>> {
     let mut statuses = Vec::new();
     for report in reports {
-        let Report { name, id, kinds, valid, conflict, rejected, unresolved, overlap, .. } = report;
+        let ListenerReport { name, id, kinds, valid, conflict, rejected, unresolved, overlap, .. } = report;
         let mut conditions = Conditions::default();
         for (kind, problem) in [(ACCEPTED, rejected), (RESOLVED_REFS, unresolved)] {
             match rejection {
@@ -103,7 +105,7 @@ fn listener_statuses(
         }
         let invalid =
             || rejected.as_ref().or(unresolved.as_ref()).map(|problem| Problem::new(Reason::Invalid, &problem.1));
-        let waiting = unbound(std::slice::from_ref(report)).unwrap_or_else(pending);
+        let waiting = unbound_socket_problem(std::slice::from_ref(report)).unwrap_or_else(pending);
         conditions.add(PROGRAMMED, if *valid { Some(waiting) } else { conflict.clone().or_else(invalid) }.as_ref());
         match conflict {
             Some(_) => conditions.flag("Conflicted", conflict.as_ref()),
@@ -119,7 +121,12 @@ fn listener_statuses(
 }
 
 /// Starts the conditions with `Accepted`. It is true while some listeners are valid, and then names the others.
-fn accepted(translation: &mut Translation, problem: Option<&Problem>, reports: &[Report], serves: bool) -> Conditions {
+fn accepted_conditions(
+    translation: &mut Translation,
+    problem: Option<&Problem>,
+    reports: &[ListenerReport],
+    serves: bool,
+) -> Conditions {
     let invalid = names(reports, |report| !report.valid);
     let partial =
         invalid.map(|names| Problem(Reason::ListenersNotValid, format!("these listeners are not valid: {names}")));
@@ -133,7 +140,7 @@ fn accepted(translation: &mut Translation, problem: Option<&Problem>, reports: &
 }
 
 /// Returns the fields that change once HAProxy serves the listeners.
-fn deployed(reports: &[Report], is_programmed: bool) -> Value {
+fn deployed_status(reports: &[ListenerReport], is_programmed: bool) -> Value {
     let mut programmed = Conditions::default();
     programmed.add(PROGRAMMED, None);
     let valid = reports.iter().filter(|report| report.valid && !report.is_unbound);
@@ -141,7 +148,7 @@ fn deployed(reports: &[Report], is_programmed: bool) -> Value {
     json!({ "conditions": if is_programmed { programmed } else { Conditions::default() }, "listeners": listeners })
 }
 
-fn names(reports: &[Report], is_listed: fn(&Report) -> bool) -> Option<String> {
+fn names(reports: &[ListenerReport], is_listed: fn(&ListenerReport) -> bool) -> Option<String> {
     let names: Vec<_> = reports.iter().filter(|report| is_listed(report)).map(|report| &*report.name).collect();
     (!names.is_empty()).then(|| names.join(", "))
 }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 
 use crate::{
-    listeners::{Parent, Section},
+    listeners::{ParentListener, RouteParent},
     objects::{GatewayInput, Reference, items, read},
     permissions::{admits, with_wildcards},
 };
@@ -21,8 +21,8 @@ const NEXT_STEP: &str = "use another host; the setting untrusted_tenants gives e
 const NEWEST: &str = "~~";
 
 /// The collections in which names are claimed.
-pub(crate) struct Round {
-    /// The values are each a [`Parent`].
+pub(crate) struct ClaimPhase {
+    /// The values are each a [`RouteParent`].
     parents: &'static str,
     /// For a Gateway and a host name, each [`NamedListener`].
     listeners: &'static str,
@@ -33,14 +33,14 @@ pub(crate) struct Round {
 
 /// The names of one Gateway.
 #[derive(Clone, Copy)]
-pub(crate) struct Names<'a> {
-    round: &'a Round,
+pub(crate) struct GatewayClaims<'a> {
+    phase: &'a ClaimPhase,
     gateway: &'a str,
 }
 
 /// The better claim sorts first.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Claim {
+struct NamespaceClaim {
     /// Whether the most specific listener for the name does not admit the namespace.
     #[serde(default)]
     is_outsider: bool,
@@ -60,20 +60,20 @@ struct NamedListener {
 /// Claims a route's names on the listeners that are programmed.
 pub(crate) fn claim_hosts(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
-    Round::FINAL.each_name(translation, &input, |translation, names, listener, name| {
-        names.claim(translation, &metadata, name)?;
-        wildcards::offer(translation, names.gateway, listener, name, &metadata.namespace);
+    ClaimPhase::FINAL.for_each_route_host(translation, &input, |translation, gateway_claims, listener, name| {
+        gateway_claims.claim(translation, &metadata, name)?;
+        wildcards::publish_wide_route(translation, gateway_claims.gateway, listener, name, &metadata.namespace);
         Ok(())
     })
 }
 
 /// Records a listener that gets requests. That of a tenant also holds its name while it has no routes.
-pub(crate) fn add_listener(translation: &mut Translation, gateway: &str, namespace: &str, listener: &Section) {
-    let names = Round::FINAL.gateway_names(gateway);
-    names.add_listener(translation, namespace, listener);
+pub(crate) fn add_listener(translation: &mut Translation, gateway: &str, namespace: &str, listener: &ParentListener) {
+    let gateway_claims = ClaimPhase::FINAL.for_gateway(gateway);
+    gateway_claims.add_listener(translation, namespace, listener);
     if is_tenant(gateway, namespace) && !listener.host.is_empty() {
-        let claim = Claim { is_outsider: false, age: NEWEST.to_owned(), namespace: namespace.to_owned() };
-        names.emit(translation, &listener.host, 1, &claim);
+        let claim = NamespaceClaim { is_outsider: false, age: NEWEST.to_owned(), namespace: namespace.to_owned() };
+        gateway_claims.emit(translation, &listener.host, 1, &claim);
     }
 }
 
@@ -81,12 +81,12 @@ pub(crate) fn add_listener(translation: &mut Translation, gateway: &str, namespa
 pub(crate) fn may_serve(
     translation: &mut Translation,
     gateway: &str,
-    listener: &Section,
+    listener: &ParentListener,
     name: &str,
     namespace: &str,
 ) -> Result<bool> {
     let Some(owner) = owner(translation, gateway, name, listener.shared)?.filter(|owner| owner != namespace) else {
-        return wildcards::review(translation, gateway, listener, name, namespace);
+        return wildcards::check_wide_route(translation, gateway, listener, name, namespace);
     };
     let subject = if name.is_empty() { "a route without a host name".to_owned() } else { format!("host {name}") };
     let message = format!("{subject} is skipped, because the namespace {owner} has that name");
@@ -96,23 +96,24 @@ pub(crate) fn may_serve(
 
 /// Returns whether a route's name on a shared listener competes with the Ingresses. It does not if its requests go to
 /// another listener, or if that name's listener is meant for a namespace that uses it.
-pub(crate) fn competes(
+pub(crate) fn competes_with_ingresses(
     translation: &mut Translation,
     gateway: &str,
-    listener: &Section,
+    listener: &ParentListener,
     name: &str,
     namespace: &str,
 ) -> Result<bool> {
-    let names = Round::FINAL.gateway_names(gateway);
-    if !names.reaches(translation, listener, name)? {
+    let gateway_claims = ClaimPhase::FINAL.for_gateway(gateway);
+    if !gateway_claims.receives_requests(translation, listener, name)? {
         return Ok(false);
     }
-    if !names.is_outsider(translation, name, namespace)? {
+    if !gateway_claims.is_outsider(translation, name, namespace)? {
         return Ok(true);
     }
-    let is_of_tenant = names.closest(translation, name)?.iter().any(|listener| listener.is_tenant);
-    Ok(!is_of_tenant
-        && Round::EARLY.gateway_names(gateway).best(translation, name)?.is_none_or(|best| best.is_outsider))
+    let has_tenant_listener =
+        gateway_claims.closest_listeners(translation, name)?.iter().any(|listener| listener.is_tenant);
+    Ok(!has_tenant_listener
+        && ClaimPhase::EARLY.for_gateway(gateway).winning_claim(translation, name)?.is_none_or(|best| best.is_outsider))
 }
 
 /// Returns the namespace that has a name. On the shared ports, the Ingresses and other Gateways count too.
@@ -121,7 +122,7 @@ fn owner(translation: &mut Translation, gateway: &str, name: &str, is_shared: bo
     if is_shared && !name.is_empty() {
         owner = translation.get(Query::first("ingress-host-owners", json!([name])))?;
     }
-    Ok(owner.or(Round::FINAL.gateway_names(gateway).best(translation, name)?.map(|claim| claim.namespace)))
+    Ok(owner.or(ClaimPhase::FINAL.for_gateway(gateway).winning_claim(translation, name)?.map(|claim| claim.namespace)))
 }
 
 /// Returns whether a namespace is not that of the Gateway, whose owner is trusted with all its requests.
@@ -130,13 +131,13 @@ pub(crate) fn is_tenant(gateway: &str, namespace: &str) -> bool {
 }
 
 /// Returns the wildcards that cover a name, apart from the name itself, and the narrowest first.
-fn wider(name: &str) -> impl Iterator<Item = String> {
+fn wider_wildcards(name: &str) -> impl Iterator<Item = String> {
     with_wildcards(name).filter(move |wildcard| wildcard != name)
 }
 
-// === impl Round ===
+// === impl ClaimPhase ===
 
-impl Round {
+impl ClaimPhase {
     /// Decides which listeners of tenants are programmed. It knows only those of the Gateway's namespace.
     const EARLY: Self = Self {
         parents: "_gateway-early-parents",
@@ -152,16 +153,16 @@ impl Round {
         names: "_gateway-claimed-names",
     };
 
-    fn gateway_names<'a>(&'a self, gateway: &'a str) -> Names<'a> {
-        Names { round: self, gateway }
+    fn for_gateway<'a>(&'a self, gateway: &'a str) -> GatewayClaims<'a> {
+        GatewayClaims { phase: self, gateway }
     }
 
     /// Visits each name for which a listener passes requests to a route.
-    fn each_name(
+    fn for_each_route_host(
         &self,
         translation: &mut Translation,
         input: &GatewayInput,
-        mut visit: impl FnMut(&mut Translation, Names<'_>, &Section, &str) -> Result<()>,
+        mut on_host: impl FnMut(&mut Translation, GatewayClaims<'_>, &ParentListener, &str) -> Result<()>,
     ) -> Result<()> {
         let own = input.metadata()?.namespace;
         let spec = &input.item["spec"];
@@ -173,15 +174,15 @@ impl Round {
         for reference in references.filter(Reference::is_gateway_api) {
             let namespace = reference.namespace_or(&own);
             let query = Query::first(self.parents, json!([reference.kind_or("Gateway"), namespace, reference.name]));
-            let Some(parent) = translation.get::<Option<Parent>>(query)? else { continue };
-            let names = self.gateway_names(&parent.gateway);
+            let Some(parent) = translation.get::<Option<RouteParent>>(query)? else { continue };
+            let gateway_claims = self.for_gateway(&parent.gateway);
             for listener in parent.listeners.iter().filter(|listener| listener.is_selected(&reference, kind)) {
                 if !admits(translation, &listener.namespaces, namespace, &own) {
                     continue;
                 }
                 for name in listener.names(&hostnames) {
-                    if names.reaches(translation, listener, name)? {
-                        visit(translation, names, listener, name)?;
+                    if gateway_claims.receives_requests(translation, listener, name)? {
+                        on_host(translation, gateway_claims, listener, name)?;
                     }
                 }
             }
@@ -190,16 +191,16 @@ impl Round {
     }
 }
 
-// === impl Names ===
+// === impl GatewayClaims ===
 
-impl Names<'_> {
-    fn add_listener(self, translation: &mut Translation, namespace: &str, listener: &Section) {
+impl GatewayClaims<'_> {
+    fn add_listener(self, translation: &mut Translation, namespace: &str, listener: &ParentListener) {
         if !listener.host.is_empty() {
             let port = listener.port.clone();
             let allowed = listener.namespaces.clone();
             let is_tenant = is_tenant(self.gateway, namespace);
             let named = NamedListener { namespace: namespace.to_owned(), port, allowed, is_tenant };
-            translation.emit(self.round.listeners, json!([self.gateway, listener.host]), json!(named));
+            translation.emit(self.phase.listeners, json!([self.gateway, listener.host]), json!(named));
         }
     }
 
@@ -209,33 +210,38 @@ impl Names<'_> {
         Ok(())
     }
 
-    fn new_claim(self, translation: &mut Translation, metadata: &Metadata, name: &str) -> Result<Claim> {
+    fn new_claim(self, translation: &mut Translation, metadata: &Metadata, name: &str) -> Result<NamespaceClaim> {
         let is_outsider = self.is_outsider(translation, name, &metadata.namespace)?;
-        Ok(Claim { is_outsider, age: metadata.age(), namespace: metadata.namespace.clone() })
+        Ok(NamespaceClaim { is_outsider, age: metadata.age(), namespace: metadata.namespace.clone() })
     }
 
     /// Adds a claim. The first of a name is the oldest of the lowest rank.
-    fn emit(self, translation: &mut Translation, name: &str, rank: u8, claim: &Claim) {
-        translation.emit(self.round.claims, json!([self.gateway, name, rank]), json!(claim));
-        translation.emit(self.round.names, json!([self.gateway, name]), true.into());
+    fn emit(self, translation: &mut Translation, name: &str, rank: u8, claim: &NamespaceClaim) {
+        translation.emit(self.phase.claims, json!([self.gateway, name, rank]), json!(claim));
+        translation.emit(self.phase.names, json!([self.gateway, name]), true.into());
     }
 
-    fn first(self, translation: &mut Translation, name: &str) -> Result<Option<Claim>> {
-        translation.get(Query::first(self.round.claims, json!([self.gateway, name])))
+    fn first_claim(self, translation: &mut Translation, name: &str) -> Result<Option<NamespaceClaim>> {
+        translation.get(Query::first(self.phase.claims, json!([self.gateway, name])))
     }
 
     /// Returns the claim that wins a name.
-    fn best(self, translation: &mut Translation, name: &str) -> Result<Option<Claim>> {
+    fn winning_claim(self, translation: &mut Translation, name: &str) -> Result<Option<NamespaceClaim>> {
         let mut claims = Vec::new();
         for wildcard in with_wildcards(name) {
-            claims.extend(self.first(translation, &wildcard)?);
+            claims.extend(self.first_claim(translation, &wildcard)?);
         }
-        self.best_claim(translation, name, claims)
+        self.select_winner(translation, name, claims)
     }
 
     /// Compares claims for a name. The listener for it may admit other namespaces than that for its wildcard.
-    fn best_claim(self, translation: &mut Translation, name: &str, mut claims: Vec<Claim>) -> Result<Option<Claim>> {
-        let closest = self.closest(translation, name)?;
+    fn select_winner(
+        self,
+        translation: &mut Translation,
+        name: &str,
+        mut claims: Vec<NamespaceClaim>,
+    ) -> Result<Option<NamespaceClaim>> {
+        let closest = self.closest_listeners(translation, name)?;
         for claim in &mut claims {
             claim.is_outsider = excludes(translation, &closest, &claim.namespace);
         }
@@ -243,13 +249,13 @@ impl Names<'_> {
     }
 
     fn is_outsider(self, translation: &mut Translation, name: &str, namespace: &str) -> Result<bool> {
-        let closest = self.closest(translation, name)?;
+        let closest = self.closest_listeners(translation, name)?;
         Ok(excludes(translation, &closest, namespace))
     }
 
     /// Returns the listeners of all ports that have the most specific host name for a name. Those of a tenant replace
     /// the others, because they have won the name.
-    fn closest(self, translation: &mut Translation, name: &str) -> Result<Vec<NamedListener>> {
+    fn closest_listeners(self, translation: &mut Translation, name: &str) -> Result<Vec<NamedListener>> {
         for host in with_wildcards(name) {
             let mut listeners = self.listeners(translation, &host)?;
             if listeners.iter().any(|listener| listener.is_tenant) {
@@ -263,7 +269,7 @@ impl Names<'_> {
     }
 
     /// Returns whether a listener gets the requests for a name, and not a more specific one of its port.
-    fn reaches(self, translation: &mut Translation, listener: &Section, name: &str) -> Result<bool> {
+    fn receives_requests(self, translation: &mut Translation, listener: &ParentListener, name: &str) -> Result<bool> {
         for host in with_wildcards(name).take_while(|host| *host != listener.host) {
             if self.listeners(translation, &host)?.iter().any(|other| other.port == listener.port) {
                 return Ok(false);
@@ -273,7 +279,7 @@ impl Names<'_> {
     }
 
     fn listeners(self, translation: &mut Translation, host: &str) -> Result<Vec<NamedListener>> {
-        translation.get(Query::collected(self.round.listeners, json!([self.gateway, host])))
+        translation.get(Query::collected(self.phase.listeners, json!([self.gateway, host])))
     }
 }
 

@@ -125,7 +125,7 @@ fn a_rule_with_an_unusable_filter_keeps_its_requests() {
 
 #[test]
 fn a_gateway_keeps_its_pod_port_and_never_shares_it() {
-    let mut pool = crate::ports::Pool::new(9000, 2, [9000].into_iter());
+    let mut pool = crate::ports::PodPortPool::new(9000, 2, [9000].into_iter());
     let ports = [("a/new:80", None), ("a/old:80", Some(9000)), ("a/copy:80", Some(9000))];
     assert_eq!(ports.map(|(name, current)| pool.assign(name, current)), [Some(9001), Some(9000), None]);
 }

@@ -5,14 +5,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use translation::{Certificate, Query, Reason, Result, Translation};
 
-use super::{Listeners, Report};
+use super::{ListenerReport, ObjectListeners};
 use crate::{
     certificates::check_key_pair,
     conditions::Problem,
     objects::Listener,
     permissions::{Referrer, with_wildcards},
-    ports::Port,
-    sharing::offer_certificates,
+    ports::GatewayPort,
+    sharing::publish_certificates,
     tenants,
 };
 
@@ -30,8 +30,8 @@ pub(crate) struct KeyPair {
 
 /// Returns the certificates that have a name, or else those with its wildcard, or else the first.
 pub(crate) fn closest_certificates<'a>(pairs: &'a [KeyPair], name: &str) -> Vec<&'a KeyPair> {
-    let having = |name: String| pairs.iter().filter(|pair| pair.names.contains(&name)).collect::<Vec<_>>();
-    let found = with_wildcards(name).take(2).map(having).find(|found| !found.is_empty());
+    let pairs_with_name = |name: String| pairs.iter().filter(|pair| pair.names.contains(&name)).collect::<Vec<_>>();
+    let found = with_wildcards(name).take(2).map(pairs_with_name).find(|found| !found.is_empty());
     found.unwrap_or_else(|| pairs.iter().take(1).collect())
 }
 
@@ -49,17 +49,17 @@ impl KeyPair {
     }
 }
 
-// === impl Listeners ===
+// === impl ObjectListeners ===
 
-impl Listeners<'_> {
+impl ObjectListeners<'_> {
     /// Declares the certificates of the listeners that are accepted and terminate TLS.
     pub(super) fn add_certificates(
         &self,
         translation: &mut Translation,
-        checked: &mut [(&Listener, Option<Port>, Report)],
+        checked: &mut [(&Listener, Option<GatewayPort>, ListenerReport)],
     ) -> Result<()> {
         let referrer = Referrer { kind: self.owner.kind(), namespace: &self.owner.1 };
-        let mut wanted = Vec::new();
+        let mut terminating_listeners = Vec::new();
         for (listener, port, report) in checked {
             let Some(port) = port.as_ref().filter(|_| report.rejected.is_none() && listener.mode().terminates_tls())
             else {
@@ -75,10 +75,10 @@ impl Listeners<'_> {
                 // The last valid version replaces an unusable one.
                 secrets.extend(key_pair.exists.then(|| [field, namespace.to_owned(), name.clone()]));
             }
-            wanted.push((*listener, port, report, secrets));
+            terminating_listeners.push((*listener, port, report, secrets));
         }
         translation.wait()?;
-        for (listener, port, report, secrets) in wanted {
+        for (listener, port, report, secrets) in terminating_listeners {
             let mut loaded = Vec::new();
             for secret in secrets {
                 let found: Option<Certificate> =
@@ -92,9 +92,9 @@ impl Listeners<'_> {
                 report.valid &= !loaded.is_empty();
             }
             if port.shared.is_some() {
-                offer_certificates(translation, self.id, &listener.hostname, &loaded);
+                publish_certificates(translation, self.id, &listener.hostname, &loaded);
             } else {
-                self.serve(translation, listener, port, &loaded)?;
+                self.add_crt_list_entries(translation, listener, port, &loaded)?;
             }
         }
         Ok(())
@@ -102,7 +102,13 @@ impl Listeners<'_> {
 
     /// Makes the closest certificates serve the listener's host name, and each one those of its own names that belong to
     /// the listener.
-    fn serve(&self, translation: &mut Translation, listener: &Listener, port: &Port, loaded: &[KeyPair]) -> Result<()> {
+    fn add_crt_list_entries(
+        &self,
+        translation: &mut Translation,
+        listener: &Listener,
+        port: &GatewayPort,
+        loaded: &[KeyPair],
+    ) -> Result<()> {
         let host = &listener.hostname;
         let mode = listener.mode();
         let closest = if host.is_empty() { Vec::new() } else { closest_certificates(loaded, host) };
@@ -120,12 +126,12 @@ impl Listeners<'_> {
             // HAProxy prefers a wildcard's ECDSA certificate to a host's own RSA one.
             let is_covered =
                 |name: &&String| with_wildcards(name).nth(1).is_some_and(|wildcard| names.contains(&wildcard));
-            let mut of_gateway = Vec::new();
-            for wildcard in names.iter().filter(|name| self.verdicts.is_some() && name.starts_with('*')) {
-                of_gateway.extend(tenants::sets::own_hosts(translation, self.id, &listener.port, wildcard)?);
+            let mut gateway_hosts = Vec::new();
+            for wildcard in names.iter().filter(|name| self.host_conflicts.is_some() && name.starts_with('*')) {
+                gateway_hosts.extend(tenants::sets::own_hosts(translation, self.id, &listener.port, wildcard)?);
             }
             let own = served.iter().flatten().filter(|name| !names.contains(name)).filter(is_covered);
-            let others = of_gateway.iter().chain(own);
+            let others = gateway_hosts.iter().chain(own);
             let exclusions = others.take(MAX_EXCLUSIONS).map(|name| format!("!{name}"));
             if !names.is_empty() {
                 let filters: Vec<_> = names.iter().cloned().chain(exclusions).collect();

@@ -3,22 +3,22 @@
 use serde_json::json;
 use translation::{Finding, Query, Reason, Result, Translation};
 
-use super::{Listeners, Report};
+use super::{ListenerReport, ObjectListeners};
 use crate::{
     claims::{MINIMUM_TLS_VERSION, wider_hosts},
     conditions::Problem,
-    objects::{Family, Listener, Mode},
+    objects::{Listener, ListenerMode, ProtocolFamily},
     permissions::{covers, is_name},
-    ports::Port,
+    ports::GatewayPort,
 };
 
-impl Listeners<'_> {
+impl ObjectListeners<'_> {
     pub(super) fn check(
         &self,
         translation: &mut Translation,
         index: usize,
-        port: Option<&Port>,
-        report: &mut Report,
+        port: Option<&GatewayPort>,
+        report: &mut ListenerReport,
     ) -> Result<()> {
         let listener = &self.all[index];
         report.read_kinds(listener);
@@ -39,7 +39,7 @@ impl Listeners<'_> {
                 let message = "the filters of a listener are not supported; attach a RoutePolicy to it instead";
                 Some(Problem::new(Reason::UnsupportedValue, message))
             }
-            (Some(family), _) if !host.is_empty() && (!is_name(host) || family == Family::Tcp) => {
+            (Some(family), _) if !host.is_empty() && (!is_name(host) || family == ProtocolFamily::Tcp) => {
                 let message = "the host name must be a lower-case DNS name, and a TCP listener has none";
                 Some(Problem::new(Reason::Invalid, message))
             }
@@ -55,7 +55,7 @@ impl Listeners<'_> {
                         listener to a Gateway that is not shared";
                     Some(Problem::new(Reason::UnsupportedValue, message))
                 }
-                None if port.shared == Some(Mode::Https) && port.minimum_tls_version.is_some() => {
+                None if port.shared == Some(ListenerMode::Https) && port.minimum_tls_version.is_some() => {
                     let message = format!(
                         "{MINIMUM_TLS_VERSION} cannot apply on the port of the Ingresses; use the setting \
                          minimum_tls_version, or a Gateway that is not shared"
@@ -78,8 +78,8 @@ impl Listeners<'_> {
         &self,
         translation: &mut Translation,
         index: usize,
-        port: &Port,
-        report: &mut Report,
+        port: &GatewayPort,
+        report: &mut ListenerReport,
     ) -> Result<()> {
         let listener = &self.all[index];
         let id = self.id;
@@ -97,12 +97,12 @@ impl Listeners<'_> {
             } else if hostname == host {
                 let message = format!("the listener {name} has the same port and host name; change one of them");
                 report.conflict = Some(Problem(Reason::HostnameConflict, message));
-            } else if family == Some(Family::Tls) && (covers(host, hostname) || covers(hostname, host)) {
+            } else if family == Some(ProtocolFamily::Tls) && (covers(host, hostname) || covers(hostname, host)) {
                 let message = format!("the host name overlaps with that of the listener {name}");
                 report.overlap = Some(Problem(Reason::OverlappingHostnames, message));
             }
         }
-        if family == Some(Family::Tls)
+        if family == Some(ProtocolFamily::Tls)
             && report.overlap.is_none()
             && self.overlaps_other_object(translation, listener)?
         {
@@ -113,8 +113,10 @@ impl Listeners<'_> {
             let message =
                 format!("another listener of Gateway {id} uses this port for another protocol; choose another port");
             report.conflict = Some(Problem(Reason::ProtocolConflict, message));
-        } else if let Some(verdict) = self.verdicts.iter().flatten().nth(index).filter(|verdict| !verdict.is_empty()) {
-            report.conflict = Some(Problem::new(Reason::HostnameConflict, verdict));
+        } else if let Some(host_conflict) =
+            self.host_conflicts.iter().flatten().nth(index).filter(|host_conflict| !host_conflict.is_empty())
+        {
+            report.conflict = Some(Problem::new(Reason::HostnameConflict, host_conflict));
         } else if self.find_owner(translation, listener, host)?.as_ref() != Some(&self.owner) {
             let message =
                 format!("an earlier listener of Gateway {id} has this port and host name; change one of them");
@@ -134,12 +136,17 @@ impl Listeners<'_> {
     }
 
     /// Rejects a listener that cannot validate clients, if `perPort` can be meant for no other listener.
-    fn check_unvalidated(&self, translation: &mut Translation, listener: &Listener, port: &Port) -> Option<Problem> {
+    fn check_unvalidated(
+        &self,
+        translation: &mut Translation,
+        listener: &Listener,
+        port: &GatewayPort,
+    ) -> Option<Problem> {
         let has_certificates = |listener: &Listener| !listener.tls.certificate_refs.is_empty();
-        let is_for_others = port.family == Family::Tls
+        let is_for_others = port.family == ProtocolFamily::Tls
             && !has_certificates(listener)
             && self.all.iter().any(|other| other.port == listener.port && has_certificates(other));
-        if port.requires_clients && port.family == Family::Http {
+        if port.requires_clients && port.family == ProtocolFamily::Http {
             // Gateway API requires that an HTTP listener is accepted.
             let message = format!("listener {}: spec.tls.frontend.perPort has no effect on plain HTTP", listener.name);
             let hint = "clients of this port need no certificate; use the protocol HTTPS, or remove the entry";
@@ -158,7 +165,7 @@ impl Listeners<'_> {
     }
 }
 
-impl Report {
+impl ListenerReport {
     pub(super) fn read_kinds(&mut self, listener: &Listener) {
         let supported: &[&str] = match listener.protocol.as_str() {
             "HTTP" | "HTTPS" => &["HTTPRoute", "GRPCRoute"],
@@ -169,10 +176,10 @@ impl Report {
         if listener.allowed_routes.kinds.is_empty() {
             self.kinds = supported.iter().map(|kind| (*kind).to_owned()).collect();
         }
-        for wanted in &listener.allowed_routes.kinds {
+        for allowed_kind in &listener.allowed_routes.kinds {
             let protocol = &listener.protocol;
-            let kind = &wanted.kind;
-            if !wanted.is_gateway_api() || !supported.contains(&kind.as_str()) {
+            let kind = &allowed_kind.kind;
+            if !allowed_kind.is_gateway_api() || !supported.contains(&kind.as_str()) {
                 let message =
                     format!("the protocol {protocol} has no routes of the kind {kind}; fix allowedRoutes.kinds");
                 self.unresolved = Some(Problem(Reason::InvalidRouteKinds, message));
@@ -183,7 +190,7 @@ impl Report {
     }
 
     /// Returns why a listener that terminates TLS cannot validate its clients.
-    fn check_validation(&mut self, port: &Port) -> Option<Problem> {
+    fn check_validation(&mut self, port: &GatewayPort) -> Option<Problem> {
         port.client_validation.as_ref()?;
         self.unresolved = port.client_problem.clone().or(self.unresolved.take());
         let message = "client certificates cannot be validated without a CA certificate; fix spec.tls.frontend";

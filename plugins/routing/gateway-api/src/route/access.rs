@@ -9,14 +9,14 @@ use translation::{
     to_text,
 };
 
-use super::{Route, parents::Attachment, problems::Problems};
+use super::{Route, parents::Attachment, problems::RouteProblems};
 use crate::rule::RouteKind;
 
 /// The names of the annotations that a route reads.
 const OWN_ANNOTATIONS: [&str; 3] = ["default-auth", CONVERTED_ANNOTATION, DEFAULTS_ANNOTATION];
 
 #[derive(Default)]
-pub(super) struct Access {
+pub(super) struct RouteAccess {
     /// The policy of `default_annotations`, and the same without its authentication.
     pub(super) defaults: [Policy; 2],
     pub(super) has_default_checks: bool,
@@ -52,13 +52,13 @@ impl Route<'_> {
         &self,
         translation: &mut Translation,
         attachments: &[Attachment],
-        problems: &mut Problems,
-    ) -> Result<Access> {
+        problems: &mut RouteProblems,
+    ) -> Result<RouteAccess> {
         let closes = self.settings.unenforced_access_control != "serve";
         let is_http = self.rule_kind() != RouteKind::Stream;
-        let is_exempt = self.metadata.annotation("haptic.rs/default-auth").map(to_text).unwrap_or_default();
+        let default_auth = self.metadata.annotation("haptic.rs/default-auth").map(to_text).unwrap_or_default();
         let exempt = self.default_access(translation, false);
-        let mut default = self.default_access(translation, !is_exempt.eq_ignore_ascii_case("false"))?;
+        let mut default = self.default_access(translation, !default_auth.eq_ignore_ascii_case("false"))?;
         let mut exempt = exempt?.policy;
         if default.closed && is_http && closes {
             // The operator must fix the default, so the route itself stays accepted.
@@ -73,7 +73,7 @@ impl Route<'_> {
         if default.closed || (!is_http && (default.has_checks || !default.policy.is_empty())) {
             unenforced.push("the access control in default_annotations".to_owned());
         }
-        let access = Access {
+        let access = RouteAccess {
             defaults: if is_http { [default.policy, exempt] } else { Default::default() },
             has_default_checks: is_http && default.has_checks,
             is_closed: closes && !unenforced.is_empty(),

@@ -4,7 +4,7 @@ use route_model::text;
 use serde_json::{Value, json};
 use translation::{Query, Reason, Result, Translation, to_text};
 
-use super::{Route, Scope};
+use super::{Route, RouteScope};
 use crate::{
     conditions::Problem,
     objects::{Reference, items, read},
@@ -14,7 +14,7 @@ use crate::{
 
 const APP_PROTOCOLS: [&str; 10] = ["http", "https", "http2", "h2c", "ws", "wss", "grpc", "grpcs", "grpc-web", "tcp"];
 
-impl Scope<'_> {
+impl RouteScope<'_> {
     /// Requests the backend of a reference. Returns its name, and why it cannot serve requests.
     pub(crate) fn resolve(
         &mut self,
@@ -29,7 +29,7 @@ impl Scope<'_> {
         let context = self.group.first().map(|attachment| &attachment.context);
         let has_policy = context.is_some_and(|context| context.protocol != "tcp")
             && !items(&translation.value(Query::keys("gateway-policies", json!([namespace, service])))).is_empty();
-        let port_name = match self.route.check(translation, &reference, namespace) {
+        let port_name = match self.route.check_backend_reference(translation, &reference, namespace) {
             Ok(name) => name,
             Err(problem) => return Ok((None, Some(problem))),
         };
@@ -67,7 +67,7 @@ fn find_invalid_policy(translation: &mut Translation, namespace: &str, service: 
 
 impl Route<'_> {
     /// Returns the name of the port.
-    fn check(
+    fn check_backend_reference(
         &self,
         translation: &mut Translation,
         reference: &Reference,
@@ -87,9 +87,9 @@ impl Route<'_> {
             name,
         )?;
         let spec = translation.value(Query::object("services", &[namespace, name]).field(&["spec"]));
-        let is_wanted =
+        let is_referenced =
             |port: &&Value| port["port"] == reference.port && port["protocol"] != "UDP" && port["protocol"] != "SCTP";
-        let (reason, problem) = match items(&spec["ports"]).iter().find(is_wanted) {
+        let (reason, problem) = match items(&spec["ports"]).iter().find(is_referenced) {
             _ if spec.is_null() => {
                 (Reason::BackendNotFound, "does not exist; create it or fix the reference".to_owned())
             }

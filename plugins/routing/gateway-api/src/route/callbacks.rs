@@ -11,7 +11,7 @@ use translation::{
     policies::Effect,
 };
 
-use super::{Route, Scope, neighbours::Comparison};
+use super::{Route, RouteScope, neighbours::Comparison};
 use crate::permissions::with_wildcards;
 
 const COVERED: &str = "_gateway-covered-callbacks";
@@ -77,15 +77,15 @@ impl Route<'_> {
     }
 }
 
-// === impl Scope ===
+// === impl RouteScope ===
 
-impl Scope<'_> {
+impl RouteScope<'_> {
     /// Records whether a rule with these matches takes the redirect paths of its logins.
     pub(crate) fn add_callbacks(&mut self, effect: &Effect, matches: &[Match]) {
         for [login, path] in &effect.callbacks {
             let length = match_length(matches, path);
             let is_own = effect.own_login.as_ref() == Some(login);
-            for [listener, host] in self.places() {
+            for [listener, host] in self.listener_hosts() {
                 if let Some(domain) = &effect.cookie_domain {
                     self.used.cookie_domains.entry(domain.clone()).or_default().insert(host.clone());
                 }

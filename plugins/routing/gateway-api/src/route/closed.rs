@@ -5,7 +5,7 @@ use route_model::{CLOSED_BACKEND, Target};
 use serde::Serialize;
 use translation::{Result, Translation, policies::attached};
 
-use super::{Access, Attachment, Problems, Route, RuleRoutes, Scope, Used};
+use super::{Attachment, Route, RouteAccess, RouteProblems, RouteScope, RuleRoutes, UsedReferences};
 use crate::{
     objects::{GatewayInput, items},
     rule,
@@ -30,9 +30,9 @@ pub(crate) fn close(translation: &mut Translation, input: GatewayInput) -> Resul
     }
     let name = format!("{}/{}", route.kind, route.metadata.id());
     let kind = route.rule_kind();
-    let access = Access::default();
-    let mut used = Used::default();
-    let scope = Scope { name, kind, route: &route, group: &group, access: &access, used: &mut used };
+    let access = RouteAccess::default();
+    let mut used = UsedReferences::default();
+    let scope = RouteScope { name, kind, route: &route, group: &group, access: &access, used: &mut used };
     let matches: Vec<_> = items(&route.spec["rules"]).iter().flat_map(|rule| rule::parse_matches(rule, kind)).collect();
     let has_invalid_match = matches.contains(&None);
     let rules = scope.routes(translation, matches.into_iter().flatten().collect(), vec![Target::new(CLOSED_BACKEND)]);
@@ -42,7 +42,7 @@ pub(crate) fn close(translation: &mut Translation, input: GatewayInput) -> Resul
 impl Route<'_> {
     /// Returns whether the route, a parent or the operator's default may restrict access. Every policy counts.
     fn is_protected(&self, translation: &mut Translation, attachments: &[Attachment]) -> bool {
-        let Ok(access) = self.access(translation, attachments, &mut Problems::default()) else { return true };
+        let Ok(access) = self.access(translation, attachments, &mut RouteProblems::default()) else { return true };
         access.is_closed
             || access.has_default_checks
             || !access.defaults[0].is_empty()

@@ -8,15 +8,15 @@ use translation::{
     to_text,
 };
 
-use super::{RuleRoutes, Scope};
-use crate::rule::{Filtered, RouteKind};
+use super::{RouteScope, RuleRoutes};
+use crate::rule::{CombinedFilters, RouteKind};
 
 /// The backend that responds with 404.
 const NO_BACKEND: &str = "haptic-default";
 
 /// What a route has from the Ingresses that it replaces.
 #[derive(Default)]
-pub(super) struct Inheritance {
+pub(super) struct IngressInheritance {
     /// The table of annotations whose defaults apply.
     pub(super) defaults: Option<String>,
     /// The RoutePolicies that target those Ingresses. The converter may not have seen them.
@@ -25,9 +25,9 @@ pub(super) struct Inheritance {
     is_joint: bool,
 }
 
-// === impl Inheritance ===
+// === impl IngressInheritance ===
 
-impl Inheritance {
+impl IngressInheritance {
     pub(super) fn read(translation: &mut Translation, metadata: &Metadata) -> Result<Self> {
         let mut inheritance =
             Self { defaults: annotation(translation, metadata, DEFAULTS_ANNOTATION)?, ..Self::default() };
@@ -60,9 +60,9 @@ fn annotation(translation: &mut Translation, metadata: &Metadata, name: &str) ->
     Ok(Some(to_text(value).trim().to_owned()).filter(|text| !text.is_empty() && !claimed.contains(&key)))
 }
 
-// === impl Scope ===
+// === impl RouteScope ===
 
-impl Scope<'_> {
+impl RouteScope<'_> {
     /// Returns the backend of an HTTP rule that has none, if the route has the defaults of an Ingress.
     pub(crate) fn default_backend(&self) -> Option<&'static str> {
         (self.route.inheritance.defaults.is_some() && self.kind == RouteKind::Http).then_some(NO_BACKEND)
@@ -81,7 +81,7 @@ impl Scope<'_> {
         if !has_defaults || is_covered || self.route.hostnames.is_empty() {
             return Ok(None);
         }
-        let effect = self.effect(translation, "", &Filtered::default(), std::slice::from_ref(&root), None)?;
+        let effect = self.effect(translation, "", &CombinedFilters::default(), std::slice::from_ref(&root), None)?;
         let mut targets = match effect.targets.into_iter().next() {
             _ if effect.closed.is_some() || self.is_closed() => vec![Target::new(CLOSED_BACKEND)],
             Some(target) if target.filters.nginx.is_some() => vec![Target { backend: NO_BACKEND.to_owned(), ..target }],

@@ -66,7 +66,7 @@ impl Route<'_> {
     }
 
     /// Reports the route while a failed object of its namespace closes one of its hosts or listeners.
-    pub(super) fn report_closure(&self, translation: &mut Translation, attachments: &[Attachment]) {
+    pub(super) fn report_closed_hosts(&self, translation: &mut Translation, attachments: &[Attachment]) {
         let mut scopes = Vec::new();
         for Attachment { listener, hosts, .. } in attachments.iter().filter(|_| self.rule_kind() != RouteKind::Stream) {
             scopes.push(format!("{listener}|"));

@@ -6,11 +6,11 @@ use translation::{
     policies::{Level, attached},
 };
 
-use super::{Route, policies::level_of_gateway};
+use super::{Route, policies::gateway_policy_level};
 use crate::{
     conditions::{ACCEPTED, Problem},
-    listeners::{Parent, Section},
-    objects::{Family, GROUP, Mode, Reference, read},
+    listeners::{ParentListener, RouteParent},
+    objects::{GROUP, ListenerMode, ProtocolFamily, Reference, read},
     permissions::{admits, covers, is_name, with_wildcards},
     rule::{ListenerPort, RouteKind},
     tenants,
@@ -24,16 +24,16 @@ pub(super) struct Attachment {
     pub(super) hosts: Vec<String>,
     /// The host name of the listener.
     listener_host: String,
-    mode: Mode,
+    mode: ListenerMode,
     /// The positions of the parents that select the listener.
     parents: Vec<usize>,
     pub(super) is_valid: bool,
-    pub(super) context: Context,
+    pub(super) context: ListenerContext,
 }
 
 /// Everything about a listener that the translation of a rule depends on.
 #[derive(PartialEq)]
-pub(super) struct Context {
+pub(super) struct ListenerContext {
     /// The protocol of the backends.
     pub(super) protocol: &'static str,
     /// The Secret that backends are shown, or nothing.
@@ -54,7 +54,7 @@ pub(super) struct ParentStatus {
 
 /// How far the best listener of a parent got.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Progress {
+enum AttachProgress {
     Unselected,
     Selected,
     Admitted,
@@ -73,41 +73,43 @@ impl Route<'_> {
             let kind = reference.kind_or("Gateway");
             let policies = attached(translation, namespace, kind, &reference.name)?;
             let Some(parent) = parent else { continue };
-            let mut shown = Map::from_iter([("group".to_owned(), GROUP.into()), ("kind".to_owned(), "Gateway".into())]);
-            shown.extend(given);
+            let mut parent_ref =
+                Map::from_iter([("group".to_owned(), GROUP.into()), ("kind".to_owned(), "Gateway".into())]);
+            parent_ref.extend(given);
             let label = format!("{} {}", reference.kind_or("Gateway"), reference.name);
-            let entry = json!({ "parentRef": shown, "controllerName": self.settings.controller });
+            let entry = json!({ "parentRef": parent_ref, "controllerName": self.settings.controller });
             let status = ParentStatus { entry, label, problem: None, unusable: None };
             let failed = json!({ "type": ACCEPTED, "status": "False", "reason": Reason::UnsupportedValue });
-            translation.status(Phase::Failed, status.with(json!([failed])));
+            translation.status(Phase::Failed, status.with_conditions(json!([failed])));
             let partial = json!({ "type": "PartiallyInvalid", "status": "True", "reason": Reason::UnsupportedValue });
-            translation.status(Phase::Partial, status.with(json!([partial])));
+            translation.status(Phase::Partial, status.with_conditions(json!([partial])));
             served.push((reference, parent, policies, status));
         }
         let mut parents = Vec::new();
         let mut attachments = Vec::<Attachment>::new();
         for (reference, parent, policies, status) in served {
-            let mut of_gateway = None;
+            let mut gateway_level = None;
             if let Some((namespace, name)) = parent.gateway.split_once('/').filter(|_| reference.kind == "ListenerSet")
             {
-                of_gateway = Some(level_of_gateway(translation, namespace, name)?);
+                gateway_level = Some(gateway_policy_level(translation, namespace, name)?);
             }
             self.hostnames = distinct(read("spec.hostnames", &self.spec["hostnames"])?);
             let own = &self.metadata.namespace;
-            let mut progress = Progress::Unselected;
+            let mut progress = AttachProgress::Unselected;
             for listener in parent.listeners.iter().filter(|listener| listener.has_section(&reference)) {
-                progress = progress.max(Progress::Selected);
+                progress = progress.max(AttachProgress::Selected);
                 let has_kind = listener.kinds.iter().any(|kind| kind == self.kind);
                 if !has_kind || !admits(translation, &listener.namespaces, reference.namespace_or(own), own) {
                     continue;
                 }
                 let hosts = self.hosts_on(translation, &parent, listener)?;
-                progress = progress.max(if hosts.is_empty() { Progress::Admitted } else { Progress::Attached });
+                progress =
+                    progress.max(if hosts.is_empty() { AttachProgress::Admitted } else { AttachProgress::Attached });
                 if let Some(known) = attachments.iter_mut().find(|attachment| attachment.listener == listener.id) {
                     known.parents.push(parents.len());
                 } else if !hosts.is_empty() {
                     let level = parent.level(reference.namespace_or(own), &policies, &listener.name);
-                    let levels = of_gateway.iter().cloned().chain([level]).filter(|level| !level.is_empty());
+                    let levels = gateway_level.iter().cloned().chain([level]).filter(|level| !level.is_empty());
                     attachments.push(Attachment {
                         listener: listener.id.clone(),
                         gateway: parent.gateway.clone(),
@@ -131,14 +133,19 @@ impl Route<'_> {
         Err(Stop::invalid(format!("the host name {host} is not a lower-case DNS name"), "fix spec.hostnames"))
     }
 
-    fn parent(&self, translation: &mut Translation, reference: &Reference) -> Result<Option<Parent>> {
+    fn parent(&self, translation: &mut Translation, reference: &Reference) -> Result<Option<RouteParent>> {
         let key =
             json!([reference.kind_or("Gateway"), reference.namespace_or(&self.metadata.namespace), reference.name]);
         translation.get(Query::first("gateway-listeners", key))
     }
 
     /// Returns the route's host names on a listener. The empty name stands for all of the listener's.
-    fn hosts_on(&self, translation: &mut Translation, parent: &Parent, listener: &Section) -> Result<Vec<String>> {
+    fn hosts_on(
+        &self,
+        translation: &mut Translation,
+        parent: &RouteParent,
+        listener: &ParentListener,
+    ) -> Result<Vec<String>> {
         let mut hosts = if self.hostnames.is_empty() { vec![String::new()] } else { Vec::new() };
         let matches = |host: &&String| covers(&listener.host, host) || covers(host, &listener.host);
         hosts.extend(self.hostnames.iter().filter(matches).filter(|host| is_name(host)).cloned());
@@ -155,19 +162,19 @@ impl Route<'_> {
         Ok(owned)
     }
 
-    fn context(&self, parent: &Parent, listener: &Section, policies: Vec<Level>) -> Context {
+    fn context(&self, parent: &RouteParent, listener: &ParentListener, policies: Vec<Level>) -> ListenerContext {
         let protocol = match self.rule_kind() {
             RouteKind::Http => "http",
             RouteKind::Grpc => "grpc",
-            RouteKind::Stream if listener.mode == Mode::Terminate => "terminated",
+            RouteKind::Stream if listener.mode == ListenerMode::Terminate => "terminated",
             RouteKind::Stream => "tcp",
         };
         // Only redirects depend on the listener's port.
         let has_redirect = self.filters().any(|filter| filter.get("requestRedirect").is_some());
-        let default_port = has_redirect.then_some(if listener.mode == Mode::Https { 443 } else { 80 });
+        let default_port = has_redirect.then_some(if listener.mode == ListenerMode::Https { 443 } else { 80 });
         let port = default_port.filter(|default| listener.port != *default).map(|_| format!(":{}", listener.port));
         let client = if protocol == "tcp" { String::new() } else { parent.client.clone() };
-        Context { protocol, client, port: ListenerPort { default_port, port }, policies }
+        ListenerContext { protocol, client, port: ListenerPort { default_port, port }, policies }
     }
 }
 
@@ -175,18 +182,19 @@ impl Route<'_> {
 pub(super) fn find_unusable(translation: &mut Translation, parents: &mut [ParentStatus], attachments: &[Attachment]) {
     for attachment in attachments {
         let Attachment { listener, gateway, port, .. } = attachment;
-        let family = if attachment.mode == Mode::Http { Family::Http } else { Family::Tls };
+        let family = if attachment.mode == ListenerMode::Http { ProtocolFamily::Http } else { ProtocolFamily::Tls };
         let mut problem = (!attachment.is_valid).then(|| format!("listener {listener} is not valid; see its status"));
         for host in attachment.hosts.iter().filter(|host| covers(&attachment.listener_host, host) && !host.is_empty()) {
-            let closer = with_wildcards(host).take_while(|name| *name != attachment.listener_host);
+            let narrower_names = with_wildcards(host).take_while(|name| *name != attachment.listener_host);
             let claim = |name: &str| Query::count("gateway-host-claims", json!([gateway, port, family, name]));
-            let claimed: Vec<_> = closer.filter(|name| translation.value(claim(name)).as_u64() > Some(0)).collect();
-            let has = |name: &String| {
+            let claimed: Vec<_> =
+                narrower_names.filter(|name| translation.value(claim(name)).as_u64() > Some(0)).collect();
+            let is_attached_to = |name: &String| {
                 attachments.iter().any(|attachment| {
                     (&attachment.gateway, &attachment.port, &attachment.listener_host) == (gateway, port, name)
                 })
             };
-            if let Some(name) = claimed.first().filter(|name| !has(name)) {
+            if let Some(name) = claimed.first().filter(|name| !is_attached_to(name)) {
                 let next_step = "attach the route to that listener";
                 problem = problem.or(Some(format!("the listener for {name} on port {port} takes {host}; {next_step}")));
             }
@@ -201,7 +209,7 @@ pub(super) fn find_unusable(translation: &mut Translation, parents: &mut [Parent
 
 impl Attachment {
     pub(super) fn has_certificate(&self) -> bool {
-        self.mode == Mode::Https && !self.listener_host.is_empty()
+        self.mode == ListenerMode::Https && !self.listener_host.is_empty()
     }
 }
 
@@ -209,16 +217,16 @@ impl Attachment {
 
 impl ParentStatus {
     /// Returns the status fields that give this parent its conditions.
-    pub(super) fn with(&self, conditions: Value) -> Value {
+    pub(super) fn with_conditions(&self, conditions: Value) -> Value {
         let mut entry = self.entry.clone();
         entry["conditions"] = conditions;
         json!({ "parents": [entry] })
     }
 }
 
-// === impl Progress ===
+// === impl AttachProgress ===
 
-impl Progress {
+impl AttachProgress {
     fn problem(self) -> Option<Problem> {
         let (reason, message) = match self {
             Self::Unselected => {

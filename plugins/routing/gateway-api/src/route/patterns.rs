@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use translation::{Finding, Query, Reason, Result, Translation};
 
-use super::{Scope, neighbours::Comparison};
+use super::{RouteScope, neighbours::Comparison};
 
 const PREFIXES: &str = "_gateway-guarded-prefixes";
 
@@ -23,7 +23,8 @@ struct Prefix {
 pub(super) struct Pattern {
     text: String,
     /// The pairs of a listener and a host name.
-    places: Vec<[String; 2]>,
+    #[serde(rename = "places")]
+    listener_hosts: Vec<[String; 2]>,
     prefixes: Vec<String>,
     protection: Protection,
 }
@@ -45,23 +46,23 @@ struct Limits {
     sizes: [u64; 2],
 }
 
-// === impl Scope ===
+// === impl RouteScope ===
 
-impl Scope<'_> {
+impl RouteScope<'_> {
     /// Emits the patterns of a rule, and its prefixes if it has access control or a limit.
     pub(super) fn publish_restrictions(&self, translation: &mut Translation, matches: &[Match], targets: &[Target]) {
         let protection = Protection::from_targets(targets);
-        let places = self.places();
+        let listener_hosts = self.listener_hosts();
         for matching in matches.iter().filter(|matching| matching.kind == PathType::Prefix) {
             let stem = matching.path.trim_end_matches('/');
             let prefixes = matching.named_prefixes();
             if let Some(text) = matching.path_pattern().filter(|_| !prefixes.is_empty()) {
-                let places = places.clone();
+                let listener_hosts = listener_hosts.clone();
                 let protection = protection.clone();
-                let pattern = Pattern { text: text.to_owned(), places, prefixes, protection };
+                let pattern = Pattern { text: text.to_owned(), listener_hosts, prefixes, protection };
                 self.route.request_comparison(translation, &Comparison::Pattern(pattern));
             }
-            for [listener, host] in places.iter().filter(|_| !stem.is_empty() && !protection.is_empty()) {
+            for [listener, host] in listener_hosts.iter().filter(|_| !stem.is_empty() && !protection.is_empty()) {
                 let prefix = Prefix { route: self.name.clone(), protection: protection.clone() };
                 translation.emit(PREFIXES, json!([listener, host, format!("{stem}/")]), json!(prefix));
             }
@@ -69,7 +70,7 @@ impl Scope<'_> {
     }
 
     /// Returns the pairs of a listener and a host name.
-    pub(super) fn places(&self) -> Vec<[String; 2]> {
+    pub(super) fn listener_hosts(&self) -> Vec<[String; 2]> {
         self.group
             .iter()
             .flat_map(|attachment| attachment.hosts.iter().map(|host| [attachment.listener.clone(), host.clone()]))
@@ -83,7 +84,7 @@ impl Pattern {
     /// Compares the pattern with the prefixes of all routes.
     pub(super) fn conflicts(&self, translation: &mut Translation) -> Result<Vec<Finding>> {
         let mut messages = Vec::new();
-        for [listener, host] in &self.places {
+        for [listener, host] in &self.listener_hosts {
             if translation.value(Query::first(PREFIXES, json!([listener, host])).field(&["route"])).is_null() {
                 continue;
             }

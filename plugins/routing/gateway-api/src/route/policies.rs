@@ -8,27 +8,27 @@ use translation::{
     to_text,
 };
 
-use super::Scope;
+use super::RouteScope;
 use crate::{
     conditions::Problem,
-    listeners::Parent,
+    listeners::RouteParent,
     objects::{Reference, read},
-    rule::{Filtered, RouteKind},
+    rule::{CombinedFilters, RouteKind},
 };
 
 /// Returns the policies of a Gateway for the routes of its ListenerSets.
-pub(super) fn level_of_gateway(translation: &mut Translation, namespace: &str, name: &str) -> Result<Level> {
+pub(super) fn gateway_policy_level(translation: &mut Translation, namespace: &str, name: &str) -> Result<Level> {
     let policies = attached(translation, namespace, "Gateway", name)?;
-    let mut gateway: Option<Parent> = None;
+    let mut gateway: Option<RouteParent> = None;
     if policies.iter().any(|policy| !policy.section.is_empty()) {
         gateway = translation.get(Query::first("gateway-listeners", json!(["Gateway", namespace, name])))?;
     }
     Ok(gateway.map_or_else(|| Level::new(namespace, &policies, ""), |outer| outer.level(namespace, &policies, "")))
 }
 
-// === impl Parent ===
+// === impl RouteParent ===
 
-impl Parent {
+impl RouteParent {
     /// Selects the parent's policies for one of its listeners.
     pub(super) fn level(&self, namespace: &str, policies: &[Attached], listener: &str) -> Level {
         let names: Vec<_> = self.listeners.iter().map(|listener| listener.name.as_str()).collect();
@@ -36,9 +36,9 @@ impl Parent {
     }
 }
 
-// === impl Scope ===
+// === impl RouteScope ===
 
-impl Scope<'_> {
+impl RouteScope<'_> {
     /// Returns the name of the policy that an `ExtensionRef` refers to.
     pub(crate) fn find_policy(
         &mut self,
@@ -64,7 +64,7 @@ impl Scope<'_> {
         &self,
         translation: &mut Translation,
         rule: &str,
-        filtered: &Filtered,
+        filtered: &CombinedFilters,
         matches: &[Match],
         backend: Option<&Value>,
     ) -> Result<Effect> {
@@ -124,9 +124,9 @@ impl Scope<'_> {
     /// Reports the listeners on which no client can have the certificate that a policy requires.
     fn check_validation(&self, translation: &mut Translation, effect: &mut Effect) {
         let policies = effect.targets.iter().map(|target| &target.policy);
-        let mut wanted = policies
+        let mut certificates = policies
             .flat_map(|policy| policy.guards.iter().flat_map(|guard| &guard.certificate).chain(&policy.certificate));
-        if !wanted.any(|certificate| certificate.required) {
+        if !certificates.any(|certificate| certificate.required) {
             return;
         }
         let ports = self

@@ -10,7 +10,7 @@ use crate::{
 };
 
 #[derive(Default)]
-pub(super) struct Problems {
+pub(super) struct RouteProblems {
     /// Why rules or matches do not serve their requests.
     pub(super) dropped: Vec<String>,
     /// The same, where the cause is another object. Admission must not deny the route for that.
@@ -21,7 +21,7 @@ pub(super) struct Problems {
     pub(super) is_served: bool,
 }
 
-impl Problems {
+impl RouteProblems {
     pub(super) fn add(&mut self, rule: &TranslatedRule, is_closed: bool) {
         self.is_served |= rule.error.is_none() && rule.blocked.is_none() && !is_closed && !rule.matches.is_empty();
         self.dropped.extend(rule.error.iter().chain(&rule.invalid_matches).cloned());
@@ -66,7 +66,7 @@ impl Problems {
             if let Some(problem) = &parent.unusable {
                 conditions.report(translation, PROGRAMMED, Some(problem), &label);
             }
-            translation.status(Phase::Rendered, parent.with(json!(conditions)));
+            translation.status(Phase::Rendered, parent.with_conditions(json!(conditions)));
         }
     }
 }

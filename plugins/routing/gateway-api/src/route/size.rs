@@ -44,8 +44,9 @@ impl Route<'_> {
             all_backends += count;
             let attached =
                 self.policies.iter().filter(|policy| policy.section.is_empty() || rule["name"] == policy.section);
-            let of_rule = attached.map(|policy| policy.name.as_str()).chain(referenced(rule)).map(|name| (name, count));
-            for (name, count) in of_rule.chain(backends.iter().flat_map(referenced).map(|name| (name, 1))) {
+            let rule_policies =
+                attached.map(|policy| policy.name.as_str()).chain(referenced(rule)).map(|name| (name, count));
+            for (name, count) in rule_policies.chain(backends.iter().flat_map(referenced).map(|name| (name, 1))) {
                 *uses.entry([self.metadata.namespace.as_str(), name]).or_default() += count * groups.len().max(1);
             }
         }

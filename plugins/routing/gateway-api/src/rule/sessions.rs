@@ -59,13 +59,13 @@ pub(super) fn span_backends(targets: &mut [Target]) -> bool {
         return true;
     }
     // The variables that name the Service stay those of the target that was drawn.
-    let essence = |target: &Target| {
+    let without_service = |target: &Target| {
         let mut policy = target.policy.clone();
         policy.variables = Vec::new();
         policy.errors = None;
         (target.filters.clone(), policy, target.checks.clone())
     };
-    if targets.iter().any(|target| essence(target) != essence(&targets[0])) {
+    if targets.iter().any(|target| without_service(target) != without_service(&targets[0])) {
         return false;
     }
     // A backend's settings follow the colon, and a change of them must not end the sessions.

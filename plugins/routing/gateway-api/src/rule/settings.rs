@@ -65,9 +65,10 @@ pub(super) fn read(timeouts: &Timeouts, retry: Option<&Retry>) -> Result<RuleSet
 impl RuleSettings {
     /// Leaves the retries to the backend where it can do them, because that is cheaper and avoids the failed endpoint.
     fn add_retries(&mut self, retry: &Retry) -> Result<(), String> {
-        let pause = milliseconds(&retry.backoff)?.filter(|pause| *pause > 0);
-        let backoff = pause.map(|pause| pause.min(MAX_BACKOFF_MILLISECONDS));
-        let Some(wanted) = (if retry.attempts.is_null() { Some(DEFAULT_RETRIES) } else { retry.attempts.as_u64() })
+        let requested_backoff = milliseconds(&retry.backoff)?.filter(|backoff| *backoff > 0);
+        let backoff = requested_backoff.map(|backoff| backoff.min(MAX_BACKOFF_MILLISECONDS));
+        let Some(requested_retries) =
+            (if retry.attempts.is_null() { Some(DEFAULT_RETRIES) } else { retry.attempts.as_u64() })
         else {
             self.limitation = Some("its retries, because retry.attempts is not a number from 0 to 10".to_owned());
             return Ok(());
@@ -75,11 +76,11 @@ impl RuleSettings {
         let status =
             |code: &Value| to_text(code).parse().ok().filter(|status| Filters::RETRY_STATUSES.contains(status));
         let codes: BTreeSet<u16> = retry.codes.iter().filter_map(status).collect();
-        let retries = wanted.min(Filters::MAX_RETRIES);
+        let retries = requested_retries.min(Filters::MAX_RETRIES);
         let invalid = retry.codes.iter().find(|code| status(code).is_none()).map(to_text);
         let missing = [
-            (wanted > retries).then(|| format!("more than {retries} retries")),
-            (pause > backoff).then(|| "a backoff of more than 30s".to_owned()),
+            (requested_retries > retries).then(|| format!("more than {retries} retries")),
+            (requested_backoff > backoff).then(|| "a backoff of more than 30s".to_owned()),
             invalid.map(|code| format!("retries on {code}, which is not a status from 400 to 599")),
         ];
         self.limitation = missing.into_iter().flatten().reduce(|first, second| format!("{first} and {second}"));
@@ -146,13 +147,13 @@ mod tests {
 
     #[test]
     fn the_backend_retries_unless_it_would_miss_a_backoff_or_a_status() {
-        for (retry, filters, of_backend) in [
+        for (retry, filters, backend_retry) in [
             (json!({ "codes": [503, 500], "backoff": "0s" }), json!({}), "1 500 503"),
             (json!({ "attempts": 0, "codes": [429], "backoff": "1s" }), json!({}), "0"),
             (json!({ "attempts": 3, "backoff": "1s" }), json!({ "retries": 3, "backoff": 1000 }), ""),
             (json!({ "codes": [503, 429] }), json!({ "retries": 1, "codes": [429, 503] }), ""),
         ] {
-            assert_eq!(settings(json!({}), retry), (filters, of_backend.to_owned(), None));
+            assert_eq!(settings(json!({}), retry), (filters, backend_retry.to_owned(), None));
         }
         assert_eq!(settings(json!({ "backendRequest": "1s" }), json!({})).1, "1 response-timeout");
     }
@@ -165,14 +166,14 @@ mod tests {
 
     #[test]
     fn reports_the_part_of_a_retry_that_is_not_served() {
-        for (retry, of_backend) in [
+        for (retry, backend_retry) in [
             (json!({ "attempts": 11 }), "10"),
             (json!({ "codes": [200, 503] }), "1 503"),
             (json!({ "attempts": -1 }), ""),
             (json!({ "backoff": "31s" }), ""),
         ] {
             let (_, retry, limitation) = settings(json!({}), retry);
-            assert_eq!((&*retry, limitation.is_some()), (of_backend, true));
+            assert_eq!((&*retry, limitation.is_some()), (backend_retry, true));
         }
     }
 }

@@ -8,21 +8,21 @@ use crate::{
     claims::usable_addresses,
     conditions::Problem,
     objects::{GatewaySettings, items},
-    ports::Binding,
+    ports::PortBinding,
 };
 
 const MAX_ADDRESSES: usize = 16;
 
 #[derive(Default)]
-pub(crate) struct Addresses {
+pub(crate) struct GatewayAddresses {
     pub(crate) assigned: Vec<Value>,
     /// Why they do not lead to its listeners yet.
     pub(crate) waiting: Option<Problem>,
 }
 
-type Found = (Vec<String>, Option<Problem>);
+type AddressLookup = (Vec<String>, Option<Problem>);
 
-impl Addresses {
+impl GatewayAddresses {
     pub(crate) fn find(
         translation: &mut Translation,
         settings: &GatewaySettings,
@@ -65,9 +65,9 @@ fn from_service(
     services: &Services,
     gateway: &str,
     requested: &[String],
-) -> Result<Found> {
+) -> Result<AddressLookup> {
     let name = name(translation, settings, gateway)?;
-    let bindings = Binding::usable(translation, gateway)?;
+    let bindings = PortBinding::usable(translation, gateway)?;
     translation.wait()?;
     let service = translation.value(Query::object("services", &[&settings.namespace, &name]));
     let balancers = items(&service["status"]["loadBalancer"]["ingress"]);
@@ -76,7 +76,7 @@ fn from_service(
     } else {
         texts(items(&service["spec"]["clusterIPs"]))
     };
-    let is_forwarded = |binding: &Binding| {
+    let is_forwarded = |binding: &PortBinding| {
         items(&service["spec"]["ports"])
             .iter()
             .any(|service_port| service_port["targetPort"].as_u64() == binding.bind_port)
@@ -98,7 +98,11 @@ fn from_service(
 }
 
 /// Returns the addresses that the controller writes to the status of Ingresses.
-fn from_ingresses(translation: &mut Translation, settings: &GatewaySettings, requested: &[String]) -> Result<Found> {
+fn from_ingresses(
+    translation: &mut Translation,
+    settings: &GatewaySettings,
+    requested: &[String],
+) -> Result<AddressLookup> {
     let status = &settings.sharing.ingress_status;
     let mut assigned = texts(items(&status["addresses"]));
     let mut waiting = None;

@@ -12,14 +12,14 @@ use crate::{
     permissions::{covers, with_wildcards},
 };
 
-const OFFERS: &str = "_gateway-shared-certificates";
+const LISTENER_CERTIFICATES: &str = "_gateway-shared-certificates";
 /// For a wildcard, the hosts that stay with the Ingresses and have their own certificates.
-const KEPT: &str = "_gateway-kept-certificates";
+const INGRESS_EXCLUSIONS: &str = "_gateway-kept-certificates";
 /// For a wildcard, the hosts that Gateways hold, each with the path of its certificate.
-const MOVED: &str = "_gateway-moved-certificates";
+const GATEWAY_EXCLUSIONS: &str = "_gateway-moved-certificates";
 
-pub(crate) fn offer_certificates(translation: &mut Translation, gateway: &str, host: &str, pairs: &[KeyPair]) {
-    translation.emit(OFFERS, json!([gateway, host]), json!(pairs));
+pub(crate) fn publish_certificates(translation: &mut Translation, gateway: &str, host: &str, pairs: &[KeyPair]) {
+    translation.emit(LISTENER_CERTIFICATES, json!([gateway, host]), json!(pairs));
 }
 
 /// Keeps the wildcard certificates of listeners from replacing that of a name which stays with the Ingresses.
@@ -27,29 +27,29 @@ pub(super) fn keep_certificate(translation: &mut Translation, name: &str) {
     if let Some(wildcard) = parent_wildcard(name)
         && translation.value(Query::first(INGRESS_CERTIFICATES, json!([name]))) == true
     {
-        translation.emit(KEPT, json!([wildcard]), json!(name));
+        translation.emit(INGRESS_EXCLUSIONS, json!([wildcard]), json!(name));
     }
 }
 
 /// Does the same for a name that a Gateway holds, because another listener can serve its wildcard.
 pub(super) fn keep_listener_certificate(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
     let Some(wildcard) = parent_wildcard(name) else { return Ok(()) };
-    for pair in closest_certificates(&offered(translation, gateway, name)?, name) {
-        translation.emit(MOVED, json!([wildcard]), json!([name, pair.path]));
+    for pair in closest_certificates(&listener_certificates(translation, gateway, name)?, name) {
+        translation.emit(GATEWAY_EXCLUSIONS, json!([wildcard]), json!([name, pair.path]));
     }
     Ok(())
 }
 
 /// Adds the certificates for a name to those of the Ingresses.
 pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
-    let pairs = offered(translation, gateway, name)?;
+    let pairs = listener_certificates(translation, gateway, name)?;
     let mut names = vec![name];
     if name.starts_with('*') {
         // Hosts of Ingresses can be below a wildcard, so it gets only a certificate that is valid for them.
         names = pairs.iter().flat_map(KeyPair::names).filter(|covered| covers(name, covered)).collect();
         names.sort_unstable();
         names.dedup();
-        names.retain(|covered| !has_closer_claim(translation, name, covered));
+        names.retain(|covered| !has_narrower_claim(translation, name, covered));
     }
     translation.wait()?;
     for name in names {
@@ -76,7 +76,7 @@ pub(super) fn replace_certificate(translation: &mut Translation, gateway: &str, 
         names.iter().any(|covered| translation.value(Query::first(INGRESS_CERTIFICATES, json!([covered]))) == true);
     // A host with a client CA may borrow the default certificate.
     let with_ca: Vec<Value> = translation.get(Query::collected("ingress-ca-hosts", json!([names.last()])))?;
-    let pairs = offered(translation, gateway, name)?;
+    let pairs = listener_certificates(translation, gateway, name)?;
     let is_valid = pairs.iter().flat_map(KeyPair::names).any(|own| names.iter().any(|covered| covered == own));
     if has_own || !is_valid || with_ca.iter().any(|tls| tls["host"] == name) {
         return Ok(());
@@ -85,21 +85,22 @@ pub(super) fn replace_certificate(translation: &mut Translation, gateway: &str, 
 }
 
 /// Returns the certificates of the most specific listener for a name.
-fn offered(translation: &mut Translation, gateway: &str, name: &str) -> Result<Vec<KeyPair>> {
+fn listener_certificates(translation: &mut Translation, gateway: &str, name: &str) -> Result<Vec<KeyPair>> {
     let hosts = with_wildcards(name).chain([String::new()]);
-    let offers =
-        hosts.map(|host| translation.get::<Option<Vec<KeyPair>>>(Query::first(OFFERS, json!([gateway, host]))));
-    let offers: Vec<_> = offers.collect::<Result<_>>()?;
+    let by_host = hosts.map(|host| {
+        translation.get::<Option<Vec<KeyPair>>>(Query::first(LISTENER_CERTIFICATES, json!([gateway, host])))
+    });
+    let by_host: Vec<_> = by_host.collect::<Result<_>>()?;
     translation.wait()?;
-    Ok(offers.into_iter().flatten().next().unwrap_or_default())
+    Ok(by_host.into_iter().flatten().next().unwrap_or_default())
 }
 
 /// Returns the filters for the hosts below a wildcard that have their own certificates. HAProxy prefers a wildcard's
 /// ECDSA certificate to a host's own RSA one, and would lose its client CA too.
 fn exclusions(translation: &mut Translation, wildcard: &str, pairs: &[KeyPair]) -> Result<Vec<String>> {
     let with_ca: Vec<Value> = translation.get(Query::collected("ingress-ca-hosts", json!([wildcard])))?;
-    let kept: Vec<String> = translation.get(Query::collected(KEPT, json!([wildcard])))?;
-    let moved: Vec<(String, String)> = translation.get(Query::collected(MOVED, json!([wildcard])))?;
+    let kept: Vec<String> = translation.get(Query::collected(INGRESS_EXCLUSIONS, json!([wildcard])))?;
+    let moved: Vec<(String, String)> = translation.get(Query::collected(GATEWAY_EXCLUSIONS, json!([wildcard])))?;
     let moved = moved.iter().filter(|(_, path)| pairs.iter().all(|pair| pair.path != *path)).map(|(host, _)| host);
     let own = pairs
         .iter()
@@ -123,10 +124,10 @@ fn exclusions(translation: &mut Translation, wildcard: &str, pairs: &[KeyPair]) 
 }
 
 /// Returns whether any object claims `name`, or a wildcard for it that is narrower than `wildcard`.
-fn has_closer_claim(translation: &mut Translation, wildcard: &str, name: &str) -> bool {
-    with_wildcards(name).take_while(|closer| closer != wildcard).any(|closer| {
+fn has_narrower_claim(translation: &mut Translation, wildcard: &str, name: &str) -> bool {
+    with_wildcards(name).take_while(|narrower_name| narrower_name != wildcard).any(|narrower_name| {
         [ROUTE_CLAIMS, INGRESS_CLAIMS]
             .iter()
-            .any(|claims| !translation.value(Query::first(claims, json!([closer]))).is_null())
+            .any(|claims| !translation.value(Query::first(claims, json!([narrower_name]))).is_null())
     })
 }

@@ -12,7 +12,7 @@ use translation::{Finding, Metadata, Query, Reason, Result, Translation, policie
 
 use super::moving::protect_paths;
 use crate::{
-    listeners::{Parent, Section},
+    listeners::{ParentListener, RouteParent},
     objects::{GROUP, GatewayInput, GatewaySettings, Reference, items, read},
     permissions::{admits, with_wildcards},
     tenants,
@@ -29,7 +29,7 @@ pub(super) const INGRESS_CLAIMS: &str = "_gateway-ingress-claims";
 pub(super) const INGRESS_CERTIFICATES: &str = "_gateway-ingress-certificates";
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Claim {
+pub(super) struct HostClaim {
     /// The kind, namespace and name.
     pub(super) object: String,
     pub(super) namespace: String,
@@ -68,10 +68,8 @@ pub(crate) struct IngressInput {
 pub(crate) fn claim_for_tenant(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let claim = json!({ "namespace": metadata.namespace, "age": metadata.age(), "has_default": false });
-    for name in parent_names(translation, &input)?
-        .iter()
-        .flat_map(|parent_name| &parent_name.names)
-        .filter(|name| !name.is_empty())
+    for name in
+        parent_names(translation, &input)?.iter().flat_map(|parent| &parent.names).filter(|name| !name.is_empty())
     {
         translation.emit("ingress-host-claims", json!([claimed_host(name)]), claim.clone());
         if name.starts_with('*') {
@@ -97,9 +95,9 @@ pub(crate) fn claim_for_route(translation: &mut Translation, input: GatewayInput
         let created = metadata.created().to_owned();
         let gateway = Some(gateway.clone());
         let namespace = metadata.namespace.clone();
-        let claim = json!(Claim { object: object.clone(), namespace, created, gateway, is_protected: false });
+        let claim = json!(HostClaim { object: object.clone(), namespace, created, gateway, is_protected: false });
         for name in &*names {
-            if foreign_owner(translation, input.settings.untrusted_tenants, &metadata, name).is_none() {
+            if other_owning_namespace(translation, input.settings.untrusted_tenants, &metadata, name).is_none() {
                 translation.emit(ROUTE_CLAIMS, json!([name]), claim.clone());
                 translation.emit(TENANT_CLAIMS, json!([name, metadata.namespace]), claim.clone());
                 if protected.contains(name) {
@@ -118,10 +116,11 @@ pub(crate) fn claim_for_route(translation: &mut Translation, input: GatewayInput
 pub(crate) fn claim_for_ingress(translation: &mut Translation, input: IngressInput) -> Result<()> {
     let IngressInput { metadata, spec, options, is_protected, untrusted_tenants } = input;
     let mut names = ingress_names(&spec, &options);
-    names.retain(|name| foreign_owner(translation, untrusted_tenants, &metadata, name).is_none());
+    names.retain(|name| other_owning_namespace(translation, untrusted_tenants, &metadata, name).is_none());
     let object = format!("Ingress {}", metadata.id());
     let created = metadata.created().to_owned();
-    let claim = json!(Claim { object, namespace: metadata.namespace.clone(), created, gateway: None, is_protected });
+    let claim =
+        json!(HostClaim { object, namespace: metadata.namespace.clone(), created, gateway: None, is_protected });
     for name in &names {
         translation.emit(INGRESS_CLAIMS, json!([name, "any"]), claim.clone());
         translation.emit(INGRESS_CLAIMS, json!([name, format!("any/{}", metadata.namespace)]), claim.clone());
@@ -136,7 +135,7 @@ pub(crate) fn claim_for_ingress(translation: &mut Translation, input: IngressInp
     }
     names.remove("");
     for name in certified_names(&spec, &names) {
-        if foreign_owner(translation, untrusted_tenants, &metadata, name).is_none() {
+        if other_owning_namespace(translation, untrusted_tenants, &metadata, name).is_none() {
             translation.emit(INGRESS_CERTIFICATES, json!([name]), true.into());
         }
     }
@@ -145,7 +144,7 @@ pub(crate) fn claim_for_ingress(translation: &mut Translation, input: IngressInp
 }
 
 /// Returns the other namespace to which the setting `untrusted_tenants` gives a name.
-pub(super) fn foreign_owner(
+pub(super) fn other_owning_namespace(
     translation: &mut Translation,
     untrusted_tenants: bool,
     metadata: &Metadata,
@@ -172,7 +171,9 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
             continue;
         };
         let key = json!([reference.kind_or("Gateway"), reference.namespace_or(&own), reference.name]);
-        let Some(parent) = translation.get::<Option<Parent>>(Query::first("gateway-listeners", key))? else { continue };
+        let Some(parent) = translation.get::<Option<RouteParent>>(Query::first("gateway-listeners", key))? else {
+            continue;
+        };
         let mut names = BTreeSet::new();
         let mut protected = BTreeSet::new();
         let kind = input.kind.as_deref().unwrap_or_default();
@@ -187,7 +188,8 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
                 input.settings.untrusted_tenants && (!listener.is_unused || reference.kind == "ListenerSet");
             let is_protected = has_access_control(translation, &parent, &reference, &own, listener)?;
             for host in listener.names(&hostnames) {
-                if !is_checked || tenants::competes(translation, &parent.gateway, listener, host, &own)? {
+                if !is_checked || tenants::competes_with_ingresses(translation, &parent.gateway, listener, host, &own)?
+                {
                     names.extend(claimed_names(host, &challenges));
                     protected.extend(claimed_names(host, &challenges).into_iter().filter(|_| is_protected));
                 }
@@ -204,10 +206,10 @@ fn parent_names(translation: &mut Translation, input: &GatewayInput) -> Result<V
 /// Returns whether a RoutePolicy of a listener, its ListenerSet or its Gateway restricts access.
 fn has_access_control(
     translation: &mut Translation,
-    parent: &Parent,
+    parent: &RouteParent,
     reference: &Reference,
     own: &str,
-    listener: &Section,
+    listener: &ParentListener,
 ) -> Result<bool> {
     let namespace = reference.namespace_or(own);
     let kind = reference.kind_or("Gateway");

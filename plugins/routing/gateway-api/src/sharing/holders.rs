@@ -7,9 +7,10 @@ use translation::{Finding, Metadata, Phase, Query, Reason, Result, Translation, 
 use super::{
     certificates::{keep_certificate, keep_listener_certificate, serve_certificates},
     claims::{
-        Claim, INGRESS_CLAIMS, PROTECTED_CLAIMS, ParentNames, ROUTE_CLAIMS, TENANT_CLAIMS, claimed_names, foreign_owner,
+        HostClaim, INGRESS_CLAIMS, PROTECTED_CLAIMS, ParentNames, ROUTE_CLAIMS, TENANT_CLAIMS, claimed_names,
+        other_owning_namespace,
     },
-    moving::{self, Place},
+    moving::{self, GatewayHost},
 };
 use crate::{
     conditions::{Conditions, PROGRAMMED, Problem},
@@ -17,49 +18,51 @@ use crate::{
     permissions::with_wildcards,
 };
 
-const HOLDERS: &str = "_gateway-holders";
+const HOST_OWNERS: &str = "_gateway-holders";
 /// The value in the maps for a name that stays with the Ingresses.
 const INGRESSES: &str = "-";
 
 /// The map, the key and the value that give a name to its holder.
 #[derive(Serialize)]
-pub(crate) struct HolderEntry(&'static str, String, String);
+pub(crate) struct HostOwnerEntry(&'static str, String, String);
 
 /// Decides a name that a route claims. The older object keeps it, but a route does not end the access control of an
 /// older Ingress that has its wildcard. Nor does it end that of a newer one with the same name and namespace, unless that
 /// would cost another namespace its routes or a Gateway its access control.
-pub(crate) fn decide(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn assign_host(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (name,): (String,) = parse(&input.item)?;
-    let route: Option<Claim> = translation.get(Query::first(ROUTE_CLAIMS, json!([name])))?;
-    let same = ingress(translation, &name, "any")?;
-    let wider = parent_wildcard(&name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "protected"))?;
+    let route: Option<HostClaim> = translation.get(Query::first(ROUTE_CLAIMS, json!([name])))?;
+    let same_host_ingress = oldest_ingress_claim(translation, &name, "any")?;
+    let wider = parent_wildcard(&name)
+        .map_or(Ok(None), |wildcard| oldest_ingress_claim(translation, &wildcard, "protected"))?;
     let Some(route) = route else { return Ok(()) };
-    let protected = match ingress(translation, &name, &format!("protected/{}", route.namespace))? {
-        Some(claim) if !affects_others(translation, &name, &claim)? => Some(claim),
+    let protected = match oldest_ingress_claim(translation, &name, &format!("protected/{}", route.namespace))? {
+        Some(claim) if !displaces_older_routes(translation, &name, &claim)? => Some(claim),
         _ => None,
     };
-    let is_older = |claim: &Claim| claim.created <= route.created;
-    let holder = protected.or(same.filter(is_older)).or(wider.filter(is_older));
-    let holder = holder.unwrap_or(route);
-    if let Some(gateway) = &holder.gateway {
+    let is_older = |claim: &HostClaim| claim.created <= route.created;
+    let host_owner = protected.or(same_host_ingress.filter(is_older)).or(wider.filter(is_older));
+    let host_owner = host_owner.unwrap_or(route);
+    if let Some(gateway) = &host_owner.gateway {
         keep_listener_certificate(translation, gateway, &name)?;
     }
-    translation.emit(HOLDERS, json!([name]), json!(holder));
+    translation.emit(HOST_OWNERS, json!([name]), json!(host_owner));
     Ok(())
 }
 
 /// Returns whether an Ingress would take a name from older routes that its namespace cannot change on its own.
-fn affects_others(translation: &mut Translation, name: &str, ingress: &Claim) -> Result<bool> {
-    let mut claims = Vec::from_iter(translation.get::<Option<Claim>>(Query::first(PROTECTED_CLAIMS, json!([name])))?);
+fn displaces_older_routes(translation: &mut Translation, name: &str, ingress: &HostClaim) -> Result<bool> {
+    let mut claims =
+        Vec::from_iter(translation.get::<Option<HostClaim>>(Query::first(PROTECTED_CLAIMS, json!([name])))?);
     let keys: Vec<Value> = translation.get(Query::keys(TENANT_CLAIMS, json!([name])))?;
     for key in keys.into_iter().filter(|key| key[1] != *ingress.namespace) {
-        claims.extend(translation.get::<Option<Claim>>(Query::first(TENANT_CLAIMS, key))?);
+        claims.extend(translation.get::<Option<HostClaim>>(Query::first(TENANT_CLAIMS, key))?);
     }
     Ok(claims.iter().any(|claim| claim.created < ingress.created))
 }
 
 /// Returns the entries for the names that stay with an Ingress, and reports the others.
-pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HolderEntry>> {
+pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostOwnerEntry>> {
     let metadata = input.metadata()?;
     let mut names: Vec<String> = translation.get(Query::first("_gateway-ingress-names", json!([metadata.id()])))?;
     if input.settings.untrusted_tenants {
@@ -67,13 +70,13 @@ pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput
     }
     let mut entries = Vec::new();
     for name in names {
-        if let Some(Claim { object, gateway: Some(gateway), .. }) = holder(translation, &name)? {
+        if let Some(HostClaim { object, gateway: Some(gateway), .. }) = find_host_owner(translation, &name)? {
             let message = format!("host {name} is not served, because the older {object} has it on Gateway {gateway}");
             let hint = "remove the host from the Ingress, or from the route to move it back";
             translation.warn(&Finding::warning(Reason::RouteConflict, message, hint));
         } else {
             keep_certificate(translation, &name);
-            entries.push(HolderEntry::new(&name, INGRESSES));
+            entries.push(HostOwnerEntry::new(&name, INGRESSES));
         }
     }
     Ok(entries)
@@ -89,10 +92,10 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
         .filter(|host| !host.is_empty() && !served.contains(host))
         .flat_map(|host| claimed_names(host, &[]))
     {
-        let is_foreign = gateway_holders(translation, &name)?
+        let is_foreign = gateway_owned_names(translation, &name)?
             .first()
-            .is_some_and(|(_, holder)| holder.namespace != metadata.namespace);
-        if is_foreign && foreign_owner(translation, true, metadata, &name).is_none() {
+            .is_some_and(|(_, host_owner)| host_owner.namespace != metadata.namespace);
+        if is_foreign && other_owning_namespace(translation, true, metadata, &name).is_none() {
             exposed.push(name);
         }
     }
@@ -100,25 +103,25 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
 }
 
 /// Returns the entries for the names that a route's Gateway holds, and reports the others.
-pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HolderEntry>> {
+pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostOwnerEntry>> {
     let metadata = input.metadata()?;
     let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
     let parents: Vec<ParentNames> = translation.get(Query::first("_gateway-shared-routes", json!([object])))?;
-    let mut held = Vec::new();
-    let mut with_ingresses = Vec::new();
+    let mut gateway_owned = Vec::new();
+    let mut ingress_owned = Vec::new();
     for ParentNames { mut entry, gateway, names, takes_any_host, .. } in parents {
-        with_ingresses.extend(takes_any_host.then(|| Place { name: String::new(), gateway: gateway.clone() }));
+        ingress_owned.extend(takes_any_host.then(|| GatewayHost { name: String::new(), gateway: gateway.clone() }));
         let mut conflicts = Vec::new();
         for name in names {
             if !name.contains('/')
-                && foreign_owner(translation, input.settings.untrusted_tenants, &metadata, &name).is_none()
-                && holder(translation, &name)?.is_some_and(|holder| holder.gateway.is_none())
+                && other_owning_namespace(translation, input.settings.untrusted_tenants, &metadata, &name).is_none()
+                && find_host_owner(translation, &name)?.is_some_and(|host_owner| host_owner.gateway.is_none())
             {
-                with_ingresses.push(Place { name: name.clone(), gateway: gateway.clone() });
+                ingress_owned.push(GatewayHost { name: name.clone(), gateway: gateway.clone() });
             }
             match conflict(translation, &input, &metadata, &gateway, &name)? {
                 Some(message) => conflicts.push(message),
-                None => held.push((name, gateway.clone())),
+                None => gateway_owned.push((name, gateway.clone())),
             }
         }
         for message in &conflicts {
@@ -132,12 +135,12 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
         }
     }
     translation.wait()?;
-    with_ingresses.sort();
-    with_ingresses.dedup();
-    moving::offer(translation, &input, with_ingresses)?;
-    held.sort();
-    held.dedup();
-    for (name, gateway) in held.iter().filter(|(name, _)| !name.contains('/')) {
+    ingress_owned.sort();
+    ingress_owned.dedup();
+    moving::publish_moving_hosts(translation, &input, ingress_owned)?;
+    gateway_owned.sort();
+    gateway_owned.dedup();
+    for (name, gateway) in gateway_owned.iter().filter(|(name, _)| !name.contains('/')) {
         report_overlaps(translation, name)?;
         serve_certificates(translation, gateway, name)?;
         if input.settings.sharing.tls_passthrough {
@@ -145,7 +148,7 @@ pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) 
             translation.map_entry("tls-hosts.map", name, "haptic-terminate");
         }
     }
-    Ok(held.iter().map(|(name, gateway)| HolderEntry::new(name, gateway)).collect())
+    Ok(gateway_owned.iter().map(|(name, gateway)| HostOwnerEntry::new(name, gateway)).collect())
 }
 
 /// Returns why a name does not belong to a route's Gateway.
@@ -156,27 +159,30 @@ fn conflict(
     own: &str,
     name: &str,
 ) -> Result<Option<String>> {
-    if let Some(owner) = foreign_owner(translation, input.settings.untrusted_tenants, metadata, name) {
+    if let Some(owner) = other_owning_namespace(translation, input.settings.untrusted_tenants, metadata, name) {
         return Ok(Some(format!("host {name} belongs to the older namespace {owner}; use another host")));
     }
-    Ok(holder(translation, name)?.filter(|holder| holder.gateway.as_deref() != Some(own)).map(|holder| {
-        let Claim { object, gateway, is_protected, .. } = holder;
-        let detail = match gateway {
-            Some(gateway) => format!(" on Gateway {gateway}"),
-            None if is_protected => ", which has access control".to_owned(),
-            None => String::new(),
-        };
-        format!("host {name} stays with {object}{detail}; remove the host there to move it")
-    }))
+    Ok(find_host_owner(translation, name)?.filter(|host_owner| host_owner.gateway.as_deref() != Some(own)).map(
+        |host_owner| {
+            let HostClaim { object, gateway, is_protected, .. } = host_owner;
+            let detail = match gateway {
+                Some(gateway) => format!(" on Gateway {gateway}"),
+                None if is_protected => ", which has access control".to_owned(),
+                None => String::new(),
+            };
+            format!("host {name} stays with {object}{detail}; remove the host there to move it")
+        },
+    ))
 }
 
 /// Reports the Ingresses that have wider or narrower names than one that a Gateway holds.
 fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
-    let wider = parent_wildcard(name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "any"))?;
+    let wider =
+        parent_wildcard(name).map_or(Ok(None), |wildcard| oldest_ingress_claim(translation, &wildcard, "any"))?;
     for (claim, rules) in
-        [(wider, "the wildcard"), (ingress(translation, "", "protected")?, "the rules without a host")]
+        [(wider, "the wildcard"), (oldest_ingress_claim(translation, "", "protected")?, "the rules without a host")]
     {
-        if let Some(Claim { object, is_protected, .. }) = claim {
+        if let Some(HostClaim { object, is_protected, .. }) = claim {
             let hint =
                 if is_protected { "its access control does not apply to the route; use a RoutePolicy" } else { "" };
             let message = format!("the route takes host {name} from {rules} of {object}");
@@ -197,35 +203,38 @@ fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
 }
 
 /// Returns who holds a name. A newer Ingress takes no host from the wildcard of a route under a Gateway's access control.
-fn holder(translation: &mut Translation, name: &str) -> Result<Option<Claim>> {
-    let holder: Option<Claim> = translation.get(Query::first(HOLDERS, json!([name])))?;
-    if name.contains('/') || holder.as_ref().is_some_and(|holder| holder.gateway.is_some()) {
-        return Ok(holder);
+fn find_host_owner(translation: &mut Translation, name: &str) -> Result<Option<HostClaim>> {
+    let host_owner: Option<HostClaim> = translation.get(Query::first(HOST_OWNERS, json!([name])))?;
+    if name.contains('/') || host_owner.as_ref().is_some_and(|host_owner| host_owner.gateway.is_some()) {
+        return Ok(host_owner);
     }
     let mut routes = Vec::new();
-    for (wildcard, _) in gateway_holders(translation, name)? {
-        routes.extend(translation.get::<Option<Claim>>(Query::first(PROTECTED_CLAIMS, json!([wildcard])))?);
+    for (wildcard, _) in gateway_owned_names(translation, name)? {
+        routes.extend(translation.get::<Option<HostClaim>>(Query::first(PROTECTED_CLAIMS, json!([wildcard])))?);
     }
     let Some(route) = routes.into_iter().min_by(|one, other| one.created.cmp(&other.created)) else {
-        return Ok(holder);
+        return Ok(host_owner);
     };
-    let wider = parent_wildcard(name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "any"))?;
-    let oldest = ingress(translation, name, "any")?.into_iter().chain(wider).map(|claim| claim.created).min();
-    Ok(if oldest.is_some_and(|oldest| route.created < oldest) { Some(route) } else { holder })
+    let wider =
+        parent_wildcard(name).map_or(Ok(None), |wildcard| oldest_ingress_claim(translation, &wildcard, "any"))?;
+    let oldest =
+        oldest_ingress_claim(translation, name, "any")?.into_iter().chain(wider).map(|claim| claim.created).min();
+    Ok(if oldest.is_some_and(|oldest| route.created < oldest) { Some(route) } else { host_owner })
 }
 
 /// Returns those of a name and its wildcards that Gateways hold, the narrowest first.
-fn gateway_holders(translation: &mut Translation, name: &str) -> Result<Vec<(String, Claim)>> {
+fn gateway_owned_names(translation: &mut Translation, name: &str) -> Result<Vec<(String, HostClaim)>> {
     let mut holders = Vec::new();
     for name in with_wildcards(name) {
-        let holder: Option<Claim> = translation.get(Query::first(HOLDERS, json!([name])))?;
-        holders.extend(holder.filter(|holder| holder.gateway.is_some()).map(|holder| (name, holder)));
+        let host_owner: Option<HostClaim> = translation.get(Query::first(HOST_OWNERS, json!([name])))?;
+        holders
+            .extend(host_owner.filter(|host_owner| host_owner.gateway.is_some()).map(|host_owner| (name, host_owner)));
     }
     Ok(holders)
 }
 
 /// Returns the oldest Ingress that has a name.
-fn ingress(translation: &mut Translation, name: &str, which: &str) -> Result<Option<Claim>> {
+fn oldest_ingress_claim(translation: &mut Translation, name: &str, which: &str) -> Result<Option<HostClaim>> {
     translation.get(Query::first(INGRESS_CLAIMS, json!([name, which])))
 }
 
@@ -234,11 +243,11 @@ pub(super) fn parent_wildcard(name: &str) -> Option<String> {
     name.split_once('.').filter(|_| !name.contains(['*', '/'])).map(|(_, domain)| format!("*.{domain}"))
 }
 
-impl HolderEntry {
-    fn new(name: &str, holder: &str) -> Self {
+impl HostOwnerEntry {
+    fn new(name: &str, host_owner: &str) -> Self {
         // The wildcard of an Ingress stands for one label, and that of a route for any number.
-        let domains = if holder == INGRESSES { "shared-parents.map" } else { "shared-domains.map" };
+        let domains = if host_owner == INGRESSES { "shared-parents.map" } else { "shared-domains.map" };
         let (map, key) = name.strip_prefix("*.").map_or(("shared-hosts.map", name), |domain| (domains, domain));
-        Self(map, key.to_owned(), holder.to_owned())
+        Self(map, key.to_owned(), host_owner.to_owned())
     }
 }

@@ -12,7 +12,7 @@ use translation::{Metadata, Query, Result, Translation};
 
 use super::{
     certificates::replace_certificate,
-    claims::{Claim, INGRESS_CLAIMS, TENANT_CLAIMS},
+    claims::{HostClaim, INGRESS_CLAIMS, TENANT_CLAIMS},
     holders::parent_wildcard,
 };
 use crate::{
@@ -33,7 +33,7 @@ const PROTECTED_INGRESS_PATHS: &str = "_gateway-protected-ingress-paths";
 
 /// A name on a Gateway. The empty name stands for all hosts.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Place {
+pub(super) struct GatewayHost {
     pub(super) name: String,
     pub(super) gateway: String,
 }
@@ -84,21 +84,25 @@ fn ingress_match(path: &Value) -> Match {
 }
 
 /// Emits those of a route's places, which the Ingresses hold, where the route may serve paths.
-pub(super) fn offer(translation: &mut Translation, input: &GatewayInput, held: Vec<Place>) -> Result<()> {
+pub(super) fn publish_moving_hosts(
+    translation: &mut Translation,
+    input: &GatewayInput,
+    ingress_owned: Vec<GatewayHost>,
+) -> Result<()> {
     let metadata = input.metadata()?;
-    let mut places = Vec::new();
-    for place in held {
-        if place.admits(translation, &metadata.namespace)? {
-            places.push(place);
+    let mut hosts = Vec::new();
+    for host in ingress_owned {
+        if host.allows_namespace(translation, &metadata.namespace)? {
+            hosts.push(host);
         }
     }
-    if places.is_empty() {
+    if hosts.is_empty() {
         return Ok(());
     }
     let paths = paths(translation, input, &metadata)?;
-    for place in &places {
-        let Place { name, gateway } = place;
-        let has_ingress = place.has_ingress(translation, &metadata.namespace);
+    for host in &hosts {
+        let GatewayHost { name, gateway } = host;
+        let has_ingress = host.has_ingress(translation, &metadata.namespace);
         for MovedPath { matching, unconditional, .. } in paths.iter().filter(|path| path.is_guarded) {
             translation.emit(GUARDED_MATCHES, json!([name, gateway, match_key(matching)]), true.into());
             if has_ingress && *unconditional == Some(RuleAccess::Own) {
@@ -107,7 +111,7 @@ pub(super) fn offer(translation: &mut Translation, input: &GatewayInput, held: V
             }
         }
     }
-    translation.emit(MOVING_ROUTES, route_key(input, &metadata), json!(places));
+    translation.emit(MOVING_ROUTES, route_key(input, &metadata), json!(hosts));
     Ok(())
 }
 
@@ -115,33 +119,33 @@ pub(super) fn offer(translation: &mut Translation, input: &GatewayInput, held: V
 pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Result<Vec<Value>> {
     let metadata = input.metadata()?;
     let kind = input.kind.as_deref().unwrap_or_default();
-    let places: Vec<Place> = translation.get(Query::first(MOVING_ROUTES, route_key(&input, &metadata)))?;
+    let hosts: Vec<GatewayHost> = translation.get(Query::first(MOVING_ROUTES, route_key(&input, &metadata)))?;
     let paths = paths(translation, &input, &metadata)?;
     let mut routes = Vec::new();
     translation.wait()?;
-    for place in &places {
+    for host in &hosts {
         // The rules read the Gateway from this name. No name of an object has a `_`.
-        let name = format!("{}/{}_{kind}_{}", metadata.namespace, place.gateway.replace('/', "_"), metadata.name);
+        let name = format!("{}/{}_{kind}_{}", metadata.namespace, host.gateway.replace('/', "_"), metadata.name);
         let mut claims = BTreeSet::new();
         // The access control of a namespace without an Ingress here does not replace that of another one.
-        let has_ingress = place.has_ingress(translation, &metadata.namespace);
+        let has_ingress = host.has_ingress(translation, &metadata.namespace);
         for MovedPath { matching, unconditional, .. } in paths.iter().filter(|path| path.unconditional.is_some()) {
             let is_protected = has_ingress && *unconditional == Some(RuleAccess::Own);
-            if !is_protected && (place.name.is_empty() || place.ends_protection(translation, matching)?) {
+            if !is_protected && (host.name.is_empty() || host.bypasses_access_control(translation, matching)?) {
                 continue;
             }
             // Only the oldest route with this match gets the entry, so it has the flag for all of them.
-            let key = json!([place.name, place.gateway, match_key(matching)]);
-            let target = json!({ "backend": MOVED_BACKEND, "guard": has(translation, GUARDED_MATCHES, key) });
+            let key = json!([host.name, host.gateway, match_key(matching)]);
+            let target = json!({ "backend": MOVED_BACKEND, "guard": has_key(translation, GUARDED_MATCHES, key) });
             let mut claimed = matching.lookup().claims();
             claimed.retain(|claim| !claims.insert(claim.clone()));
             routes.push(json!({
-                "name": name, "hosts": [place.name], "match": matching, "targets": [target], "claimed": claimed,
+                "name": name, "hosts": [host.name], "match": matching, "targets": [target], "claimed": claimed,
                 "yields": true,
             }));
         }
-        if !place.name.is_empty() {
-            replace_certificate(translation, &place.gateway, &place.name)?;
+        if !host.name.is_empty() {
+            replace_certificate(translation, &host.gateway, &host.name)?;
         }
     }
     Ok(routes)
@@ -158,7 +162,7 @@ fn paths(translation: &mut Translation, input: &GatewayInput, metadata: &Metadat
     let mut paths = BTreeMap::new();
     for SharedRule { matches, access } in rules {
         for given in matches {
-            let matching = for_ingresses(&given);
+            let matching = to_ingress_match(&given);
             let path = paths.entry(match_key(&matching));
             let path = path.or_insert(MovedPath { matching, is_guarded: false, unconditional: None });
             path.is_guarded |= access != RuleAccess::Open;
@@ -171,7 +175,7 @@ fn paths(translation: &mut Translation, input: &GatewayInput, metadata: &Metadat
 }
 
 /// Returns the match for the same paths in the maps of the Ingresses, whose patterns are anchored only at the start.
-fn for_ingresses(matching: &Match) -> Match {
+fn to_ingress_match(matching: &Match) -> Match {
     let Some(whole) = matching.path_pattern() else { return Match { tests: Vec::new(), ..matching.clone() } };
     let without_flag = whole.strip_prefix("(?i)");
     let ignore_case = without_flag.is_some();
@@ -224,7 +228,7 @@ fn route_key(input: &GatewayInput, metadata: &Metadata) -> Value {
     json!([input.kind, metadata.namespace, metadata.name])
 }
 
-fn has(translation: &mut Translation, collection: &str, key: Value) -> bool {
+fn has_key(translation: &mut Translation, collection: &str, key: Value) -> bool {
     !translation.value(Query::first(collection, key)).is_null()
 }
 
@@ -233,17 +237,17 @@ fn has(translation: &mut Translation, collection: &str, key: Value) -> bool {
 impl SharedRule {
     /// Creates a rule whose access control, if it has any, is that of its Gateway or of the defaults.
     pub(crate) fn inheriting(matches: &[Match], targets: &[Vec<Target>]) -> Self {
-        let access_of = |target: &Target| match target.restricts_access() {
+        let target_access = |target: &Target| match target.restricts_access() {
             _ if target.backend == CLOSED_BACKEND => RuleAccess::Own,
             true => RuleAccess::Inherited,
             false => RuleAccess::Open,
         };
-        let access = targets.iter().flatten().map(access_of).max().unwrap_or(RuleAccess::Open);
+        let access = targets.iter().flatten().map(target_access).max().unwrap_or(RuleAccess::Open);
         Self { matches: matches.to_vec(), access }
     }
 
     /// Counts the access control as the rule's own.
-    pub(crate) fn own_access(&mut self) {
+    pub(crate) fn mark_access_as_own(&mut self) {
         if self.access == RuleAccess::Inherited {
             self.access = RuleAccess::Own;
         }
@@ -254,20 +258,20 @@ impl SharedRule {
     }
 }
 
-// === impl Place ===
+// === impl GatewayHost ===
 
-impl Place {
+impl GatewayHost {
     /// Returns whether the routes of a namespace may serve paths here. A namespace whose last Ingress is gone looks like
     /// any other, so it needs one that still has an Ingress and is moving the name to the same Gateway.
-    fn admits(&self, translation: &mut Translation, namespace: &str) -> Result<bool> {
+    fn allows_namespace(&self, translation: &mut Translation, namespace: &str) -> Result<bool> {
         if self.has_ingress(translation, namespace) {
             return Ok(true);
         }
-        let held = self.held_name(translation);
+        let owned_name = self.ingress_owned_name(translation);
         translation.wait()?;
-        for key in translation.get::<Vec<Value>>(Query::keys(TENANT_CLAIMS, json!([held])))? {
+        for key in translation.get::<Vec<Value>>(Query::keys(TENANT_CLAIMS, json!([owned_name])))? {
             if self.has_ingress(translation, key[1].as_str().unwrap_or_default()) {
-                let claim: Option<Claim> = translation.get(Query::first(TENANT_CLAIMS, key))?;
+                let claim: Option<HostClaim> = translation.get(Query::first(TENANT_CLAIMS, key))?;
                 if claim.is_some_and(|claim| claim.gateway.as_ref() == Some(&self.gateway)) {
                     return Ok(true);
                 }
@@ -277,18 +281,18 @@ impl Place {
     }
 
     /// Returns the name by which the Ingresses hold this place: its own, or its wildcard.
-    fn held_name(&self, translation: &mut Translation) -> String {
-        let is_named = has(translation, INGRESS_CLAIMS, json!([self.name, "any"]));
+    fn ingress_owned_name(&self, translation: &mut Translation) -> String {
+        let is_named = has_key(translation, INGRESS_CLAIMS, json!([self.name, "any"]));
         parent_wildcard(&self.name).filter(|_| !is_named).unwrap_or_else(|| self.name.clone())
     }
 
     fn has_ingress(&self, translation: &mut Translation, namespace: &str) -> bool {
-        let key = json!([self.held_name(translation), format!("any/{namespace}")]);
-        has(translation, INGRESS_CLAIMS, key)
+        let key = json!([self.ingress_owned_name(translation), format!("any/{namespace}")]);
+        has_key(translation, INGRESS_CLAIMS, key)
     }
 
     /// Returns whether an open match could take requests from a protected path that no protected route replaces.
-    fn ends_protection(&self, translation: &mut Translation, matching: &Match) -> Result<bool> {
+    fn bypasses_access_control(&self, translation: &mut Translation, matching: &Match) -> Result<bool> {
         // Without an early return, one attempt requests all lookups.
         let own = literal_start(&matching.path);
         let mut is_ended = false;
@@ -302,11 +306,12 @@ impl Place {
                     continue;
                 }
                 // As a pattern, `/admin` also protects `/admins`, which a prefix of whole segments does not.
-                let is_beside = ingress.lookup().kind == PathType::Begin
+                let is_outside_segment = ingress.lookup().kind == PathType::Begin
                     && own
                         .strip_prefix(&ingress.path.to_ascii_lowercase())
                         .is_some_and(|rest| !(rest.is_empty() || rest.starts_with('/') || ingress.path.ends_with('/')));
-                let replaces = |route: &Match| covers(route, ingress) && !(is_beside && route.kind == PathType::Prefix);
+                let replaces =
+                    |route: &Match| covers(route, ingress) && !(is_outside_segment && route.kind == PathType::Prefix);
                 let key = json!([name, self.gateway, start]);
                 let routes: Vec<Match> = translation.get(Query::collected(PROTECTED_ROUTE_PATHS, key))?;
                 is_ended |= !routes.iter().any(replaces);

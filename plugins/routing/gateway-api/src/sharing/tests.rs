@@ -44,8 +44,8 @@ fn a_newer_protected_ingress_wins_only_in_the_namespace_of_the_route() {
     {
         let mut world = with_route("a.test");
         add_ingress(&mut world, namespace, created, "a.test");
-        let holder = world["first _gateway-holders a.test"]["object"].as_str().unwrap();
-        assert!(holder.starts_with(expected), "{namespace} {created}: {holder}");
+        let host_owner = world["first _gateway-holders a.test"]["object"].as_str().unwrap();
+        assert!(host_owner.starts_with(expected), "{namespace} {created}: {host_owner}");
     }
 }
 

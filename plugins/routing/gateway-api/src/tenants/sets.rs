@@ -6,11 +6,11 @@
 use serde_json::{Value, json};
 use translation::{Metadata, Query, Result, Translation, parse};
 
-use super::{Claim, NEXT_STEP, Names, Round, is_tenant, wider};
+use super::{ClaimPhase, GatewayClaims, NEXT_STEP, NamespaceClaim, is_tenant, wider_wildcards};
 use crate::{
-    claims::Owner,
-    listeners::{Parent, Section},
-    objects::{Family, GatewayInput, GatewaySpec, Listener},
+    claims::ListenerOwner,
+    listeners::{ParentListener, RouteParent},
+    objects::{GatewayInput, GatewaySpec, Listener, ProtocolFamily},
     permissions::{admits, with_wildcards},
 };
 
@@ -19,95 +19,111 @@ const GATEWAYS: &str = "_gateway-early-gateways";
 /// The claims of tenants' listeners, by Gateway, wildcard and namespace.
 const WILDCARDS: &str = "_gateway-set-wildcards";
 /// For the same keys, the names that the wildcard would take, each with its owner.
-const TAKEN: &str = "_gateway-set-takings";
+const COVERED_HOSTS: &str = "_gateway-set-takings";
 /// For a Gateway, a port and a wildcard, the hosts directly below it that listeners of the Gateway's namespace have.
 const OWN_HOSTS: &str = "_gateway-own-hosts";
 
 /// Offers the listeners of a Gateway, or of a ListenerSet in its namespace, for the claims of routes.
-pub(crate) fn offer(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let spec = input.spec::<GatewaySpec>().unwrap_or_default();
     let (gateway, owner) = if input.kind.as_deref() == Some("ListenerSet") {
         let gateway = parent(translation, &metadata, &spec).filter(|gateway| !is_tenant(gateway, &metadata.namespace));
         let Some(gateway) = gateway else { return Ok(()) };
-        (gateway, Owner::from_set(&metadata))
+        (gateway, ListenerOwner::from_set(&metadata))
     } else {
         let allowed = spec.allowed_listeners.namespaces("None");
         if allowed["from"] == "None" && !input.settings.sharing.includes(&metadata.id()) {
             return Ok(());
         }
         translation.emit(GATEWAYS, json!([metadata.id()]), allowed);
-        (metadata.id(), Owner::from_gateway(&metadata))
+        (metadata.id(), ListenerOwner::from_gateway(&metadata))
     };
     let listeners: Vec<_> =
-        spec.listeners.iter().filter(|listener| has_hosts(listener)).map(Section::from_listener).collect();
+        spec.listeners.iter().filter(|listener| has_hosts(listener)).map(ParentListener::from_listener).collect();
     for listener in &listeners {
-        Round::EARLY.gateway_names(&gateway).add_listener(translation, &metadata.namespace, listener);
-        if let Some(wildcard) = wider(&listener.host).next().filter(|_| !listener.host.starts_with('*')) {
+        ClaimPhase::EARLY.for_gateway(&gateway).add_listener(translation, &metadata.namespace, listener);
+        if let Some(wildcard) = wider_wildcards(&listener.host).next().filter(|_| !listener.host.starts_with('*')) {
             translation.emit(OWN_HOSTS, json!([gateway, listener.port.to_string(), wildcard]), json!(listener.host));
         }
     }
-    translation.emit(Round::EARLY.parents, owner.key(), json!(Parent { gateway, client: String::new(), listeners }));
+    translation.emit(
+        ClaimPhase::EARLY.parents,
+        owner.key(),
+        json!(RouteParent { gateway, client: String::new(), listeners }),
+    );
     Ok(())
 }
 
 /// Claims the names of a tenant's ListenerSet, or those of a route on the offered listeners.
-pub(crate) fn claim(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn claim_early_hosts(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     if input.kind.as_deref() != Some("ListenerSet") {
-        return Round::EARLY
-            .each_name(translation, &input, |translation, names, _, name| names.claim(translation, &metadata, name));
+        return ClaimPhase::EARLY.for_each_route_host(translation, &input, |translation, gateway_claims, _, name| {
+            gateway_claims.claim(translation, &metadata, name)
+        });
     }
     let spec = input.spec::<GatewaySpec>().unwrap_or_default();
     let gateway = parent(translation, &metadata, &spec).filter(|gateway| is_tenant(gateway, &metadata.namespace));
     let Some(gateway) = gateway else { return Ok(()) };
-    let names = Round::EARLY.gateway_names(&gateway);
+    let gateway_claims = ClaimPhase::EARLY.for_gateway(&gateway);
     for Listener { hostname, port, .. } in
         spec.listeners.iter().filter(|listener| has_hosts(listener) && !listener.hostname.is_empty())
     {
-        if names.listeners(translation, hostname)?.iter().any(|other| other.port == *port) {
+        if gateway_claims.listeners(translation, hostname)?.iter().any(|other| other.port == *port) {
             continue;
         }
         if hostname.starts_with('*') {
-            let claim = names.new_claim(translation, &metadata, hostname)?;
+            let claim = gateway_claims.new_claim(translation, &metadata, hostname)?;
             translation.emit(WILDCARDS, json!([gateway, hostname, metadata.namespace]), json!(claim));
-            translation.emit(Round::EARLY.names, json!([gateway, hostname]), true.into());
+            translation.emit(ClaimPhase::EARLY.names, json!([gateway, hostname]), true.into());
         } else {
-            names.claim(translation, &metadata, hostname)?;
+            gateway_claims.claim(translation, &metadata, hostname)?;
         }
     }
     Ok(())
 }
 
 /// Rejects the wildcards of ListenerSets that would take a name from its namespace.
-pub(crate) fn defend(translation: &mut Translation, input: GatewayInput) -> Result<()> {
+pub(crate) fn reject_covering_wildcards(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (gateway, name): (String, String) = parse(&input.item)?;
-    let names = Round::EARLY.gateway_names(&gateway);
-    let mut rivals = Vec::new();
-    for wildcard in wider(&name) {
-        rivals
-            .extend(wildcard_claims(translation, names, &wildcard)?.into_iter().map(|claim| (wildcard.clone(), claim)));
+    let gateway_claims = ClaimPhase::EARLY.for_gateway(&gateway);
+    let mut wider_claims = Vec::new();
+    for wildcard in wider_wildcards(&name) {
+        wider_claims.extend(
+            wildcard_claims(translation, gateway_claims, &wildcard)?.into_iter().map(|claim| (wildcard.clone(), claim)),
+        );
     }
-    if rivals.is_empty() {
+    if wider_claims.is_empty() {
         return Ok(());
     }
-    let mut claims = Vec::from_iter(names.best(translation, &name)?);
+    let mut claims = Vec::from_iter(gateway_claims.winning_claim(translation, &name)?);
     if name.starts_with('*') {
-        claims.extend(wildcard_claims(translation, names, &name)?);
+        claims.extend(wildcard_claims(translation, gateway_claims, &name)?);
     }
-    let Some(holder) = names.best_claim(translation, &name, claims)? else { return Ok(()) };
-    for (wildcard, Claim { namespace, .. }) in rivals.iter().filter(|(_, rival)| rival.namespace != holder.namespace) {
+    let Some(winner) = gateway_claims.select_winner(translation, &name, claims)? else { return Ok(()) };
+    for (wildcard, NamespaceClaim { namespace, .. }) in
+        wider_claims.iter().filter(|(_, wider_claim)| wider_claim.namespace != winner.namespace)
+    {
         // A listener for the name itself may prefer the holder. It also keeps the requests, so it does not count here.
-        let oldest = rivals.iter().map(|(_, rival)| rival).filter(|rival| rival.namespace == *namespace).min();
-        if oldest.is_some_and(|oldest| holder < *oldest) {
-            translation.emit(TAKEN, json!([gateway, wildcard, namespace, name]), json!([name, holder.namespace]));
+        let oldest = wider_claims
+            .iter()
+            .map(|(_, wider_claim)| wider_claim)
+            .filter(|wider_claim| wider_claim.namespace == *namespace)
+            .min();
+        if oldest.is_some_and(|oldest| winner < *oldest) {
+            translation.emit(
+                COVERED_HOSTS,
+                json!([gateway, wildcard, namespace, name]),
+                json!([name, winner.namespace]),
+            );
         }
     }
     Ok(())
 }
 
 /// Returns why each listener of a tenant's ListenerSet cannot have its host name, or `None` if no names are claimed.
-pub(crate) fn verdicts(
+pub(crate) fn host_conflicts(
     translation: &mut Translation,
     gateway: &str,
     namespace: &str,
@@ -116,11 +132,15 @@ pub(crate) fn verdicts(
     if translation.value(Query::first(GATEWAYS, json!([gateway]))).is_null() {
         return Ok(None);
     }
-    let names = Round::EARLY.gateway_names(gateway);
-    let verdict = |listener: &Listener| {
-        if has_hosts(listener) { verdict(translation, names, namespace, &listener.hostname) } else { Ok(String::new()) }
+    let gateway_claims = ClaimPhase::EARLY.for_gateway(gateway);
+    let host_conflict = |listener: &Listener| {
+        if has_hosts(listener) {
+            host_conflict(translation, gateway_claims, namespace, &listener.hostname)
+        } else {
+            Ok(String::new())
+        }
     };
-    listeners.iter().map(verdict).collect::<Result<_>>().map(Some)
+    listeners.iter().map(host_conflict).collect::<Result<_>>().map(Some)
 }
 
 /// Returns the hosts below a wildcard whose certificates a tenant's certificate must not replace.
@@ -134,42 +154,53 @@ pub(crate) fn own_hosts(
 }
 
 /// Returns why a namespace cannot have a listener for a host name, or nothing.
-fn verdict(translation: &mut Translation, names: Names<'_>, namespace: &str, host: &str) -> Result<String> {
+fn host_conflict(
+    translation: &mut Translation,
+    gateway_claims: GatewayClaims<'_>,
+    namespace: &str,
+    host: &str,
+) -> Result<String> {
     if host.is_empty() {
         return Ok("the setting untrusted_tenants requires a host name outside the Gateway's namespace".to_owned());
     }
-    if let Some((name, owner)) = taken(translation, names, host, namespace)? {
+    if let Some((name, owner)) = find_covered_host(translation, gateway_claims, host, namespace)? {
         return Ok(format!("{host} covers {name} of the namespace {owner}; {NEXT_STEP}"));
     }
-    let mut claims = Vec::from_iter(names.best(translation, host)?);
+    let mut claims = Vec::from_iter(gateway_claims.winning_claim(translation, host)?);
     for wildcard in with_wildcards(host).filter(|name| name.starts_with('*')) {
-        for claim in wildcard_claims(translation, names, &wildcard)? {
-            if taken(translation, names, &wildcard, &claim.namespace)?.is_none() {
+        for claim in wildcard_claims(translation, gateway_claims, &wildcard)? {
+            if find_covered_host(translation, gateway_claims, &wildcard, &claim.namespace)?.is_none() {
                 claims.push(claim);
             }
         }
     }
-    Ok(match names.best_claim(translation, host, claims)? {
+    Ok(match gateway_claims.select_winner(translation, host, claims)? {
         Some(best) if best.namespace == namespace => String::new(),
         Some(best) => format!("the namespace {} has the name {host}; {NEXT_STEP}", best.namespace),
-        None => format!("an earlier listener of Gateway {} has this port and host name; change it", names.gateway),
+        None => {
+            format!("an earlier listener of Gateway {} has this port and host name; change it", gateway_claims.gateway)
+        }
     })
 }
 
-fn taken(
+fn find_covered_host(
     translation: &mut Translation,
-    names: Names<'_>,
+    gateway_claims: GatewayClaims<'_>,
     wildcard: &str,
     namespace: &str,
 ) -> Result<Option<(String, String)>> {
-    translation.get(Query::first(TAKEN, json!([names.gateway, wildcard, namespace])))
+    translation.get(Query::first(COVERED_HOSTS, json!([gateway_claims.gateway, wildcard, namespace])))
 }
 
 /// Returns the oldest claim of each namespace whose ListenerSets have a wildcard.
-fn wildcard_claims(translation: &mut Translation, names: Names<'_>, wildcard: &str) -> Result<Vec<Claim>> {
+fn wildcard_claims(
+    translation: &mut Translation,
+    gateway_claims: GatewayClaims<'_>,
+    wildcard: &str,
+) -> Result<Vec<NamespaceClaim>> {
     let mut claims = Vec::new();
-    for key in translation.get::<Vec<Value>>(Query::keys(WILDCARDS, json!([names.gateway, wildcard])))? {
-        claims.extend(translation.get::<Option<Claim>>(Query::first(WILDCARDS, key))?);
+    for key in translation.get::<Vec<Value>>(Query::keys(WILDCARDS, json!([gateway_claims.gateway, wildcard])))? {
+        claims.extend(translation.get::<Option<NamespaceClaim>>(Query::first(WILDCARDS, key))?);
     }
     Ok(claims)
 }
@@ -185,5 +216,5 @@ fn parent(translation: &mut Translation, metadata: &Metadata, spec: &GatewaySpec
 }
 
 fn has_hosts(listener: &Listener) -> bool {
-    matches!(listener.family(), Some(Family::Http | Family::Tls))
+    matches!(listener.family(), Some(ProtocolFamily::Http | ProtocolFamily::Tls))
 }

@@ -6,10 +6,10 @@ use serde::Serialize;
 use serde_json::json;
 use translation::{Finding, Query, Reason, Result, Translation, parse};
 
-use super::{Round, is_tenant, owner, wider};
+use super::{ClaimPhase, is_tenant, owner, wider_wildcards};
 use crate::{
-    listeners::Section,
-    objects::{GatewayInput, Mode, or_default},
+    listeners::ParentListener,
+    objects::{GatewayInput, ListenerMode, or_default},
 };
 
 /// The keys are a Gateway, a wildcard or the empty name, a namespace, a listener, its mode, and 1 if it is shared.
@@ -21,7 +21,13 @@ const WITHHELD: &str = "_gateway-withheld-names";
 #[derive(Serialize)]
 pub(crate) struct LastCandidate(String, &'static str);
 
-pub(super) fn offer(translation: &mut Translation, gateway: &str, listener: &Section, name: &str, namespace: &str) {
+pub(super) fn publish_wide_route(
+    translation: &mut Translation,
+    gateway: &str,
+    listener: &ParentListener,
+    name: &str,
+    namespace: &str,
+) {
     if is_wide(name) {
         let key = json!([gateway, name, namespace, listener.id, listener.mode, u8::from(listener.shared)]);
         translation.emit(WIDE_ROUTES, key, true.into());
@@ -29,12 +35,12 @@ pub(super) fn offer(translation: &mut Translation, gateway: &str, listener: &Sec
 }
 
 /// Returns a candidate for each listener on which the next wider routes of a name are those of another tenant.
-pub(crate) fn isolate(translation: &mut Translation, input: GatewayInput) -> Result<Vec<LastCandidate>> {
+pub(crate) fn isolate_host(translation: &mut Translation, input: GatewayInput) -> Result<Vec<LastCandidate>> {
     let (gateway, name): (String, String) = parse(&input.item)?;
     let mut seen = BTreeSet::new();
     let mut candidates = Vec::new();
-    for wildcard in wider(&name).chain((!name.is_empty()).then(String::new)) {
-        if Round::FINAL.gateway_names(&gateway).first(translation, &wildcard)?.is_none() {
+    for wildcard in wider_wildcards(&name).chain((!name.is_empty()).then(String::new)) {
+        if ClaimPhase::FINAL.for_gateway(&gateway).first_claim(translation, &wildcard)?.is_none() {
             continue;
         }
         for is_shared in
@@ -42,11 +48,11 @@ pub(crate) fn isolate(translation: &mut Translation, input: GatewayInput) -> Res
         {
             let own = owner(translation, &gateway, &name, is_shared)?;
             let Some((own, other)) = own.zip(owner(translation, &gateway, &wildcard, is_shared)?) else { continue };
-            let routes: Vec<(String, String, String, String, Mode, u8)> =
+            let routes: Vec<(String, String, String, String, ListenerMode, u8)> =
                 translation.get(Query::keys(WIDE_ROUTES, json!([gateway, wildcard, other])))?;
             for (.., listener, mode, _) in routes.into_iter().filter(|route| route.5 == u8::from(is_shared)) {
                 if seen.insert(listener.clone()) && other != own && is_tenant(&gateway, &other) {
-                    let is_http = matches!(mode, Mode::Http | Mode::Https);
+                    let is_http = matches!(mode, ListenerMode::Http | ListenerMode::Https);
                     candidates.push(LastCandidate(listener, if is_http { "haptic-default||" } else { "none||" }));
                     translation.emit(WITHHELD, json!([gateway, wildcard, name]), json!([name, own]));
                 }
@@ -57,14 +63,14 @@ pub(crate) fn isolate(translation: &mut Translation, input: GatewayInput) -> Res
 }
 
 /// Returns whether a route may serve a name that its namespace owns, and warns if that covers those of others.
-pub(super) fn review(
+pub(super) fn check_wide_route(
     translation: &mut Translation,
     gateway: &str,
-    listener: &Section,
+    listener: &ParentListener,
     name: &str,
     namespace: &str,
 ) -> Result<bool> {
-    if !is_wide(name) || !Round::FINAL.gateway_names(gateway).reaches(translation, listener, name)? {
+    if !is_wide(name) || !ClaimPhase::FINAL.for_gateway(gateway).receives_requests(translation, listener, name)? {
         return Ok(true);
     }
     // If the unit that claims the route's names has failed, nothing keeps the hosts of others from the route.
