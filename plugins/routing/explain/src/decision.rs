@@ -10,10 +10,10 @@ use route_model::{CLOSED_BACKEND, Target};
 use serde::Serialize;
 
 use crate::{
-    effects::Details,
+    effects::EffectDetails,
     environment::{Lookup, OfflineEnvironment, Scenario},
     frontend::Frontend,
-    render::Render,
+    render::RenderLookups,
     tables::decode,
     words::printable,
 };
@@ -67,16 +67,21 @@ pub(crate) enum Action {
 }
 
 /// A decision, and how the engine has found its route.
-pub(crate) struct Run {
+pub(crate) struct EngineRun {
     pub(crate) decision: Decision,
     pub(crate) found: FoundRoute,
     pub(crate) tried: Vec<Lookup>,
-    pub(crate) details: Details,
+    pub(crate) details: EffectDetails,
 }
 
 impl Frontend {
     /// With a scenario, the run records its details, and its action has the values of all query parameters.
-    pub(crate) fn run(&self, render: &mut Render<'_>, socket: Socket<'_>, scenario: Option<Scenario>) -> Run {
+    pub(crate) fn run(
+        &self,
+        render: &mut RenderLookups<'_>,
+        socket: Socket<'_>,
+        scenario: Option<Scenario>,
+    ) -> EngineRun {
         let is_https = socket.protocol == Protocol::Https;
         let environment = &mut OfflineEnvironment::new(render, is_https.then_some(&self.sent.host));
         environment.scenario = scenario;
@@ -98,7 +103,7 @@ impl Frontend {
             action,
             is_closed_by_namespace: target.backend == CLOSED_PATH_BACKEND,
         };
-        Run { decision, found, tried, details: std::mem::take(&mut environment.details) }
+        EngineRun { decision, found, tried, details: std::mem::take(&mut environment.details) }
     }
 
     fn run_connection(
@@ -131,21 +136,21 @@ impl Frontend {
         let url = format!("{scheme}://{}{}", self.sent.authority, self.sent_target);
         environment.note(format_args!("{} {url} arrives from {}", self.sent.method, self.sent.client));
 
-        let mut reply = never_waits(self.engine.run_stages(environment, &mut request, Stage::Client..=Stage::Route));
+        let mut reply = expect_ready(self.engine.run_stages(environment, &mut request, Stage::Client..=Stage::Route));
         let tried = std::mem::take(&mut environment.tried);
         note_route(environment, &request.found);
         environment.is_moved_path = request.variables.is_moved;
         if reply.is_none() {
-            reply = never_waits(self.engine.run_stages(environment, &mut request, Stage::Defaults..=Stage::Decision));
+            reply = expect_ready(self.engine.run_stages(environment, &mut request, Stage::Defaults..=Stage::Decision));
         }
         // The result lists only the edits of the route.
         request.headers.forget_edits();
-        let is_of_route = reply.is_none();
-        let decision = reply.unwrap_or_else(|| never_waits(self.engine.decide_on(environment, &request)));
+        let is_decided_by_route = reply.is_none();
+        let decision = reply.unwrap_or_else(|| expect_ready(self.engine.decide_on(environment, &request)));
         if let Some(error) = decision.error {
             environment.report(error);
         }
-        if environment.scenario.is_some() && is_of_route {
+        if environment.scenario.is_some() && is_decided_by_route {
             environment.add_decision(&decision);
         }
         let action = self.action(&request, decision, environment.scenario.is_some());
@@ -179,7 +184,7 @@ fn note_route(environment: &mut OfflineEnvironment<'_, '_>, found: &FoundRoute) 
     }
 }
 
-fn never_waits<T>(result: Result<T, Pending>) -> T {
+fn expect_ready<T>(result: Result<T, Pending>) -> T {
     result.unwrap_or_else(|Pending| unreachable!("the offline environment never waits"))
 }
 

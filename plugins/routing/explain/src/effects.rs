@@ -14,7 +14,7 @@ use crate::{
     decision::{self, Protocol, Socket},
     environment::{OfflineEnvironment, Scenario},
     frontend::{Frontend, SentRequest},
-    render::Render,
+    render::RenderLookups,
 };
 
 /// The headers of the response that every backend is assumed to send.
@@ -22,7 +22,7 @@ const BACKEND_RESPONSE: &[u8] = b"server: backend\nx-powered-by: backend\n";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Probe {
+pub(crate) struct EffectsRequest {
     request: SentRequest,
     scenario: Scenario,
     /// The port of a Gateway with its own address, as `NAMESPACE/NAME:PORT`.
@@ -35,23 +35,23 @@ pub(crate) struct Effects {
     #[serde(flatten)]
     action: decision::Action,
     /// Everything else that the route does, by aspect.
-    details: Details,
+    details: EffectDetails,
 }
 
 #[derive(Default, Serialize)]
-pub(crate) struct Details(BTreeMap<String, String>);
+pub(crate) struct EffectDetails(BTreeMap<String, String>);
 
-pub(crate) fn list(translation: &mut Translation, probe: Probe) -> translation::Result<Effects> {
-    let render = &mut Render(translation);
+pub(crate) fn list(translation: &mut Translation, probe: EffectsRequest) -> translation::Result<Effects> {
+    let render = &mut RenderLookups(translation);
     let frontend = Frontend::new(render, probe.request)?;
     let (scheme, protocol) = if frontend.sent.is_https { ("https", Protocol::Https) } else { ("http", Protocol::Http) };
-    let shared = frontend.find_holder(render).unwrap_or_default().map(|gateway| format!("{gateway}:{scheme}"));
+    let shared = frontend.find_shared_gateway(render).unwrap_or_default().map(|gateway| format!("{gateway}:{scheme}"));
     let bind = probe.socket.or(shared).map(|socket| format!("routes:{socket}"));
     let run = frontend.run(render, Socket { name: bind.as_deref(), protocol }, Some(probe.scenario));
     Ok(Effects { route: run.decision.route, action: run.decision.action, details: run.details })
 }
 
-impl Details {
+impl EffectDetails {
     /// Adds to an aspect, unless the text is empty.
     pub(crate) fn add(&mut self, aspect: &str, text: &str) {
         if !text.is_empty() {

@@ -14,13 +14,13 @@ use route_model::text;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    effects::Details,
-    render::{MapEntry, Render},
+    effects::EffectDetails,
+    render::{MapEntry, RenderLookups},
     words::printable,
 };
 
 pub(crate) struct OfflineEnvironment<'a, 'r> {
-    pub(crate) render: &'a mut Render<'r>,
+    pub(crate) render: &'a mut RenderLookups<'r>,
     /// The SNI name, or `None` without TLS.
     server_name: Option<&'a str>,
     pub(crate) is_moved_path: bool,
@@ -29,7 +29,7 @@ pub(crate) struct OfflineEnvironment<'a, 'r> {
     pub(crate) tried: Vec<Lookup>,
     latest: Option<MapEntry>,
     pub(crate) scenario: Option<Scenario>,
-    pub(crate) details: Details,
+    pub(crate) details: EffectDetails,
 }
 
 /// What a run assumes about the things that a request does not show.
@@ -66,7 +66,7 @@ enum MatchKind {
 }
 
 impl<'a, 'r> OfflineEnvironment<'a, 'r> {
-    pub(crate) fn new(render: &'a mut Render<'r>, server_name: Option<&'a str>) -> Self {
+    pub(crate) fn new(render: &'a mut RenderLookups<'r>, server_name: Option<&'a str>) -> Self {
         let (steps, tried, latest, scenario, details) = Default::default();
         Self { render, server_name, is_moved_path: false, steps, tried, latest, scenario, details }
     }
@@ -122,12 +122,12 @@ impl Environment for OfflineEnvironment<'_, '_> {
             result => result?,
         };
         // The key of an Ingress's pattern is `HOST~PATTERN`, and the engine matches it right after its lookup.
-        let pattern_of = |entry: &MapEntry| text::decode(entry.key.split_once('~')?.1);
+        let decode_pattern = |entry: &MapEntry| text::decode(entry.key.split_once('~')?.1);
         let map = MapName::PathRegexTargets.file();
         if let Some(entry) = self.latest.take()
             && groups.is_some()
             && entry.map == map
-            && pattern_of(&entry).as_deref() == Some(search.pattern)
+            && decode_pattern(&entry).as_deref() == Some(search.pattern)
         {
             let key = entry.key.clone();
             let pattern = Some(search.pattern.to_owned());

@@ -9,7 +9,7 @@ use request_engine::{
 use route_model::text;
 use serde::Deserialize;
 
-use crate::{environment::OfflineEnvironment, render::Render};
+use crate::{environment::OfflineEnvironment, render::RenderLookups};
 
 /// A request as the client sends it.
 #[derive(Deserialize)]
@@ -40,7 +40,7 @@ pub(crate) struct Frontend {
 }
 
 impl Frontend {
-    pub(crate) fn new(render: &mut Render<'_>, mut sent: SentRequest) -> translation::Result<Self> {
+    pub(crate) fn new(render: &mut RenderLookups<'_>, mut sent: SentRequest) -> translation::Result<Self> {
         let settings = read_settings(render);
         render.0.wait()?;
         // A client escapes bytes above 127.
@@ -87,14 +87,14 @@ impl Frontend {
     }
 
     /// Returns the shared Gateway that holds the host on the ports of the Ingresses.
-    pub(crate) fn find_holder(&self, render: &mut Render<'_>) -> Result<Option<String>, Interrupt> {
+    pub(crate) fn find_shared_gateway(&self, render: &mut RenderLookups<'_>) -> Result<Option<String>, Interrupt> {
         let environment = &mut OfflineEnvironment::new(render, None);
         let gateway = Engine::find_shared_gateway(environment, self.sent.host.as_bytes(), self.path.as_bytes())?;
         Ok(gateway.map(|gateway| gateway.to_string()))
     }
 }
 
-fn read_settings(render: &mut Render<'_>) -> EngineSettings {
+fn read_settings(render: &mut RenderLookups<'_>) -> EngineSettings {
     // A main template of the operator's may have neither the rules nor the engine.
     let normalizes_by_rules = render.config_contains("normalize-uri path-strip-dotdot");
     let has_engine = render.config_contains("lua.decide");

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize, de::IgnoredAny};
 use translation::Translation;
 
 use self::matching::Matching;
-use crate::render::Render;
+use crate::render::RenderLookups;
 
 pub(crate) const PATH_MAPS: [&str; 4] =
     ["maps/path-exact.map", "maps/path-prefix-exact.map", "maps/path-prefix.map", "maps/host-default.map"];
@@ -26,7 +26,7 @@ pub(crate) const ROUTE_MAPS: [&str; 8] =
 
 /// An entry of a map, or one part of a joined entry.
 #[derive(Deserialize)]
-pub(crate) struct Entry {
+pub(crate) struct DeclaredEntry {
     /// The host's number for the object that has declared it.
     pub(crate) owner: usize,
     pub(crate) map: String,
@@ -43,15 +43,15 @@ pub(crate) struct Entry {
 }
 
 #[derive(Serialize)]
-pub(crate) struct Sources {
+pub(crate) struct RowSources {
     /// The maps whose entries [`routes`] reads.
     maps: Vec<&'static str>,
     /// The routes that are in no map.
-    routes: Vec<Row>,
+    routes: Vec<RouteRow>,
 }
 
 #[derive(Default, Serialize)]
-pub(crate) struct Row {
+pub(crate) struct RouteRow {
     owner: Option<usize>,
     /// Empty for any host.
     pub(crate) host: String,
@@ -62,10 +62,10 @@ pub(crate) struct Row {
     listener: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) conditions: Vec<String>,
-    state: State,
+    state: RouteState,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     policies: Vec<String>,
-    targets: Vec<targets::Target>,
+    targets: Vec<targets::RowTarget>,
     /// The crt-lists and the default certificate of its bind, in the order in which HAProxy tries them.
     pub(crate) certificates: Vec<String>,
     position: (usize, usize),
@@ -77,7 +77,7 @@ pub(crate) struct Row {
 
 #[derive(Clone, Copy, Default, PartialEq, Serialize)]
 #[serde(rename_all = "lowercase")]
-enum State {
+enum RouteState {
     #[default]
     Active,
     Closed,
@@ -87,39 +87,39 @@ enum State {
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translation::Result<Sources> {
+pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translation::Result<RowSources> {
     let service = |(frontend, port): (String, u16)| {
         let name = frontend.strip_prefix("tcp:")?;
-        Some(Row {
+        Some(RouteRow {
             matching: Matching::Tcp,
             listener: Some(format!("TCP service {name}, port {port}")),
-            targets: vec![targets::Target::from_backend(&format!("tcp-service:{name}"))],
-            ..Row::default()
+            targets: vec![targets::RowTarget::from_backend(&format!("tcp-service:{name}"))],
+            ..RouteRow::default()
         })
     };
-    Ok(Sources {
+    Ok(RowSources {
         maps: ROUTE_MAPS.into(),
-        routes: Render(translation).binds("tcp:").into_iter().filter_map(service).collect(),
+        routes: RenderLookups(translation).binds("tcp:").into_iter().filter_map(service).collect(),
     })
 }
 
-pub(crate) fn routes(translation: &mut Translation, entries: Vec<Entry>) -> translation::Result<Vec<Row>> {
-    let render = &mut Render(translation);
-    let maps = targets::SideMaps::find(render);
+pub(crate) fn routes(translation: &mut Translation, entries: Vec<DeclaredEntry>) -> translation::Result<Vec<RouteRow>> {
+    let render = &mut RenderLookups(translation);
+    let maps = targets::OptionalMaps::find(render);
     let listeners = listeners::find(render, &entries);
     render.0.wait()?;
     let mut rows = Vec::new();
-    for of_object in entries.chunk_by(|a, b| a.owner == b.owner) {
-        for (row, value) in entries::rows(of_object, &listeners) {
+    for object_entries in entries.chunk_by(|a, b| a.owner == b.owner) {
+        for (row, value) in entries::rows(object_entries, &listeners) {
             rows.extend(targets::complete(render, maps, row, value));
         }
     }
     // A gRPC rule for all paths has two candidates: one for gRPC calls, and one for whatever no HTTPRoute takes.
-    let is_rest_of = |row: &Row, calls: &Row| {
+    let is_fallback_for = |row: &RouteRow, calls: &RouteRow| {
         (row.owner, row.position.0, &row.targets) == (calls.owner, calls.position.0, &calls.targets)
             && calls.conditions.split_last() == Some((&"header content-type".to_owned(), &row.conditions[..]))
     };
-    let is_rest: Vec<_> =
-        rows.iter().map(|row| row.is_grpc && rows.iter().any(|other| is_rest_of(row, other))).collect();
-    Ok(rows.into_iter().zip(is_rest).filter_map(|(row, is_rest)| (!is_rest).then_some(row)).collect())
+    let is_fallback: Vec<_> =
+        rows.iter().map(|row| row.is_grpc && rows.iter().any(|other| is_fallback_for(row, other))).collect();
+    Ok(rows.into_iter().zip(is_fallback).filter_map(|(row, is_fallback)| (!is_fallback).then_some(row)).collect())
 }

@@ -24,9 +24,9 @@ pub(crate) struct Backend {
     pub(crate) mode: String,
 }
 
-pub(crate) struct Render<'a>(pub(crate) &'a mut Translation);
+pub(crate) struct RenderLookups<'a>(pub(crate) &'a mut Translation);
 
-impl Render<'_> {
+impl RenderLookups<'_> {
     pub(crate) fn has_map(&mut self, map: &str) -> bool {
         self.0.value(Query::new("has-map", map, json!([]))) == true
     }
@@ -54,7 +54,7 @@ impl Render<'_> {
     }
 
     /// Returns each object of a kind that has a text at this path, as `NAMESPACE/NAME` or `NAME`, with that text.
-    pub(crate) fn field_of_all(&mut self, kind: &str, path: &[&str]) -> Vec<(String, String)> {
+    pub(crate) fn field_by_object(&mut self, kind: &str, path: &[&str]) -> Vec<(String, String)> {
         self.0.get(Query::new("field-of-all", kind, json!(path))).unwrap_or_default()
     }
 

@@ -6,11 +6,11 @@ use serde::Serialize;
 use translation::Translation;
 
 use crate::{
-    decision::{Action, Decision, Protocol, Run, Socket},
+    decision::{Action, Decision, EngineRun, Protocol, Socket},
     environment::Lookup,
     frontend::{Frontend, SentRequest},
     list::PATH_MAPS,
-    render::{Backend, MapEntry, Render},
+    render::{Backend, MapEntry, RenderLookups},
     tables::{self, ListenerRoutes},
     words,
 };
@@ -37,13 +37,13 @@ pub(crate) struct Trace {
 }
 
 pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> translation::Result<Trace> {
-    let render = &mut Render(translation);
+    let render = &mut RenderLookups(translation);
     let has_maps = PATH_MAPS.map(|map| render.has_map(map)).contains(&true);
     let frontend = Frontend::new(render, request)?;
     let names = host_names(frontend.sent.host.as_bytes()).map(|name| String::from_utf8_lossy(&name).into_owned());
     let mut names = translation::distinct(names.collect());
-    let holder = frontend.find_holder(render).unwrap_or_default();
-    let listeners = tables::listener_routes(render, &frontend, &names, holder.as_deref());
+    let shared_gateway = frontend.find_shared_gateway(render).unwrap_or_default();
+    let listeners = tables::listener_routes(render, &frontend, &names, shared_gateway.as_deref());
     names.retain(|name| !name.is_empty());
     let summary = match listeners.len() {
         _ if !has_maps => NO_MAPS.to_owned(),
@@ -58,7 +58,7 @@ pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> tran
         count => format!("has routes on {count} listeners"),
     };
     let mut trace = Trace { path: frontend.path.clone(), summary, names, listeners, ..Trace::default() };
-    if has_maps && holder.is_none() {
+    if has_maps && shared_gateway.is_none() {
         let protocol = if frontend.sent.is_https { Protocol::Https } else { Protocol::Http };
         let run = frontend.run(render, Socket { name: None, protocol }, None);
         trace.add_ingress(render, run);
@@ -67,7 +67,7 @@ pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> tran
 }
 
 impl Trace {
-    fn add_ingress(&mut self, render: &mut Render<'_>, Run { decision, found, mut tried, .. }: Run) {
+    fn add_ingress(&mut self, render: &mut RenderLookups<'_>, EngineRun { decision, found, mut tried, .. }: EngineRun) {
         if let Some(position) = selecting_lookup(&tried, &found) {
             tried.truncate(position + 1);
             self.entry = tried[position].entry.take();
@@ -78,7 +78,7 @@ impl Trace {
             self.listeners.insert(0, tables::default_listener_routes(render, entry));
         }
         match &found.target {
-            Some(target) => self.summary = self.follow(render, target, &decision),
+            Some(target) => self.summary = self.summarize_target(render, target, &decision),
             None if !self.listeners.is_empty() => return,
             None => {}
         }
@@ -86,7 +86,7 @@ impl Trace {
     }
 
     /// Describes a target, and returns the summary.
-    fn follow(&mut self, render: &mut Render<'_>, target: &str, decision: &Decision) -> String {
+    fn summarize_target(&mut self, render: &mut RenderLookups<'_>, target: &str, decision: &Decision) -> String {
         let Some((target, _)) = Target::decode(target) else {
             return "has a map value that is not a valid target".to_owned();
         };

@@ -1,6 +1,6 @@
 //! Reads the routes of the route list from the maps.
 //!
-//! The routes of an object depend only on its own entries and fields, on the [`Sources`], and on the maps that those
+//! The routes of an object depend only on its own entries and fields, on the [`RouteListSources`], and on the maps that those
 //! name as context. The host therefore reads an object again only if one of them changes.
 
 mod policy;
@@ -11,12 +11,13 @@ use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::Value;
 use translation::Translation;
 
-use self::{policy::TargetPolicy, settings::Settings};
+use self::{policy::TargetPolicy, settings::RouteListSettings};
 use crate::{
     list::{
-        self, CLOSED_PATHS, Entry, ROUTES, Row, entries, entries::RouteValue, listeners, matching::Matching, targets,
+        self, CLOSED_PATHS, DeclaredEntry, ROUTES, RouteRow, entries, entries::RouteValue, listeners,
+        matching::Matching, targets,
     },
-    render::Render,
+    render::RenderLookups,
 };
 
 const REDIRECTS: &str = "maps/https-redirect.map";
@@ -30,13 +31,13 @@ const OWNER_FIELDS: [&[&str]; 4] = [
 ];
 
 #[derive(Serialize)]
-pub(crate) struct Sources {
+pub(crate) struct RouteListSources {
     /// The maps whose entries [`routes`] reads.
     maps: Vec<&'static str>,
     /// Pairs of a map that [`routes`] searches, and the map whose entries lead to those searches.
     context: [[&'static str; 2]; 1],
     owner_fields: [&'static [&'static str]; 4],
-    settings: Settings,
+    settings: RouteListSettings,
     /// The routes that are in no map.
     routes: Vec<DeclaredRoute>,
 }
@@ -52,15 +53,15 @@ pub(crate) struct OwnerFields {
 
 /// Reads the routes of one object.
 struct ObjectReader<'a> {
-    settings: &'a Settings,
-    entries: &'a [Entry],
+    settings: &'a RouteListSettings,
+    entries: &'a [DeclaredEntry],
     /// `None` unless the object is an Ingress.
     ingress: Option<&'a OwnerFields>,
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translation::Result<Sources> {
-    let render = &mut Render(translation);
+pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translation::Result<RouteListSources> {
+    let render = &mut RenderLookups(translation);
     let tcp_service = |(frontend, port): (String, u16)| {
         let name = frontend.strip_prefix("tcp:")?;
         let route = Route {
@@ -72,20 +73,20 @@ pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translati
         Some(DeclaredRoute { route, ..DeclaredRoute::default() })
     };
     let maps = list::ROUTE_MAPS.into_iter().filter(|map| *map != CLOSED_PATHS);
-    Ok(Sources {
+    Ok(RouteListSources {
         maps: maps.chain([REDIRECTS]).collect(),
         context: [[LISTENERS, ROUTES]],
         owner_fields: OWNER_FIELDS,
-        settings: Settings::read(render),
+        settings: RouteListSettings::read(render),
         routes: render.binds("tcp:").into_iter().filter_map(tcp_service).collect(),
     })
 }
 
 pub(crate) fn routes(
     translation: &mut Translation,
-    (settings, entries): (Settings, Vec<Entry>),
+    (settings, entries): (RouteListSettings, Vec<DeclaredEntry>),
 ) -> translation::Result<Vec<DeclaredRoute>> {
-    let render = &mut Render(translation);
+    let render = &mut RenderLookups(translation);
     let listeners = listeners::find(render, &entries);
     render.0.wait()?;
     let mut routes = Vec::new();
@@ -106,8 +107,8 @@ impl ObjectReader<'_> {
     /// Returns one route for each policy among the targets of a row. The socket of a Gateway is `NAMESPACE/NAME:PORT`.
     fn read(
         &self,
-        render: &mut Render<'_>,
-        mut row: Row,
+        render: &mut RenderLookups<'_>,
+        mut row: RouteRow,
         value: &RouteValue<'_>,
         socket: Option<&str>,
     ) -> Vec<DeclaredRoute> {
@@ -153,8 +154,8 @@ impl ObjectReader<'_> {
 
     fn group_by_policy(
         &self,
-        render: &mut Render<'_>,
-        row: &Row,
+        render: &mut RenderLookups<'_>,
+        row: &RouteRow,
         matching: &Match,
         weighted: &[(Option<u64>, String)],
     ) -> Vec<(TargetPolicy, Vec<Backend>)> {
@@ -185,7 +186,7 @@ impl ObjectReader<'_> {
         }
     }
 
-    fn https_use(&self, row: &Row, value: &RouteValue<'_>, redirects_to_https: Option<bool>) -> HttpsUse {
+    fn https_use(&self, row: &RouteRow, value: &RouteValue<'_>, redirects_to_https: Option<bool>) -> HttpsUse {
         let backend = value.text.split('|').next().unwrap_or_default();
         let redirects_by_default = || {
             let own = self.entries.iter().find(|entry| entry.map == REDIRECTS && entry.key == backend);
@@ -201,7 +202,7 @@ impl ObjectReader<'_> {
     }
 }
 
-fn protocol(row: &Row) -> Protocol {
+fn protocol(row: &RouteRow) -> Protocol {
     match row.matching {
         Matching::Tcp => Protocol::Tcp,
         Matching::Tls | Matching::TlsPassthrough => Protocol::Tls,

@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::{
     decision::{Decision, Protocol, Socket},
     frontend::Frontend,
-    render::{Backend, MapEntry, Render},
+    render::{Backend, MapEntry, RenderLookups},
     words,
 };
 
@@ -42,12 +42,12 @@ struct WeightedTarget {
     backend: Option<Backend>,
 }
 
-/// `names` are the host names that match the request, and `holder` is the shared Gateway that holds its host.
+/// `names` are the host names that match the request, and `shared_gateway` is the shared Gateway that holds its host.
 pub(crate) fn listener_routes(
-    render: &mut Render<'_>,
+    render: &mut RenderLookups<'_>,
     frontend: &Frontend,
     names: &[String],
-    holder: Option<&str>,
+    shared_gateway: Option<&str>,
 ) -> Vec<ListenerRoutes> {
     let mut sockets = BTreeMap::new();
     for name in names {
@@ -64,7 +64,7 @@ pub(crate) fn listener_routes(
         let socket = bind.trim_start_matches("routes:").to_owned();
         // The socket of a Gateway is `NAMESPACE/NAME:PORT`. That of a shared one has the scheme in place of the port.
         let (is_https, is_reached) = match socket.split_once(':') {
-            Some((gateway, scheme @ ("http" | "https"))) => (scheme == "https", holder == Some(gateway)),
+            Some((gateway, scheme @ ("http" | "https"))) => (scheme == "https", shared_gateway == Some(gateway)),
             Some(_) => (render.entry(LISTENERS, &format!("{bind}/sni|{name}")).is_some(), true),
             None => (frontend.sent.is_https, true),
         };
@@ -80,7 +80,7 @@ pub(crate) fn listener_routes(
 }
 
 /// Returns the candidates of an entry in the path maps.
-pub(crate) fn default_listener_routes(render: &mut Render<'_>, entry: &MapEntry) -> ListenerRoutes {
+pub(crate) fn default_listener_routes(render: &mut RenderLookups<'_>, entry: &MapEntry) -> ListenerRoutes {
     let candidates = Candidate::parse(render, &entry.value, entry).into_iter().collect();
     ListenerRoutes {
         listener: "default".to_owned(),
@@ -90,7 +90,7 @@ pub(crate) fn default_listener_routes(render: &mut Render<'_>, entry: &MapEntry)
     }
 }
 
-fn candidates(render: &mut Render<'_>, listener: &str, names: &[String], path: &str) -> Vec<Candidate> {
+fn candidates(render: &mut RenderLookups<'_>, listener: &str, names: &[String], path: &str) -> Vec<Candidate> {
     let mut candidates = Vec::new();
     for name in names {
         let root = format!("{listener}|{name}|/");
@@ -113,7 +113,7 @@ fn candidates(render: &mut Render<'_>, listener: &str, names: &[String], path: &
 }
 
 /// Returns the candidates of a line, up to the first without conditions.
-fn parse_candidates(render: &mut Render<'_>, entry: &MapEntry) -> Vec<Candidate> {
+fn parse_candidates(render: &mut RenderLookups<'_>, entry: &MapEntry) -> Vec<Candidate> {
     let mut candidates = Vec::new();
     for (text, entry) in pages(render, entry).iter().flat_map(|page| page.value.split('^').zip(repeat(page))) {
         candidates.extend(Candidate::parse(render, text, entry));
@@ -125,7 +125,12 @@ fn parse_candidates(render: &mut Render<'_>, entry: &MapEntry) -> Vec<Candidate>
 }
 
 /// Returns the patterns of the line `root` that compete with a prefix with these pointers.
-fn patterns_before(render: &mut Render<'_>, root: &str, pointers: &[Candidate], prefix: &Candidate) -> Vec<Candidate> {
+fn patterns_before(
+    render: &mut RenderLookups<'_>,
+    root: &str,
+    pointers: &[Candidate],
+    prefix: &Candidate,
+) -> Vec<Candidate> {
     let mut patterns = render.entry(ROUTES, root).map(|entry| parse_candidates(render, &entry)).unwrap_or_default();
     let is_pointed_at = |pattern: &Candidate| pointers.iter().any(|pointer| pointer.conditions == pattern.conditions);
     patterns.truncate(patterns.iter().rposition(is_pointed_at).map_or(0, |last| last + 1));
@@ -139,7 +144,7 @@ fn patterns_before(render: &mut Render<'_>, root: &str, pointers: &[Candidate], 
 }
 
 /// Returns the entries that hold the candidates of a line. They have the line's key, because it names their path.
-fn pages(render: &mut Render<'_>, entry: &MapEntry) -> Vec<MapEntry> {
+fn pages(render: &mut RenderLookups<'_>, entry: &MapEntry) -> Vec<MapEntry> {
     if !entry.value.starts_with("?@") {
         return vec![entry.clone()];
     }
@@ -150,7 +155,7 @@ fn pages(render: &mut Render<'_>, entry: &MapEntry) -> Vec<MapEntry> {
     entry.value.split('^').filter_map(page).collect()
 }
 
-pub(crate) fn expand(render: &mut Render<'_>, text: &str) -> String {
+pub(crate) fn expand(render: &mut RenderLookups<'_>, text: &str) -> String {
     if !Fragments::are_in(text) {
         return text.to_owned();
     }
@@ -163,7 +168,7 @@ pub(crate) fn decode(encoded: &str) -> String {
 
 impl Candidate {
     /// Returns `None` for a value that names no route, such as the hop to another frontend.
-    fn parse(render: &mut Render<'_>, text: &str, entry: &MapEntry) -> Option<Self> {
+    fn parse(render: &mut RenderLookups<'_>, text: &str, entry: &MapEntry) -> Option<Self> {
         let (tests, targets) = if text.starts_with('?') { text.split_once('>')? } else { ("", text) };
         let route = decode(targets.split('!').next()?.split('|').nth(1)?);
         let list =
@@ -192,7 +197,7 @@ impl Candidate {
 }
 
 impl WeightedTarget {
-    fn parse(render: &mut Render<'_>, weight: u32, text: &str) -> Self {
+    fn parse(render: &mut RenderLookups<'_>, weight: u32, text: &str) -> Self {
         let mut fields = text.split('|');
         let name = fields.next().unwrap_or_default();
         // The values of headers may be credentials.

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use route_list::MatchType;
 use route_model::{CLOSED_BACKEND, MOVED_BACKEND, Match, PathType, text};
 
-use super::{CLOSED_PATHS, Entry, PATTERNS, ROUTES, Row, TLS_HOSTS, listeners::Listener, matching::Matching};
+use super::{
+    CLOSED_PATHS, DeclaredEntry, PATTERNS, ROUTES, RouteRow, TLS_HOSTS, listeners::Listener, matching::Matching,
+};
 use crate::list::PATH_MAPS;
 
 const EXACT: &str = PATH_MAPS[0];
@@ -25,9 +27,13 @@ pub(crate) struct RouteValue<'a> {
 }
 
 /// Returns one row for each route in the entries of one object. The rows have no targets yet.
-pub(crate) fn rows<'a>(entries: &'a [Entry], listeners: &BTreeMap<&str, Listener>) -> Vec<(Row, RouteValue<'a>)> {
+pub(crate) fn rows<'a>(
+    entries: &'a [DeclaredEntry],
+    listeners: &BTreeMap<&str, Listener>,
+) -> Vec<(RouteRow, RouteValue<'a>)> {
     let implied: BTreeSet<_> = entries.iter().flat_map(implied_entries).collect();
-    let is_implied = |entry: &Entry| implied.contains(&(entry.map.clone(), entry.key.clone(), entry.value.clone()));
+    let is_implied =
+        |entry: &DeclaredEntry| implied.contains(&(entry.map.clone(), entry.key.clone(), entry.value.clone()));
     let mut rows = Vec::new();
     for entry in entries.iter().filter(|entry| !is_implied(entry)) {
         if entry.map == ROUTES {
@@ -41,7 +47,7 @@ pub(crate) fn rows<'a>(entries: &'a [Entry], listeners: &BTreeMap<&str, Listener
 }
 
 /// Returns the map, key and value of the other entries that the route of this entry may have.
-fn implied_entries(entry: &Entry) -> Vec<(String, String, String)> {
+fn implied_entries(entry: &DeclaredEntry) -> Vec<(String, String, String)> {
     let with = |map: &str, key: &str, value: &str| (map.to_owned(), key.to_owned(), value.to_owned());
     match entry.map.as_str() {
         PREFIX => vec![with(PREFIX_ITSELF, entry.key.trim_end_matches('/'), &entry.value)],
@@ -79,7 +85,10 @@ fn pattern(key: &str) -> Option<(&str, Match)> {
     Some((host, Match { kind, path, ignore_case, tests: Vec::new() }))
 }
 
-fn default_port_row<'a>(entry: &'a Entry, listeners: &BTreeMap<&str, Listener>) -> Option<(Row, RouteValue<'a>)> {
+fn default_port_row<'a>(
+    entry: &'a DeclaredEntry,
+    listeners: &BTreeMap<&str, Listener>,
+) -> Option<(RouteRow, RouteValue<'a>)> {
     let split = |key: &'a str| key.split_at(key.find('/').unwrap_or(key.len()));
     let (host, path) = split(&entry.key);
     let mut value = RouteValue {
@@ -89,13 +98,13 @@ fn default_port_row<'a>(entry: &'a Entry, listeners: &BTreeMap<&str, Listener>) 
         position: entry.position,
         is_lost: entry.is_lost,
     };
-    let row = |host: &str, path: &str, matching| Row {
+    let row = |host: &str, path: &str, matching| RouteRow {
         owner: Some(entry.owner),
         host: host.to_owned(),
         path: path.to_owned(),
         matching,
         certificates: Listener::default_certificates(),
-        ..Row::default()
+        ..RouteRow::default()
     };
     let row = match entry.map.as_str() {
         EXACT | PREFIX_ITSELF => row(host, path, Matching::Path(MatchType::Exact)),
@@ -118,13 +127,13 @@ fn default_port_row<'a>(entry: &'a Entry, listeners: &BTreeMap<&str, Listener>) 
             row(host, &matching.path, comparison)
         }
         TLS_HOSTS if entry.value != "haptic-terminate" => {
-            Row { certificates: Vec::new(), ..row(host, "", Matching::TlsPassthrough) }
+            RouteRow { certificates: Vec::new(), ..row(host, "", Matching::TlsPassthrough) }
         }
         CLOSED_PATHS => {
             value.text = CLOSED_BACKEND;
             let (_, scope) = entry.key.split_once('|')?;
             match scope.strip_suffix('|') {
-                Some(name) => listeners.get(name)?.place(row("", "/", Matching::ClosedPaths)),
+                Some(name) => listeners.get(name)?.assign_row(row("", "/", Matching::ClosedPaths)),
                 None => row(split(scope).0, split(scope).1, Matching::ClosedPaths),
             }
         }
@@ -134,10 +143,10 @@ fn default_port_row<'a>(entry: &'a Entry, listeners: &BTreeMap<&str, Listener>) 
 }
 
 fn listener_row<'a>(
-    entry: &'a Entry,
+    entry: &'a DeclaredEntry,
     candidate: &'a str,
     listeners: &BTreeMap<&str, Listener>,
-) -> Option<(Row, RouteValue<'a>)> {
+) -> Option<(RouteRow, RouteValue<'a>)> {
     let mut fields = entry.key.splitn(3, '|');
     let name = fields.next()?;
     let host = fields.next()?;
@@ -150,7 +159,7 @@ fn listener_row<'a>(
         Some(exact) => (exact, Matching::Path(MatchType::Exact)),
         None => (stem(path), Matching::Path(MatchType::Prefix)),
     };
-    let row = Row {
+    let row = RouteRow {
         owner: Some(entry.owner),
         host: host.to_owned(),
         path: shown.to_owned(),
@@ -159,7 +168,7 @@ fn listener_row<'a>(
         is_final: !candidate.starts_with('?')
             || candidate.split_once('>').is_some_and(|(tests, _)| !tests.contains('&')),
         is_grpc: route.starts_with("GRPCRoute/"),
-        ..Row::default()
+        ..RouteRow::default()
     };
     let value = RouteValue {
         text: candidate,
@@ -168,7 +177,7 @@ fn listener_row<'a>(
         position: entry.position,
         is_lost: entry.is_lost,
     };
-    Some((listeners.get(name)?.place(row), value))
+    Some((listeners.get(name)?.assign_row(row), value))
 }
 
 fn stem(prefix: &str) -> &str {

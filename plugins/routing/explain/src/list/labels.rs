@@ -95,7 +95,7 @@ fn traffic_labels(target: &Target) -> impl Iterator<Item = &'static str> + use<>
     let edits_response =
         response_add.is_some() || response_remove.is_some() || !response.is_empty() || replace.is_some();
     let timeouts = [timeout, tunnel, connect, queue, deadline, attempt];
-    applying([
+    select_labels([
         (target.guard && !target.backend.starts_with("haptic-"), "access rule"),
         (https.is_some_and(|status| status > 0), "HTTPS redirect"),
         (hsts.as_ref().is_some_and(|value| value.contains("max-age")), "HSTS"),
@@ -133,7 +133,7 @@ fn access_control_labels(access: &AccessControl) -> impl Iterator<Item = &'stati
         trusted_proxies: _,
         satisfy_any: _,
     } = access;
-    applying([
+    select_labels([
         (!addresses.is_empty(), "address list"),
         (certificate.is_some(), "client certificate"),
         (basic.is_some(), "password"),
@@ -143,6 +143,6 @@ fn access_control_labels(access: &AccessControl) -> impl Iterator<Item = &'stati
     ])
 }
 
-fn applying<const N: usize>(labels: [(bool, &'static str); N]) -> impl Iterator<Item = &'static str> {
+fn select_labels<const N: usize>(labels: [(bool, &'static str); N]) -> impl Iterator<Item = &'static str> {
     labels.into_iter().filter_map(|(applies, label)| applies.then_some(label))
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{CLOSED_PATHS, Entry, ROUTES, Row, matching::Matching};
-use crate::render::Render;
+use super::{CLOSED_PATHS, DeclaredEntry, ROUTES, RouteRow, matching::Matching};
+use crate::render::RenderLookups;
 
 #[derive(Default)]
 pub(crate) struct Listener {
@@ -16,8 +16,8 @@ pub(crate) struct Listener {
 }
 
 /// Returns the listeners that the entries name.
-pub(crate) fn find<'a>(render: &mut Render<'_>, entries: &'a [Entry]) -> BTreeMap<&'a str, Listener> {
-    let name = |entry: &'a Entry| match entry.map.as_str() {
+pub(crate) fn find<'a>(render: &mut RenderLookups<'_>, entries: &'a [DeclaredEntry]) -> BTreeMap<&'a str, Listener> {
+    let name = |entry: &'a DeclaredEntry| match entry.map.as_str() {
         ROUTES => Some(entry.key.split_once('|')?.0),
         CLOSED_PATHS => entry.key.split_once('|')?.1.strip_suffix('|'),
         _ => None,
@@ -36,7 +36,7 @@ impl Listener {
     }
 
     /// Puts a row on this listener.
-    pub(super) fn place(&self, mut row: Row) -> Row {
+    pub(super) fn assign_row(&self, mut row: RouteRow) -> RouteRow {
         let covers_listener = row.host.strip_prefix('*').is_some_and(|domain| self.host.ends_with(domain));
         if row.host.is_empty() || covers_listener {
             row.host.clone_from(&self.host);
@@ -44,10 +44,10 @@ impl Listener {
         if self.is_passthrough {
             row.matching = Matching::TlsPassthrough;
         }
-        Row { listener: Some(self.description.clone()), certificates: self.certificates.clone(), ..row }
+        RouteRow { listener: Some(self.description.clone()), certificates: self.certificates.clone(), ..row }
     }
 
-    fn find(render: &mut Render<'_>, name: &str) -> Self {
+    fn find(render: &mut RenderLookups<'_>, name: &str) -> Self {
         let entries = render.with_value("maps/listeners.map", name);
         let (socket, host) = entries.first().and_then(|entry| entry.key.split_once('|')).unwrap_or_default();
         let mut listener = Self { description: format!("listener {name}"), host: host.to_owned(), ..Self::default() };

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use translation::Translation;
 
-use super::{Row, State};
+use super::{RouteRow, RouteState};
 use crate::words::printable;
 
 const ROUTE_KINDS: [&str; 6] = ["Ingress", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];
@@ -12,7 +12,7 @@ const ROUTE_KINDS: [&str; 6] = ["Ingress", "HTTPRoute", "GRPCRoute", "TLSRoute",
 const MAX_HOSTS: usize = 1_000;
 
 #[derive(Deserialize)]
-pub(crate) struct Object {
+pub(crate) struct ObjectWithFindings {
     owner: usize,
     kind: String,
     spec: Value,
@@ -22,15 +22,20 @@ pub(crate) struct Object {
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
-pub(crate) fn rows(_: &mut Translation, objects: Vec<Object>) -> translation::Result<Vec<Row>> {
-    let of_object = |object: &Object| {
+pub(crate) fn rows(_: &mut Translation, objects: Vec<ObjectWithFindings>) -> translation::Result<Vec<RouteRow>> {
+    let object_rows = |object: &ObjectWithFindings| {
         let owner = Some(object.owner);
-        object.hosts().into_iter().map(move |host| Row { owner, host, state: State::Skipped, ..Row::default() })
+        object.hosts().into_iter().map(move |host| RouteRow {
+            owner,
+            host,
+            state: RouteState::Skipped,
+            ..RouteRow::default()
+        })
     };
-    Ok(objects.iter().flat_map(of_object).collect())
+    Ok(objects.iter().flat_map(object_rows).collect())
 }
 
-impl Object {
+impl ObjectWithFindings {
     /// Returns the hosts, or the empty one for a route without any. Any kind with the usual fields counts as a route.
     fn hosts(&self) -> Vec<String> {
         // A canary is part of another Ingress's route.
@@ -38,8 +43,8 @@ impl Object {
             return Vec::new();
         }
         let items = |field: &str| self.spec[field].as_array().into_iter().flatten();
-        let of_rules = items("rules").map(|rule| &rule["host"]);
-        let all = of_rules.chain(items("hostnames")).chain(items("hosts"));
+        let rule_hosts = items("rules").map(|rule| &rule["host"]);
+        let all = rule_hosts.chain(items("hostnames")).chain(items("hosts"));
         let names = all.chain([&self.spec["host"], &self.spec["hostname"]]).filter_map(Value::as_str);
         let hosts =
             translation::distinct(names.filter(|name| !name.is_empty()).take(MAX_HOSTS).map(printable).collect());

@@ -4,9 +4,9 @@ use route_list::MatchType;
 use route_model::{CLOSED_BACKEND, text};
 use serde::Serialize;
 
-use super::{CLOSED_PATHS, Row, State, entries::RouteValue, labels, matching::Matching};
+use super::{CLOSED_PATHS, RouteRow, RouteState, entries::RouteValue, labels, matching::Matching};
 use crate::{
-    render::Render,
+    render::RenderLookups,
     tables::{self, expand},
 };
 
@@ -16,7 +16,7 @@ const NO_ROUTE: &str = "haptic-default";
 const POLICY_MAPS: [(&str, &str); 2] = [("maps/https-redirect.map", "HTTPS redirect"), ("maps/hsts.map", "HSTS")];
 
 #[derive(Default, PartialEq, Serialize)]
-pub(super) struct Target {
+pub(super) struct RowTarget {
     #[serde(skip_serializing_if = "Option::is_none")]
     backend: Option<String>,
     /// The status with which HAProxy responds in place of a backend.
@@ -31,14 +31,19 @@ pub(super) struct Target {
 
 /// Which of the maps that few configurations use have entries. Each costs a lookup for every route.
 #[derive(Clone, Copy)]
-pub(super) struct SideMaps {
+pub(super) struct OptionalMaps {
     closed_paths: bool,
     nearby: bool,
     policies: [bool; 2],
 }
 
 /// Adds what the value has to the row. Returns `None` if the value is no route of its own.
-pub(super) fn complete(render: &mut Render<'_>, maps: SideMaps, mut row: Row, value: RouteValue<'_>) -> Option<Row> {
+pub(super) fn complete(
+    render: &mut RenderLookups<'_>,
+    maps: OptionalMaps,
+    mut row: RouteRow,
+    value: RouteValue<'_>,
+) -> Option<RouteRow> {
     let weighted = read(render, &mut row, value.text)?;
     let is_split = weighted.len() > 1;
     for (weight, text) in weighted {
@@ -67,7 +72,11 @@ pub(super) fn complete(render: &mut Render<'_>, maps: SideMaps, mut row: Row, va
 
 /// Adds the tests of a value to the row, and returns the weights and the texts of its targets. Returns `None` for a
 /// pointer to a pattern.
-pub(crate) fn read(render: &mut Render<'_>, row: &mut Row, value: &str) -> Option<Vec<(Option<u64>, String)>> {
+pub(crate) fn read(
+    render: &mut RenderLookups<'_>,
+    row: &mut RouteRow,
+    value: &str,
+) -> Option<Vec<(Option<u64>, String)>> {
     if !value.starts_with('?') {
         return Some(vec![(None, expand(render, value))]);
     }
@@ -88,12 +97,12 @@ pub(crate) fn decode(text: &str) -> Result<(route_model::Target, String), Box<ro
 }
 
 /// Returns whether the target only keeps the host's other paths from a wildcard.
-pub(crate) fn only_claims_host(row: &Row, target: &route_model::Target) -> bool {
+pub(crate) fn only_claims_host(row: &RouteRow, target: &route_model::Target) -> bool {
     target.backend == NO_ROUTE && row.path.is_empty() && !labels::responds(target)
 }
 
 /// Describes a test. The values of headers and query parameters are omitted, because they may be credentials.
-fn add_test(row: &mut Row, test: &str) {
+fn add_test(row: &mut RouteRow, test: &str) {
     match test.split(':').collect::<Vec<_>>()[..] {
         ["path", _, "matches", pattern, ..] if row.path == "/" => {
             row.path = tables::decode(pattern);
@@ -107,31 +116,32 @@ fn add_test(row: &mut Row, test: &str) {
     }
 }
 
-fn add_target(row: &mut Row, target: &route_model::Target, weight: Option<u64>, is_closed: bool) {
+fn add_target(row: &mut RouteRow, target: &route_model::Target, weight: Option<u64>, is_closed: bool) {
     let (status, state) = match target.backend.as_str() {
-        name if is_closed || name == CLOSED_BACKEND => (Some(403), State::Closed),
+        name if is_closed || name == CLOSED_BACKEND => (Some(403), RouteState::Closed),
         _ if target.filters.redirect.is_some() => (target.filters.redirect, row.state),
-        "haptic-invalid" => (Some(500), State::Failing),
-        "haptic-unavailable" => (Some(503), State::Failing),
+        "haptic-invalid" => (Some(500), RouteState::Failing),
+        "haptic-unavailable" => (Some(503), RouteState::Failing),
         NO_ROUTE if labels::responds(target) => return,
         NO_ROUTE => (Some(404), row.state),
         _ => (None, row.state),
     };
     row.state = state;
     if status.is_some() {
-        return row.targets.push(Target { status, weight, ..Target::default() });
+        return row.targets.push(RowTarget { status, weight, ..RowTarget::default() });
     }
     let canary = target.policy.canary.as_ref();
     let rest = canary.map(|canary| canary.total.saturating_sub(canary.weight));
-    row.targets.push(Target { weight: weight.or(rest), ..Target::from_backend(&target.backend) });
-    row.targets
-        .extend(canary.map(|canary| Target { weight: Some(canary.weight), ..Target::from_backend(&canary.backend) }));
+    row.targets.push(RowTarget { weight: weight.or(rest), ..RowTarget::from_backend(&target.backend) });
+    row.targets.extend(
+        canary.map(|canary| RowTarget { weight: Some(canary.weight), ..RowTarget::from_backend(&canary.backend) }),
+    );
 }
 
 /// Returns whether `routed/10-closed-paths` or `routed/10-closed-routes` denies all requests of the route.
 fn is_under_closed_path(
-    render: &mut Render<'_>,
-    row: &Row,
+    render: &mut RenderLookups<'_>,
+    row: &RouteRow,
     value: &RouteValue<'_>,
     backend: &str,
     route: &str,
@@ -144,7 +154,13 @@ fn is_under_closed_path(
     namespaces.filter(|namespace| is_closed_for(render, namespace, value.listener, &row.host, &path)).count() > 0
 }
 
-fn is_closed_for(render: &mut Render<'_>, namespace: &str, listener: Option<&str>, host: &str, path: &str) -> bool {
+fn is_closed_for(
+    render: &mut RenderLookups<'_>,
+    namespace: &str,
+    listener: Option<&str>,
+    host: &str,
+    path: &str,
+) -> bool {
     let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}{path}"));
     let scopes = [format!("{host}{path}")].into_iter().chain(wildcard).chain(listener.map(|name| format!("{name}|")));
     let keys = scopes.map(|scope| format!("{namespace}|{scope}").to_lowercase());
@@ -152,14 +168,14 @@ fn is_closed_for(render: &mut Render<'_>, namespace: &str, listener: Option<&str
         && keys.flat_map(|key| render.prefixes(CLOSED_PATHS, &key)).count() > 0
 }
 
-impl Target {
+impl RowTarget {
     pub(super) fn from_backend(name: &str) -> Self {
         Self { backend: Some(name.to_owned()), ..Self::default() }
     }
 }
 
-impl SideMaps {
-    pub(super) fn find(render: &mut Render<'_>) -> Self {
+impl OptionalMaps {
+    pub(super) fn find(render: &mut RenderLookups<'_>) -> Self {
         Self {
             closed_paths: render.has_entries(CLOSED_PATHS),
             nearby: render.has_entries(NEARBY),

@@ -4,7 +4,7 @@ use request_engine::Protection;
 use route_list::{Access, Action, Backend, Limits, LoginMethod, Match, MatchType, Rate, Rewrite};
 use route_model::{AccessControl, Block, CLOSED_BACKEND, Filters, Policy, Rule, Target};
 
-use crate::{list::ROUTES, render::Render};
+use crate::{list::ROUTES, render::RenderLookups};
 
 const MICROSECONDS_PER_SECOND: f64 = 1e6;
 
@@ -22,7 +22,7 @@ pub(super) struct TargetPolicy {
 impl TargetPolicy {
     /// `text` is the target's text, with its fragments expanded.
     pub(super) fn read(
-        render: &mut Render<'_>,
+        render: &mut RenderLookups<'_>,
         trusted_peers: &[String],
         matching: &Match,
         target: &Target,
@@ -75,15 +75,15 @@ pub(super) fn backend(name: &str, weight: Option<u64>) -> Backend {
 }
 
 fn mirrors(target: &Target) -> impl Iterator<Item = &str> {
-    let of_filter = target.filters.mirror.iter().flatten().filter_map(|mirror| Some(mirror.split_once(':')?.1));
-    of_filter.chain(target.policy.mirror.iter().map(|destination| destination.backend.as_str()))
+    let filter_mirrors = target.filters.mirror.iter().flatten().filter_map(|mirror| Some(mirror.split_once(':')?.1));
+    filter_mirrors.chain(target.policy.mirror.iter().map(|destination| destination.backend.as_str()))
 }
 
 fn action(target: &Target) -> Action {
     if target.backend == CLOSED_BACKEND {
         return Action::Closed;
     }
-    if let Some(action) = action_of_rules(&target.policy) {
+    if let Some(action) = action_from_rules(&target.policy) {
         return action;
     }
     match target.backend.as_str() {
@@ -97,7 +97,7 @@ fn action(target: &Target) -> Action {
 }
 
 /// Returns the action of a policy whose first rule responds to every request, as that of a redirect annotation does.
-fn action_of_rules(policy: &Policy) -> Option<Action> {
+fn action_from_rules(policy: &Policy) -> Option<Action> {
     // A server snippet may select another location, which has other rules.
     let has_other_locations = policy.server != Block::default() || !policy.location.locations.is_empty();
     match policy.location.rules.iter().chain(&policy.rules).next().filter(|_| !has_other_locations)? {

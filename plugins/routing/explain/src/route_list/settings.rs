@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{list::matching::Matching, render::Render};
+use crate::{list::matching::Matching, render::RenderLookups};
 
 /// The map in which `_gateway-binds` has `required` or `optional` for each socket that verifies client certificates.
 const CLIENT_VALIDATION: &str = "maps/haptic-client-validation.map";
@@ -13,7 +13,7 @@ const RELEASED_VERIFICATION_LINE: &str = "  acl gateway_mtls so_name -m str rout
 const DEFAULT_CLASS_ANNOTATION: [&str; 3] = ["metadata", "annotations", "ingressclass.kubernetes.io/is-default-class"];
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Settings {
+pub(crate) struct RouteListSettings {
     pub(super) https_redirect: bool,
     /// The networks whose peers can name any client, in a header or with the PROXY protocol.
     pub(super) trusted_peers: Vec<String>,
@@ -25,15 +25,15 @@ pub(crate) struct Settings {
     other_gateway_classes: BTreeMap<String, String>,
 }
 
-impl Settings {
-    pub(super) fn read(render: &mut Render<'_>) -> Self {
+impl RouteListSettings {
+    pub(super) fn read(render: &mut RenderLookups<'_>) -> Self {
         let mut networks = |name| serde_json::from_value::<Vec<String>>(render.setting(name)).unwrap_or_default();
         let trusted_peers = [networks("trusted_proxies"), networks("proxy_protocol_sources")].concat();
 
-        let ingress_classes = render.field_of_all("IngressClass", &DEFAULT_CLASS_ANNOTATION);
+        let ingress_classes = render.field_by_object("IngressClass", &DEFAULT_CLASS_ANNOTATION);
         let default_ingress_class = ingress_classes.into_iter().find(|(_, is_default)| is_default == "true");
 
-        let mut gateways = BTreeMap::from_iter(render.field_of_all("Gateway", &["spec", "gatewayClassName"]));
+        let mut gateways = BTreeMap::from_iter(render.field_by_object("Gateway", &["spec", "gatewayClassName"]));
         let usual_gateway_class = most_frequent(gateways.values());
         gateways.retain(|_, class| *class != usual_gateway_class);
 
@@ -62,7 +62,7 @@ impl Settings {
     }
 }
 
-fn verified_sockets(render: &mut Render<'_>) -> Vec<String> {
+fn verified_sockets(render: &mut RenderLookups<'_>) -> Vec<String> {
     let entries = render.with_value(CLIENT_VALIDATION, "required");
     let has_map = render.has_map(CLIENT_VALIDATION);
     if render.has_file_ending_with("_clients.pem") && !has_map {
