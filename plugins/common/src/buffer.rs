@@ -2,7 +2,7 @@
 
 use haptic_plugin_sdk::{File, Lines};
 
-use crate::{First, Words, first};
+use crate::{FirstWord, Words, first};
 
 /// HAProxy's default `tune.bufsize`.
 pub const DEFAULT_BUFFER_BYTES: u64 = 16_384;
@@ -15,7 +15,7 @@ pub fn buffer_bytes(data_files: &[File]) -> Option<u64> {
     let mut words = Words::default();
     let mut lines = Lines::of(config);
     while let Some(line) = lines.next_line() {
-        if first(line.text) == First::Plain(b"tune.bufsize") {
+        if first(line.text) == FirstWord::Plain(b"tune.bufsize") {
             words.split(line.number, line.text);
             largest = largest.max(Some(size(&words.text(1))?));
         }

@@ -19,7 +19,7 @@ pub struct Findings {
 
 /// Whether HAProxy loads a part of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum LoadStatus {
     /// HAProxy loads the part, or may load it.
     Loaded,
     /// HAProxy skips the part.
@@ -61,8 +61,8 @@ impl Findings {
     }
 
     /// Runs `validate` on a part of the file. If HAProxy does not load that part, its errors become warnings.
-    pub fn within<T>(&mut self, part: Part, validate: impl FnOnce(&mut Self) -> T) -> T {
-        let outer = std::mem::replace(&mut self.unused, part == Part::Unused);
+    pub fn within<T>(&mut self, part: LoadStatus, validate: impl FnOnce(&mut Self) -> T) -> T {
+        let outer = std::mem::replace(&mut self.unused, part == LoadStatus::Unused);
         let result = validate(self);
         self.unused = outer;
         result

@@ -8,6 +8,6 @@ mod quote;
 mod words;
 
 pub use buffer::{DEFAULT_BUFFER_BYTES, buffer_bytes};
-pub use findings::{Findings, Part, oversized};
+pub use findings::{Findings, LoadStatus, oversized};
 pub use quote::{cut, cut_bytes};
-pub use words::{First, Words, first, is_blank};
+pub use words::{FirstWord, Words, first, is_blank};

@@ -27,7 +27,7 @@ struct Word {
 
 /// The first word of a line, if it can be determined without resolving quotes or escapes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum First<'a> {
+pub enum FirstWord<'a> {
     /// The line is blank or contains only a comment.
     Nothing,
     /// A word without quotes or escapes.
@@ -37,11 +37,11 @@ pub enum First<'a> {
 }
 
 /// Returns the first word of a line, without scanning past it.
-pub fn first(text: &[u8]) -> First<'_> {
+pub fn first(text: &[u8]) -> FirstWord<'_> {
     let mut word = tokens(text).skip_while(|token| token.kind == TokenKind::Blank);
-    let Some(Token { kind, span }) = word.next() else { return First::Nothing };
+    let Some(Token { kind, span }) = word.next() else { return FirstWord::Nothing };
     let is_plain = kind == TokenKind::Text && word.next().is_none_or(|next| next.kind == TokenKind::Blank);
-    if is_plain { First::Plain(&text[span]) } else { First::Quoted }
+    if is_plain { FirstWord::Plain(&text[span]) } else { FirstWord::Quoted }
 }
 
 // === impl Words ===
@@ -207,14 +207,14 @@ mod tests {
 
     #[test]
     fn first_returns_only_the_first_word() {
-        assert_eq!(first(b"  # x"), First::Nothing);
-        assert_eq!(first(b"  \r"), First::Nothing);
-        assert_eq!(first(b" bind :80"), First::Plain(b"bind"));
-        assert_eq!(first(b"global#x"), First::Plain(b"global"));
-        assert_eq!(first(b"global\r"), First::Plain(b"global"));
-        assert_eq!(first(b"\x0b\x0c\rglobal\x0bx"), First::Plain(b"global"));
-        assert_eq!(first(b"global\x0cx"), First::Plain(b"global"));
-        assert_eq!(first(b"\x0b\x0c# x"), First::Nothing);
-        assert_eq!(first(br"b\ind x"), First::Quoted);
+        assert_eq!(first(b"  # x"), FirstWord::Nothing);
+        assert_eq!(first(b"  \r"), FirstWord::Nothing);
+        assert_eq!(first(b" bind :80"), FirstWord::Plain(b"bind"));
+        assert_eq!(first(b"global#x"), FirstWord::Plain(b"global"));
+        assert_eq!(first(b"global\r"), FirstWord::Plain(b"global"));
+        assert_eq!(first(b"\x0b\x0c\rglobal\x0bx"), FirstWord::Plain(b"global"));
+        assert_eq!(first(b"global\x0cx"), FirstWord::Plain(b"global"));
+        assert_eq!(first(b"\x0b\x0c# x"), FirstWord::Nothing);
+        assert_eq!(first(br"b\ind x"), FirstWord::Quoted);
     }
 }

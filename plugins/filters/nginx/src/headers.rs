@@ -3,7 +3,7 @@
 use crate::{
     model::printable,
     syntax::Directive,
-    variables::{Extra, Variables, is_listed},
+    variables::{ExtraVariables, Variables, is_listed},
 };
 
 /// The hop-by-hop and framing headers, which HAProxy manages.
@@ -79,5 +79,5 @@ fn header(name: &str, value: &str, variables: &Variables) -> Result<[String; 2],
     if is_listed(MANAGED, &name.to_ascii_lowercase()) {
         return Err(format!("HAProxy manages the header `{name}`; remove the directive"));
     }
-    Ok([name.to_owned(), variables.line(value, Extra::None)?])
+    Ok([name.to_owned(), variables.line(value, ExtraVariables::None)?])
 }

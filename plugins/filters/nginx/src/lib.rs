@@ -15,7 +15,7 @@ mod variables;
 use haptic_plugin_sdk::{Arguments, Filter, FilterError, NoConfig, TemplateFilters};
 use serde_json::Value;
 
-use crate::translate::Scope;
+use crate::translate::BlockKind;
 
 /// The nginx filter. It has no configuration.
 pub struct Nginx;
@@ -41,9 +41,9 @@ fn nginx_snippet(_: &Nginx, value: Value, arguments: Arguments) -> Result<Value,
     let [context, variables] = arguments.bind(["context", "variables"])?;
     let text = value.as_str().ok_or_else(|| FilterError::refused("the snippet must be a string"))?;
     let scope = match context.as_ref().map(Value::as_str) {
-        None | Some(Some("location")) => Scope::IngressPath,
-        Some(Some("server")) => Scope::Server,
-        Some(Some("auth")) => Scope::Auth,
+        None | Some(Some("location")) => BlockKind::IngressPath,
+        Some(Some("server")) => BlockKind::Server,
+        Some(Some("auth")) => BlockKind::Auth,
         _ => return Err(FilterError::refused("`context` must be `location`, `server` or `auth`")),
     };
     let variables: Vec<String> = variables

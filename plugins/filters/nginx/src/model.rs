@@ -8,13 +8,13 @@ use serde::Serialize;
 pub(crate) struct Snippet {
     pub(crate) block: Block,
     pub(crate) variables: Vec<String>,
-    pub(crate) ignored: Vec<Ignored>,
+    pub(crate) ignored: Vec<IgnoredDirective>,
     pub(crate) problems: Vec<Problem>,
 }
 
 /// A directive that has no effect in HAProxy and needs none.
 #[derive(Serialize)]
-pub(crate) struct Ignored {
+pub(crate) struct IgnoredDirective {
     pub(crate) line: usize,
     pub(crate) directive: String,
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::{
     model::{Block, Rule, Snippet},
     regex,
-    translate::{Scope, snippet},
+    translate::{BlockKind, snippet},
     variables::Variables,
 };
 
@@ -54,7 +54,7 @@ fn random_text_gives_safe_output_and_drops_nothing_silently() {
     let mut translated = 0;
     for _ in 0..5000 {
         let text = random.directive();
-        let scope = [Scope::IngressPath, Scope::Server, Scope::Auth][random.below(3)];
+        let scope = [BlockKind::IngressPath, BlockKind::Server, BlockKind::Auth][random.below(3)];
         let result = snippet(&text, scope, &["a".to_owned()]);
         check_block(&result.block, &text);
         assert!(!is_empty(&result) || !result.problems.is_empty() || text.starts_with('#'), "{text:?}");
@@ -79,9 +79,9 @@ fn each_limit_is_inclusive_and_exceeding_it_restricts() {
         (8, |depth| "location / {".repeat(depth) + &"}".repeat(depth)),
     ];
     for (limit, text) in limits {
-        let within = snippet(&text(limit), Scope::Server, &[]);
+        let within = snippet(&text(limit), BlockKind::Server, &[]);
         assert!(within.problems.is_empty() && !is_empty(&within), "{limit}");
-        let beyond = snippet(&text(limit + 1), Scope::Server, &[]);
+        let beyond = snippet(&text(limit + 1), BlockKind::Server, &[]);
         assert!(is_empty(&beyond) && matches!(&beyond.problems[..], [problem] if problem.restricts), "{limit}");
     }
 }

@@ -28,9 +28,9 @@ pub(crate) fn parse(source: &str, variables: &Variables) -> Result<Regex, String
     if pattern.len() > MAX_BYTES {
         return Err(invalid("it is longer than 512 bytes"));
     }
-    let mut reducer = Reducer { rest: &pattern, ..Reducer::default() };
+    let mut reducer = RegexReducer { rest: &pattern, ..RegexReducer::default() };
     reducer.run().map_err(invalid)?;
-    let Reducer { reduced, groups, .. } = reducer;
+    let RegexReducer { reduced, groups, .. } = reducer;
     let mut parser = ParserBuilder::new().nest_limit(MAX_DEPTH).build();
     parser.parse(&reduced).map_err(|error| invalid(&error.kind().to_string()))?;
     if let Some(name) = groups.iter().find(|name| !name.is_empty() && variables.exists(name)) {
@@ -54,7 +54,7 @@ fn escape_controls(source: &str) -> String {
     pattern
 }
 
-type Step<T = ()> = Result<T, &'static str>;
+type RegexResult<T = ()> = Result<T, &'static str>;
 
 const UNSUPPORTED_ESCAPE: &str = "it has an unsupported escape sequence";
 const UNSUPPORTED_GROUP: &str = "it has an unsupported kind of group";
@@ -62,7 +62,7 @@ const VARIABLE_LOOKBEHIND: &str = "a lookbehind must have a fixed length";
 
 /// The item that a quantifier would repeat.
 #[derive(Clone, Copy, Default)]
-enum Item {
+enum RepeatableItem {
     #[default]
     None,
     Character,
@@ -77,18 +77,18 @@ struct OpenGroup {
 }
 
 #[derive(Default)]
-struct Reducer<'a> {
+struct RegexReducer<'a> {
     rest: &'a str,
     reduced: String,
     groups: Vec<String>,
     open: Vec<OpenGroup>,
-    last: Item,
+    last: RepeatableItem,
     /// The size that copies of counted groups add to `reduced`.
     copied_bytes: usize,
 }
 
-impl Reducer<'_> {
-    fn run(&mut self) -> Step {
+impl RegexReducer<'_> {
+    fn run(&mut self) -> RegexResult {
         while let Some(char) = self.advance() {
             self.last = match char {
                 '\\' => self.escape()?,
@@ -97,46 +97,50 @@ impl Reducer<'_> {
                 ')' => {
                     let group = self.open.pop().ok_or("it has an unmatched `)`")?;
                     self.reduced.push(')');
-                    Item::Group { bytes: self.size() - group.start }
+                    RepeatableItem::Group { bytes: self.size() - group.start }
                 }
                 '*' | '+' | '?' => self.quantifier(&char.to_string(), 1)?,
                 '{' => self.brace()?,
                 '|' if self.in_lookbehind() && self.open.last().is_some_and(|group| !group.lookbehind) => {
                     return Err(VARIABLE_LOOKBEHIND);
                 }
-                '^' | '$' | '|' => self.emit(&char.to_string(), Item::None),
-                _ => self.emit("a", Item::Character),
+                '^' | '$' | '|' => self.emit(&char.to_string(), RepeatableItem::None),
+                _ => self.emit("a", RepeatableItem::Character),
             };
         }
         Ok(())
     }
 
-    fn escape(&mut self) -> Step<Item> {
+    fn escape(&mut self) -> RegexResult<RepeatableItem> {
         match self.advance().ok_or("it ends with `\\`")? {
             'Q' => {
                 let (literal, rest) = self.rest.split_once("\\E").unwrap_or((self.rest, ""));
                 self.rest = rest;
-                Ok(if literal.is_empty() { Item::None } else { self.emit(&"a".repeat(literal.len()), Item::Character) })
+                Ok(if literal.is_empty() {
+                    RepeatableItem::None
+                } else {
+                    self.emit(&"a".repeat(literal.len()), RepeatableItem::Character)
+                })
             }
-            'A' | 'b' | 'B' | 'z' | 'Z' => Ok(self.emit("^", Item::None)),
+            'A' | 'b' | 'B' | 'z' | 'Z' => Ok(self.emit("^", RepeatableItem::None)),
             '1'..='9' | 'R' if self.in_lookbehind() => Err(VARIABLE_LOOKBEHIND),
-            'R' => Ok(self.emit("a", Item::Character)),
+            'R' => Ok(self.emit("a", RepeatableItem::Character)),
             digit @ '1'..='9' => {
                 let number = usize::from(digit as u8 - b'0');
                 if number > self.groups.len() || self.rest.starts_with(|char: char| char.is_ascii_digit()) {
                     return Err("a backreference must refer to one of the first nine groups, after that group");
                 }
-                Ok(self.emit("a", Item::Character))
+                Ok(self.emit("a", RepeatableItem::Character))
             }
             char => {
                 self.escaped_member(char)?;
-                Ok(self.emit("a", Item::Character))
+                Ok(self.emit("a", RepeatableItem::Character))
             }
         }
     }
 
     /// Reduces an escape that is also valid in a class.
-    fn escaped_member(&mut self, char: char) -> Step<String> {
+    fn escaped_member(&mut self, char: char) -> RegexResult<String> {
         Ok(match char {
             'd' | 'D' | 'h' | 'H' | 's' | 'S' | 'v' | 'V' | 'w' | 'W' => "\\w".to_owned(),
             'a' | 'f' | 'n' | 'r' | 't' => format!("\\{char}"),
@@ -156,7 +160,7 @@ impl Reducer<'_> {
         })
     }
 
-    fn class(&mut self) -> Step<Item> {
+    fn class(&mut self) -> RegexResult<RepeatableItem> {
         if self.starts_posix_class() {
             return Err("a POSIX class must be inside another pair of brackets");
         }
@@ -185,7 +189,7 @@ impl Reducer<'_> {
             in_range = false;
         }
         class.push(']');
-        Ok(self.emit(&class, Item::Character))
+        Ok(self.emit(&class, RepeatableItem::Character))
     }
 
     /// Returns whether the text after a `[` has the form `:name:]`, `.name.]` or `=name=]`.
@@ -194,13 +198,13 @@ impl Reducer<'_> {
         inner.len() > 1 && [':', '.', '='].iter().any(|&mark| inner.starts_with(mark) && inner.ends_with(mark))
     }
 
-    fn posix_class(&mut self) -> Step<String> {
+    fn posix_class(&mut self) -> RegexResult<String> {
         const NAMES: &str = "alnum alpha ascii blank cntrl digit graph lower print punct space upper word xdigit";
         let known = NAMES.split(' ').any(|name| self.eat(&format!(":{name}:]")) || self.eat(&format!(":^{name}:]")));
         if known { Ok("\\w".to_owned()) } else { Err("it has an unknown POSIX class") }
     }
 
-    fn group(&mut self) -> Step<Item> {
+    fn group(&mut self) -> RegexResult<RepeatableItem> {
         if self.rest.starts_with('*') {
             return Err("verbs such as `(*ACCEPT)` are not supported");
         }
@@ -218,16 +222,16 @@ impl Reducer<'_> {
             }
             self.rest = &rest[1..];
             if rest.starts_with(')') {
-                return Ok(Item::None);
+                return Ok(RepeatableItem::None);
             }
         } else {
             self.groups.push(String::new());
         }
         self.open.push(OpenGroup { lookbehind, start: self.size() });
-        Ok(self.emit("(", Item::None))
+        Ok(self.emit("(", RepeatableItem::None))
     }
 
-    fn group_name(&mut self, end: char) -> Step {
+    fn group_name(&mut self, end: char) -> RegexResult {
         let (name, rest) = self.rest.split_once(end).ok_or(UNSUPPORTED_GROUP)?;
         let name = name.to_ascii_lowercase();
         if !is_name(&name) || name.len() > 32 || self.groups.contains(&name) {
@@ -239,12 +243,12 @@ impl Reducer<'_> {
     }
 
     /// Reduces a counted quantifier. In PCRE, any other `{` is a literal.
-    fn brace(&mut self) -> Step<Item> {
+    fn brace(&mut self) -> RegexResult<RepeatableItem> {
         let digits = |text: &str| text.chars().all(|char| char.is_ascii_digit());
         let (counts, rest) = self.rest.split_once('}').unwrap_or_default();
         let (min, max) = counts.split_once(',').unwrap_or((counts, ""));
         if min.is_empty() || !digits(min) || !digits(max) {
-            return Ok(self.emit("a", Item::Character));
+            return Ok(self.emit("a", RepeatableItem::Character));
         }
         self.rest = rest;
         let copies: u16 = if max.is_empty() { min } else { max }.parse().map_err(|_| "a count is too large")?;
@@ -254,14 +258,14 @@ impl Reducer<'_> {
         self.quantifier(&format!("{{{counts}}}"), copies.into())
     }
 
-    fn quantifier(&mut self, quantifier: &str, copies: usize) -> Step<Item> {
+    fn quantifier(&mut self, quantifier: &str, copies: usize) -> RegexResult<RepeatableItem> {
         if self.in_lookbehind() && (!quantifier.starts_with('{') || quantifier.contains(',')) {
             return Err(VARIABLE_LOOKBEHIND);
         }
         match self.last {
-            Item::None => return Err("a quantifier has nothing to repeat"),
-            Item::Character => {}
-            Item::Group { bytes } => {
+            RepeatableItem::None => return Err("a quantifier has nothing to repeat"),
+            RepeatableItem::Character => {}
+            RepeatableItem::Group { bytes } => {
                 self.copied_bytes += bytes * copies.saturating_sub(1);
                 if self.copied_bytes > MAX_EXPANDED_BYTES {
                     return Err("a group is repeated too often");
@@ -270,7 +274,7 @@ impl Reducer<'_> {
         }
         // Lazy and possessive quantifiers have the structure of greedy ones.
         _ = self.eat("?") || self.eat("+");
-        Ok(self.emit(quantifier, Item::None))
+        Ok(self.emit(quantifier, RepeatableItem::None))
     }
 
     fn in_lookbehind(&self) -> bool {
@@ -281,7 +285,7 @@ impl Reducer<'_> {
         self.reduced.len() + self.copied_bytes
     }
 
-    fn emit(&mut self, text: &str, item: Item) -> Item {
+    fn emit(&mut self, text: &str, item: RepeatableItem) -> RepeatableItem {
         self.reduced.push_str(text);
         item
     }

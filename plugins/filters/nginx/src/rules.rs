@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use crate::{
     model::{Rule, printable},
     regex,
-    variables::{self, Extra, Variables},
+    variables::{self, ExtraVariables, Variables},
 };
 
 /// The condition of an `if`.
@@ -17,7 +17,7 @@ pub(crate) struct Condition {
     pub(crate) groups: Vec<String>,
 }
 
-pub(crate) fn respond(words: &[&str], variables: &Variables, extra: Extra<'_>) -> Result<Rule, String> {
+pub(crate) fn respond(words: &[&str], variables: &Variables, extra: ExtraVariables<'_>) -> Result<Rule, String> {
     let (code, text) = match *words {
         [url] if is_absolute(url) => ("302", url),
         [code] => (code, ""),
@@ -51,12 +51,16 @@ pub(crate) fn rewrite(words: &[&str], variables: &Variables) -> Result<Rule, Str
     let regex = regex::parse(pattern, variables)?;
     // nginx redirects to an absolute URL whatever the flag is.
     let flag = if is_absolute(replacement) && flag != "permanent" { "redirect" } else { flag };
-    let replacement = variables.line(replacement, Extra::Groups(&regex.groups))?;
+    let replacement = variables.line(replacement, ExtraVariables::Groups(&regex.groups))?;
     Ok(Rule::Rewrite { regex: regex.pattern, replacement, flag: flag.to_owned() })
 }
 
 /// Translates the arguments of `set` or `auth_request_set`. The value can end up in a header or a URL.
-pub(crate) fn assignment(words: &[&str], variables: &Variables, extra: Extra<'_>) -> Result<[String; 2], String> {
+pub(crate) fn assignment(
+    words: &[&str],
+    variables: &Variables,
+    extra: ExtraVariables<'_>,
+) -> Result<[String; 2], String> {
     let [variable, value] = words else { return Err("expected a variable and one value".into()) };
     Ok([variables::definition(variable)?, variables.line(value, extra)?])
 }
@@ -72,12 +76,12 @@ pub(crate) fn condition(words: &[&str], variables: &Variables) -> Result<Conditi
         _ => return Err("expected a variable, optionally with an operator and one operand".into()),
     };
     variables::name(subject)?;
-    let subject = variables.text(subject, Extra::None)?;
+    let subject = variables.text(subject, ExtraVariables::None)?;
     let (operand, groups) = if operator.contains('~') {
         let regex = regex::parse(operand, variables)?;
         (regex.pattern, if operator.starts_with('!') { Vec::new() } else { regex.groups })
     } else {
-        (variables.line(operand, Extra::None)?, Vec::new())
+        (variables.line(operand, ExtraVariables::None)?, Vec::new())
     };
     Ok(Condition { terms: [subject, operator.to_owned(), operand], groups })
 }

@@ -2,15 +2,15 @@
 
 use crate::{
     directives, headers,
-    model::{Block, Ignored, Location, Match, Problem, Rule, Snippet, printable},
+    model::{Block, IgnoredDirective, Location, Match, Problem, Rule, Snippet, printable},
     regex, rules,
     syntax::{self, Directive},
-    variables::{Extra, Variables},
+    variables::{ExtraVariables, Variables},
 };
 
 /// The kind of block that a directive is in.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Scope {
+pub(crate) enum BlockKind {
     Server,
     ServerIf,
     /// The location that ingress-nginx generates for an Ingress path. It always proxies.
@@ -23,7 +23,7 @@ pub(crate) enum Scope {
     AuthIf,
 }
 
-impl Scope {
+impl BlockKind {
     /// Returns whether nginx allows a directive here and haptic can apply it, or `None` if it is never translated.
     fn allows(self, name: &str) -> Option<bool> {
         let main = matches!(self, Self::Server | Self::IngressPath | Self::Location);
@@ -52,7 +52,7 @@ impl Scope {
 }
 
 /// Translates a snippet. `foreign` names the variables that other snippets define.
-pub(crate) fn snippet(text: &str, scope: Scope, foreign: &[String]) -> Snippet {
+pub(crate) fn snippet(text: &str, scope: BlockKind, foreign: &[String]) -> Snippet {
     let directives = match syntax::parse(text) {
         Ok(directives) => directives,
         Err(problem) => return Snippet { problems: vec![problem], ..Snippet::default() },
@@ -66,7 +66,7 @@ pub(crate) fn snippet(text: &str, scope: Scope, foreign: &[String]) -> Snippet {
 
 /// The state of the block that is being translated.
 struct Frame<'a> {
-    scope: Scope,
+    scope: BlockKind,
     /// The match type and path of a location that the snippet defines.
     location: Option<(Match, &'a str)>,
     /// The group names of the enclosing `if`, until a `rewrite` replaces its captures.
@@ -76,14 +76,14 @@ struct Frame<'a> {
 }
 
 impl Frame<'_> {
-    fn new(scope: Scope) -> Self {
+    fn new(scope: BlockKind) -> Self {
         Self { scope, location: None, groups: Vec::new(), internal: false, block: Block::default() }
     }
 }
 
 struct Translator {
     variables: Variables,
-    ignored: Vec<Ignored>,
+    ignored: Vec<IgnoredDirective>,
     problems: Vec<Problem>,
 }
 
@@ -97,10 +97,10 @@ impl Translator {
             let redundant =
                 is_redundant(directive, frame.scope) || (returns_no_body && headers::declares_empty_body(directive));
             if directives::has_no_effect(directive) || (redundant && directive.block.is_none()) {
-                self.ignored.push(Ignored { line, directive: name });
+                self.ignored.push(IgnoredDirective { line, directive: name });
             } else if let Err(message) = self.directive(directive, &mut frame) {
                 // Where ingress-nginx proxies, `try_files` keeps requests from the backend.
-                let diverts = name == "try_files" && matches!(frame.scope, Scope::IngressPath | Scope::Auth);
+                let diverts = name == "try_files" && matches!(frame.scope, BlockKind::IngressPath | BlockKind::Auth);
                 let restricts = diverts || directives::can_restrict(directive);
                 self.problems.push(Problem { line, directive: name, message, restricts });
             }
@@ -132,17 +132,19 @@ impl Translator {
         let variables = &self.variables;
         let block = &mut frame.block;
         match (directive.name.as_str(), directive.words().as_slice()) {
-            ("return", words) => block.rules.push(rules::respond(words, variables, Extra::Groups(&frame.groups))?),
+            ("return", words) => {
+                block.rules.push(rules::respond(words, variables, ExtraVariables::Groups(&frame.groups))?)
+            }
             ("rewrite", words) => {
                 frame.groups.clear();
                 block.rules.push(rules::rewrite(words, variables)?);
             }
             ("set", words) => {
-                let [variable, text] = rules::assignment(words, variables, Extra::Groups(&frame.groups))?;
+                let [variable, text] = rules::assignment(words, variables, ExtraVariables::Groups(&frame.groups))?;
                 block.rules.push(Rule::Set { variable, text });
             }
             ("auth_request_set", words) => {
-                block.auth_set.push(rules::assignment(words, variables, Extra::AuthResponse)?);
+                block.auth_set.push(rules::assignment(words, variables, ExtraVariables::AuthResponse)?);
             }
             ("break", []) => block.rules.push(Rule::Break),
             ("internal", []) => frame.internal = true,
@@ -170,9 +172,9 @@ impl Translator {
     fn conditional(&mut self, directive: &Directive, frame: &mut Frame<'_>) -> Result<(), String> {
         let rules::Condition { terms, groups } = rules::condition(&directive.words(), &self.variables)?;
         let scope = match frame.scope {
-            Scope::Server => Scope::ServerIf,
-            Scope::Auth => Scope::AuthIf,
-            _ => Scope::LocationIf,
+            BlockKind::Server => BlockKind::ServerIf,
+            BlockKind::Auth => BlockKind::AuthIf,
+            _ => BlockKind::LocationIf,
         };
         let block = self.block(directive.children(), Frame { groups, ..Frame::new(scope) });
         frame.block.rules.push(Rule::If { condition: terms, block: Box::new(block) });
@@ -190,7 +192,7 @@ impl Translator {
             check_literal_path(matching, path, frame)?;
             path.to_owned()
         };
-        let inner = Frame { location: Some((matching, &path)), ..Frame::new(Scope::Location) };
+        let inner = Frame { location: Some((matching, &path)), ..Frame::new(BlockKind::Location) };
         let block = self.block(directive.children(), inner);
         frame.block.locations.push(Location { matching, path, block });
         Ok(())
@@ -198,12 +200,12 @@ impl Translator {
 }
 
 /// Returns whether the directive requests what HAProxy does in this scope anyway.
-fn is_redundant(directive: &Directive, scope: Scope) -> bool {
+fn is_redundant(directive: &Directive, scope: BlockKind) -> bool {
     match (scope, directive.name.as_str(), directive.words().as_slice()) {
-        (Scope::IngressPath, "proxy_pass", _) => directives::is_backend_pass(directive),
+        (BlockKind::IngressPath, "proxy_pass", _) => directives::is_backend_pass(directive),
         // The auth request never has a body.
-        (Scope::Auth, "proxy_pass_request_body", ["off"]) | (Scope::Auth, "internal", []) => true,
-        (Scope::Auth, "proxy_set_header", [name, ""]) if name.eq_ignore_ascii_case("content-length") => true,
+        (BlockKind::Auth, "proxy_pass_request_body", ["off"]) | (BlockKind::Auth, "internal", []) => true,
+        (BlockKind::Auth, "proxy_set_header", [name, ""]) if name.eq_ignore_ascii_case("content-length") => true,
         _ => headers::manages_connection(directive),
     }
 }

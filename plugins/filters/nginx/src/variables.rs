@@ -28,7 +28,7 @@ const RESERVED_FAMILIES: &str = "connections_ fastcgi_ geoip_ geoip2_ proxy_inte
 
 /// Variables that only some texts can read.
 #[derive(Clone, Copy)]
-pub(crate) enum Extra<'a> {
+pub(crate) enum ExtraVariables<'a> {
     None,
     /// The headers and cookies of the auth response.
     AuthResponse,
@@ -64,7 +64,7 @@ impl Variables {
     }
 
     /// Translates a text for a header or a URL, which must not contain control characters.
-    pub(crate) fn line(&self, source: &str, extra: Extra<'_>) -> Result<String, String> {
+    pub(crate) fn line(&self, source: &str, extra: ExtraVariables<'_>) -> Result<String, String> {
         if source.contains(char::is_control) {
             return Err("the value contains a line break or another control character; write it on one line".into());
         }
@@ -72,7 +72,7 @@ impl Variables {
     }
 
     /// Translates a text: checks its variables, converts their names to lower case, and doubles a literal `$`.
-    pub(crate) fn text(&self, source: &str, extra: Extra<'_>) -> Result<String, String> {
+    pub(crate) fn text(&self, source: &str, extra: ExtraVariables<'_>) -> Result<String, String> {
         let mut text = String::with_capacity(source.len());
         let mut rest = source;
         while let Some((literal, tail)) = rest.split_once('$') {
@@ -110,11 +110,11 @@ impl Variables {
         Ok(text)
     }
 
-    fn is_readable(&self, name: &str, extra: Extra<'_>) -> bool {
+    fn is_readable(&self, name: &str, extra: ExtraVariables<'_>) -> bool {
         self.is_defined(name)
             || is_listed(SUPPORTED, name)
             || in_family(REQUEST_FAMILIES, name)
-            || (matches!(extra, Extra::AuthResponse) && in_family(AUTH_RESPONSE_FAMILIES, name))
+            || (matches!(extra, ExtraVariables::AuthResponse) && in_family(AUTH_RESPONSE_FAMILIES, name))
     }
 }
 
@@ -159,8 +159,8 @@ fn is_built_in(name: &str) -> bool {
         || [REQUEST_FAMILIES, AUTH_RESPONSE_FAMILIES, RESERVED_FAMILIES].iter().any(|list| in_family(list, name))
 }
 
-fn group_number(name: &str, extra: Extra<'_>) -> Option<usize> {
-    let Extra::Groups(groups) = extra else { return None };
+fn group_number(name: &str, extra: ExtraVariables<'_>) -> Option<usize> {
+    let ExtraVariables::Groups(groups) = extra else { return None };
     groups.iter().take(9).position(|group| group == name).map(|index| index + 1)
 }
 

@@ -12,9 +12,9 @@ const CODES: &str = "\
 
 /// The code of a country, in upper case.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Code(&'static str);
+pub(crate) struct CountryCode(&'static str);
 
-impl Code {
+impl CountryCode {
     /// The code for an address without a country, such as a private one.
     pub(crate) const UNKNOWN: Self = Self("ZZ");
 

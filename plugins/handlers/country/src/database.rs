@@ -11,7 +11,7 @@ use std::{
 use haptic_plugin_sdk::{PluginError, data};
 
 use crate::{
-    code::Code,
+    code::CountryCode,
     value::{FILE, Section, damaged, unusable},
 };
 
@@ -34,7 +34,7 @@ pub(crate) struct Database {
     has_ipv6: bool,
     records: Section,
     /// The results by leaf.
-    countries: HashMap<u32, Code>,
+    countries: HashMap<u32, CountryCode>,
 }
 
 struct Tree {
@@ -76,11 +76,11 @@ impl Database {
         Ok(database)
     }
 
-    pub(crate) fn find_country(&mut self, address: IpAddr) -> Result<Code, PluginError> {
+    pub(crate) fn find_country(&mut self, address: IpAddr) -> Result<CountryCode, PluginError> {
         let leaf = match address {
             IpAddr::V4(address) => self.tree.walk(self.ipv4_root, address.to_bits().into(), 32)?,
             IpAddr::V6(address) if self.has_ipv6 => self.tree.walk(0, address.to_bits(), 128)?,
-            IpAddr::V6(_) => return Ok(Code::UNKNOWN),
+            IpAddr::V6(_) => return Ok(CountryCode::UNKNOWN),
         };
         if let Some(code) = self.countries.get(&leaf) {
             return Ok(*code);
@@ -93,22 +93,22 @@ impl Database {
         Ok(code)
     }
 
-    fn country_at(&self, leaf: u32) -> Result<Code, PluginError> {
+    fn country_at(&self, leaf: u32) -> Result<CountryCode, PluginError> {
         let Some(offset) =
             leaf.checked_sub(self.tree.node_count).and_then(|offset| offset.checked_sub(SEPARATOR_BYTES))
         else {
-            return Ok(Code::UNKNOWN);
+            return Ok(CountryCode::UNKNOWN);
         };
         let record = self.records.value(offset.into())?;
         for keys in COUNTRY_FIELDS {
             if let Some(value) = record.find(keys)?
                 && let Some(text) = value.text_of_length(2)?
-                && let Some(code) = Code::new(&text)
+                && let Some(code) = CountryCode::new(&text)
             {
                 return Ok(code);
             }
         }
-        Ok(Code::UNKNOWN)
+        Ok(CountryCode::UNKNOWN)
     }
 
     /// Searches from the lowest address on. In a usable database, one of the first records ends the search.
@@ -121,7 +121,7 @@ impl Database {
             }
             if node < self.tree.node_count {
                 pending.extend(self.tree.children(node)?.into_iter().rev());
-            } else if self.country_at(node)? != Code::UNKNOWN {
+            } else if self.country_at(node)? != CountryCode::UNKNOWN {
                 return Ok(true);
             }
         }

@@ -12,11 +12,11 @@ use haptic_plugin_sdk::{
 };
 use serde::Deserialize;
 
-use crate::{code::Code, database::Database};
+use crate::{code::CountryCode, database::Database};
 
 pub struct Country {
-    allow: Option<Vec<Code>>,
-    deny: Vec<Code>,
+    allow: Option<Vec<CountryCode>>,
+    deny: Vec<CountryCode>,
     header: String,
     exempt: Exemptions,
     /// The first request opens it, because no grant works before.
@@ -51,7 +51,8 @@ impl RequestHandler for Country {
         if header.is_empty() || !header.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
             return Err("`header` must be the name of a header, such as `x-country`".to_owned());
         }
-        let parse = |codes: Vec<String>| codes.iter().map(|code| Code::parse(code)).collect::<Result<Vec<_>, _>>();
+        let parse =
+            |codes: Vec<String>| codes.iter().map(|code| CountryCode::parse(code)).collect::<Result<Vec<_>, _>>();
         Ok(Self { allow: allow.map(parse).transpose()?, deny: parse(deny)?, header, exempt, database: None })
     }
 

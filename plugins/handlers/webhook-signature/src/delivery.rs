@@ -20,7 +20,7 @@ const MAX_PARENTS: usize = 8;
 /// One signed payload for one receiver. Its key is `SIGNATURE/RECEIVER`.
 pub(crate) struct Delivery(String);
 
-pub(crate) enum Attempt {
+pub(crate) enum DeliveryVerdict {
     Admitted,
     Replayed,
     TooMany,
@@ -66,20 +66,20 @@ impl Delivery {
         Ok(false)
     }
 
-    pub(crate) fn begin(&self, memory: Duration) -> Result<Attempt, PluginError> {
+    pub(crate) fn begin(&self, memory: Duration) -> Result<DeliveryVerdict, PluginError> {
         // Version 0.4 stores a delivery under its signature alone, for all receivers.
         if let Some((signature, _)) = self.0.split_once('/')
             && state::get(signature)?.is_some()
         {
-            return Ok(Attempt::Replayed);
+            return Ok(DeliveryVerdict::Replayed);
         }
         match state::increment(&self.0, 1, memory) {
-            Ok(..=MAX_OPEN_ATTEMPTS) => Ok(Attempt::Admitted),
+            Ok(..=MAX_OPEN_ATTEMPTS) => Ok(DeliveryVerdict::Admitted),
             Ok(_) => {
                 self.cancel(memory);
-                Ok(Attempt::TooMany)
+                Ok(DeliveryVerdict::TooMany)
             }
-            Err(_) if state::get(&self.0)?.as_deref() == Some(ACCEPTED) => Ok(Attempt::Replayed),
+            Err(_) if state::get(&self.0)?.as_deref() == Some(ACCEPTED) => Ok(DeliveryVerdict::Replayed),
             Err(error) => Err(error),
         }
     }

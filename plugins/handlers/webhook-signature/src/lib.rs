@@ -13,7 +13,7 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde::Deserialize;
 use sha2::Sha256;
 
-use crate::delivery::{Attempt, Delivery, Receiver};
+use crate::delivery::{Delivery, DeliveryVerdict, Receiver};
 
 /// A delivery is remembered for twice the window, and state lives for at most a day.
 const MAX_WINDOW: Duration = Duration::from_hours(6);
@@ -21,7 +21,7 @@ const MAX_WINDOW: Duration = Duration::from_hours(6);
 const TRIAL_ROUTE: &str = "haptic:trial";
 
 pub struct WebhookSignature {
-    format: Format,
+    format: SignatureFormat,
     secret: String,
     window: Duration,
     receiver: Receiver,
@@ -39,7 +39,7 @@ pub struct SignatureSettings {
 }
 
 #[derive(Clone, Copy)]
-enum Format {
+enum SignatureFormat {
     /// `X-Hub-Signature-256: sha256=HEX` over the body.
     GitHub,
     /// `Stripe-Signature: t=SECONDS,v1=HEX,…` over `SECONDS.BODY`.
@@ -62,8 +62,8 @@ impl RequestHandler for WebhookSignature {
     fn new(_: NoConfig, settings: SignatureSettings) -> Result<Self, String> {
         let SignatureSettings { format, secret, window, receiver } = settings;
         let format = match format.to_ascii_lowercase().as_str() {
-            "github" => Format::GitHub,
-            "stripe" => Format::Stripe,
+            "github" => SignatureFormat::GitHub,
+            "stripe" => SignatureFormat::Stripe,
             _ => return Err("`format` must be `github` or `stripe`".to_owned()),
         };
         if !secret.contains('/') {
@@ -101,18 +101,18 @@ impl RequestHandler for WebhookSignature {
         // The key is the computed signature, because a client could spell its own in another way.
         let signature = hex::encode(mac.finalize().into_bytes());
         let receiver = match self.format {
-            Format::GitHub => self.receiver.identify(request),
+            SignatureFormat::GitHub => self.receiver.identify(request),
             // Each endpoint has its own secret.
-            Format::Stripe => String::new(),
+            SignatureFormat::Stripe => String::new(),
         };
         if Delivery::is_known_above(&signature, &receiver)? {
             return Ok(reject(409, "replayed", "this delivery has been received before"));
         }
         let delivery = Delivery::new(&signature, &receiver);
         match delivery.begin(self.memory())? {
-            Attempt::Admitted => {}
-            Attempt::Replayed => return Ok(reject(409, "replayed", "this delivery has been received before")),
-            Attempt::TooMany => return Ok(reject(409, "replayed", "this delivery is still being processed")),
+            DeliveryVerdict::Admitted => {}
+            DeliveryVerdict::Replayed => return Ok(reject(409, "replayed", "this delivery has been received before")),
+            DeliveryVerdict::TooMany => return Ok(reject(409, "replayed", "this delivery is still being processed")),
         }
         set_context(delivery.key())?;
         report("valid");
@@ -144,7 +144,7 @@ impl WebhookSignature {
             ));
         }
         self.mac()?;
-        if matches!(self.format, Format::Stripe) {
+        if matches!(self.format, SignatureFormat::Stripe) {
             now()?;
         }
         state::get(TRIAL_ROUTE).map(drop)
@@ -153,8 +153,8 @@ impl WebhookSignature {
     /// Returns how long a delivery is remembered. One from a clock that is ahead stays valid for twice the window.
     fn memory(&self) -> Duration {
         match self.format {
-            Format::GitHub => self.window,
-            Format::Stripe => self.window * 2 + Duration::from_secs(1),
+            SignatureFormat::GitHub => self.window,
+            SignatureFormat::Stripe => self.window * 2 + Duration::from_secs(1),
         }
     }
 
@@ -177,7 +177,7 @@ impl WebhookSignature {
     }
 }
 
-impl Format {
+impl SignatureFormat {
     fn read(self, request: &Request) -> Option<Signatures<'_>> {
         Some(match self {
             Self::GitHub => {

@@ -7,7 +7,7 @@ use haptic_plugin_sdk::{AuxiliaryFile, Position};
 
 use crate::{
     Config,
-    certificate::{Certificate, Expired},
+    certificate::{Certificate, ExpirySeverity},
     pem::Pem,
     server,
 };
@@ -51,7 +51,7 @@ pub(crate) fn check(config: &Config, request: &AuxiliaryFile, pem: &Pem, finding
         if !seen.insert(certificate.digest) {
             continue;
         }
-        certificate.check_dates(now, config.warn_days, Expired::Warning, findings);
+        certificate.check_dates(now, config.warn_days, ExpirySeverity::Warning, findings);
         certificate.check_strength(findings);
         // A self-signed server certificate is its own trust anchor.
         if !certificate.may_issue() && !certificate.is_self_issued() {

@@ -27,7 +27,7 @@ pub(crate) struct Certificate<'a> {
 
 /// The severity to report for an expired certificate.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Expired {
+pub(crate) enum ExpirySeverity {
     Error,
     Warning,
 }
@@ -93,7 +93,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Reports a certificate that has expired, expires soon or is not yet valid.
-    pub(crate) fn check_dates(&self, now: i64, warn_days: u32, expired: Expired, findings: &mut Findings) {
+    pub(crate) fn check_dates(&self, now: i64, warn_days: u32, expired: ExpirySeverity, findings: &mut Findings) {
         let validity = self.x509.validity();
         let from = validity.not_before.timestamp();
         let until = validity.not_after.timestamp();
@@ -102,13 +102,13 @@ impl<'a> Certificate<'a> {
             let days = date::days_until(now, until);
             let message = format!("the certificate `{name}` expired on {}, {}; renew it", date::day(until), ago(days));
             match expired {
-                Expired::Error => findings.error(self.position(), message),
-                Expired::Warning => findings.warn(self.position(), message),
+                ExpirySeverity::Error => findings.error(self.position(), message),
+                ExpirySeverity::Warning => findings.warn(self.position(), message),
             }
         } else if from > now {
             let message = format!("the certificate `{name}` is not valid before {}; check the clocks", date::day(from));
             findings.warn(self.position(), message);
-        } else if expired == Expired::Error && date::days_until(until, now) < i64::from(warn_days) {
+        } else if expired == ExpirySeverity::Error && date::days_until(until, now) < i64::from(warn_days) {
             let days = date::days_until(until, now);
             let message = format!("the certificate `{name}` expires on {}, {}; renew it", date::day(until), left(days));
             findings.warn(self.position(), message);

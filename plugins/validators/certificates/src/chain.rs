@@ -6,7 +6,7 @@ use haptic_plugin_sdk::Position;
 use crate::{
     Config,
     certificate::Certificate,
-    signature::{self, Signed},
+    signature::{self, SignatureVerdict},
 };
 
 /// The maximum chain length. Further certificates are not checked, because verifying signatures is slow.
@@ -43,7 +43,7 @@ pub(crate) fn check(config: &Config, certificates: &[Certificate<'_>], findings:
         let name = current.name();
         let next_name = next.name();
         if current.issuer_matches(next) {
-            if signature::check(current, &next.key) == Signed::No {
+            if signature::check(current, &next.key) == SignatureVerdict::No {
                 let message = format!(
                     "`{next_name}` matches the issuer name of `{name}` but did not sign it; append the issuer \
                      certificate with the correct key"

@@ -46,7 +46,7 @@ pub struct Config {
 }
 
 /// The purpose of a file.
-enum Kind {
+enum FilePurpose {
     Server,
     Bundle,
     /// A server certificate or a bundle, depending on the content.
@@ -70,12 +70,12 @@ impl Default for Config {
 }
 
 impl Config {
-    fn file_kind(&self, path: &str) -> Kind {
+    fn file_kind(&self, path: &str) -> FilePurpose {
         match &self.server_certificates {
-            _ if matches_any(&self.ca_bundles, path) => Kind::Bundle,
-            None => Kind::Unknown,
-            Some(globs) if matches_any(globs, path) => Kind::Server,
-            Some(_) => Kind::Other,
+            _ if matches_any(&self.ca_bundles, path) => FilePurpose::Bundle,
+            None => FilePurpose::Unknown,
+            Some(globs) if matches_any(globs, path) => FilePurpose::Server,
+            Some(_) => FilePurpose::Other,
         }
     }
 
@@ -115,7 +115,7 @@ impl AuxiliaryFileValidator for Certificates {
         let file = &request.file;
         let kind = self.config.file_kind(file.path());
         let mut findings = Findings::default();
-        if matches!(kind, Kind::Other) {
+        if matches!(kind, FilePurpose::Other) {
             return Ok(findings.finish(|| file.whole()));
         }
         if file.size() > MAX_FILE_BYTES {
@@ -124,12 +124,12 @@ impl AuxiliaryFileValidator for Certificates {
         let content = file.read_all();
         let pem = pem::read(file, &content, &mut findings);
         match kind {
-            Kind::Bundle => bundle::check(&self.config, request, &pem, &mut findings),
-            Kind::Unknown if bundle::is_likely(request, &pem) => {
+            FilePurpose::Bundle => bundle::check(&self.config, request, &pem, &mut findings),
+            FilePurpose::Unknown if bundle::is_likely(request, &pem) => {
                 bundle::check(&self.config, request, &pem, &mut findings);
             }
-            Kind::Server | Kind::Unknown => server::check(&self.config, request, &pem, &mut findings),
-            Kind::Other => {}
+            FilePurpose::Server | FilePurpose::Unknown => server::check(&self.config, request, &pem, &mut findings),
+            FilePurpose::Other => {}
         }
         Ok(findings.finish(|| file.whole()))
     }

@@ -7,7 +7,7 @@ use haptic_plugin_sdk::{AuxiliaryFile, File, Position};
 
 use crate::{
     Config,
-    certificate::{Certificate, Expired},
+    certificate::{Certificate, ExpirySeverity},
     chain,
     key::{self, KeyError, PublicKey},
     pem::{self, Block, Pem},
@@ -15,7 +15,7 @@ use crate::{
 
 /// Whether the certificate that matches the key comes first.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Order {
+enum ChainOrder {
     Correct,
     /// Already reported. Further findings about the order would be misleading.
     Wrong,
@@ -52,13 +52,14 @@ pub(crate) fn check(config: &Config, request: &AuxiliaryFile, pem: &Pem, finding
             Some(message) => findings.warn(certificate.position(), message),
             None => {}
         }
-        let expired = if index == 0 || Some(index) == required { Expired::Error } else { Expired::Warning };
+        let expired =
+            if index == 0 || Some(index) == required { ExpirySeverity::Error } else { ExpirySeverity::Warning };
         certificate.check_dates(now, config.warn_days, expired, findings);
         certificate.check_strength(findings);
     }
     // If a block is unreadable, it is unclear which certificate HAProxy would serve, so do not check the chain.
     let known = if unreadable || pem.damaged { &[] } else { certificates.as_slice() };
-    let Order::Correct = check_key(request, pem, known, findings) else { return };
+    let ChainOrder::Correct = check_key(request, pem, known, findings) else { return };
     if config.is_client(file.path()) {
         // A backend decides by its own CA file what it trusts, and needs no host name.
         if known.len() == 1 && !config.require_chain {
@@ -123,13 +124,18 @@ fn check_leaf(config: &Config, leaf: &Certificate<'_>, findings: &mut Findings) 
 }
 
 /// Checks the key that HAProxy would use: the first one in the file, or else the one in `<path>.key`.
-fn check_key(request: &AuxiliaryFile, pem: &Pem, certificates: &[Certificate<'_>], findings: &mut Findings) -> Order {
+fn check_key(
+    request: &AuxiliaryFile,
+    pem: &Pem,
+    certificates: &[Certificate<'_>],
+    findings: &mut Findings,
+) -> ChainOrder {
     let keys = |pem: &Pem| pem.blocks.iter().filter(|block| block.label.ends_with("PRIVATE KEY")).count();
     if keys(pem) > 0 {
         return check_private_keys(&request.file, pem, certificates, findings);
     }
     if pem.damaged {
-        return Order::Correct;
+        return ChainOrder::Correct;
     }
     let key_path = format!("{}.key", request.file.path());
     let Some(file) = request.data_files.iter().find(|file| file.path() == key_path) else {
@@ -140,7 +146,7 @@ fn check_key(request: &AuxiliaryFile, pem: &Pem, certificates: &[Certificate<'_>
             );
             findings.error(request.file.whole(), message);
         }
-        return Order::Correct;
+        return ChainOrder::Correct;
     };
     let pem = pem::read(file, &file.read_all(), findings);
     if keys(&pem) == 0 && !pem.damaged {
@@ -149,9 +155,9 @@ fn check_key(request: &AuxiliaryFile, pem: &Pem, certificates: &[Certificate<'_>
     check_private_keys(file, &pem, certificates, findings)
 }
 
-fn check_private_keys(file: &File, pem: &Pem, certificates: &[Certificate<'_>], findings: &mut Findings) -> Order {
+fn check_private_keys(file: &File, pem: &Pem, certificates: &[Certificate<'_>], findings: &mut Findings) -> ChainOrder {
     let mut keys = pem.blocks.iter().filter(|block| block.label.ends_with("PRIVATE KEY"));
-    let Some(first) = keys.next() else { return Order::Correct };
+    let Some(first) = keys.next() else { return ChainOrder::Correct };
     let position = |block: &Block| Position::at(file.path(), block.line, 1);
     for extra_key in keys {
         let message = format!(
@@ -173,13 +179,18 @@ fn check_private_keys(file: &File, pem: &Pem, certificates: &[Certificate<'_>], 
             findings.error(position(first), message);
         }
     }
-    Order::Correct
+    ChainOrder::Correct
 }
 
-fn check_pair(key: &PublicKey, position: Position, certificates: &[Certificate<'_>], findings: &mut Findings) -> Order {
-    let Some(leaf) = certificates.first() else { return Order::Correct };
+fn check_pair(
+    key: &PublicKey,
+    position: Position,
+    certificates: &[Certificate<'_>],
+    findings: &mut Findings,
+) -> ChainOrder {
+    let Some(leaf) = certificates.first() else { return ChainOrder::Correct };
     if !key.differs(&leaf.key) {
-        return Order::Correct;
+        return ChainOrder::Correct;
     }
     let name = leaf.name();
     if let Some(other) = certificates.iter().skip(1).find(|other| *key == other.key) {
@@ -190,7 +201,7 @@ fn check_pair(key: &PublicKey, position: Position, certificates: &[Certificate<'
             other.line
         );
         findings.error(position, message);
-        return Order::Wrong;
+        return ChainOrder::Wrong;
     }
     let message = format!(
         "the key ({}) does not match the certificate `{name}` ({}); use a matching key and certificate",
@@ -198,5 +209,5 @@ fn check_pair(key: &PublicKey, position: Position, certificates: &[Certificate<'
         leaf.key.kind()
     );
     findings.error(position, message);
-    Order::Correct
+    ChainOrder::Correct
 }

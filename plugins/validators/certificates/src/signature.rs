@@ -27,7 +27,7 @@ pub(crate) enum Hash {
 
 /// The result of verifying a signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Signed {
+pub(crate) enum SignatureVerdict {
     Yes,
     No,
     /// The key type or algorithm is not supported.
@@ -35,14 +35,16 @@ pub(crate) enum Signed {
 }
 
 /// Verifies the signature of `certificate` with the `issuer` key.
-pub(crate) fn check(certificate: &Certificate<'_>, issuer: &PublicKey) -> Signed {
+pub(crate) fn check(certificate: &Certificate<'_>, issuer: &PublicKey) -> SignatureVerdict {
     let signed = certificate.x509.tbs_certificate.as_ref();
     let signature = certificate.x509.signature_value.data.as_ref();
     match (Algorithm::from_identifier(&certificate.x509.signature_algorithm), issuer) {
         (Algorithm::Rsa(hash), PublicKey::Rsa { modulus, exponent }) => {
             // The constructor limits the key size, which bounds the verification time.
             let number = BoxedUint::from_be_slice_vartime;
-            let Ok(key) = rsa::PublicKey::new(number(modulus), number(exponent)) else { return Signed::Unknown };
+            let Ok(key) = rsa::PublicKey::new(number(modulus), number(exponent)) else {
+                return SignatureVerdict::Unknown;
+            };
             match hash {
                 Hash::Sha256 => key.pkcs1v15_verify::<Sha256>(signed, signature),
                 Hash::Sha384 => key.pkcs1v15_verify::<Sha384>(signed, signature),
@@ -66,14 +68,14 @@ pub(crate) fn check(certificate: &Certificate<'_>, issuer: &PublicKey) -> Signed
         (Algorithm::Ed25519, PublicKey::Ed25519(key)) => {
             let key = ed25519_dalek::VerifyingKey::from_bytes(key);
             let signature = ed25519_dalek::Signature::from_slice(signature);
-            let (Ok(key), Ok(signature)) = (key, signature) else { return Signed::No };
+            let (Ok(key), Ok(signature)) = (key, signature) else { return SignatureVerdict::No };
             key.verify_strict(signed, &signature).is_ok().into()
         }
         // The signature algorithm does not match the issuer's key type.
         (Algorithm::Rsa(_), PublicKey::P256(_) | PublicKey::P384(_) | PublicKey::Ed25519(_))
         | (Algorithm::Ecdsa(_), PublicKey::Rsa { .. } | PublicKey::Ed25519(_))
-        | (Algorithm::Ed25519, PublicKey::Rsa { .. } | PublicKey::P256(_) | PublicKey::P384(_)) => Signed::No,
-        _ => Signed::Unknown,
+        | (Algorithm::Ed25519, PublicKey::Rsa { .. } | PublicKey::P256(_) | PublicKey::P384(_)) => SignatureVerdict::No,
+        _ => SignatureVerdict::Unknown,
     }
 }
 
@@ -109,9 +111,9 @@ impl Hash {
     }
 }
 
-// === impl Signed ===
+// === impl SignatureVerdict ===
 
-impl From<bool> for Signed {
+impl From<bool> for SignatureVerdict {
     fn from(verified: bool) -> Self {
         if verified { Self::Yes } else { Self::No }
     }

@@ -7,8 +7,8 @@ use haptic_plugin_sdk::File;
 
 use crate::{
     Config,
-    parser::{Analysis, Call, Shape},
-    token::Place,
+    parser::{Analysis, Call, StaticType},
+    token::SourceLocation,
 };
 
 /// The members of the HAProxy and Lua library tables, as dumped by a script in HAProxy 3.0, 3.2 and 3.4.
@@ -106,36 +106,36 @@ pub(crate) fn check(config: &Config, file: &File, analysis: &Analysis<'_>, findi
                 "every time the configuration is loaded or checked"
             };
             let message = format!("`{table}.{name}` {effect} {when}; remove the call, or list it in `allowBlocking`");
-            findings.warn(call.place.position(file), message);
+            findings.warn(call.location.position(file), message);
         }
     }
 }
 
 fn check_arguments(file: &File, name: &str, parameters: &[Parameter], call: &Call<'_>, findings: &mut Findings) {
     // The last argument may expand to several values.
-    let open = call.arguments.last().is_some_and(|(shape, _)| *shape == Shape::Many);
+    let open = call.arguments.last().is_some_and(|(shape, _)| *shape == StaticType::Many);
     if call.arguments.len() < parameters.len() && !open {
         let missing = parameters[call.arguments.len()].description();
         let message = format!("`core.{name}` requires another argument: {missing}");
-        findings.error(call.place.position(file), message);
+        findings.error(call.location.position(file), message);
     }
-    for (parameter, (shape, place)) in parameters.iter().zip(&call.arguments) {
+    for (parameter, (shape, location)) in parameters.iter().zip(&call.arguments) {
         if !parameter.accepts(shape) {
             let message = format!("`core.{name}` expects {} here", parameter.description());
-            findings.error(place.position(file), message);
+            findings.error(location.position(file), message);
         }
         match (parameter, shape) {
-            (Parameter::Contexts, Shape::Table(items)) if items.is_empty() => {
+            (Parameter::Contexts, StaticType::Table(items)) if items.is_empty() => {
                 let message =
                     format!("the action is not registered for any context; use e.g. `{{\"{}\"}}`", ACTION_CONTEXTS[2]);
-                findings.warn(place.position(file), message);
+                findings.warn(location.position(file), message);
             }
-            (Parameter::Contexts, Shape::Table(items)) => {
+            (Parameter::Contexts, StaticType::Table(items)) => {
                 for item in items {
-                    check_known_name(file, "context", item, ACTION_CONTEXTS, *place, findings);
+                    check_known_name(file, "context", item, ACTION_CONTEXTS, *location, findings);
                 }
             }
-            (Parameter::Mode, mode) => check_known_name(file, "mode", mode, SERVICE_MODES, *place, findings),
+            (Parameter::Mode, mode) => check_known_name(file, "mode", mode, SERVICE_MODES, *location, findings),
             _ => {}
         }
     }
@@ -144,17 +144,17 @@ fn check_arguments(file: &File, name: &str, parameters: &[Parameter], call: &Cal
 fn check_known_name(
     file: &File,
     description: &str,
-    shape: &Shape<'_>,
+    shape: &StaticType<'_>,
     known: &[&str],
-    place: Place,
+    location: SourceLocation,
     findings: &mut Findings,
 ) {
-    if let Shape::Text(text) = shape
+    if let StaticType::Text(text) = shape
         && !known.iter().any(|known| known.as_bytes() == *text)
     {
         let text = String::from_utf8_lossy(text);
         let message = format!("unknown {description} `{text}`; expected one of `{}`", known.join("`, `"));
-        findings.error(place.position(file), message);
+        findings.error(location.position(file), message);
     }
 }
 
@@ -166,11 +166,11 @@ fn check_duplicate<'a>(
     seen: &mut BTreeMap<(&'static str, &'a [u8], Vec<u8>), u32>,
     findings: &mut Findings,
 ) {
-    let Some((Shape::Text(text), _)) = call.arguments.first() else { return };
+    let Some((StaticType::Text(text), _)) = call.arguments.first() else { return };
     let contexts: Vec<Vec<u8>> = match call.arguments.get(1) {
-        Some((Shape::Table(items), _)) if name == "register_action" => items
+        Some((StaticType::Table(items), _)) if name == "register_action" => items
             .iter()
-            .filter_map(|item| if let Shape::Text(text) = item { Some(text.to_vec()) } else { None })
+            .filter_map(|item| if let StaticType::Text(text) = item { Some(text.to_vec()) } else { None })
             .collect(),
         _ => vec![Vec::new()],
     };
@@ -178,10 +178,10 @@ fn check_duplicate<'a>(
         if let Some(line) = seen.get(&(name, text, context.clone())) {
             let text = String::from_utf8_lossy(text);
             let message = format!("`{text}` is already registered on line {line}; remove or rename one of them");
-            findings.warn(call.place.position(file), message);
+            findings.warn(call.location.position(file), message);
             return;
         }
-        seen.insert((name, text, context), call.place.line);
+        seen.insert((name, text, context), call.location.line);
     }
 }
 
@@ -200,14 +200,14 @@ impl Parameter {
         }
     }
 
-    fn accepts(self, shape: &Shape<'_>) -> bool {
+    fn accepts(self, shape: &StaticType<'_>) -> bool {
         match shape {
-            Shape::Many | Shape::Other => true,
-            Shape::Text(_) => matches!(self, Self::Name | Self::Mode | Self::Usage),
-            Shape::Number => matches!(self, Self::Name | Self::Usage),
-            Shape::Table(_) => matches!(self, Self::Contexts | Self::Words | Self::Class),
-            Shape::Function => self == Self::Function,
-            Shape::Nil | Shape::Boolean => false,
+            StaticType::Many | StaticType::Other => true,
+            StaticType::Text(_) => matches!(self, Self::Name | Self::Mode | Self::Usage),
+            StaticType::Number => matches!(self, Self::Name | Self::Usage),
+            StaticType::Table(_) => matches!(self, Self::Contexts | Self::Words | Self::Class),
+            StaticType::Function => self == Self::Function,
+            StaticType::Nil | StaticType::Boolean => false,
         }
     }
 }

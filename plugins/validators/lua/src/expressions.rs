@@ -1,9 +1,9 @@
 //! Expression parsing.
 
 use crate::{
-    parser::{Parser, Path, Shape, Target},
-    scope::{Body, Local},
-    token::{Place, SyntaxError, Token, Word},
+    parser::{AssignmentTarget, Parser, Path, StaticType},
+    scope::{BlockKind, Local},
+    token::{SourceLocation, SyntaxError, Token, Word},
 };
 
 /// Unary operators bind tighter than every binary operator except `^`.
@@ -17,13 +17,13 @@ const MAX_ARGUMENTS: usize = 8;
 
 impl<'a> Parser<'a> {
     /// Parses one or more comma-separated expressions.
-    pub(crate) fn expressions(&mut self) -> Result<Vec<(Shape<'a>, Place)>, SyntaxError> {
+    pub(crate) fn expressions(&mut self) -> Result<Vec<(StaticType<'a>, SourceLocation)>, SyntaxError> {
         let mut shapes = Vec::new();
         loop {
-            let place = self.place;
+            let location = self.location;
             let shape = self.expression()?;
             if shapes.len() < MAX_ARGUMENTS {
-                shapes.push((shape, place));
+                shapes.push((shape, location));
             }
             if !self.take_symbol(",")? {
                 return Ok(shapes);
@@ -31,19 +31,19 @@ impl<'a> Parser<'a> {
         }
     }
 
-    pub(crate) fn expression(&mut self) -> Result<Shape<'a>, SyntaxError> {
+    pub(crate) fn expression(&mut self) -> Result<StaticType<'a>, SyntaxError> {
         self.operation(0)
     }
 
     /// Parses an expression whose operators bind tighter than `limit`.
-    fn operation(&mut self, limit: u8) -> Result<Shape<'a>, SyntaxError> {
+    fn operation(&mut self, limit: u8) -> Result<StaticType<'a>, SyntaxError> {
         self.nested(|parser| {
             let unary = matches!(parser.token, Token::Word(Word::Not) | Token::Symbol("-" | "#" | "~"));
             let mut shape = if unary {
                 parser.advance()?;
                 match parser.operation(UNARY_PRIORITY)? {
-                    Shape::Number => Shape::Number,
-                    _ => Shape::Other,
+                    StaticType::Number => StaticType::Number,
+                    _ => StaticType::Other,
                 }
             } else {
                 parser.simple()?
@@ -51,48 +51,48 @@ impl<'a> Parser<'a> {
             while let Some((_, right)) = priorities(parser.token).filter(|(left, _)| *left > limit) {
                 parser.advance()?;
                 parser.operation(right)?;
-                shape = Shape::Other;
+                shape = StaticType::Other;
             }
             Ok(shape)
         })
     }
 
-    fn simple(&mut self) -> Result<Shape<'a>, SyntaxError> {
-        let opened = self.place;
+    fn simple(&mut self) -> Result<StaticType<'a>, SyntaxError> {
+        let opened = self.location;
         let shape = match self.token {
-            Token::Number => Shape::Number,
-            Token::Text(text) => Shape::Text(text),
-            Token::Word(Word::Nil) => Shape::Nil,
-            Token::Word(Word::True | Word::False) => Shape::Boolean,
+            Token::Number => StaticType::Number,
+            Token::Text(text) => StaticType::Text(text),
+            Token::Word(Word::Nil) => StaticType::Nil,
+            Token::Word(Word::True | Word::False) => StaticType::Boolean,
             Token::Symbol("...") => {
                 if !self.scopes.is_variadic() {
                     let message = "cannot use `...` outside a vararg function".to_owned();
-                    return Err(SyntaxError { place: self.place, message });
+                    return Err(SyntaxError { location: self.location, message });
                 }
-                Shape::Many
+                StaticType::Many
             }
             Token::Symbol("{") => return self.table(),
             Token::Word(Word::Function) => {
                 self.advance()?;
                 self.function_body(opened, None)?;
-                return Ok(Shape::Function);
+                return Ok(StaticType::Function);
             }
             _ => {
                 let (shape, target) = self.suffixed()?;
                 if matches!(self.token, Token::Word(Word::And | Word::Or | Word::Then) | Token::Symbol("==" | "~=")) {
                     self.analysis.tested.extend(match target {
-                        Target::Global(base, _) => Some(Path { base, member: None }),
-                        Target::Member(Some((path, _))) => Some(path),
+                        AssignmentTarget::Global(base, _) => Some(Path { base, member: None }),
+                        AssignmentTarget::Member(Some((path, _))) => Some(path),
                         _ => None,
                     });
                 }
                 match target {
-                    Target::Global(name, place) => {
+                    AssignmentTarget::Global(name, location) => {
                         // Code that holds a reference to `_G` can define any global.
                         self.analysis.has_dynamic_globals |= name == b"_G";
-                        self.read_global(name, place);
+                        self.read_global(name, location);
                     }
-                    Target::Member(Some((path, place))) => self.record_member(path, place),
+                    AssignmentTarget::Member(Some((path, location))) => self.record_member(path, location),
                     _ => {}
                 }
                 return Ok(shape);
@@ -103,18 +103,18 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses a name or parenthesized expression, followed by any field accesses and calls.
-    pub(crate) fn suffixed(&mut self) -> Result<(Shape<'a>, Target<'a>), SyntaxError> {
-        let start = self.place;
-        let mut shape = Shape::Other;
+    pub(crate) fn suffixed(&mut self) -> Result<(StaticType<'a>, AssignmentTarget<'a>), SyntaxError> {
+        let start = self.location;
+        let mut shape = StaticType::Other;
         let mut path = None;
         let mut target = match self.token {
             Token::Name(name) => {
                 self.advance()?;
                 match self.scopes.local(name) {
-                    Some(local) => Target::Local(name, local, start),
+                    Some(local) => AssignmentTarget::Local(name, local, start),
                     None => {
                         path = Some(Path { base: name, member: None });
-                        Target::Global(name, start)
+                        AssignmentTarget::Global(name, start)
                     }
                 }
             }
@@ -123,23 +123,23 @@ impl<'a> Parser<'a> {
                 let inner = self.expression()?;
                 self.expect_closing_symbol(")", start)?;
                 // Parentheses truncate multiple values to one.
-                shape = if inner == Shape::Many { Shape::Other } else { inner };
-                Target::Value
+                shape = if inner == StaticType::Many { StaticType::Other } else { inner };
+                AssignmentTarget::Value
             }
             _ => return Err(self.expected("an expression")),
         };
         loop {
-            let place = self.place;
+            let location = self.location;
             match self.token {
                 Token::Symbol("." | ":" | "[" | "(" | "{") | Token::Text(_) => {}
                 _ => break,
             }
-            if let Target::Global(name, place) = target {
+            if let AssignmentTarget::Global(name, location) = target {
                 self.analysis.has_dynamic_globals |= name == b"_G" && self.token == Token::Symbol("[");
-                self.read_global(name, place);
+                self.read_global(name, location);
             }
-            if let Target::Member(Some((member, place))) = target {
-                self.record_member(member, place);
+            if let AssignmentTarget::Member(Some((member, location))) = target {
+                self.record_member(member, location);
             }
             match self.token {
                 Token::Symbol(".") => {
@@ -147,58 +147,58 @@ impl<'a> Parser<'a> {
                     let (name, _) = self.expect_name()?;
                     path = path.take().filter(|path| path.member.is_none());
                     path = path.map(|path| Path { member: Some(name), ..path });
-                    target = Target::Member(path.map(|path| (path, start)));
+                    target = AssignmentTarget::Member(path.map(|path| (path, start)));
                 }
                 Token::Symbol("[") => {
                     self.advance()?;
                     self.expression()?;
-                    self.expect_closing_symbol("]", place)?;
+                    self.expect_closing_symbol("]", location)?;
                     path = None;
-                    target = Target::Member(None);
+                    target = AssignmentTarget::Member(None);
                 }
                 Token::Symbol(":") => {
                     self.advance()?;
                     self.expect_name()?;
                     self.arguments()?;
                     path = None;
-                    target = Target::Call;
+                    target = AssignmentTarget::Call;
                 }
                 _ => {
                     let arguments = self.arguments()?;
                     if let Some(path) = path.take() {
                         self.record_call(path, start, arguments);
                     }
-                    target = Target::Call;
+                    target = AssignmentTarget::Call;
                 }
             }
-            shape = if matches!(target, Target::Call) { Shape::Many } else { Shape::Other };
+            shape = if matches!(target, AssignmentTarget::Call) { StaticType::Many } else { StaticType::Other };
         }
         Ok((shape, target))
     }
 
-    fn arguments(&mut self) -> Result<Vec<(Shape<'a>, Place)>, SyntaxError> {
-        let place = self.place;
+    fn arguments(&mut self) -> Result<Vec<(StaticType<'a>, SourceLocation)>, SyntaxError> {
+        let location = self.location;
         match self.token {
             Token::Text(text) => {
                 self.advance()?;
-                Ok(vec![(Shape::Text(text), place)])
+                Ok(vec![(StaticType::Text(text), location)])
             }
-            Token::Symbol("{") => Ok(vec![(self.table()?, place)]),
+            Token::Symbol("{") => Ok(vec![(self.table()?, location)]),
             Token::Symbol("(") => {
                 self.advance()?;
                 if self.take_symbol(")")? {
                     return Ok(Vec::new());
                 }
                 let arguments = self.expressions()?;
-                self.expect_closing_symbol(")", place)?;
+                self.expect_closing_symbol(")", location)?;
                 Ok(arguments)
             }
             _ => Err(self.expected("function arguments")),
         }
     }
 
-    fn table(&mut self) -> Result<Shape<'a>, SyntaxError> {
-        let opened = self.place;
+    fn table(&mut self) -> Result<StaticType<'a>, SyntaxError> {
+        let opened = self.location;
         self.advance()?;
         let mut items = Vec::new();
         while !matches!(self.token, Token::Symbol("}")) {
@@ -207,7 +207,7 @@ impl<'a> Parser<'a> {
                 self.advance()?;
                 self.expression()?;
             } else if matches!(self.token, Token::Symbol("[")) {
-                let bracket = self.place;
+                let bracket = self.location;
                 self.advance()?;
                 self.expression()?;
                 self.expect_closing_symbol("]", bracket)?;
@@ -224,11 +224,15 @@ impl<'a> Parser<'a> {
             }
         }
         self.expect_closing_symbol("}", opened)?;
-        Ok(Shape::Table(items))
+        Ok(StaticType::Table(items))
     }
 
     /// Parses a function's parameters and body. `receiver` is a method's implicit first parameter.
-    pub(crate) fn function_body(&mut self, opened: Place, receiver: Option<&'a [u8]>) -> Result<(), SyntaxError> {
+    pub(crate) fn function_body(
+        &mut self,
+        opened: SourceLocation,
+        receiver: Option<&'a [u8]>,
+    ) -> Result<(), SyntaxError> {
         self.expect_symbol("(")?;
         let mut parameters = Vec::new();
         let mut variadic = false;
@@ -245,9 +249,9 @@ impl<'a> Parser<'a> {
             }
         }
         self.expect_symbol(")")?;
-        self.scopes.open(Body::Function { variadic });
-        for (name, place) in receiver.map(|name| (name, opened)).into_iter().chain(parameters) {
-            self.scopes.declare(name, Local::Variable, place)?;
+        self.scopes.open(BlockKind::Function { variadic });
+        for (name, location) in receiver.map(|name| (name, opened)).into_iter().chain(parameters) {
+            self.scopes.declare(name, Local::Variable, location)?;
         }
         self.block()?;
         self.scopes.close()?;

@@ -8,7 +8,7 @@ use haptic_plugin_sdk::File;
 use crate::{
     Config, api,
     parser::{Analysis, Path},
-    token::Place,
+    token::SourceLocation,
 };
 
 /// The globals that Lua and HAProxy define, as dumped by a script in HAProxy 3.0 to 3.4.
@@ -35,31 +35,31 @@ pub(crate) fn check(
     let optional: Vec<&[u8]> = FOREIGN.split(' ').map(str::as_bytes).filter(is_tested).collect();
     let is_known =
         |name: &[u8]| known.contains(name) || optional.contains(&name) || analysis.defined.contains_key(name);
-    let mut unknown: Vec<(&[u8], Place)> =
-        analysis.read.iter().filter(|(name, _)| !is_known(name)).map(|(name, place)| (*name, *place)).collect();
+    let mut unknown: Vec<(&[u8], SourceLocation)> =
+        analysis.read.iter().filter(|(name, _)| !is_known(name)).map(|(name, location)| (*name, *location)).collect();
     if !unknown.is_empty() && !analysis.has_dynamic_globals {
         let elsewhere = elsewhere();
         unknown.retain(|(name, _)| !elsewhere.contains(*name));
-        unknown.sort_by_key(|(_, place)| (place.line, place.column));
-        for (name, place) in unknown {
+        unknown.sort_by_key(|(_, location)| (location.line, location.column));
+        for (name, location) in unknown {
             let name = String::from_utf8_lossy(name);
             let message =
                 format!("`{name}` is not defined, so it is nil at runtime; fix the name, or list it in `globals`");
-            findings.warn(place.position(file), message);
+            findings.warn(location.position(file), message);
         }
     }
-    let mut inside: Vec<(&[u8], Place)> = analysis
+    let mut inside: Vec<(&[u8], SourceLocation)> = analysis
         .defined
         .iter()
         .filter(|(name, _)| !known.contains(*name))
-        .filter_map(|(name, place)| place.map(|place| (*name, place)))
+        .filter_map(|(name, location)| location.map(|location| (*name, location)))
         .collect();
-    inside.sort_by_key(|(_, place)| (place.line, place.column));
-    for (name, place) in inside {
+    inside.sort_by_key(|(_, location)| (location.line, location.column));
+    for (name, location) in inside {
         let name = String::from_utf8_lossy(name);
         let message =
             format!("the global `{name}` is set only inside a function, but all requests share it; use `local {name}`");
-        findings.warn(place.position(file), message);
+        findings.warn(location.position(file), message);
     }
     members(file, analysis, findings);
 }
@@ -67,7 +67,7 @@ pub(crate) fn check(
 /// Reports unknown members of the Lua and HAProxy library tables.
 fn members(file: &File, analysis: &Analysis<'_>, findings: &mut Findings) {
     let own: BTreeSet<_> = analysis.assigned_members.iter().chain(&analysis.tested).copied().collect();
-    for (path, place) in &analysis.members {
+    for (path, location) in &analysis.members {
         let Some(member) = path.member else { continue };
         if own.contains(path) || analysis.defined.contains_key(path.base) || api::has_member(path.base, member) {
             continue;
@@ -80,6 +80,6 @@ fn members(file: &File, analysis: &Analysis<'_>, findings: &mut Findings) {
             _ => "; fix the name",
         };
         findings
-            .warn(place.position(file), format!("`{base}` has no member `{member}`, so it is nil at runtime{hint}"));
+            .warn(location.position(file), format!("`{base}` has no member `{member}`, so it is nil at runtime{hint}"));
     }
 }

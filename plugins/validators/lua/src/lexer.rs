@@ -1,6 +1,6 @@
 //! The lexer. Lua 5.3 and 5.4 have the same lexical rules.
 
-use crate::token::{Place, SYMBOLS, SyntaxError, Token, Word};
+use crate::token::{SYMBOLS, SourceLocation, SyntaxError, Token, Word};
 
 /// A tokenizer for Lua source.
 pub(crate) struct Lexer<'a> {
@@ -41,10 +41,10 @@ impl<'a> Lexer<'a> {
     }
 
     /// Returns the next token and its start position.
-    pub(crate) fn next(&mut self) -> Result<(Token<'a>, Place), SyntaxError> {
+    pub(crate) fn next(&mut self) -> Result<(Token<'a>, SourceLocation), SyntaxError> {
         self.skip_blanks()?;
-        let place = self.place();
-        let Some(&first) = self.source.get(self.offset) else { return Ok((Token::End, place)) };
+        let location = self.location();
+        let Some(&first) = self.source.get(self.offset) else { return Ok((Token::End, location)) };
         let token = match first {
             b'"' | b'\'' => self.text(first)?,
             b'[' if self.long_bracket().is_some() => Token::Text(self.long_text("string")?),
@@ -70,20 +70,20 @@ impl<'a> Lexer<'a> {
                 Token::Symbol(sign)
             }
         };
-        Ok((token, place))
+        Ok((token, location))
     }
 
     fn at(&self, ahead: usize) -> Option<u8> {
         self.source.get(self.offset + ahead).copied()
     }
 
-    fn place(&self) -> Place {
+    fn location(&self) -> SourceLocation {
         let column = u32::try_from(self.offset - self.line_start + 1).unwrap_or(u32::MAX);
-        Place { line: self.line, column }
+        SourceLocation { line: self.line, column }
     }
 
     fn error_here(&self, message: &str) -> SyntaxError {
-        SyntaxError { place: self.place(), message: message.to_owned() }
+        SyntaxError { location: self.location(), message: message.to_owned() }
     }
 
     /// Consumes a line feed.
@@ -129,7 +129,7 @@ impl<'a> Lexer<'a> {
     }
 
     fn long_text(&mut self, description: &str) -> Result<&'a [u8], SyntaxError> {
-        let opened = self.place();
+        let opened = self.location();
         let level = self.long_bracket().expect("the caller checked for a long bracket");
         self.offset += level + 2;
         let start = self.offset;
@@ -151,11 +151,11 @@ impl<'a> Lexer<'a> {
         }
         let equals = "=".repeat(level.min(20));
         let message = format!("unterminated {description}; close it with `]{equals}]`");
-        Err(SyntaxError { place: opened, message })
+        Err(SyntaxError { location: opened, message })
     }
 
     fn text(&mut self, quote: u8) -> Result<Token<'a>, SyntaxError> {
-        let opened = self.place();
+        let opened = self.location();
         self.offset += 1;
         let start = self.offset;
         loop {
@@ -163,7 +163,7 @@ impl<'a> Lexer<'a> {
                 None | Some(b'\n' | b'\r') => {
                     let message =
                         format!("unterminated string; close it with `{}` on the same line", char::from(quote));
-                    return Err(SyntaxError { place: opened, message });
+                    return Err(SyntaxError { location: opened, message });
                 }
                 Some(b'\\') => self.escape()?,
                 Some(byte) if byte == quote => {
@@ -228,7 +228,7 @@ impl<'a> Lexer<'a> {
 
     /// Scans a number like Lua does: consumes all number-like characters first, then validates them.
     fn number(&mut self) -> Result<Token<'a>, SyntaxError> {
-        let place = self.place();
+        let location = self.location();
         let start = self.offset;
         let hex = self.at(0) == Some(b'0') && matches!(self.at(1), Some(b'x' | b'X'));
         if hex {
@@ -249,7 +249,7 @@ impl<'a> Lexer<'a> {
             return Ok(Token::Number);
         }
         let message = format!("malformed number `{}`", String::from_utf8_lossy(&text[..text.len().min(40)]));
-        Err(SyntaxError { place, message })
+        Err(SyntaxError { location, message })
     }
 }
 

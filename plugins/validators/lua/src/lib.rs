@@ -77,7 +77,7 @@ impl AuxiliaryFileValidator for Lua {
         }
         let source = file.read_all();
         match parser::parse(&source, self.config.lua_version) {
-            Err(error) => findings.error(error.place.position(file), error.message),
+            Err(error) => findings.error(error.location.position(file), error.message),
             Ok(analysis) => self.check_analysis(request, &analysis, &mut findings),
         }
         Ok(findings.finish(|| file.whole()))

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::{
     Version,
     lexer::Lexer,
-    scope::{Body, Local, Scopes},
-    token::{Place, SyntaxError, Token, Word},
+    scope::{BlockKind, Local, Scopes},
+    token::{SourceLocation, SyntaxError, Token, Word},
 };
 
 /// Lua's limit is about 200, and varies slightly with the kind of nesting.
@@ -23,11 +23,11 @@ const MAX_RECORDED: usize = 20_000;
 #[derive(Default)]
 pub(crate) struct Analysis<'a> {
     /// Assigned globals. If a global is assigned only inside functions, the value is the first such assignment.
-    pub(crate) defined: BTreeMap<&'a [u8], Option<Place>>,
+    pub(crate) defined: BTreeMap<&'a [u8], Option<SourceLocation>>,
     /// Globals that are read, with the position of the first read.
-    pub(crate) read: BTreeMap<&'a [u8], Place>,
+    pub(crate) read: BTreeMap<&'a [u8], SourceLocation>,
     /// Reads of members of global tables, such as `core.log`, with their positions.
-    pub(crate) members: Vec<(Path<'a>, Place)>,
+    pub(crate) members: Vec<(Path<'a>, SourceLocation)>,
     /// Members of global tables that the program assigns.
     pub(crate) assigned_members: Vec<Path<'a>>,
     /// Globals and members whose existence the program tests, as in `unpack or table.unpack`.
@@ -48,20 +48,20 @@ pub(crate) struct Path<'a> {
 /// A call that the rules inspect.
 pub(crate) struct Call<'a> {
     pub(crate) path: Path<'a>,
-    pub(crate) place: Place,
-    pub(crate) arguments: Vec<(Shape<'a>, Place)>,
+    pub(crate) location: SourceLocation,
+    pub(crate) arguments: Vec<(StaticType<'a>, SourceLocation)>,
     pub(crate) in_function: bool,
 }
 
 /// The statically known type of an expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Shape<'a> {
+pub(crate) enum StaticType<'a> {
     Nil,
     Boolean,
     Number,
     Text(&'a [u8]),
     /// A table constructor, with its first positional items.
-    Table(Vec<Shape<'a>>),
+    Table(Vec<StaticType<'a>>),
     Function,
     /// Any number of values, from a call or `...`.
     Many,
@@ -71,18 +71,18 @@ pub(crate) enum Shape<'a> {
 /// Parses a whole file.
 pub(crate) fn parse(source: &[u8], version: Version) -> Result<Analysis<'_>, SyntaxError> {
     let mut lexer = Lexer::new(source)?;
-    let (token, place) = lexer.next()?;
+    let (token, location) = lexer.next()?;
     let mut parser = Parser {
         lexer,
         token,
-        place,
+        location,
         ahead: None,
         depth: 0,
         version,
         scopes: Scopes::default(),
         analysis: Analysis::default(),
     };
-    parser.scopes.open(Body::Function { variadic: true });
+    parser.scopes.open(BlockKind::Function { variadic: true });
     parser.block()?;
     parser.expect_end()?;
     parser.scopes.close()?;
@@ -92,8 +92,8 @@ pub(crate) fn parse(source: &[u8], version: Version) -> Result<Analysis<'_>, Syn
 pub(crate) struct Parser<'a> {
     lexer: Lexer<'a>,
     pub(crate) token: Token<'a>,
-    pub(crate) place: Place,
-    ahead: Option<(Token<'a>, Place)>,
+    pub(crate) location: SourceLocation,
+    ahead: Option<(Token<'a>, SourceLocation)>,
     depth: usize,
     version: Version,
     pub(crate) scopes: Scopes<'a>,
@@ -101,10 +101,10 @@ pub(crate) struct Parser<'a> {
 }
 
 /// An assignment target or a call statement.
-pub(crate) enum Target<'a> {
-    Global(&'a [u8], Place),
-    Local(&'a [u8], Local, Place),
-    Member(Option<(Path<'a>, Place)>),
+pub(crate) enum AssignmentTarget<'a> {
+    Global(&'a [u8], SourceLocation),
+    Local(&'a [u8], Local, SourceLocation),
+    Member(Option<(Path<'a>, SourceLocation)>),
     Call,
     /// A parenthesized expression or another value that cannot be assigned to.
     Value,
@@ -115,7 +115,7 @@ pub(crate) enum Target<'a> {
 /// Token handling and errors.
 impl<'a> Parser<'a> {
     pub(crate) fn advance(&mut self) -> Result<(), SyntaxError> {
-        (self.token, self.place) = match self.ahead.take() {
+        (self.token, self.location) = match self.ahead.take() {
             Some(ahead) => ahead,
             None => self.lexer.next()?,
         };
@@ -155,7 +155,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Consumes the keyword that closes the construct that began at `opened`.
-    fn expect_closing(&mut self, word: Word, description: &str, opened: Place) -> Result<(), SyntaxError> {
+    fn expect_closing(&mut self, word: Word, description: &str, opened: SourceLocation) -> Result<(), SyntaxError> {
         if self.take_keyword(word)? {
             return Ok(());
         }
@@ -163,17 +163,17 @@ impl<'a> Parser<'a> {
         Err(self.expected(&format!("`{closing}` to close the {description} on line {}", opened.line)))
     }
 
-    pub(crate) fn expect_closing_symbol(&mut self, sign: &str, opened: Place) -> Result<(), SyntaxError> {
+    pub(crate) fn expect_closing_symbol(&mut self, sign: &str, opened: SourceLocation) -> Result<(), SyntaxError> {
         if self.take_symbol(sign)? {
             return Ok(());
         }
         Err(self.expected(&format!("`{sign}` to close the bracket on line {}", opened.line)))
     }
 
-    pub(crate) fn expect_name(&mut self) -> Result<(&'a [u8], Place), SyntaxError> {
-        let (Token::Name(name), place) = (self.token, self.place) else { return Err(self.expected("a name")) };
+    pub(crate) fn expect_name(&mut self) -> Result<(&'a [u8], SourceLocation), SyntaxError> {
+        let (Token::Name(name), location) = (self.token, self.location) else { return Err(self.expected("a name")) };
         self.advance()?;
-        Ok((name, place))
+        Ok((name, location))
     }
 
     fn expect_end(&self) -> Result<(), SyntaxError> {
@@ -181,7 +181,10 @@ impl<'a> Parser<'a> {
     }
 
     pub(crate) fn expected(&self, description: &str) -> SyntaxError {
-        SyntaxError { place: self.place, message: format!("expected {description}, found {}", self.token.describe()) }
+        SyntaxError {
+            location: self.location,
+            message: format!("expected {description}, found {}", self.token.describe()),
+        }
     }
 
     /// Runs `inner` one level deeper.
@@ -192,7 +195,7 @@ impl<'a> Parser<'a> {
         if self.depth >= MAX_DEPTH {
             let message =
                 format!("the program is nested more than {MAX_DEPTH} levels deep, which Lua cannot load; split it up");
-            return Err(SyntaxError { place: self.place, message });
+            return Err(SyntaxError { location: self.location, message });
         }
         self.depth += 1;
         let result = inner(self);
@@ -214,7 +217,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn scoped_block(&mut self, body: Body) -> Result<(), SyntaxError> {
+    fn scoped_block(&mut self, body: BlockKind) -> Result<(), SyntaxError> {
         self.scopes.open(body);
         self.block()?;
         self.scopes.close()
@@ -237,13 +240,13 @@ impl<'a> Parser<'a> {
     }
 
     fn statement(&mut self) -> Result<(), SyntaxError> {
-        let opened = self.place;
+        let opened = self.location;
         match self.token {
             Token::Symbol(";") => self.advance(),
             Token::Symbol("::") => {
                 self.advance()?;
-                let (name, place) = self.expect_name()?;
-                self.scopes.label(name, place)?;
+                let (name, location) = self.expect_name()?;
+                self.scopes.label(name, location)?;
                 self.expect_symbol("::")
             }
             Token::Word(Word::If) => self.if_statement(opened),
@@ -251,19 +254,19 @@ impl<'a> Parser<'a> {
                 self.advance()?;
                 self.expression()?;
                 self.expect_keyword(Word::Do)?;
-                self.scoped_block(Body::Loop)?;
+                self.scoped_block(BlockKind::Loop)?;
                 self.expect_closing(Word::End, "`while`", opened)
             }
             Token::Word(Word::Do) => {
                 self.advance()?;
-                self.scoped_block(Body::Plain)?;
+                self.scoped_block(BlockKind::Plain)?;
                 self.expect_closing(Word::End, "`do`", opened)
             }
             Token::Word(Word::For) => self.for_statement(opened),
             Token::Word(Word::Repeat) => {
                 self.advance()?;
                 // The block's locals are in scope in the condition.
-                self.scopes.open(Body::Loop);
+                self.scopes.open(BlockKind::Loop);
                 self.block()?;
                 self.expect_closing(Word::Until, "`repeat`", opened)?;
                 self.expression()?;
@@ -273,8 +276,8 @@ impl<'a> Parser<'a> {
             Token::Word(Word::Local) => {
                 self.advance()?;
                 if self.take_keyword(Word::Function)? {
-                    let (name, place) = self.expect_name()?;
-                    self.scopes.declare(name, Local::Variable, place)?;
+                    let (name, location) = self.expect_name()?;
+                    self.scopes.declare(name, Local::Variable, location)?;
                     return self.function_body(opened, None);
                 }
                 self.local_statement()
@@ -282,37 +285,37 @@ impl<'a> Parser<'a> {
             Token::Word(Word::Break) => {
                 if !self.scopes.in_loop() {
                     let message = "`break` outside a loop".to_owned();
-                    return Err(SyntaxError { place: self.place, message });
+                    return Err(SyntaxError { location: self.location, message });
                 }
                 self.advance()
             }
             Token::Word(Word::Goto) => {
                 self.advance()?;
-                let (name, place) = self.expect_name()?;
-                self.scopes.jump(name, place);
+                let (name, location) = self.expect_name()?;
+                self.scopes.jump(name, location);
                 Ok(())
             }
             _ => self.expression_statement(),
         }
     }
 
-    fn if_statement(&mut self, opened: Place) -> Result<(), SyntaxError> {
+    fn if_statement(&mut self, opened: SourceLocation) -> Result<(), SyntaxError> {
         loop {
             self.advance()?;
             self.expression()?;
             self.expect_keyword(Word::Then)?;
-            self.scoped_block(Body::Plain)?;
+            self.scoped_block(BlockKind::Plain)?;
             if self.token != Token::Word(Word::Elseif) {
                 break;
             }
         }
         if self.take_keyword(Word::Else)? {
-            self.scoped_block(Body::Plain)?;
+            self.scoped_block(BlockKind::Plain)?;
         }
         self.expect_closing(Word::End, "`if`", opened)
     }
 
-    fn for_statement(&mut self, opened: Place) -> Result<(), SyntaxError> {
+    fn for_statement(&mut self, opened: SourceLocation) -> Result<(), SyntaxError> {
         self.advance()?;
         let mut names = vec![self.expect_name()?];
         if self.take_symbol("=")? {
@@ -330,18 +333,18 @@ impl<'a> Parser<'a> {
             self.expressions()?;
         }
         self.expect_keyword(Word::Do)?;
-        self.scopes.open(Body::Loop);
-        for (name, place) in names {
-            self.scopes.declare(name, Local::Variable, place)?;
+        self.scopes.open(BlockKind::Loop);
+        for (name, location) in names {
+            self.scopes.declare(name, Local::Variable, location)?;
         }
         self.block()?;
         self.scopes.close()?;
         self.expect_closing(Word::End, "`for`", opened)
     }
 
-    fn function_statement(&mut self, opened: Place) -> Result<(), SyntaxError> {
+    fn function_statement(&mut self, opened: SourceLocation) -> Result<(), SyntaxError> {
         self.advance()?;
-        let (name, place) = self.expect_name()?;
+        let (name, location) = self.expect_name()?;
         let mut path = Path { base: name, member: None };
         let mut steps = 0;
         while self.take_symbol(".")? {
@@ -354,12 +357,12 @@ impl<'a> Parser<'a> {
             steps += 1;
         }
         match (self.scopes.local(name), steps) {
-            (Some(local), 0) => self.assign(Target::Local(name, local, place))?,
+            (Some(local), 0) => self.assign(AssignmentTarget::Local(name, local, location))?,
             (Some(_), _) => {}
-            (None, 0) => self.assign(Target::Global(name, place))?,
+            (None, 0) => self.assign(AssignmentTarget::Global(name, location))?,
             (None, steps) => {
-                self.read_global(name, place);
-                self.assign(Target::Member((steps == 1 && !method).then_some((path, place))))?;
+                self.read_global(name, location);
+                self.assign(AssignmentTarget::Member((steps == 1 && !method).then_some((path, location))))?;
             }
         }
         self.function_body(opened, method.then_some(b"self".as_slice()))
@@ -368,9 +371,9 @@ impl<'a> Parser<'a> {
     fn local_statement(&mut self) -> Result<(), SyntaxError> {
         let mut names = Vec::new();
         loop {
-            let (name, place) = self.expect_name()?;
+            let (name, location) = self.expect_name()?;
             let local = if self.token == Token::Symbol("<") { self.attribute()? } else { Local::Variable };
-            names.push((name, local, place));
+            names.push((name, local, location));
             if !self.take_symbol(",")? {
                 break;
             }
@@ -378,59 +381,59 @@ impl<'a> Parser<'a> {
         if self.take_symbol("=")? {
             self.expressions()?;
         }
-        for (name, local, place) in names {
-            self.scopes.declare(name, local, place)?;
+        for (name, local, location) in names {
+            self.scopes.declare(name, local, location)?;
         }
         Ok(())
     }
 
     fn attribute(&mut self) -> Result<Local, SyntaxError> {
-        let place = self.place;
+        let location = self.location;
         if self.version < Version::Lua54 {
             let message = "local variable attributes require Lua 5.4".to_owned();
-            return Err(SyntaxError { place, message });
+            return Err(SyntaxError { location, message });
         }
         self.advance()?;
-        let (name, place) = self.expect_name()?;
+        let (name, location) = self.expect_name()?;
         if !matches!(name, b"const" | b"close") {
             let name = String::from_utf8_lossy(name);
             let message = format!("unknown attribute `{name}`; use `<const>` or `<close>`");
-            return Err(SyntaxError { place, message });
+            return Err(SyntaxError { location, message });
         }
         self.expect_symbol(">")?;
         Ok(Local::Constant)
     }
 
     fn expression_statement(&mut self) -> Result<(), SyntaxError> {
-        let place = self.place;
+        let location = self.location;
         let is_require = self.token == Token::Name(b"require");
         let (_, target) = self.suffixed()?;
         if !matches!(self.token, Token::Symbol("=" | ",")) {
-            if matches!(target, Target::Call) {
+            if matches!(target, AssignmentTarget::Call) {
                 // A module whose result is not used defines globals.
                 self.analysis.has_dynamic_globals |= is_require;
                 return Ok(());
             }
-            if let Target::Global(name, place) = target {
-                self.read_global(name, place);
+            if let AssignmentTarget::Global(name, location) = target {
+                self.read_global(name, location);
             }
             return Err(self.expected("`=` or function arguments"));
         }
-        self.assignable(target, place)?;
+        self.assignable(target, location)?;
         while self.take_symbol(",")? {
-            let place = self.place;
+            let location = self.location;
             let (_, target) = self.suffixed()?;
-            self.assignable(target, place)?;
+            self.assignable(target, location)?;
         }
         self.expect_symbol("=")?;
         self.expressions()?;
         Ok(())
     }
 
-    fn assignable(&mut self, target: Target<'a>, place: Place) -> Result<(), SyntaxError> {
-        if matches!(target, Target::Call | Target::Value) {
+    fn assignable(&mut self, target: AssignmentTarget<'a>, location: SourceLocation) -> Result<(), SyntaxError> {
+        if matches!(target, AssignmentTarget::Call | AssignmentTarget::Value) {
             let message = "cannot assign to this expression; only variables and fields are assignable".to_owned();
-            return Err(SyntaxError { place, message });
+            return Err(SyntaxError { location, message });
         }
         self.assign(target)
     }
@@ -438,16 +441,16 @@ impl<'a> Parser<'a> {
 
 /// Recording of names and calls.
 impl<'a> Parser<'a> {
-    fn assign(&mut self, target: Target<'a>) -> Result<(), SyntaxError> {
+    fn assign(&mut self, target: AssignmentTarget<'a>) -> Result<(), SyntaxError> {
         match target {
-            Target::Local(name, Local::Constant, place) => {
+            AssignmentTarget::Local(name, Local::Constant, location) => {
                 let message = format!("cannot assign to the constant `{}`", String::from_utf8_lossy(name));
-                return Err(SyntaxError { place, message });
+                return Err(SyntaxError { location, message });
             }
-            Target::Global(name, place) => self.define(name, place),
-            Target::Member(Some((path, place))) => {
+            AssignmentTarget::Global(name, location) => self.define(name, location),
+            AssignmentTarget::Member(Some((path, location))) => {
                 if let Path { base: b"_G", member: Some(name) } = path {
-                    self.define(name, place);
+                    self.define(name, location);
                 } else if self.analysis.assigned_members.len() < MAX_RECORDED {
                     self.analysis.assigned_members.push(path);
                 }
@@ -457,29 +460,34 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    fn define(&mut self, name: &'a [u8], place: Place) {
-        let inside = self.scopes.in_function().then_some(place);
+    fn define(&mut self, name: &'a [u8], location: SourceLocation) {
+        let inside = self.scopes.in_function().then_some(location);
         let first = self.analysis.defined.entry(name).or_insert(inside);
         if inside.is_none() {
             *first = None;
         }
     }
 
-    pub(crate) fn read_global(&mut self, name: &'a [u8], place: Place) {
+    pub(crate) fn read_global(&mut self, name: &'a [u8], location: SourceLocation) {
         self.analysis.has_dynamic_globals |= matches!(name, b"_ENV" | b"dofile" | b"loadfile");
-        self.analysis.read.entry(name).or_insert(place);
+        self.analysis.read.entry(name).or_insert(location);
     }
 
-    pub(crate) fn record_member(&mut self, path: Path<'a>, place: Place) {
+    pub(crate) fn record_member(&mut self, path: Path<'a>, location: SourceLocation) {
         if self.analysis.members.len() < MAX_RECORDED {
-            self.analysis.members.push((path, place));
+            self.analysis.members.push((path, location));
         }
     }
 
-    pub(crate) fn record_call(&mut self, path: Path<'a>, place: Place, arguments: Vec<(Shape<'a>, Place)>) {
+    pub(crate) fn record_call(
+        &mut self,
+        path: Path<'a>,
+        location: SourceLocation,
+        arguments: Vec<(StaticType<'a>, SourceLocation)>,
+    ) {
         if self.analysis.calls.len() < MAX_RECORDED && matches!(path.base, b"core" | b"os" | b"io") {
             let in_function = self.scopes.in_function();
-            self.analysis.calls.push(Call { path, place, arguments, in_function });
+            self.analysis.calls.push(Call { path, location, arguments, in_function });
         }
     }
 }

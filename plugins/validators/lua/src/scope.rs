@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::token::{Place, SyntaxError};
+use crate::token::{SourceLocation, SyntaxError};
 
 /// Lua's limit on local variables per function.
 const MAX_LOCALS: usize = 200;
@@ -17,7 +17,7 @@ pub(crate) enum Local {
 
 /// The construct that a block belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Body {
+pub(crate) enum BlockKind {
     Plain,
     Loop,
     Function { variadic: bool },
@@ -45,18 +45,18 @@ struct Block<'a> {
     is_function: bool,
     labels: BTreeSet<&'a [u8]>,
     /// Unresolved `goto` statements.
-    jumps: Vec<(&'a [u8], Place)>,
+    jumps: Vec<(&'a [u8], SourceLocation)>,
 }
 
 // === impl Scopes ===
 
 impl<'a> Scopes<'a> {
-    pub(crate) fn open(&mut self, body: Body) {
+    pub(crate) fn open(&mut self, body: BlockKind) {
         let start = self.declared.len();
         let outer = self.blocks.last();
-        let is_function = matches!(body, Body::Function { .. });
+        let is_function = matches!(body, BlockKind::Function { .. });
         let block = match (body, outer) {
-            (Body::Function { variadic }, outer) => Block {
+            (BlockKind::Function { variadic }, outer) => Block {
                 start,
                 function_start: start,
                 in_loop: false,
@@ -71,7 +71,7 @@ impl<'a> Scopes<'a> {
                 Block {
                     start,
                     function_start: outer.function_start,
-                    in_loop: outer.in_loop || body == Body::Loop,
+                    in_loop: outer.in_loop || body == BlockKind::Loop,
                     variadic: outer.variadic,
                     function_depth: outer.function_depth,
                     is_function,
@@ -96,16 +96,21 @@ impl<'a> Scopes<'a> {
             self.blocks.last_mut().expect("a block that is not a function has a parent").jumps.extend(open);
             return Ok(());
         }
-        let Some((label, place)) = open.next() else { return Ok(()) };
+        let Some((label, location)) = open.next() else { return Ok(()) };
         let message = format!("no visible label `{}` for `goto`", String::from_utf8_lossy(label));
-        Err(SyntaxError { place, message })
+        Err(SyntaxError { location, message })
     }
 
-    pub(crate) fn declare(&mut self, name: &'a [u8], local: Local, place: Place) -> Result<(), SyntaxError> {
+    pub(crate) fn declare(
+        &mut self,
+        name: &'a [u8],
+        local: Local,
+        location: SourceLocation,
+    ) -> Result<(), SyntaxError> {
         let block = self.blocks.last().expect("a block is open");
         if self.declared.len() - block.function_start >= MAX_LOCALS {
             let message = format!("the function has more than {MAX_LOCALS} local variables; move some into a table");
-            return Err(SyntaxError { place, message });
+            return Err(SyntaxError { location, message });
         }
         self.declared.push(name);
         self.locals.entry(name).or_default().push(local);
@@ -117,7 +122,7 @@ impl<'a> Scopes<'a> {
         self.locals.get(name).and_then(|stack| stack.last().copied())
     }
 
-    pub(crate) fn label(&mut self, name: &'a [u8], place: Place) -> Result<(), SyntaxError> {
+    pub(crate) fn label(&mut self, name: &'a [u8], location: SourceLocation) -> Result<(), SyntaxError> {
         let duplicate = self
             .blocks
             .iter()
@@ -130,14 +135,14 @@ impl<'a> Scopes<'a> {
             .any(|block| block.labels.contains(name));
         if duplicate {
             let message = format!("the label `{}` is already defined", String::from_utf8_lossy(name));
-            return Err(SyntaxError { place, message });
+            return Err(SyntaxError { location, message });
         }
         self.innermost().labels.insert(name);
         Ok(())
     }
 
-    pub(crate) fn jump(&mut self, name: &'a [u8], place: Place) {
-        self.innermost().jumps.push((name, place));
+    pub(crate) fn jump(&mut self, name: &'a [u8], location: SourceLocation) {
+        self.innermost().jumps.push((name, location));
     }
 
     pub(crate) fn in_loop(&self) -> bool {

@@ -4,7 +4,7 @@ use haptic_plugin_sdk::{File, Position};
 
 /// A position in the source. The line and byte column are 1-based.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct SourceLocation {
     pub(crate) line: u32,
     pub(crate) column: u32,
 }
@@ -12,7 +12,7 @@ pub(crate) struct Place {
 /// A syntax error. Only the first is reported, because later ones would be unreliable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SyntaxError {
-    pub(crate) place: Place,
+    pub(crate) location: SourceLocation,
     pub(crate) message: String,
 }
 
@@ -60,9 +60,9 @@ pub(crate) const SYMBOLS: &[&str] = &[
     ">", "=", "(", ")", "{", "}", "[", "]", ";", ":", ",", ".",
 ];
 
-// === impl Place ===
+// === impl SourceLocation ===
 
-impl Place {
+impl SourceLocation {
     pub(crate) fn position(self, file: &File) -> Position {
         Position::at(file.path(), self.line, self.column)
     }

@@ -7,7 +7,7 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use crate::{
     Inspection,
-    config::{Kind, Severity},
+    config::{FileFormat, Severity},
     duplicates,
     entries::Entry,
 };
@@ -44,12 +44,12 @@ pub(crate) fn check(inspection: &mut Inspection<'_>) {
             Ok(Pattern::NonContiguous) => {
                 inspection.warn(*entry, "this netmask is not contiguous; write the network as `ADDRESS/BITS`");
             }
-            Ok(Pattern::Name) if inspection.usage.kind == Kind::List => {
+            Ok(Pattern::Name) if inspection.usage.kind == FileFormat::List => {
                 let name = inspection.key_text(*entry);
                 let advice = "resolves it only once and fails to start if it cannot; use its addresses instead";
                 inspection.warn(*entry, format!("`{name}` is a host name: HAProxy {advice}"));
             }
-            Ok(Pattern::Legacy) if inspection.usage.kind == Kind::List => {
+            Ok(Pattern::Legacy) if inspection.usage.kind == FileFormat::List => {
                 let key = inspection.key_text(*entry);
                 let effect = "HAProxy fills in missing numbers and reads leading zeros as octal";
                 inspection.warn(*entry, format!("`{key}` is ambiguous: {effect}; write four decimal numbers"));
@@ -108,7 +108,7 @@ fn nested<N: PartialEq + Copy>(
 /// Reports a subnet that has the same value as its enclosing network. One with a different value is a valid override.
 fn redundant(inspection: &mut Inspection<'_>, entry: Entry, outer: Entry) {
     let same_value =
-        inspection.usage.kind == Kind::List || inspection.entries.value(entry) == inspection.entries.value(outer);
+        inspection.usage.kind == FileFormat::List || inspection.entries.value(entry) == inspection.entries.value(outer);
     if same_value && inspection.config.unreachable != Severity::Ignore {
         let key = inspection.key_text(entry);
         let line = outer.line();

@@ -24,7 +24,7 @@ struct Rule {
     /// Globs that match whole paths. `*` and `?` do not match `/`, but `**` does.
     files: Vec<String>,
     /// Defaults to a list for `.acl`, `.list` and `.lst` files, and to a map otherwise.
-    kind: Option<Kind>,
+    kind: Option<FileFormat>,
     /// The match method. If unset, only the rules for every method apply.
     #[serde(rename = "match")]
     matching: Option<Match>,
@@ -48,7 +48,7 @@ pub(crate) enum Severity {
 /// The file format: a map has `key value` lines, and a list has only patterns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Kind {
+pub(crate) enum FileFormat {
     Map,
     List,
 }
@@ -85,8 +85,8 @@ pub(crate) enum Value {
 
 /// One way in which a file is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Use {
-    pub(crate) kind: Kind,
+pub(crate) struct FileUse {
+    pub(crate) kind: FileFormat,
     /// The match method, if known.
     pub(crate) matching: Option<Match>,
     pub(crate) value: Value,
@@ -113,11 +113,11 @@ impl Config {
     }
 
     /// Returns the use that the first matching rule declares for `path`.
-    pub(crate) fn find_use(&self, path: &str) -> Option<Use> {
+    pub(crate) fn find_use(&self, path: &str) -> Option<FileUse> {
         let matches = |rule: &&Rule| rule.files.iter().any(|glob| fast_glob::glob_match(glob, path));
         let rule = self.rules.iter().find(matches)?;
-        Some(Use {
-            kind: rule.kind.unwrap_or_else(|| Use::by_name(path).kind),
+        Some(FileUse {
+            kind: rule.kind.unwrap_or_else(|| FileUse::by_name(path).kind),
             matching: rule.matching,
             value: rule.value,
             sorted: rule.sorted,
@@ -148,13 +148,13 @@ impl Match {
     }
 }
 
-// === impl Use ===
+// === impl FileUse ===
 
-impl Use {
+impl FileUse {
     /// Infers the use of a file from its extension.
     pub(crate) fn by_name(path: &str) -> Self {
         let extension = path.rsplit('.').next().unwrap_or_default();
-        let kind = if matches!(extension, "acl" | "list" | "lst") { Kind::List } else { Kind::Map };
+        let kind = if matches!(extension, "acl" | "list" | "lst") { FileFormat::List } else { FileFormat::Map };
         Self { kind, matching: None, value: Value::Str, sorted: false }
     }
 }

@@ -4,7 +4,7 @@ use hashbrown::{HashTable, hash_table};
 
 use crate::{
     Inspection,
-    config::{Kind, Severity},
+    config::{FileFormat, Severity},
     entries::{Entries, Entry},
 };
 
@@ -66,7 +66,7 @@ fn hash(key: &[u8]) -> u64 {
 
 /// Reports a duplicate key. If both values are equal, the severity is at most a warning.
 pub(crate) fn report(inspection: &mut Inspection<'_>, second: Entry, first: Entry) {
-    let list = inspection.usage.kind == Kind::List;
+    let list = inspection.usage.kind == FileFormat::List;
     let same = list || inspection.entries.value(second) == inspection.entries.value(first);
     let severity = match inspection.config.unreachable {
         Severity::Error if same => Severity::Warning,

@@ -5,7 +5,7 @@ use std::cell::OnceCell;
 use common::{DEFAULT_BUFFER_BYTES, Findings};
 use haptic_plugin_sdk::{File, Position};
 
-use crate::config::{Kind, Match, Use};
+use crate::config::{FileFormat, FileUse, Match};
 
 /// The value 1 in each of eight bytes.
 const ONE_PER_BYTE: u64 = u64::MAX / 0xff;
@@ -42,12 +42,12 @@ struct Line<'a> {
     file: &'a File,
     number: u32,
     text: &'a [u8],
-    marks: Marks,
+    marks: LineOffsets,
 }
 
 /// Offsets of interest in a line.
 #[derive(Clone, Copy)]
-struct Marks {
+struct LineOffsets {
     /// The start of the line.
     line: usize,
     /// The first non-blank byte.
@@ -59,7 +59,7 @@ struct Marks {
 }
 
 /// An iterator over the offsets of blanks and control characters. It scans eight bytes at a time.
-struct Specials<'a> {
+struct SpecialBytes<'a> {
     text: &'a [u8],
     /// The offset of the first unscanned byte.
     next: usize,
@@ -84,14 +84,14 @@ impl<'a> Entries<'a> {
     pub(crate) fn read(
         file: &File,
         content: &'a [u8],
-        usage: Use,
+        usage: FileUse,
         limit: &LineLimit<'_>,
         findings: &mut Findings,
     ) -> Self {
         let mut list = Vec::with_capacity(memchr::memchr_iter(b'\n', content).count() + 1);
         let mut number = 0;
-        let mut marks = Marks::from_line(0);
-        let mut take = |marks: Marks, end: usize| {
+        let mut marks = LineOffsets::from_line(0);
+        let mut take = |marks: LineOffsets, end: usize| {
             number += 1;
             let line = Line { file, number, text: &content[marks.line..end], marks: marks.within(end) };
             let Some((at, length)) = line.key(usage, limit, findings) else { return };
@@ -99,12 +99,12 @@ impl<'a> Entries<'a> {
             let [start, length, end] = places.map(|bytes| u32::try_from(bytes).unwrap_or(u32::MAX));
             list.push(Entry { line: number, start, length, end });
         };
-        let mut specials = Specials::find(content);
+        let mut specials = SpecialBytes::find(content);
         for at in specials.by_ref() {
             match content[at] {
                 b'\n' => {
                     take(marks, at);
-                    marks = Marks::from_line(at + 1);
+                    marks = LineOffsets::from_line(at + 1);
                 }
                 b' ' | b'\t' if at == marks.start => marks.start += 1,
                 b' ' | b'\t' => marks.blank = marks.blank.min(at),
@@ -213,7 +213,7 @@ impl Line<'_> {
     }
 
     /// Returns the offset and length of the key, or `None` if HAProxy skips the line.
-    fn key(&self, usage: Use, limit: &LineLimit<'_>, findings: &mut Findings) -> Option<(usize, usize)> {
+    fn key(&self, usage: FileUse, limit: &LineLimit<'_>, findings: &mut Findings) -> Option<(usize, usize)> {
         let text = self.text;
         if text.first() == Some(&b'#') {
             return None;
@@ -230,7 +230,7 @@ impl Line<'_> {
         if text.len() as u64 >= limit.configured.unwrap_or(DEFAULT_BUFFER_BYTES) {
             self.check_length(limit, findings);
         }
-        let Marks { start, blank, read: end, .. } = self.marks;
+        let LineOffsets { start, blank, read: end, .. } = self.marks;
         if end < text.len() && !text[end..].trim_ascii().is_empty() {
             let description = if text[end] == 0 { "NUL byte" } else { "carriage return" };
             findings.error(
@@ -249,8 +249,8 @@ impl Line<'_> {
             findings.warn(self.at(start), message);
         }
         match usage.kind {
-            Kind::Map => Some((start, blank.min(end) - start)),
-            Kind::List => {
+            FileFormat::Map => Some((start, blank.min(end) - start)),
+            FileFormat::List => {
                 let trailing = text[..end].iter().rev().take_while(|byte| is_blank(**byte)).count();
                 let message = "in a list, trailing whitespace is part of the pattern; remove it";
                 // HAProxy rejects the whitespace unless the pattern is text.
@@ -267,9 +267,9 @@ impl Line<'_> {
     }
 }
 
-// === impl Marks ===
+// === impl LineOffsets ===
 
-impl Marks {
+impl LineOffsets {
     /// Returns the initial marks for a line that starts at offset `line`.
     fn from_line(line: usize) -> Self {
         Self { line, start: line, blank: usize::MAX, read: usize::MAX }
@@ -282,9 +282,9 @@ impl Marks {
     }
 }
 
-// === impl Specials ===
+// === impl SpecialBytes ===
 
-impl<'a> Specials<'a> {
+impl<'a> SpecialBytes<'a> {
     fn find(text: &'a [u8]) -> Self {
         Self { text, next: 0, found: 0, any: 0 }
     }
@@ -317,7 +317,7 @@ impl<'a> Specials<'a> {
     }
 }
 
-impl Iterator for Specials<'_> {
+impl Iterator for SpecialBytes<'_> {
     type Item = usize;
 
     fn next(&mut self) -> Option<usize> {
@@ -347,7 +347,7 @@ mod tests {
             for end in [all.len(), all.len() - 3, start + 5] {
                 let text = &all[start..end];
                 let expected: Vec<usize> = (0..text.len()).filter(|place| text[*place] <= b' ').collect();
-                assert_eq!(Specials::find(text).collect::<Vec<_>>(), expected);
+                assert_eq!(SpecialBytes::find(text).collect::<Vec<_>>(), expected);
             }
         }
     }

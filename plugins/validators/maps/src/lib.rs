@@ -18,7 +18,7 @@ use common::Findings;
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, File, PluginError, Position, Report};
 
 use crate::{
-    config::{Config, Kind, Match, Severity, Use},
+    config::{Config, FileFormat, FileUse, Match, Severity},
     entries::{Entries, Entry, LineLimit},
 };
 
@@ -31,7 +31,7 @@ pub struct Maps {
 pub(crate) struct Inspection<'a> {
     pub(crate) file: &'a File,
     pub(crate) entries: &'a Entries<'a>,
-    pub(crate) usage: Use,
+    pub(crate) usage: FileUse,
     pub(crate) config: &'a Config,
     pub(crate) findings: &'a mut Findings,
 }
@@ -65,12 +65,12 @@ impl AuxiliaryFileValidator for Maps {
 
 impl Maps {
     /// Determines how the file is used: from the plugin's configuration, else from `haproxy.cfg`, else from its name.
-    fn uses(&self, file: &File, data_files: &[File]) -> Vec<Use> {
+    fn uses(&self, file: &File, data_files: &[File]) -> Vec<FileUse> {
         if let Some(usage) = self.config.find_use(file.path()) {
             return vec![usage];
         }
         let found = usage::uses(file.path(), data_files);
-        if found.is_empty() { vec![Use::by_name(file.path())] } else { found }
+        if found.is_empty() { vec![FileUse::by_name(file.path())] } else { found }
     }
 }
 
@@ -89,7 +89,7 @@ impl Inspection<'_> {
             }
             None => duplicates::check(&mut self),
         }
-        if self.usage.kind == Kind::Map {
+        if self.usage.kind == FileFormat::Map {
             values::check(&mut self);
         }
         if self.usage.sorted {

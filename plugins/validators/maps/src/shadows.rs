@@ -7,7 +7,7 @@ use hashbrown::HashTable;
 
 use crate::{
     Inspection,
-    config::{Kind, Match},
+    config::{FileFormat, Match},
     entries::{Entries, Entry},
 };
 
@@ -75,7 +75,9 @@ fn pieces(inspection: &mut Inspection<'_>, matching: Match) {
         match seen.find_shadowing(*entry) {
             // Identical keys are reported as duplicates.
             Some(first) if entries.key(first) == entries.key(*entry) => {}
-            Some(first) if inspection.usage.kind == Kind::List || has_different_value(inspection, *entry, first) => {
+            Some(first)
+                if inspection.usage.kind == FileFormat::List || has_different_value(inspection, *entry, first) =>
+            {
                 inspection.unreachable(*entry, first, "matches the same input");
             }
             Some(_) => {}

@@ -4,7 +4,7 @@ use common::Words;
 use haptic_plugin_sdk::File;
 use memchr::memmem::Finder;
 
-use crate::config::{Kind, Match, Use, Value};
+use crate::config::{FileFormat, FileUse, Match, Value};
 
 /// The path of the HAProxy configuration among the rendered files.
 const CONFIG: &str = "haproxy.cfg";
@@ -33,11 +33,11 @@ const TEXT_FETCHES: [&str; 16] = [
 ];
 
 /// Returns the distinct uses of `path`, in order of appearance.
-pub(crate) fn uses(path: &str, data_files: &[File]) -> Vec<Use> {
+pub(crate) fn uses(path: &str, data_files: &[File]) -> Vec<FileUse> {
     let Some(config) = data_files.iter().find(|data| data.path() == CONFIG) else { return Vec::new() };
     let content = config.read_all();
     let finder = Finder::new(path);
-    let mut uses: Vec<Use> = Vec::new();
+    let mut uses: Vec<FileUse> = Vec::new();
     let mut words = Words::default();
     let mut done = 0;
     let mut references = 0;
@@ -68,7 +68,7 @@ pub(crate) fn uses(path: &str, data_files: &[File]) -> Vec<Use> {
 }
 
 /// Infers a use from the reference at `at..end` in the word at `index`. Returns `None` if it is not recognized.
-fn usage(words: &Words, index: usize, at: usize, end: usize) -> Option<Use> {
+fn usage(words: &Words, index: usize, at: usize, end: usize) -> Option<FileUse> {
     let word = words.get(index)?;
     let before = word[..at].iter().rev().take_while(|byte| is_path(**byte)).count();
     let start = at - before;
@@ -87,7 +87,7 @@ fn usage(words: &Words, index: usize, at: usize, end: usize) -> Option<Use> {
 }
 
 /// Parses a converter name such as `map`, `map_beg` or `map_str_int`.
-fn map(name: &str) -> Option<Use> {
+fn map(name: &str) -> Option<FileUse> {
     let mut parts = name.strip_prefix("map")?.split('_').skip(1);
     let matching = match parts.next() {
         None => Match::Str,
@@ -99,11 +99,11 @@ fn map(name: &str) -> Option<Use> {
         Some("ip") => Value::Ip,
         Some(_) => return None,
     };
-    Some(Use { kind: Kind::Map, matching: Some(matching), value, sorted: false })
+    Some(FileUse { kind: FileFormat::Map, matching: Some(matching), value, sorted: false })
 }
 
 /// Parses `acl NAME FETCH [-m METHOD] -f FILE` or an anonymous ACL in braces. `at` is the index of `FILE`.
-fn list(words: &Words, at: usize) -> Option<Use> {
+fn list(words: &Words, at: usize) -> Option<FileUse> {
     if words.get(at.checked_sub(1)?) != Some(b"-f") {
         return None;
     }
@@ -121,8 +121,9 @@ fn list(words: &Words, at: usize) -> Option<Use> {
         None => by_fetch(&words.text(fetch_at)),
     };
     // With `-M`, HAProxy loads the file as a map.
-    let kind = if (fetch_at..at).any(|index| words.get(index) == Some(b"-M")) { Kind::Map } else { Kind::List };
-    Some(Use { kind, matching, value: Value::Str, sorted: false })
+    let kind =
+        if (fetch_at..at).any(|index| words.get(index) == Some(b"-M")) { FileFormat::Map } else { FileFormat::List };
+    Some(FileUse { kind, matching, value: Value::Str, sorted: false })
 }
 
 /// Returns the default match method of a sample expression, if it is known.
@@ -156,14 +157,14 @@ mod tests {
 
     use super::*;
 
-    fn found(config: &str) -> Vec<(Kind, Option<Match>, Value)> {
+    fn found(config: &str) -> Vec<(FileFormat, Option<Match>, Value)> {
         let uses = uses("maps/a.map", &[file("haproxy.cfg", config)]);
         uses.into_iter().map(|usage| (usage.kind, usage.matching, usage.value)).collect()
     }
 
     #[test]
     fn infers_map_use_from_converter() {
-        let map = |matching, value| (Kind::Map, Some(matching), value);
+        let map = |matching, value| (FileFormat::Map, Some(matching), value);
         assert_eq!(found("use_backend %[path,map_beg(maps/a.map,none)]"), [map(Match::Beg, Value::Str)]);
         assert_eq!(found("x %[src,map_ip_int(/etc/haproxy/maps/a.map)]"), [map(Match::Ip, Value::Int)]);
         assert_eq!(found("x %[src,map(opt@maps/a.map)] %[src,map(maps/a.map)]"), [map(Match::Str, Value::Str)]);
@@ -174,7 +175,7 @@ mod tests {
 
     #[test]
     fn infers_list_use_from_acl() {
-        let list = |matching| (Kind::List, matching, Value::Str);
+        let list = |matching| (FileFormat::List, matching, Value::Str);
         assert_eq!(found("acl x src -f maps/a.map"), [list(Some(Match::Ip))]);
         assert_eq!(found("acl x path_beg -i -f \"maps/a.map\""), [list(Some(Match::Beg))]);
         assert_eq!(found("acl x path,lower -m end -f maps/a.map"), [list(Some(Match::End))]);
@@ -187,7 +188,7 @@ mod tests {
 
     #[test]
     fn ignores_references_in_comments() {
-        let map = (Kind::Map, Some(Match::Beg), Value::Str);
+        let map = (FileFormat::Map, Some(Match::Beg), Value::Str);
         assert_eq!(found("# use_backend %[src,map_ip(maps/a.map)]"), []);
         assert_eq!(found("x %[path,map_beg(maps/a.map)] # %[src,map_ip(maps/a.map)]\n\t#map_ip(maps/a.map)"), [map]);
         assert_eq!(found(r"x \# %[path,map_beg(maps/a.map)]"), [map]);
@@ -196,7 +197,7 @@ mod tests {
 
     #[test]
     fn inspects_at_most_a_thousand_references() {
-        let map = (Kind::Map, Some(Match::Str), Value::Str);
+        let map = (FileFormat::Map, Some(Match::Str), Value::Str);
         let last = " %[src,map(maps/a.map)]";
         assert_eq!(found(&("x maps/a.map".repeat(400) + last)), [map]);
         assert_eq!(found(&("x maps/a.map".repeat(1000) + last)), []);

@@ -7,7 +7,7 @@ mod rules;
 mod section;
 mod tls;
 
-use common::{Findings, First, Words, first};
+use common::{Findings, FirstWord, Words, first};
 use haptic_plugin_sdk::{Lines, PluginError, RenderedOutput, RenderedOutputValidator, Report};
 
 use crate::{
@@ -41,8 +41,8 @@ impl RenderedOutputValidator for Policy {
         while let Some(line) = lines.next_line() {
             // Most lines are irrelevant, so check the first word before splitting the line.
             match first(line.text) {
-                First::Nothing => continue,
-                First::Plain(word) => {
+                FirstWord::Nothing => continue,
+                FirstWord::Plain(word) => {
                     section = Section::starting_with(word).unwrap_or(section);
                     let relevant = self.rules.may_match(word) || (tls.is_some() && tls::may_match(word));
                     if !relevant {
@@ -50,7 +50,7 @@ impl RenderedOutputValidator for Policy {
                     }
                     words.split(line.number, line.text);
                 }
-                First::Quoted => {
+                FirstWord::Quoted => {
                     words.split(line.number, line.text);
                     section = words.get(0).and_then(Section::starting_with).unwrap_or(section);
                 }

@@ -52,7 +52,7 @@ struct Rule {
 }
 
 /// The required directives that have not been seen yet.
-pub(crate) struct Required<'a> {
+pub(crate) struct MissingDirectives<'a> {
     missing: Vec<&'a Rule>,
 }
 
@@ -78,8 +78,8 @@ impl Rules {
         }
     }
 
-    pub(crate) fn required(&self) -> Required<'_> {
-        Required { missing: self.required.iter().collect() }
+    pub(crate) fn required(&self) -> MissingDirectives<'_> {
+        MissingDirectives { missing: self.required.iter().collect() }
     }
 }
 
@@ -100,9 +100,9 @@ impl Rule {
     }
 }
 
-// === impl Required ===
+// === impl MissingDirectives ===
 
-impl Required<'_> {
+impl MissingDirectives<'_> {
     pub(crate) fn observe(&mut self, section: Section, words: &Words) {
         self.missing.retain(|rule| !rule.matches(section, words));
     }

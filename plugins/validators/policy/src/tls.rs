@@ -36,15 +36,15 @@ pub(crate) struct TlsRule {
 pub(crate) struct TlsInspection<'a> {
     minimum: TlsVersion,
     file: &'a File,
-    default: Versions,
-    implicit_listeners: Vec<(Position, Versions)>,
+    default: TlsVersionOptions,
+    implicit_listeners: Vec<(Position, TlsVersionOptions)>,
     /// Each crt-list, with the line of the first `bind` that references it.
     lists: BTreeMap<String, u32>,
 }
 
 /// The version options of a line.
 #[derive(Clone, Copy, Default)]
-struct Versions {
+struct TlsVersionOptions {
     minimum: Option<TlsVersion>,
     has_maximum: bool,
     /// Whether `no-tlsv12` is set. HAProxy ignores it if a minimum or maximum applies.
@@ -65,7 +65,7 @@ impl TlsRule {
         TlsInspection {
             minimum: self.minimum,
             file,
-            default: Versions::default(),
+            default: TlsVersionOptions::default(),
             implicit_listeners: Vec::new(),
             lists: BTreeMap::new(),
         }
@@ -147,7 +147,7 @@ fn keywords(words: &Words) -> impl Iterator<Item = (usize, &[u8])> {
 
 /// Returns the version options of the line. A version that is too old is reported here and then treated as `minimum`,
 /// so that it is reported only once.
-fn versions(words: &Words, minimum: TlsVersion, file: &File, findings: &mut Findings) -> Versions {
+fn versions(words: &Words, minimum: TlsVersion, file: &File, findings: &mut Findings) -> TlsVersionOptions {
     // The last lower and upper bound, each with the index of its word.
     let mut lower = None;
     let mut upper = None;
@@ -167,12 +167,16 @@ fn versions(words: &Words, minimum: TlsVersion, file: &File, findings: &mut Find
             findings.error(words.position(index, file), version.too_old(minimum));
         }
     }
-    Versions { minimum: lower.map(|(_, version)| version.max(minimum)), has_maximum: upper.is_some(), excludes_tls12 }
+    TlsVersionOptions {
+        minimum: lower.map(|(_, version)| version.max(minimum)),
+        has_maximum: upper.is_some(),
+        excludes_tls12,
+    }
 }
 
-// === impl Versions ===
+// === impl TlsVersionOptions ===
 
-impl Versions {
+impl TlsVersionOptions {
     /// Applies these options on top of `base`.
     fn over(self, base: Self) -> Self {
         Self {

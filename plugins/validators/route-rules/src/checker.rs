@@ -34,7 +34,7 @@ pub(crate) struct CheckError {
     message: String,
 }
 
-type Checked = Result<Type, CheckError>;
+type TypeResult = Result<Type, CheckError>;
 
 // === impl Checker ===
 
@@ -48,14 +48,14 @@ impl<'a> Checker<'a> {
         self.check_boolean(expression).map(drop)
     }
 
-    fn check_boolean(&mut self, expression: &IdedExpr) -> Checked {
+    fn check_boolean(&mut self, expression: &IdedExpr) -> TypeResult {
         match self.check(expression)? {
             Type::Boolean | Type::Dynamic => Ok(Type::Boolean),
             other => Err(CheckError::at(expression, format!("expected a Boolean, but found {other}"))),
         }
     }
 
-    fn check(&mut self, expression: &IdedExpr) -> Checked {
+    fn check(&mut self, expression: &IdedExpr) -> TypeResult {
         match &expression.expr {
             Expr::Literal(LiteralValue::Boolean(_)) => Ok(Type::Boolean),
             Expr::Literal(LiteralValue::Int(_) | LiteralValue::UInt(_)) => Ok(Type::Integer),
@@ -98,7 +98,7 @@ impl<'a> Checker<'a> {
     }
 
     /// Checks a value whose type is not tracked further, so it must not be an object.
-    fn check_plain(&mut self, expression: &IdedExpr) -> Checked {
+    fn check_plain(&mut self, expression: &IdedExpr) -> TypeResult {
         match self.check(expression)? {
             Type::Object(fields) => {
                 Err(CheckError::at(expression, format!("expected one of its fields: {}", list_field_names(&fields))))
@@ -107,7 +107,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn variable(&mut self, name: &str) -> Checked {
+    fn variable(&mut self, name: &str) -> TypeResult {
         let Some((_, found)) = self.variables.iter().rfind(|(known, _)| known == name) else {
             let message =
                 format!("unknown variable `{name}`; use `{ROUTE}` or `{HOST_OWNER}`, or put a string in quotes");
@@ -117,7 +117,7 @@ impl<'a> Checker<'a> {
         Ok(found.clone())
     }
 
-    fn field(&mut self, operand: &Type, name: &str) -> Checked {
+    fn field(&mut self, operand: &Type, name: &str) -> TypeResult {
         match operand {
             Type::Dynamic => Ok(Type::Dynamic),
             Type::TextMap => Ok(Type::Text),
@@ -136,7 +136,7 @@ impl<'a> Checker<'a> {
     }
 
     /// Checks the expansion of a macro such as `all` or `filter`.
-    fn comprehension(&mut self, comprehension: &ComprehensionExpr) -> Checked {
+    fn comprehension(&mut self, comprehension: &ComprehensionExpr) -> TypeResult {
         let item = match self.check(&comprehension.iter_range)? {
             Type::List(item) => (*item).clone(),
             Type::TextMap => Type::Text,
@@ -159,7 +159,7 @@ impl<'a> Checker<'a> {
         result
     }
 
-    fn call(&mut self, call: &CallExpr) -> Checked {
+    fn call(&mut self, call: &CallExpr) -> TypeResult {
         use operators::{
             ADD, CONDITIONAL, DIVIDE, EQUALS, GREATER, GREATER_EQUALS, IN, INDEX, LESS, LESS_EQUALS, LOGICAL_AND,
             LOGICAL_NOT, LOGICAL_OR, MODULO, MULTIPLY, NEGATE, NOT_EQUALS, OPT_INDEX, OPT_SELECT, SUBSTRACT,
@@ -203,7 +203,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn function(&mut self, call: &CallExpr) -> Checked {
+    fn function(&mut self, call: &CallExpr) -> TypeResult {
         let mut name = call.func_name.clone();
         let mut arguments = Vec::new();
         if let Some(target) = call.target.as_deref() {
@@ -258,7 +258,7 @@ fn merge(first: Type, second: Type) -> Type {
 }
 
 /// Rejects a comparison that cannot be true. `place` locates the error.
-fn compare(left: &Type, right: &Type, place: &IdedExpr) -> Checked {
+fn compare(left: &Type, right: &Type, place: &IdedExpr) -> TypeResult {
     match (left, right) {
         (Type::Choice(choices), Type::Literals(texts)) | (Type::Literals(texts), Type::Choice(choices)) => {
             match texts.iter().find(|text| !choices.contains(&text.as_str())) {

@@ -72,7 +72,7 @@ fn use_backend(line: &mut Line<'_>, agent: &mut Agent) {
     }
     if let Some(earlier) = &agent.backend {
         let name = &earlier.text;
-        let number = earlier.place.line();
+        let number = earlier.location.line();
         line.warn(0, format!("this overrides `use-backend {name}` on line {number}; remove one of them"));
     }
     agent.backend = Some(Name::from_word(line.words, 1));

@@ -4,7 +4,7 @@ use crate::model::Event;
 
 /// The data that a sample fetch reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Needs {
+pub(crate) enum FetchInput {
     Nothing,
     Request,
     Response,
@@ -109,27 +109,27 @@ fn closing(bytes: &[u8]) -> Option<usize> {
 /// Checks that the fetch has a value at `event`. The error describes the unavailable data.
 pub(crate) fn available(fetch: &str, event: Event) -> Result<(), &'static str> {
     match (needs(fetch), event) {
-        (Needs::Request, Event::ClientSession) => Err("the request, which has not arrived yet"),
-        (Needs::Request, Event::TcpResponse | Event::HttpResponse) if !AVAILABLE_IN_RESPONSE.contains(&fetch) => {
+        (FetchInput::Request, Event::ClientSession) => Err("the request, which has not arrived yet"),
+        (FetchInput::Request, Event::TcpResponse | Event::HttpResponse) if !AVAILABLE_IN_RESPONSE.contains(&fetch) => {
             Err("the request, which is no longer available")
         }
-        (Needs::Response, Event::TcpResponse | Event::HttpResponse) => Ok(()),
-        (Needs::Response, _) => Err("the response, which has not arrived yet"),
+        (FetchInput::Response, Event::TcpResponse | Event::HttpResponse) => Ok(()),
+        (FetchInput::Response, _) => Err("the response, which has not arrived yet"),
         _ => Ok(()),
     }
 }
 
-fn needs(fetch: &str) -> Needs {
+fn needs(fetch: &str) -> FetchInput {
     let any = |list: &[(&str, bool)]| {
         list.iter()
             .any(|(name, longer)| fetch == *name || (*longer && fetch.starts_with(name) && is_family(fetch, name)))
     };
     if any(&RESPONSE) {
-        Needs::Response
+        FetchInput::Response
     } else if any(&REQUEST) {
-        Needs::Request
+        FetchInput::Request
     } else {
-        Needs::Nothing
+        FetchInput::Nothing
     }
 }
 

@@ -12,11 +12,11 @@ mod parse;
 mod references;
 mod usage;
 
-use common::{Findings, Part};
+use common::{Findings, LoadStatus};
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, PluginError, Report};
 use serde::Deserialize;
 
-use crate::usage::Usage;
+use crate::usage::SpoeUsage;
 
 /// The SPOE validator.
 pub struct Spoe {
@@ -43,7 +43,7 @@ pub(crate) struct Rules {
     /// HAProxy's `tune.bufsize`, if known.
     pub(crate) buffer_bytes: Option<u64>,
     /// The filters and backends of `haproxy.cfg`, if that is a data file.
-    pub(crate) usage: Option<Usage>,
+    pub(crate) usage: Option<SpoeUsage>,
     /// Whether HAProxy is version 3.1 or later, if known.
     pub(crate) multiplexed: Option<bool>,
 }
@@ -74,8 +74,12 @@ impl Config {
 
 impl Rules {
     /// Returns whether HAProxy loads the scope of `engine`. Without `haproxy.cfg`, every scope counts as loaded.
-    pub(crate) fn part(&self, engine: Option<&str>) -> Part {
-        if self.usage.as_ref().is_none_or(|usage| usage.loads(engine)) { Part::Loaded } else { Part::Unused }
+    pub(crate) fn part(&self, engine: Option<&str>) -> LoadStatus {
+        if self.usage.as_ref().is_none_or(|usage| usage.loads(engine)) {
+            LoadStatus::Loaded
+        } else {
+            LoadStatus::Unused
+        }
     }
 }
 
@@ -92,7 +96,7 @@ impl AuxiliaryFileValidator for Spoe {
     fn validate(&self, request: &AuxiliaryFile) -> Result<Report, PluginError> {
         let mut rules = self.config.rules().map_err(PluginError::new)?;
         rules.buffer_bytes = rules.buffer_bytes.or_else(|| common::buffer_bytes(&request.data_files));
-        rules.usage = Usage::find(&request.data_files, request.file.path());
+        rules.usage = SpoeUsage::find(&request.data_files, request.file.path());
         let mut report = Findings::default();
         let scopes = parse::scopes(&request.file, &rules, &mut report);
         references::check(&request.file, &scopes, &rules, &mut report);

@@ -2,7 +2,7 @@
 
 use crate::{
     expression,
-    model::{Event, Message, Name, Place, has_variable},
+    model::{Event, Message, Name, SourceLocation, has_variable},
     parse::{Line, invalid_name_char, suggestion},
 };
 
@@ -69,17 +69,17 @@ fn arguments(line: &mut Line<'_>, message: &mut Message) {
                     let advice = "the agent would receive both, so rename one";
                     line.warn(index, format!("argument `{name}` is already defined on line {number}; {advice}"));
                 } else {
-                    message.argument_names.add(Name { text: name.to_owned(), place: word.place });
+                    message.argument_names.add(Name { text: name.to_owned(), location: word.location });
                 }
             }
             None => {}
         }
         match expression::check(expression) {
             // The column is approximate if the word is quoted, because the offset refers to the unquoted text.
-            Err(error) => line.error_at(word.place.plus(start + error.offset), error.message),
+            Err(error) => line.error_at(word.location.plus(start + error.offset), error.message),
             Ok(()) => {
                 let text = expression::fetch(expression).to_owned();
-                message.fetches.push(Name { text, place: word.place.plus(start) });
+                message.fetches.push(Name { text, location: word.location.plus(start) });
             }
         }
     }
@@ -98,7 +98,7 @@ fn acl(line: &mut Line<'_>, message: &mut Message) {
     }
     let expression = Name::from_word(line.words, 2);
     if let Err(error) = expression::check(&expression.text) {
-        return line.error_at(expression.place.plus(error.offset), error.message);
+        return line.error_at(expression.location.plus(error.offset), error.message);
     }
     message.acls.add(name);
 }
@@ -113,13 +113,13 @@ fn event(line: &mut Line<'_>, message: &mut Message) {
         let known = "use e.g. `on-frontend-http-request`";
         return line.error(1, format!("unknown event `{name}`; {known}{suggestion}"));
     };
-    if let Some((earlier, place)) = message.event {
+    if let Some((earlier, location)) = message.event {
         let earlier = earlier.name();
-        let number = place.line();
+        let number = location.line();
         let advice = "remove one of them, or declare a second message";
         line.warn(1, format!("this overrides `event {earlier}` on line {number}; {advice}"));
     }
-    message.event = Some((event, Place::from_word(line.words, 1)));
+    message.event = Some((event, SourceLocation::from_word(line.words, 1)));
     match line.words.get(2) {
         None => {}
         Some(b"if" | b"unless") => condition(line, message, event),
@@ -178,7 +178,7 @@ fn anonymous(line: &mut Line<'_>, start: usize, end: usize, event: Event) {
         return line.error(start, "empty anonymous ACL; add a criterion, e.g. `{ src 127.0.0.1 }`");
     }
     if let Err(error) = expression::check(&expression.text) {
-        return line.error_at(expression.place.plus(error.offset), error.message);
+        return line.error_at(expression.location.plus(error.offset), error.message);
     }
     let fetch = expression::fetch(&expression.text);
     // In HTTP mode, a session starts after the request headers have arrived, so a condition can read them.
@@ -186,7 +186,7 @@ fn anonymous(line: &mut Line<'_>, start: usize, end: usize, event: Event) {
     if let Err(reads) = expression::available(fetch, stage) {
         let name = event.name();
         line.warn_at(
-            expression.place,
+            expression.location,
             format!("`{fetch}` reads {reads} at `{name}`, so the condition is never true; use another event"),
         );
     }

@@ -7,7 +7,7 @@ use haptic_plugin_sdk::{File, Position};
 
 /// A position in the file being checked.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
+pub(crate) struct SourceLocation {
     line: u32,
     column: u32,
 }
@@ -16,12 +16,12 @@ pub(crate) struct Place {
 #[derive(Clone, Debug)]
 pub(crate) struct Name {
     pub(crate) text: String,
-    pub(crate) place: Place,
+    pub(crate) location: SourceLocation,
 }
 
 /// An insertion-ordered set of names.
 #[derive(Debug, Default)]
-pub(crate) struct Names {
+pub(crate) struct NameSet {
     list: Vec<Name>,
     lines: HashMap<String, u32>,
 }
@@ -39,16 +39,16 @@ pub(crate) struct Scope {
     pub(crate) name: Option<Name>,
     pub(crate) agent: Option<Agent>,
     pub(crate) groups: Vec<Group>,
-    pub(crate) group_names: Names,
+    pub(crate) group_names: NameSet,
     pub(crate) messages: Vec<Message>,
-    pub(crate) message_names: Names,
+    pub(crate) message_names: NameSet,
 }
 
 #[derive(Debug)]
 pub(crate) struct Agent {
     pub(crate) name: Name,
-    pub(crate) messages: Names,
-    pub(crate) groups: Names,
+    pub(crate) messages: NameSet,
+    pub(crate) groups: NameSet,
     pub(crate) backend: Option<Name>,
     pub(crate) prefix: Option<Name>,
     /// The names of the timeouts that are set.
@@ -58,7 +58,7 @@ pub(crate) struct Agent {
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) name: Name,
-    pub(crate) messages: Names,
+    pub(crate) messages: NameSet,
 }
 
 #[derive(Debug)]
@@ -66,9 +66,9 @@ pub(crate) struct Message {
     pub(crate) name: Name,
     /// The fetch of each argument, e.g. `req.hdr`.
     pub(crate) fetches: Vec<Name>,
-    pub(crate) argument_names: Names,
-    pub(crate) event: Option<(Event, Place)>,
-    pub(crate) acls: Names,
+    pub(crate) argument_names: NameSet,
+    pub(crate) event: Option<(Event, SourceLocation)>,
+    pub(crate) acls: NameSet,
     /// The ACLs that the event's condition references.
     pub(crate) used_acls: HashSet<String>,
 }
@@ -91,9 +91,9 @@ pub(crate) fn has_variable(text: &str) -> bool {
     text.contains('$')
 }
 
-// === impl Place ===
+// === impl SourceLocation ===
 
-impl Place {
+impl SourceLocation {
     pub(crate) fn from_word(words: &Words, index: usize) -> Self {
         Self { line: words.line(), column: words.column(index) }
     }
@@ -115,17 +115,17 @@ impl Place {
 
 impl Name {
     pub(crate) fn from_word(words: &Words, index: usize) -> Self {
-        Self { text: words.text(index), place: Place::from_word(words, index) }
+        Self { text: words.text(index), location: SourceLocation::from_word(words, index) }
     }
 }
 
-// === impl Names ===
+// === impl NameSet ===
 
-impl Names {
+impl NameSet {
     /// Adds a name. A duplicate keeps its first position.
     pub(crate) fn add(&mut self, name: Name) {
         if !self.contains(&name.text) {
-            self.lines.insert(name.text.clone(), name.place.line());
+            self.lines.insert(name.text.clone(), name.location.line());
             self.list.push(name);
         }
     }
@@ -185,8 +185,8 @@ impl Agent {
     pub(crate) fn new(name: Name) -> Self {
         Self {
             name,
-            messages: Names::default(),
-            groups: Names::default(),
+            messages: NameSet::default(),
+            groups: NameSet::default(),
             backend: None,
             prefix: None,
             timeouts: Vec::new(),
@@ -201,9 +201,9 @@ impl Message {
         Self {
             name,
             fetches: Vec::new(),
-            argument_names: Names::default(),
+            argument_names: NameSet::default(),
             event: None,
-            acls: Names::default(),
+            acls: NameSet::default(),
             used_acls: HashSet::new(),
         }
     }

@@ -1,11 +1,11 @@
 //! Parses lines into scopes, and reports errors within single lines.
 
-use common::{Findings, Part, Words};
+use common::{Findings, LoadStatus, Words};
 use haptic_plugin_sdk::{File, Lines};
 
 use crate::{
     Rules, agent, message,
-    model::{Agent, Group, Message, Name, Names, Place, Scope, Scopes, has_variable},
+    model::{Agent, Group, Message, Name, NameSet, Scope, Scopes, SourceLocation, has_variable},
 };
 
 const SECTIONS: [&str; 3] = ["spoe-agent", "spoe-group", "spoe-message"];
@@ -58,7 +58,7 @@ pub(crate) fn scopes(file: &File, rules: &Rules, report: &mut Findings) -> Vec<S
         has_section |= opens_section;
         let scope = &mut scopes.list[scope];
         // HAProxy rejects a line before the first section in any scope.
-        let part = if has_section { rules.part(scope.engine()) } else { Part::Loaded };
+        let part = if has_section { rules.part(scope.engine()) } else { LoadStatus::Loaded };
         report.within(part, |report| {
             let mut line = Line { words: &words, negated, file, rules, report };
             match section {
@@ -123,12 +123,12 @@ impl Line<'_> {
         self.report.warn(self.words.position(index, self.file), message);
     }
 
-    pub(crate) fn error_at(&mut self, place: Place, message: impl Into<String>) {
-        self.report.error(place.in_file(self.file), message);
+    pub(crate) fn error_at(&mut self, location: SourceLocation, message: impl Into<String>) {
+        self.report.error(location.in_file(self.file), message);
     }
 
-    pub(crate) fn warn_at(&mut self, place: Place, message: impl Into<String>) {
-        self.report.warn(place.in_file(self.file), message);
+    pub(crate) fn warn_at(&mut self, location: SourceLocation, message: impl Into<String>) {
+        self.report.warn(location.in_file(self.file), message);
     }
 
     /// Opens or resumes the scope that this line names, and returns its index.
@@ -140,7 +140,7 @@ impl Line<'_> {
         } else if let Some(bad) = invalid_name_char(name) {
             self.error(0, format!("`{bad}` is not allowed in an engine name; use letters, digits, `_`, `-`, `.`, `:`"));
         }
-        scopes.named(Name { text: name.to_owned(), place: Place::from_word(self.words, 0) })
+        scopes.named(Name { text: name.to_owned(), location: SourceLocation::from_word(self.words, 0) })
     }
 
     fn section(&mut self, scope: &mut Scope) -> Section {
@@ -157,7 +157,7 @@ impl Line<'_> {
             self.error(2, format!("unexpected text after the `{kind}` name; remove it, or move it to its own line"));
         }
         let earlier = match kind.as_str() {
-            "spoe-agent" => scope.agent.as_ref().map(|agent| agent.name.place.line()),
+            "spoe-agent" => scope.agent.as_ref().map(|agent| agent.name.location.line()),
             "spoe-group" => scope.group_names.find_line(&name.text),
             _ => scope.message_names.find_line(&name.text),
         };
@@ -182,7 +182,7 @@ impl Line<'_> {
             }
             "spoe-group" => {
                 scope.group_names.add(name.clone());
-                scope.groups.push(Group { name, messages: Names::default() });
+                scope.groups.push(Group { name, messages: NameSet::default() });
                 Section::Group(scope.groups.len() - 1)
             }
             _ => {
@@ -214,7 +214,7 @@ impl Line<'_> {
     }
 
     /// Adds the line's arguments to `list`, and reports duplicates.
-    pub(crate) fn names(&mut self, list: &mut Names, description: &str) {
+    pub(crate) fn names(&mut self, list: &mut NameSet, description: &str) {
         if self.words.len() < 2 {
             self.warn(0, format!("no {description} is listed; add one, or remove the line"));
         }

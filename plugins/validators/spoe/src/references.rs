@@ -2,14 +2,14 @@
 
 use std::collections::{HashMap, HashSet};
 
-use common::{Findings, Part};
+use common::{Findings, LoadStatus};
 use haptic_plugin_sdk::File;
 
 use crate::{
     Rules, expression,
-    model::{Agent, Event, Message, Name, Names, Scope, has_variable},
+    model::{Agent, Event, Message, Name, NameSet, Scope, has_variable},
     parse::suggestion,
-    usage::Usage,
+    usage::SpoeUsage,
 };
 
 const NO_EVENT: &str = "the message has no event and is never sent; add e.g. `event on-frontend-http-request`, or \
@@ -20,15 +20,19 @@ pub(crate) fn check(file: &File, scopes: &[Scope], rules: &Rules, report: &mut F
     let [unnamed, named @ ..] = scopes else { return };
     if unnamed.first().is_none() && named.is_empty() {
         let message = "the file declares no agent; add `[engine]`, a `spoe-agent` section and its messages";
-        let part = if rules.usage.as_ref().is_some_and(Usage::is_unused) { Part::Unused } else { Part::Loaded };
+        let part = if rules.usage.as_ref().is_some_and(SpoeUsage::is_unused) {
+            LoadStatus::Unused
+        } else {
+            LoadStatus::Loaded
+        };
         return report.within(part, |report| report.error(file.whole(), message));
     }
     // A filter without an engine loads the sections before the first engine, provided that they have an agent.
-    let is_skipped = unnamed.agent.is_none() || rules.part(None) == Part::Unused;
+    let is_skipped = unnamed.agent.is_none() || rules.part(None) == LoadStatus::Unused;
     if let (Some(first), [engine, ..], true) = (unnamed.first(), named, is_skipped) {
         let engine = engine.engine().unwrap_or_default();
         report.warn(
-            first.place.in_file(file),
+            first.location.in_file(file),
             format!(
                 "this section comes before the first engine, so a filter with `engine {engine}` skips it; move it \
                  under a `[name]` line"
@@ -39,7 +43,7 @@ pub(crate) fn check(file: &File, scopes: &[Scope], rules: &Rules, report: &mut F
     for scope in scopes.iter().filter(|scope| scope.name.is_some() || scope.agent.is_some() || named.is_empty()) {
         // Without haproxy.cfg, an engine without an agent is presumably unused if the file has another one.
         let is_spare = rules.usage.is_none() && has_agent && scope.agent.is_none();
-        let part = if is_spare { Part::Unused } else { rules.part(scope.engine()) };
+        let part = if is_spare { LoadStatus::Unused } else { rules.part(scope.engine()) };
         report.within(part, |report| ScopeInspection { file, scope, rules, report }.run());
     }
 }
@@ -55,8 +59,8 @@ impl<'a> ScopeInspection<'a> {
     fn run(mut self) {
         let scope = self.scope;
         let Some(agent) = &scope.agent else {
-            let place = scope.name.as_ref().or(scope.first());
-            let position = place.map_or(self.file.whole(), |name| name.place.in_file(self.file));
+            let location = scope.name.as_ref().or(scope.first());
+            let position = location.map_or(self.file.whole(), |name| name.location.in_file(self.file));
             self.report.error(position, "this engine has no `spoe-agent` section; add one");
             return;
         };
@@ -155,7 +159,7 @@ impl<'a> ScopeInspection<'a> {
                     if used {
                         undeclared(self.report);
                     } else {
-                        self.report.within(Part::Unused, undeclared);
+                        self.report.within(LoadStatus::Unused, undeclared);
                     }
                     continue;
                 };
@@ -181,15 +185,15 @@ impl<'a> ScopeInspection<'a> {
         }
     }
 
-    fn message(&mut self, message: &Message, listed: &Names, grouped: &HashSet<&str>) {
+    fn message(&mut self, message: &Message, listed: &NameSet, grouped: &HashSet<&str>) {
         let name = message.name.text.as_str();
         match (listed.contains(name), grouped.contains(name), message.event) {
             (false, false, _) => self.warn(
                 &message.name,
                 format!("this message is never sent; add `messages {name}` to `spoe-agent` or to a group, or remove it"),
             ),
-            (false, true, Some((event, place))) => self.report.warn(
-                place.in_file(self.file),
+            (false, true, Some((event, location))) => self.report.warn(
+                location.in_file(self.file),
                 format!(
                     "the message is only in a group, which ignores its event `{}`; list it in the agent's `messages` as \
                      well, or remove the event",
@@ -203,7 +207,7 @@ impl<'a> ScopeInspection<'a> {
         }
     }
 
-    fn undeclared(&mut self, name: &Name, section: &str, known: &Names) {
+    fn undeclared(&mut self, name: &Name, section: &str, known: &NameSet) {
         if has_variable(&name.text) {
             return;
         }
@@ -217,11 +221,11 @@ impl<'a> ScopeInspection<'a> {
     }
 
     fn error(&mut self, name: &Name, message: impl Into<String>) {
-        self.report.error(name.place.in_file(self.file), message);
+        self.report.error(name.location.in_file(self.file), message);
     }
 
     fn warn(&mut self, name: &Name, message: impl Into<String>) {
-        self.report.warn(name.place.in_file(self.file), message);
+        self.report.warn(name.location.in_file(self.file), message);
     }
 }
 
@@ -233,6 +237,6 @@ impl Scope {
         let agent = self.agent.iter().map(|agent| &agent.name);
         let groups = self.groups.iter().map(|group| &group.name);
         let messages = self.messages.iter().map(|message| &message.name);
-        agent.chain(groups).chain(messages).min_by_key(|name| name.place.line())
+        agent.chain(groups).chain(messages).min_by_key(|name| name.location.line())
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use common::{Findings, First, Words, first};
+use common::{Findings, FirstWord, Words, first};
 use haptic_plugin_sdk::{File, Lines};
 
 use crate::{
@@ -22,7 +22,7 @@ struct Filter {
 
 /// The SPOE filters and the backends in `haproxy.cfg`.
 #[derive(Default)]
-pub(crate) struct Usage {
+pub(crate) struct SpoeUsage {
     filters: Vec<Filter>,
     /// The engines that the filters name.
     engines: HashSet<Option<String>>,
@@ -64,9 +64,9 @@ pub(crate) fn check(file: &File, rules: &Rules, scopes: &[Scope], listed: &[Stri
     }
 }
 
-fn backend(file: &File, usage: Option<&Usage>, backend: &Name, listed: &[String], report: &mut Findings) {
+fn backend(file: &File, usage: Option<&SpoeUsage>, backend: &Name, listed: &[String], report: &mut Findings) {
     let name = &backend.text;
-    let position = backend.place.in_file(file);
+    let position = backend.location.in_file(file);
     let known = match (usage, listed) {
         _ if has_variable(name) => return,
         (_, [_, ..]) => listed.contains(name),
@@ -91,9 +91,9 @@ fn backend(file: &File, usage: Option<&Usage>, backend: &Name, listed: &[String]
     }
 }
 
-// === impl Usage ===
+// === impl SpoeUsage ===
 
-impl Usage {
+impl SpoeUsage {
     /// Scans `haproxy.cfg` for the file at `path`. Returns `None` if it is not a data file.
     pub(crate) fn find(data_files: &[File], path: &str) -> Option<Self> {
         data_files.iter().find(|data| data.path() == CONFIG).map(|config| Self::from_config(config, path))
@@ -119,9 +119,9 @@ impl Usage {
         let mut lines = Lines::of(config);
         while let Some(line) = lines.next_line() {
             match first(line.text) {
-                First::Nothing => continue,
-                First::Plain(word) if !is_relevant(word) => continue,
-                First::Plain(_) | First::Quoted => words.split(line.number, line.text),
+                FirstWord::Nothing => continue,
+                FirstWord::Plain(word) if !is_relevant(word) => continue,
+                FirstWord::Plain(_) | FirstWord::Quoted => words.split(line.number, line.text),
             }
             match words.get(0) {
                 Some(b"backend" | b"listen") => {
@@ -200,7 +200,7 @@ impl Usage {
         for name in scopes.iter().filter_map(|scope| scope.name.as_ref()).filter(unused) {
             let text = &name.text;
             report.warn(
-                name.place.in_file(file),
+                name.location.in_file(file),
                 format!(
                     "no `filter spoe` in {CONFIG} loads the engine `{text}`; add one with `engine {text}`, or remove it"
                 ),
