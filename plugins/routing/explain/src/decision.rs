@@ -75,7 +75,8 @@ pub(crate) struct EngineRun {
 }
 
 impl Frontend {
-    /// With a scenario, the run records its details, and its action has the values of all query parameters.
+    /// Runs the request through the engine. With a scenario, it also records the details of all effects, and does not
+    /// mask the values of query parameters.
     pub(crate) fn run(
         &self,
         render: &mut RenderLookups<'_>,

@@ -52,7 +52,7 @@ pub(crate) fn list(translation: &mut Translation, probe: EffectsRequest) -> tran
 }
 
 impl EffectDetails {
-    /// Adds to an aspect, unless the text is empty.
+    /// Appends a text to the entry for an aspect, such as `HSTS`. An empty text is ignored.
     pub(crate) fn add(&mut self, aspect: &str, text: &str) {
         if !text.is_empty() {
             let all = self.0.entry(aspect.to_owned()).or_default();

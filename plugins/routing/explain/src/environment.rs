@@ -1,6 +1,7 @@
 //! The request engine's environment: the maps of a render, and services that admit every request.
 //!
-//! A lookup without a result yet finds nothing, so that one run can request many. The host then repeats the run.
+//! A lookup whose result the host has not supplied yet finds nothing, so that one run can request many lookups. The
+//! host then repeats the run with their results.
 
 use std::{fmt::Arguments, rc::Rc};
 
@@ -32,7 +33,7 @@ pub(crate) struct OfflineEnvironment<'a, 'r> {
     pub(crate) details: EffectDetails,
 }
 
-/// What a run assumes about the things that a request does not show.
+/// The assumptions of a run about everything that the request does not determine.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Scenario {
@@ -87,12 +88,13 @@ impl Environment for OfflineEnvironment<'_, '_> {
             self.details.add("credentials", &String::from_utf8_lossy(key));
             return Ok(Some("unverified".into()));
         }
-        // A traced request names the client itself.
+        // A traced request states its client address directly, so no proxy is trusted.
         if map == MapName::TrustedProxies {
             return Ok(None);
         }
         let key = String::from_utf8_lossy(key).into_owned();
-        // The list of candidates has requested the fragments by their whole key already.
+        // A key that starts with `@` names a fragment. An exact lookup reuses the result that `tables.rs` has
+        // requested.
         let entry = if map.is_prefix() && !key.starts_with('@') {
             self.render.prefixes(map.file(), &key).into_iter().next()
         } else {

@@ -61,7 +61,7 @@ impl Frontend {
         })
     }
 
-    /// Returns the request as it arrives at a bind, or without its name at the ports of the Ingresses.
+    /// Returns the request as it arrives at the bind named `socket`, or at the ports of the Ingresses for `None`.
     pub(crate) fn request<'a>(&'a self, socket: Option<&'a str>, is_tls: bool) -> IncomingRequest<'a> {
         let connection = Connection {
             socket: socket.unwrap_or_default(),
@@ -86,7 +86,7 @@ impl Frontend {
         }
     }
 
-    /// Returns the shared Gateway that holds the host on the ports of the Ingresses.
+    /// Returns the shared Gateway that owns the request's host on the ports of the Ingresses.
     pub(crate) fn find_shared_gateway(&self, render: &mut RenderLookups<'_>) -> Result<Option<String>, Interrupt> {
         let environment = &mut OfflineEnvironment::new(render, None);
         let gateway = Engine::find_shared_gateway(environment, self.sent.host.as_bytes(), self.path.as_bytes())?;
@@ -95,7 +95,7 @@ impl Frontend {
 }
 
 fn read_settings(render: &mut RenderLookups<'_>) -> EngineSettings {
-    // A main template of the operator's may have neither the rules nor the engine.
+    // A custom main template may include neither the normalization rules nor the request engine.
     let normalizes_by_rules = render.config_contains("normalize-uri path-strip-dotdot");
     let has_engine = render.config_contains("lua.decide");
     let normalizes_by_engine = render.setting("normalize_paths") == true && has_engine;

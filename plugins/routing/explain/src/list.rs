@@ -1,6 +1,7 @@
 //! Turns the entries of the route maps into the rows of the status page's route list.
 //!
-//! The host passes the entries of one object together, so that those which one route has in several maps become one row.
+//! The plugin host passes all entries of an object together, so that a route with entries in several maps becomes one
+//! row.
 
 pub(crate) mod entries;
 mod labels;
@@ -27,17 +28,17 @@ pub(crate) const ROUTE_MAPS: [&str; 8] =
 /// An entry of a map, or one part of a joined entry.
 #[derive(Deserialize)]
 pub(crate) struct DeclaredEntry {
-    /// The host's number for the object that has declared it.
+    /// The number that the plugin host has given to the object that declared the entry.
     pub(crate) owner: usize,
     pub(crate) map: String,
     pub(crate) key: String,
     pub(crate) value: String,
-    /// The host's number for the entry, and that of the part within it.
+    /// The number that the plugin host has given to the entry, and the index of the part within it.
     position: (usize, usize),
-    /// Whether an older object holds its key. Only the route list gets such entries.
+    /// Whether an older object has declared the same key, and wins. Only the route list gets such entries.
     #[serde(default)]
     pub(crate) is_lost: bool,
-    /// For the route list, the first entry of an object has the fields of it that the sources name.
+    /// The fields of the object that `owner_fields` requests. Set only for the route list, on an object's first entry.
     #[serde(default)]
     pub(crate) object: Option<crate::route_list::OwnerFields>,
 }

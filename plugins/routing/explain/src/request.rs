@@ -114,8 +114,8 @@ impl Trace {
     }
 }
 
-/// Returns the position of the lookup that has found the route. The lookups for other readings of the path follow those
-/// for the path itself, and one of them may have replaced its target.
+/// Returns the position of the lookup that found the route. The path itself is looked up first, and then its other
+/// spellings. One of those may have replaced the target.
 fn selecting_lookup(tried: &[Lookup], found: &FoundRoute) -> Option<usize> {
     let own = tried.iter().position(|lookup| lookup.entry.is_some() && lookup.pattern == found.pattern)?;
     let has_target = |lookup: &Lookup| lookup.entry.as_ref().map(|entry| &*entry.value) == found.target.as_deref();

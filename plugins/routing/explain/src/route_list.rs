@@ -34,7 +34,7 @@ const OWNER_FIELDS: [&[&str]; 4] = [
 pub(crate) struct RouteListSources {
     /// The maps whose entries [`routes`] reads.
     maps: Vec<&'static str>,
-    /// Pairs of a map that [`routes`] searches, and the map whose entries lead to those searches.
+    /// Pairs of maps. [`routes`] looks up entries in the first map while it reads the entries of the second.
     context: [[&'static str; 2]; 1],
     owner_fields: [&'static [&'static str]; 4],
     settings: RouteListSettings,

@@ -28,7 +28,7 @@ pub(crate) struct ListenerRoutes {
 struct Candidate {
     route: String,
     conditions: Vec<String>,
-    /// A pointer to a pattern has none.
+    /// Empty if the candidate only points to a pattern in another entry.
     targets: Vec<WeightedTarget>,
     entry: MapEntry,
 }
@@ -42,7 +42,8 @@ struct WeightedTarget {
     backend: Option<Backend>,
 }
 
-/// `names` are the host names that match the request, and `shared_gateway` is the shared Gateway that holds its host.
+/// Returns the candidate routes of each listener for the request's host. `names` are the host names that match the
+/// request, and `shared_gateway` is the Gateway that owns its host on the ports of the Ingresses.
 pub(crate) fn listener_routes(
     render: &mut RenderLookups<'_>,
     frontend: &Frontend,
@@ -143,7 +144,7 @@ fn patterns_before(
     patterns
 }
 
-/// Returns the entries that hold the candidates of a line. They have the line's key, because it names their path.
+/// Returns the entries over which the candidates of a line are split. Each gets the line's key, which names the path.
 fn pages(render: &mut RenderLookups<'_>, entry: &MapEntry) -> Vec<MapEntry> {
     if !entry.value.starts_with("?@") {
         return vec![entry.clone()];

@@ -52,7 +52,7 @@ fn describe_check(Check { id, name, .. }: &Check) -> String {
 }
 
 fn describe_policy(policy: &Policy) -> Vec<String> {
-    // Without `..`, so that a new field needs words.
+    // The pattern has no `..`, so that a new field does not compile until it has a description.
     let Policy {
         guards,
         addresses,

@@ -9,7 +9,7 @@ use crate::{conditions::Problem, objects::Reference, permissions::Referrer};
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct CaSource(String, String, String);
 
-/// The result of a reference to a TLS Secret. One with unusable content has both fields.
+/// The result of checking a reference to a TLS Secret. A Secret with unusable content exists and also has a problem.
 pub(crate) struct KeyPairCheck {
     pub(crate) exists: bool,
     pub(crate) problem: Option<Problem>,
@@ -25,7 +25,7 @@ pub(crate) struct CaReferences {
     pub(crate) revocation_problem: Option<Problem>,
 }
 
-/// Checks a reference to a TLS Secret. `reason` is that of every problem but a missing grant.
+/// Checks a reference to a TLS Secret. Every problem is reported with `reason`, except for a missing ReferenceGrant.
 pub(crate) fn check_key_pair(
     translation: &mut Translation,
     referrer: Referrer<'_>,

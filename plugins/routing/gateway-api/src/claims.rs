@@ -23,7 +23,7 @@ pub(crate) struct Gateway {
     allowed_sets: Value,
     pub(crate) frontend_tls: Value,
     pub(crate) minimum_tls_version: Option<String>,
-    /// The Secret that backends are shown, as `NAMESPACE/NAME`, or nothing.
+    /// The Secret with the client certificate for connections to backends, as `NAMESPACE/NAME`. Empty if there is none.
     pub(crate) client: String,
     pub(crate) client_problem: Option<Problem>,
 }
@@ -35,7 +35,8 @@ pub(crate) const MINIMUM_TLS_VERSION: &str = "haptic.rs/minimum-tls-version";
 pub(crate) struct ListenerSet {
     pub(crate) gateway: String,
     pub(crate) problem: Option<Problem>,
-    /// With `untrusted_tenants`, why each listener of a tenant cannot have its host name, or the empty text.
+    /// For each listener, the reason why it cannot have its host name, or an empty string if it can. Set only for the
+    /// ListenerSet of a tenant under the setting `untrusted_tenants`.
     #[serde(rename = "verdicts", default, skip_serializing_if = "Option::is_none")]
     pub(crate) host_conflicts: Option<Vec<String>>,
 }
@@ -124,7 +125,7 @@ pub(crate) fn claim_for_set(translation: &mut Translation, input: GatewayInput) 
     Ok(())
 }
 
-/// Returns the other host names of listeners that cover this one.
+/// Returns the listener host names that are wider than `host`: its wildcards, and then the empty name.
 pub(crate) fn wider_hosts(host: &str) -> impl Iterator<Item = String> {
     crate::permissions::with_wildcards(host).chain([String::new()]).filter(move |wider| wider != host)
 }

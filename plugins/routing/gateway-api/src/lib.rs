@@ -20,16 +20,17 @@
 //! | `_gateway-neighbours` | Route with a pattern or a login | Whether it has findings that depend on other routes |
 //! | `_gateway-patterns` | Route with such findings | Those findings |
 //! | `gateway-backend` | Service port, protocol and retry policy | The backend with its servers |
-//! | `_gateway-shared-*`, `_gateway-holder`, `_gateway-*-hosts` | Ingress, route, name | Holders of shared hosts |
-//! | `_gateway-moved-paths` | Route whose host the Ingresses hold | Yielding entries in their maps |
+//! | `_gateway-shared-*`, `_gateway-holder`, `_gateway-*-hosts` | Ingress, route, name | The owners of shared hosts |
+//! | `_gateway-moved-paths` | Route whose host the Ingresses own | Yielding entries in their maps |
 //! | `gateway-service`, `gateway-*status` | Gateway, ListenerSet, policy | Services and statuses |
 //! | `_gateway-keep-service` | Gateway of any class | Protection for the Service of a Gateway that is not served |
 //!
-//! A yielding entry has the backend `haptic-moved`. After such a target, the engine searches the Gateway's tables, and
-//! compares a rewritten path with the guards in both sets of maps.
+//! A yielding entry is a map entry that an Ingress with the same path overrides. Its backend is `haptic-moved`. When a
+//! request matches it, the request engine continues in the Gateway's route tables. If the route rewrites the path, the
+//! engine checks the new path against the protected paths of both the Ingresses and the Gateway.
 //!
-//! In standalone mode, no API server has checked the types of the fields. A field whose wrong type must affect only its
-//! own rule or listener is therefore a JSON value.
+//! In standalone mode, no API server has checked the types of the fields. Some fields are therefore parsed as plain
+//! JSON values, so that a wrong type invalidates only their own rule or listener instead of the whole object.
 #![forbid(unsafe_code)]
 
 mod certificates;

@@ -30,6 +30,7 @@ pub(crate) struct RouteParent {
     pub(crate) listeners: Vec<ParentListener>,
 }
 
+/// A listener, reduced to the fields that decide whether a route attaches to it.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ParentListener {
     pub(crate) name: String,
@@ -42,7 +43,7 @@ pub(crate) struct ParentListener {
     pub(crate) kinds: Vec<String>,
     pub(crate) namespaces: Value,
     pub(crate) valid: bool,
-    /// Whether it is meant for a port of the Ingresses.
+    /// Whether it uses the HTTP or HTTPS port of the Ingresses instead of a port of its own.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) shared: bool,
     /// Whether it gets no requests, because it has no port or another listener has its host name.
@@ -50,7 +51,7 @@ pub(crate) struct ParentListener {
     pub(crate) is_unused: bool,
 }
 
-/// An item of a value of the collection `gateway-listener-reports`.
+/// The result of validating one listener, from which its status is built. Stored in `gateway-listener-reports`.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ListenerReport {
@@ -112,7 +113,7 @@ pub(crate) fn set_host_entries(translation: &mut Translation, input: GatewayInpu
 // === impl ParentListener ===
 
 impl ParentListener {
-    /// Returns what a listener's own fields determine.
+    /// Copies the fields of the listener's spec. The caller sets those that depend on validation.
     pub(crate) fn from_listener(listener: &Listener) -> Self {
         let mut report = ListenerReport::default();
         report.read_kinds(listener);
@@ -136,7 +137,7 @@ impl ParentListener {
             && (reference.port.is_null() || reference.port == 0 || reference.port == self.port)
     }
 
-    /// Returns whether it also takes routes of this kind.
+    /// Returns whether the reference selects this listener, and the listener allows routes of this kind.
     pub(crate) fn is_selected(&self, reference: &Reference, kind: &str) -> bool {
         self.has_section(reference) && self.kinds.iter().any(|allowed| allowed == kind)
     }
@@ -243,7 +244,7 @@ impl ObjectListeners<'_> {
         }
     }
 
-    /// Returns the object that has a host name on a listener's port.
+    /// Returns the Gateway or ListenerSet whose claim wins a host name on the listener's port.
     fn find_owner(
         &self,
         translation: &mut Translation,
@@ -254,8 +255,8 @@ impl ObjectListeners<'_> {
     }
 }
 
-/// Returns the entries with which a listener holds its host name. It does so even while it is invalid, so that its
-/// requests never reach a wider one.
+/// Returns the entries of `listeners.map` that direct a host name to its listener. An invalid listener gets them too,
+/// so that its requests never reach a listener with a wider host name.
 fn host_entries(listener: &Listener, port: &GatewayPort, id: &str) -> Vec<HostEntry> {
     let entry =
         |suffix: &str, target: &str| [[&port.socket, suffix].concat(), listener.hostname.clone(), target.to_owned()];

@@ -43,7 +43,8 @@ impl Referrer<'_> {
     }
 }
 
-/// Returns whether `policy`, which has `from` and `selector` and belongs to an object in `own`, admits a namespace.
+/// Returns whether `policy` allows `namespace`. The policy is the field `namespaces` of `allowedRoutes` or
+/// `allowedListeners`, and `own` is the namespace of the object that has it.
 pub(crate) fn admits(translation: &mut Translation, policy: &Value, own: &str, namespace: &str) -> bool {
     let selector = &policy["selector"];
     match policy["from"].as_str() {

@@ -83,7 +83,7 @@ pub(crate) fn publish_policy(translation: &mut Translation, input: GatewayInput)
     Ok(())
 }
 
-/// Reports to each Gateway that has a route to one of the policy's Services.
+/// Writes the policy's status, with one ancestor for each Gateway that has a route to one of the policy's Services.
 pub(crate) fn write_policy_status(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let namespace = &*metadata.namespace;
@@ -151,7 +151,7 @@ fn is_dns_name(name: &str) -> bool {
     text::is_lower_word(name, 1..=253, ".-") && !name.starts_with(['.', '-'])
 }
 
-/// Returns the name of each Service that the policy targets, with that of its port or nothing.
+/// Returns the name of each Service that the policy targets, and the port name, which is empty for all ports.
 fn targets(input: &GatewayInput) -> impl Iterator<Item = (&str, &str)> {
     let services = items(&input.item["spec"]["targetRefs"])
         .iter()

@@ -29,7 +29,7 @@ pub(crate) struct PortBinding {
     address: Option<String>,
     /// An address of the other IP family.
     second_address: Option<String>,
-    /// The protocol of the Ingresses' port that takes the place of a bind.
+    /// Set if the listeners use the Ingresses' HTTP or HTTPS port, in which case they need no bind of their own.
     shared: Option<ListenerMode>,
     pub(crate) problem: Option<Problem>,
 }
@@ -57,7 +57,7 @@ pub(crate) struct GatewayPort {
     pub(crate) client_authorities: Vec<CaSource>,
     client_revocations: Vec<CaSource>,
     pub(crate) client_problem: Option<Problem>,
-    /// Whether an entry for this very port requires client certificates.
+    /// Whether an entry of `perPort`, as opposed to the default, requires client certificates on this port.
     pub(crate) requires_clients: bool,
 }
 
@@ -207,8 +207,8 @@ pub(crate) fn has_insecure_fallback(gateway: &Gateway) -> bool {
     per_port.chain([&gateway.frontend_tls["default"]]).any(|tls| tls["validation"]["mode"] == INSECURE_FALLBACK)
 }
 
-/// Returns the distinct requests: those of Gateways before those of ListenerSets, and the oldest first. It answers those
-/// for the ports of the Ingresses itself.
+/// Returns the distinct port requests: those of Gateways before those of ListenerSets, and the oldest first. A request
+/// for a port of the Ingresses is not returned, because this function emits its binding directly.
 fn requests(translation: &mut Translation, settings: &GatewaySettings) -> Result<Vec<PortRequest>> {
     let mut requests: Vec<PortRequest> = translation.get(Query::collected("gateway-port-requests", json!([])))?;
     // Only the oldest ListenerSet of each port is read, because a port can have thousands.

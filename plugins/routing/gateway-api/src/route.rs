@@ -32,7 +32,8 @@ use crate::{
     sharing::moving::SharedRule,
 };
 
-/// The arguments of `declare_route` for each combination of a match and a place.
+/// The routes of one rule. The template calls `declare_route` for each combination of a match and an item of `places`,
+/// which names a listener and the route's hosts on it.
 #[derive(Serialize)]
 pub(crate) struct RuleRoutes {
     matches: Vec<Match>,
@@ -55,7 +56,8 @@ struct Route<'a> {
     has_certificate: bool,
 }
 
-/// A route on listeners that have one context.
+/// A route together with a group of its listeners that have the same `ListenerContext`. The rules are translated once
+/// for each such group.
 pub(crate) struct RouteScope<'a> {
     /// The route's name in logs.
     pub(crate) name: String,
@@ -71,7 +73,8 @@ pub(crate) struct RouteScope<'a> {
 struct UsedReferences {
     backends: BTreeSet<String>,
     policies: BTreeSet<String>,
-    /// The redirect paths of its logins, and whether a rule with that login takes each.
+    /// The redirect paths of its logins. The value is the length of the most specific match that covers the path in a
+    /// rule with that login, or `None` if there is no such match.
     callbacks: BTreeMap<Callback, Option<usize>>,
     /// The cookie domains of its own logins, and the hosts that have each login.
     cookie_domains: BTreeMap<String, BTreeSet<String>>,
@@ -212,7 +215,7 @@ impl RouteScope<'_> {
         Ok(routes)
     }
 
-    /// Emits the matches of a rule on a shared Gateway, where the Ingresses may still hold its host.
+    /// Emits the matches of a rule on a shared Gateway. `sharing::moving` needs them while the Ingresses own the host.
     fn publish_shared(&self, translation: &mut Translation, translated: &TranslatedRule) {
         let is_shared = self.group.iter().any(|attachment| self.route.settings.sharing.includes(&attachment.gateway));
         if !is_shared || self.kind == RouteKind::Stream {
@@ -239,7 +242,8 @@ impl RouteScope<'_> {
             let place = |attachment: &&Attachment| json!({ "name": self.name, "listener": attachment.listener, "hosts": attachment.hosts, "yields": yields });
             self.group.iter().map(place).collect()
         };
-        // A gRPC rule for all paths takes gRPC calls from an HTTPRoute on its host, and leaves it all other requests.
+        // A gRPC rule for all paths is declared twice. With a test of the content type, it wins gRPC calls over an
+        // HTTPRoute on the same host. Without the test, it yields, and so gets only what no other route matches.
         let is_general =
             |matching: &Match| matching.path == "/" && matching.tests.iter().all(|test| test.0 != Subject::Path);
         let mut others = Vec::new();

@@ -59,13 +59,13 @@ pub(crate) struct Rule {
     session_persistence: Value,
 }
 
-/// What the filters of a rule, or of one of its backends, add up to.
+/// The combined result of the filters of a rule, or of one of its backends.
 #[derive(Clone, Default)]
 pub(crate) struct CombinedFilters {
     pub(crate) filters: Filters,
     /// The RoutePolicies of its `ExtensionRef` filters.
     pub(crate) policies: Vec<String>,
-    /// The options that its other fields stand for.
+    /// The policy options derived from other fields of the rule, such as `sessionPersistence`.
     pub(crate) options: Map<String, Value>,
     /// The access control of each of its `ExternalAuth` filters.
     pub(crate) access_controls: Vec<AccessControl>,
@@ -74,20 +74,20 @@ pub(crate) struct CombinedFilters {
 #[derive(Default)]
 pub(crate) struct TranslatedRule {
     pub(crate) matches: Vec<Match>,
-    /// The targets of each match, or of all.
+    /// One list of targets for each match, or a single list that all matches share.
     pub(crate) targets: Vec<Vec<Target>>,
     /// Why the rule responds with an error.
     pub(crate) error: Option<String>,
     /// Why another object keeps it from serving its requests.
     pub(crate) blocked: Option<String>,
-    /// Why the other matches are dropped.
+    /// The errors of the matches that are invalid, and therefore missing from `matches`.
     pub(crate) invalid_matches: Vec<String>,
-    /// The settings without which the rule is served.
+    /// Messages about the settings that are ignored while the rule is still served.
     pub(crate) limited: Vec<String>,
     pub(crate) unresolved: Option<Problem>,
     /// Whether its own filters or policies may restrict access.
     pub(crate) is_restricted: bool,
-    /// Whether they do restrict access. A reference to a policy that has only other options does not.
+    /// Whether they are known to restrict access. A reference to a policy without access control does not count.
     pub(crate) has_access_control: bool,
 }
 

@@ -151,8 +151,10 @@ fn load_balancer_ip<'a>(addresses: &'a [String], input: &GatewayInput) -> Option
     addresses.first().map(String::as_str).filter(|address| !is_annotated(address))
 }
 
-/// Returns whether a Gateway keeps a Service that it does not declare. One that is not served does, unless it has moved
-/// to another class that exists. A Service that the watch has not delivered is kept as well.
+/// Returns whether a Gateway's Service must be protected from deletion although this render may not declare it.
+///
+/// A Gateway that haptic does not serve keeps its Service, unless it has moved to another GatewayClass that exists. A
+/// Service that the watch has not delivered yet is protected as well.
 pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result<bool> {
     let metadata = input.metadata()?;
     let settings = &input.settings;
@@ -183,7 +185,8 @@ pub(crate) fn keep(translation: &mut Translation, input: GatewayInput) -> Result
             format!("{problem}; Service {}/{name} keeps the Gateway's address, but serves nothing", settings.namespace);
         let hint = "restore the class or the controller name, or delete the Service";
         translation.warn(&Finding::warning(Reason::ServiceKept, message, hint));
-        // The status belongs to the controller of the class. Without one, the address stays, so that DNS records do.
+        // Only the controller of the class may write the status. If the class does not exist, haptic keeps the address
+        // in the status, so that DNS records are not removed.
         if !has_class {
             let addresses = GatewayAddresses::find(translation, settings, &metadata.id(), &[])?.assigned;
             let mut conditions = Conditions::default();

@@ -1,7 +1,8 @@
-//! Gateways on the addresses and ports of the Ingresses.
+//! Shared Gateways, which use the addresses and ports of the Ingresses instead of their own.
 //!
-//! Each host name belongs either to the Ingresses or to one Gateway, on both ports. A request reaches the tables of the
-//! other side only through an entry of [`moving`], after the holder's tables have compared all spellings of its path.
+//! Each host name has one owner for both HTTP and HTTPS: the Ingresses, or one Gateway. A request is routed by the
+//! owner's maps. It crosses from the Ingresses to a Gateway only through an entry of [`moving`], and only after all
+//! spellings of its path have been checked against the maps of the Ingresses.
 
 mod certificates;
 pub(crate) mod claims;

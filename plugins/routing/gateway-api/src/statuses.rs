@@ -69,7 +69,7 @@ fn collect_reports(translation: &mut Translation, owner: &ListenerOwner) -> Resu
     if translation.value(Query::first("_gateway-tracks-binds", json!([]))) == true {
         for report in reports.iter_mut().flatten() {
             let Some((gateway, port, mode)) = &report.socket else { continue };
-            // Beside TLS listeners, the frontend that routes by SNI name binds the port.
+            // If the port has TLS listeners, the frontend that routes by SNI name binds it.
             let modes: Vec<(Value, Value, ListenerMode)> =
                 translation.get(Query::keys("gateway-sockets", json!([gateway, port])))?;
             let by_sni =
@@ -87,7 +87,7 @@ fn unbound_socket_problem(reports: &[ListenerReport]) -> Option<Problem> {
     reports.iter().any(|report| report.is_unbound).then(|| Problem::new(Reason::Invalid, message))
 }
 
-/// Returns the status of each listener. The problem of a rejected Gateway replaces their findings.
+/// Returns the status of each listener. If the Gateway is rejected, their problems are not also reported as findings.
 fn listener_statuses(
     translation: &mut Translation,
     reports: &[ListenerReport],

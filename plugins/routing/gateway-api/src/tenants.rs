@@ -1,7 +1,9 @@
 //! Gives each host name of a Gateway to one namespace, for the setting `untrusted_tenants`.
 //!
-//! A name is a host, a wildcard, or empty for routes without one. The best claim of a name or of a wildcard for it wins.
-//! A namespace that the name's most specific listener admits precedes the others, and then the older object wins.
+//! A tenant is any namespace other than the Gateway's. A name is a host, a wildcard, or empty for a route without one.
+//!
+//! The claims of a name compete with those of the wildcards that cover it. A namespace that the name's most specific
+//! listener allows wins over one that it does not allow. Otherwise the older object wins.
 
 pub(crate) mod sets;
 pub(crate) mod wildcards;
@@ -20,7 +22,7 @@ const NEXT_STEP: &str = "use another host; the setting untrusted_tenants gives e
 /// Sorts after the age of any object.
 const NEWEST: &str = "~~";
 
-/// The collections in which names are claimed.
+/// The collections of one of the two phases in which names are claimed: [`Self::EARLY`] and [`Self::FINAL`].
 pub(crate) struct ClaimPhase {
     /// The values are each a [`RouteParent`].
     parents: &'static str,
@@ -31,14 +33,14 @@ pub(crate) struct ClaimPhase {
     names: &'static str,
 }
 
-/// The names of one Gateway.
+/// The claims and listeners of one Gateway in one phase.
 #[derive(Clone, Copy)]
 pub(crate) struct GatewayClaims<'a> {
     phase: &'a ClaimPhase,
     gateway: &'a str,
 }
 
-/// The better claim sorts first.
+/// The claim of a namespace to a name. The winning claim sorts first.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct NamespaceClaim {
     /// Whether the most specific listener for the name does not admit the namespace.
@@ -67,7 +69,8 @@ pub(crate) fn claim_hosts(translation: &mut Translation, input: GatewayInput) ->
     })
 }
 
-/// Records a listener that gets requests. That of a tenant also holds its name while it has no routes.
+/// Records a listener that receives requests. A tenant's listener also claims its host name, so that the tenant keeps
+/// the name while the listener has no routes.
 pub(crate) fn add_listener(translation: &mut Translation, gateway: &str, namespace: &str, listener: &ParentListener) {
     let gateway_claims = ClaimPhase::FINAL.for_gateway(gateway);
     gateway_claims.add_listener(translation, namespace, listener);
@@ -77,7 +80,7 @@ pub(crate) fn add_listener(translation: &mut Translation, gateway: &str, namespa
     }
 }
 
-/// Returns whether a route of a namespace may serve a name on a listener, and reports what it loses.
+/// Returns whether a route of a namespace may serve a name on a listener. Reports a finding if it may not.
 pub(crate) fn may_serve(
     translation: &mut Translation,
     gateway: &str,
@@ -94,8 +97,9 @@ pub(crate) fn may_serve(
     Ok(false)
 }
 
-/// Returns whether a route's name on a shared listener competes with the Ingresses. It does not if its requests go to
-/// another listener, or if that name's listener is meant for a namespace that uses it.
+/// Returns whether a route's name on a shared listener competes with the Ingresses. It does not if a more specific
+/// listener receives its requests. Nor does it if the name's most specific listener does not allow the route's
+/// namespace, and either belongs to a tenant or allows a namespace that has claimed the name.
 pub(crate) fn competes_with_ingresses(
     translation: &mut Translation,
     gateway: &str,
@@ -116,7 +120,7 @@ pub(crate) fn competes_with_ingresses(
         && ClaimPhase::EARLY.for_gateway(gateway).winning_claim(translation, name)?.is_none_or(|best| best.is_outsider))
 }
 
-/// Returns the namespace that has a name. On the shared ports, the Ingresses and other Gateways count too.
+/// Returns the namespace that owns a name. On the shared ports, the claims of Ingresses and other Gateways count too.
 fn owner(translation: &mut Translation, gateway: &str, name: &str, is_shared: bool) -> Result<Option<String>> {
     let mut owner = None;
     if is_shared && !name.is_empty() {
@@ -125,7 +129,7 @@ fn owner(translation: &mut Translation, gateway: &str, name: &str, is_shared: bo
     Ok(owner.or(ClaimPhase::FINAL.for_gateway(gateway).winning_claim(translation, name)?.map(|claim| claim.namespace)))
 }
 
-/// Returns whether a namespace is not that of the Gateway, whose owner is trusted with all its requests.
+/// Returns whether a namespace differs from the Gateway's. The Gateway's own namespace is trusted with all requests.
 pub(crate) fn is_tenant(gateway: &str, namespace: &str) -> bool {
     gateway.split_once('/').is_none_or(|(own, _)| own != namespace)
 }
@@ -138,14 +142,15 @@ fn wider_wildcards(name: &str) -> impl Iterator<Item = String> {
 // === impl ClaimPhase ===
 
 impl ClaimPhase {
-    /// Decides which listeners of tenants are programmed. It knows only those of the Gateway's namespace.
+    /// The phase that decides which listeners of tenants are programmed. It sees only the listeners that are defined in
+    /// the Gateway's namespace.
     const EARLY: Self = Self {
         parents: "_gateway-early-parents",
         listeners: "_gateway-early-listeners",
         claims: "_gateway-early-claims",
         names: "_gateway-early-names",
     };
-    /// Decides which routes are served.
+    /// The phase that decides which routes are served. It sees all programmed listeners.
     const FINAL: Self = Self {
         parents: "gateway-listeners",
         listeners: "_gateway-named-listeners",
@@ -157,7 +162,7 @@ impl ClaimPhase {
         GatewayClaims { phase: self, gateway }
     }
 
-    /// Visits each name for which a listener passes requests to a route.
+    /// Calls `on_host` for each listener and name through which the route receives requests.
     fn for_each_route_host(
         &self,
         translation: &mut Translation,
@@ -215,7 +220,7 @@ impl GatewayClaims<'_> {
         Ok(NamespaceClaim { is_outsider, age: metadata.age(), namespace: metadata.namespace.clone() })
     }
 
-    /// Adds a claim. The first of a name is the oldest of the lowest rank.
+    /// Emits a claim. The claims of a name are ordered by rank, the lowest first, and then by age.
     fn emit(self, translation: &mut Translation, name: &str, rank: u8, claim: &NamespaceClaim) {
         translation.emit(self.phase.claims, json!([self.gateway, name, rank]), json!(claim));
         translation.emit(self.phase.names, json!([self.gateway, name]), true.into());
@@ -234,7 +239,8 @@ impl GatewayClaims<'_> {
         self.select_winner(translation, name, claims)
     }
 
-    /// Compares claims for a name. The listener for it may admit other namespaces than that for its wildcard.
+    /// Selects the winner among claims for a name. It computes `is_outsider` again, because the listener for the name
+    /// may allow other namespaces than the listener for a claimed wildcard.
     fn select_winner(
         self,
         translation: &mut Translation,
@@ -253,8 +259,8 @@ impl GatewayClaims<'_> {
         Ok(excludes(translation, &closest, namespace))
     }
 
-    /// Returns the listeners of all ports that have the most specific host name for a name. Those of a tenant replace
-    /// the others, because they have won the name.
+    /// Returns the listeners, on any port, whose host name matches `name` most specifically. If a tenant's listener is
+    /// among them, only those of tenants are returned, because they have already won the name.
     fn closest_listeners(self, translation: &mut Translation, name: &str) -> Result<Vec<NamedListener>> {
         for host in with_wildcards(name) {
             let mut listeners = self.listeners(translation, &host)?;
@@ -268,7 +274,8 @@ impl GatewayClaims<'_> {
         Ok(Vec::new())
     }
 
-    /// Returns whether a listener gets the requests for a name, and not a more specific one of its port.
+    /// Returns whether a listener receives the requests for a name: it is in use, and its port has no more specific
+    /// one.
     fn receives_requests(self, translation: &mut Translation, listener: &ParentListener, name: &str) -> Result<bool> {
         for host in with_wildcards(name).take_while(|host| *host != listener.host) {
             if self.listeners(translation, &host)?.iter().any(|other| other.port == listener.port) {
@@ -283,7 +290,7 @@ impl GatewayClaims<'_> {
     }
 }
 
-/// Returns whether there are listeners, and none of them is meant for a namespace.
+/// Returns whether none of the listeners allows a namespace or belongs to it as a tenant. False for an empty list.
 fn excludes(translation: &mut Translation, listeners: &[NamedListener], namespace: &str) -> bool {
     let is_for = |listener: &NamedListener| {
         (listener.is_tenant && listener.namespace == namespace)

@@ -22,7 +22,7 @@ pub(crate) struct RouteValue<'a> {
     pub(crate) listener: Option<&'a str>,
     /// The position of its entry.
     pub(crate) position: (usize, usize),
-    /// Whether an older object holds the key of its entry.
+    /// Whether an older object has declared the same key, and wins.
     pub(crate) is_lost: bool,
 }
 
@@ -39,14 +39,15 @@ pub(crate) fn rows<'a>(
         if entry.map == ROUTES {
             rows.extend(entry.value.split('^').filter_map(|candidate| listener_row(entry, candidate, listeners)));
         } else if entry.value.split('|').next() != Some(MOVED_BACKEND) {
-            // The route of a moved path has its row on the listener.
+            // An entry that passes a path to a Gateway is skipped, because its route has a row on the listener.
             rows.extend(default_port_row(entry, listeners));
         }
     }
     rows
 }
 
-/// Returns the map, key and value of the other entries that the route of this entry may have.
+/// Returns the map, key and value of the further entries that this entry's route may have. They get no rows of their
+/// own.
 fn implied_entries(entry: &DeclaredEntry) -> Vec<(String, String, String)> {
     let with = |map: &str, key: &str, value: &str| (map.to_owned(), key.to_owned(), value.to_owned());
     match entry.map.as_str() {

@@ -1,4 +1,4 @@
-//! Lists the hosts that objects with findings name. The host keeps the rows of those for which they have no route.
+//! Lists the host names in objects that have findings. The plugin host keeps only the rows of names without a route.
 
 use serde::Deserialize;
 use serde_json::Value;

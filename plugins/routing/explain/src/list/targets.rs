@@ -29,7 +29,7 @@ pub(super) struct RowTarget {
     copies: Vec<String>,
 }
 
-/// Which of the maps that few configurations use have entries. Each costs a lookup for every route.
+/// Which of the rarely used maps have entries. Empty ones are skipped, because each costs a lookup for every route.
 #[derive(Clone, Copy)]
 pub(super) struct OptionalMaps {
     closed_paths: bool,
@@ -37,7 +37,7 @@ pub(super) struct OptionalMaps {
     policies: [bool; 2],
 }
 
-/// Adds what the value has to the row. Returns `None` if the value is no route of its own.
+/// Adds the conditions, policies and targets of a map value to the row. Returns `None` if the value is not a route.
 pub(super) fn complete(
     render: &mut RenderLookups<'_>,
     maps: OptionalMaps,
@@ -96,7 +96,7 @@ pub(crate) fn decode(text: &str) -> Result<(route_model::Target, String), Box<ro
     route_model::Target::decode(text).ok_or_else(bare)
 }
 
-/// Returns whether the target only keeps the host's other paths from a wildcard.
+/// Returns whether the target exists only to keep a host's unmatched paths from falling through to a wildcard host.
 pub(crate) fn only_claims_host(row: &RouteRow, target: &route_model::Target) -> bool {
     target.backend == NO_ROUTE && row.path.is_empty() && !labels::responds(target)
 }

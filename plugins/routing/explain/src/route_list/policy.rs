@@ -107,7 +107,8 @@ fn action_from_rules(policy: &Policy) -> Option<Action> {
     }
 }
 
-/// The patterns list every field, so that a new option does not compile until its place in the list is decided.
+/// Returns the parts of a request that a target may rewrite. The patterns list every field, so that a new option does
+/// not compile until it is handled here.
 fn rewrites(target: &Target) -> Vec<Rewrite> {
     let Policy {
         guards: _,

@@ -15,7 +15,7 @@ const DEFAULT_CLASS_ANNOTATION: [&str; 3] = ["metadata", "annotations", "ingress
 #[derive(Serialize, Deserialize)]
 pub(crate) struct RouteListSettings {
     pub(super) https_redirect: bool,
-    /// The networks whose peers can name any client, in a header or with the PROXY protocol.
+    /// The networks whose peers may set the client address, in a header or with the PROXY protocol.
     pub(super) trusted_peers: Vec<String>,
     pub(super) default_ingress_class: String,
     /// The sockets of Gateways whose binds require a client certificate.

@@ -28,7 +28,7 @@ pub(crate) struct KeyPair {
     names: Vec<String>,
 }
 
-/// Returns the certificates that have a name, or else those with its wildcard, or else the first.
+/// Returns the certificates that list `name`. Falls back to those that list its wildcard, and then to the first one.
 pub(crate) fn closest_certificates<'a>(pairs: &'a [KeyPair], name: &str) -> Vec<&'a KeyPair> {
     let pairs_with_name = |name: String| pairs.iter().filter(|pair| pair.names.contains(&name)).collect::<Vec<_>>();
     let found = with_wildcards(name).take(2).map(pairs_with_name).find(|found| !found.is_empty());
@@ -72,7 +72,7 @@ impl ObjectListeners<'_> {
                 let namespace = reference.namespace_or(referrer.namespace);
                 let name = &reference.name;
                 let field = format!("listener {}: Secret {namespace}/{name}", listener.name);
-                // The last valid version replaces an unusable one.
+                // A Secret with unusable content is still requested, because its last valid version is used instead.
                 secrets.extend(key_pair.exists.then(|| [field, namespace.to_owned(), name.clone()]));
             }
             terminating_listeners.push((*listener, port, report, secrets));
@@ -85,7 +85,7 @@ impl ObjectListeners<'_> {
                     translation.get(Query::certificate(&secret[0], &secret[1], &secret[2]))?;
                 loaded.extend(found.map(|Certificate { path, names }| KeyPair { secret, path, names }));
             }
-            // The port of the Ingresses has their default certificate.
+            // A listener on the shared port needs no certificate, because the Ingresses' default one applies.
             if (loaded.is_empty() && port.shared.is_none()) || loaded.len() < listener.tls.certificate_refs.len() {
                 let message = "the listener has no usable certificate; see tls.certificateRefs and the Events";
                 report.unresolved.get_or_insert(Problem::new(Reason::InvalidCertificateRef, message));
@@ -100,8 +100,8 @@ impl ObjectListeners<'_> {
         Ok(())
     }
 
-    /// Makes the closest certificates serve the listener's host name, and each one those of its own names that belong to
-    /// the listener.
+    /// Adds the listener's certificates to its crt-list. The best-matching certificates get the listener's host name as
+    /// an SNI filter. Each certificate also gets those of its own names for which this is the most specific listener.
     fn add_crt_list_entries(
         &self,
         translation: &mut Translation,

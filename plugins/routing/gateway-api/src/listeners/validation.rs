@@ -135,7 +135,8 @@ impl ObjectListeners<'_> {
         Ok(overlaps)
     }
 
-    /// Rejects a listener that cannot validate clients, if `perPort` can be meant for no other listener.
+    /// Checks a listener that does not terminate TLS, and so cannot validate client certificates. It is rejected if
+    /// `perPort` requires them, unless it is plain HTTP or a TLS listener on the same port has certificates of its own.
     fn check_unvalidated(
         &self,
         translation: &mut Translation,

@@ -34,7 +34,7 @@ struct DefaultAccess {
     policy: Policy,
 }
 
-/// Returns the keys that restrict access. The plugin `routes` has the options, and therefore decides.
+/// Returns the annotation keys that restrict access. It calls the plugin `routes`, which has the option tables.
 fn restrictions(translation: &mut Translation, annotations: &Map<String, Value>) -> Result<Vec<String>> {
     if annotations.is_empty() {
         return Ok(Vec::new());
@@ -123,7 +123,8 @@ impl Route<'_> {
         Ok(if is_unsafe { DefaultAccess { closed: true, ..DefaultAccess::default() } } else { default })
     }
 
-    /// Returns the annotations that would restrict the access to an Ingress, and reports the other ones for it.
+    /// Returns the route's annotations that would restrict access on an Ingress, including likely misspellings of them.
+    /// Warns that the other Ingress annotations have no effect on a route.
     fn restricting_keys(&self, translation: &mut Translation) -> Result<Vec<String>> {
         let mut given = Map::new();
         for (key, value) in self.metadata.annotations() {

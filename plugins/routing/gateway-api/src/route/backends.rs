@@ -34,7 +34,7 @@ impl RouteScope<'_> {
             Err(problem) => return Ok((None, Some(problem))),
         };
         let Some(context) = context else { return Ok((None, None)) };
-        // The access log splits the name at `_`, and finds no Ingress in it.
+        // The access log splits the name at `_`. The part for the name of an Ingress stays empty.
         let mut name = format!("{namespace}__{service}_{}", reference.port);
         if context.protocol != "http" {
             name.extend([":", context.protocol]);
@@ -56,7 +56,7 @@ impl RouteScope<'_> {
     }
 }
 
-/// Returns the problem of a port's BackendTLSPolicy, for which its backend has no servers.
+/// Returns why the BackendTLSPolicy of a Service port is invalid. The backend of such a port has no servers.
 fn find_invalid_policy(translation: &mut Translation, namespace: &str, service: &str, port: &str) -> Option<Problem> {
     let policies = [port, ""]
         .map(|section| translation.value(Query::first("gateway-policies", json!([namespace, service, section]))));
@@ -66,7 +66,7 @@ fn find_invalid_policy(translation: &mut Translation, namespace: &str, service: 
 }
 
 impl Route<'_> {
-    /// Returns the name of the port.
+    /// Checks that the route may use the referenced Service port, and returns the port's name.
     fn check_backend_reference(
         &self,
         translation: &mut Translation,

@@ -1,4 +1,4 @@
-//! Finds the hosts on which no route with a login takes the redirect path of that login.
+//! Finds the hosts on which the redirect path (callback) of a login matches no route that has this login.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +41,7 @@ pub(super) fn report_cookie_domains(translation: &mut Translation, domains: &BTr
 impl Callback {
     pub(super) fn problem(&self, translation: &mut Translation) -> Option<Finding> {
         let Self { listener, login, host, path, .. } = self;
-        // A route without host names does not show which ones its clients use.
+        // The hosts of a route without host names are unknown, so a match on any host of the listener counts.
         let keys: Vec<_> = if host.is_empty() {
             vec![json!([listener, login])]
         } else {
@@ -80,7 +80,7 @@ impl Route<'_> {
 // === impl RouteScope ===
 
 impl RouteScope<'_> {
-    /// Records whether a rule with these matches takes the redirect paths of its logins.
+    /// Records, for each login of a rule, whether the rule's matches cover the login's redirect path.
     pub(crate) fn add_callbacks(&mut self, effect: &Effect, matches: &[Match]) {
         for [login, path] in &effect.callbacks {
             let length = match_length(matches, path);

@@ -68,8 +68,8 @@ impl RouteScope<'_> {
         (self.route.inheritance.defaults.is_some() && self.kind == RouteKind::Http).then_some(NO_BACKEND)
     }
 
-    /// Returns the route that ingress-nginx gives each host for the requests that no path takes. They get the HTTPS
-    /// redirect and then 404, and reach no wildcard.
+    /// Returns a catch-all route like the one that ingress-nginx adds to each host. Requests that match no path get the
+    /// HTTPS redirect and then 404, instead of falling through to a wildcard host.
     pub(super) fn unmatched_paths(
         &self,
         translation: &mut Translation,

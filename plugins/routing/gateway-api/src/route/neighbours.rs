@@ -19,7 +19,8 @@ pub(super) enum Comparison {
     CoveredCallback(translation::callbacks::Callback),
 }
 
-/// Emits the route whose key is the item if it may have findings. Only those routes must then be looked up.
+/// Emits the key of a route, which is the unit's item, if the route may have findings. The next stage then reads only
+/// those routes.
 pub(crate) fn compare(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let comparisons: Vec<Comparison> = translation.get(Query::collected(COMPARISONS, input.item.clone()))?;
     let has_login = comparisons.iter().any(|comparison| matches!(comparison, Comparison::CoveredCallback(_)));

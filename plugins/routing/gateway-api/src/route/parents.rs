@@ -36,7 +36,7 @@ pub(super) struct Attachment {
 pub(super) struct ListenerContext {
     /// The protocol of the backends.
     pub(super) protocol: &'static str,
-    /// The Secret that backends are shown, or nothing.
+    /// The Secret with the client certificate for connections to backends. Empty if there is none.
     pub(super) client: String,
     pub(super) port: ListenerPort,
     /// The RoutePolicies of the Gateway, and then those of a ListenerSet.
@@ -52,7 +52,7 @@ pub(super) struct ParentStatus {
     pub(super) unusable: Option<Problem>,
 }
 
-/// How far the best listener of a parent got.
+/// The furthest step of attachment that any listener of a parent has passed. It selects the reason in the status.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum AttachProgress {
     Unselected,

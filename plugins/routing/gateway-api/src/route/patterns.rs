@@ -1,6 +1,6 @@
-//! Finds the path patterns that lack some access control or a limit of a prefix which they name.
+//! Finds the path patterns that overlap a protected prefix, but lack some of its access control or limits.
 //!
-//! The line of a prefix with access control reports the patterns without any itself.
+//! A pattern without any access control is not reported here. The map entry of the protected prefix reports it.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ pub(super) struct Pattern {
 /// What the targets of a rule enforce.
 #[derive(Clone, Serialize, Deserialize)]
 struct Protection {
-    /// Those of each target with access control.
+    /// The restrictions of each target that has access control.
     restrictions: Vec<Restrictions>,
     limits: BTreeSet<Limits>,
 }
@@ -149,7 +149,7 @@ impl Limits {
         Self { counters: local.chain(shared).collect(), sizes: [filters.body.unwrap_or(0), policy.bandwidth] }
     }
 
-    /// Returns whether these limits have each of the others, or for a size a stricter one.
+    /// Returns whether these limits are at least as strict as `other`: they have all its counters, and no larger size.
     fn include(&self, other: &Self) -> bool {
         let is_within = |(own, other): (&u64, u64)| other == 0 || (1..=other).contains(own);
         self.counters.is_superset(&other.counters) && self.sizes.iter().zip(other.sizes).all(is_within)

@@ -73,7 +73,7 @@ impl RouteScope<'_> {
         let policies = &self.route.policies;
         let mut own = Level::new(namespace, policies, rule).with_misplaced(policies, &self.route.rule_names());
         own.scopes.extend(filtered.policies.iter().map(|name| vec![name.clone()]));
-        // On an Ingress, too, these win over the options that its annotations have become.
+        // The policies of the replaced Ingresses override the converted annotations, as they did on the Ingress.
         let inheritance = &self.route.inheritance;
         own.scopes.extend((!inheritance.policies.is_empty()).then(|| inheritance.policies.clone()));
         let filters = filtered.filters.clone();
@@ -144,7 +144,7 @@ impl RouteScope<'_> {
     }
 }
 
-/// Lets a gRPC stream be quiet for as long as a WebSocket, unless a policy sets a timeout.
+/// Lets a gRPC stream be idle for as long as a WebSocket, unless a policy sets a timeout.
 fn keep_streams_open(translation: &mut Translation, effect: &mut Effect) {
     let limits =
         ["tunnel_timeout", "server_timeout"].map(|name| milliseconds(&translation.value(Query::setting(name))));

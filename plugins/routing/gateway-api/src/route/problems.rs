@@ -13,9 +13,9 @@ use crate::{
 pub(super) struct RouteProblems {
     /// Why rules or matches do not serve their requests.
     pub(super) dropped: Vec<String>,
-    /// The same, where the cause is another object. Admission must not deny the route for that.
+    /// Why rules do not serve their requests, if the cause is another object. Admission must not deny the route then.
     blocked: Vec<String>,
-    /// The settings without which rules are served.
+    /// Messages about the settings that are ignored while their rules are still served.
     pub(super) limited: Vec<String>,
     unresolved: Option<Problem>,
     pub(super) is_served: bool,

@@ -8,9 +8,9 @@ use translation::{Query, Result, Stop, Translation};
 use super::{Attachment, Route};
 use crate::objects::items;
 
-/// It leaves room for two policies of the largest size on each of the 256 backends that Gateway API allows.
+/// The size limit. It fits two policies of the largest size on each of the 256 backends that Gateway API allows.
 const MAX_BYTES: usize = 8_000_000;
-/// No policy's options are larger, so most routes need no lookup.
+/// The largest size of one policy's options. With it, most routes pass the check without reading their policies.
 const MAX_POLICY_BYTES: usize = 14_000;
 
 impl Route<'_> {

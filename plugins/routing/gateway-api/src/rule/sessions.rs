@@ -29,7 +29,8 @@ struct Cookie {
     lifetime_type: String,
 }
 
-/// Returns the options for an affinity cookie, and the setting that they lack. `rule` identifies the rule.
+/// Returns the options for an affinity cookie, and a description of any unsupported setting. `rule` identifies the
+/// rule, and determines the default name of the cookie.
 pub(super) fn read(field: &Value, rule: &str) -> Result<(Map<String, Value>, Option<&'static str>), String> {
     let persistence: Persistence = parse(field).map_err(|error| format!("sessionPersistence: {error}"))?;
     if persistence.kind.is_some_and(|kind| kind != "Cookie") || !persistence.header.is_null() {
@@ -58,7 +59,8 @@ pub(super) fn span_backends(targets: &mut [Target]) -> bool {
     if targets.len() < 2 || targets.iter().all(|target| target.policy.affinity.is_none()) {
         return true;
     }
-    // The variables that name the Service stay those of the target that was drawn.
+    // The variables that name the Service are not compared. They keep the values of the target that the weights
+    // selected.
     let without_service = |target: &Target| {
         let mut policy = target.policy.clone();
         policy.variables = Vec::new();

@@ -16,7 +16,7 @@ const MAX_ADDRESSES: usize = 16;
 #[derive(Default)]
 pub(crate) struct GatewayAddresses {
     pub(crate) assigned: Vec<Value>,
-    /// Why they do not lead to its listeners yet.
+    /// Why the addresses do not reach the Gateway's listeners yet.
     pub(crate) waiting: Option<Problem>,
 }
 

@@ -15,14 +15,14 @@ use crate::{
 const LISTENER_CERTIFICATES: &str = "_gateway-shared-certificates";
 /// For a wildcard, the hosts that stay with the Ingresses and have their own certificates.
 const INGRESS_EXCLUSIONS: &str = "_gateway-kept-certificates";
-/// For a wildcard, the hosts that Gateways hold, each with the path of its certificate.
+/// For a wildcard, the hosts that Gateways own, each with the path of its certificate.
 const GATEWAY_EXCLUSIONS: &str = "_gateway-moved-certificates";
 
 pub(crate) fn publish_certificates(translation: &mut Translation, gateway: &str, host: &str, pairs: &[KeyPair]) {
     translation.emit(LISTENER_CERTIFICATES, json!([gateway, host]), json!(pairs));
 }
 
-/// Keeps the wildcard certificates of listeners from replacing that of a name which stays with the Ingresses.
+/// Excludes a host that stays with the Ingresses from the wildcard certificates of listeners, if it has its own.
 pub(super) fn keep_certificate(translation: &mut Translation, name: &str) {
     if let Some(wildcard) = parent_wildcard(name)
         && translation.value(Query::first(INGRESS_CERTIFICATES, json!([name]))) == true
@@ -31,7 +31,7 @@ pub(super) fn keep_certificate(translation: &mut Translation, name: &str) {
     }
 }
 
-/// Does the same for a name that a Gateway holds, because another listener can serve its wildcard.
+/// Excludes a host that a Gateway owns from the wildcard certificates of other listeners.
 pub(super) fn keep_listener_certificate(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
     let Some(wildcard) = parent_wildcard(name) else { return Ok(()) };
     for pair in closest_certificates(&listener_certificates(translation, gateway, name)?, name) {
@@ -40,7 +40,7 @@ pub(super) fn keep_listener_certificate(translation: &mut Translation, gateway: 
     Ok(())
 }
 
-/// Adds the certificates for a name to those of the Ingresses.
+/// Adds the listener's certificates for a name to the crt-list of the Ingresses' HTTPS port.
 pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
     let pairs = listener_certificates(translation, gateway, name)?;
     let mut names = vec![name];
@@ -69,7 +69,7 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
     Ok(())
 }
 
-/// Serves the listener's certificate for a name of the Ingresses, once none of them has a certificate for it.
+/// Serves the listener's certificate for a name that the Ingresses own, if no Ingress has a certificate for it.
 pub(super) fn replace_certificate(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
     let names: Vec<_> = [name.to_owned()].into_iter().chain(parent_wildcard(name)).collect();
     let has_own =

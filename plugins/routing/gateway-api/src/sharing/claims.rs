@@ -21,13 +21,14 @@ use crate::{
 pub(super) const ROUTE_CLAIMS: &str = "_gateway-route-claims";
 /// The same claims, by name and namespace.
 pub(super) const TENANT_CLAIMS: &str = "_gateway-tenant-claims";
-/// Those on listeners whose RoutePolicies restrict access.
+/// The route claims on listeners whose RoutePolicies restrict access.
 pub(super) const PROTECTED_CLAIMS: &str = "_gateway-protected-claims";
-/// The keys are a name, and `any` or `protected`, each also with `/NAMESPACE`.
+/// The claims of Ingresses. A key is a name followed by `any`, `protected`, `any/NAMESPACE` or `protected/NAMESPACE`.
 pub(super) const INGRESS_CLAIMS: &str = "_gateway-ingress-claims";
 /// The keys are the names for which an Ingress has a certificate.
 pub(super) const INGRESS_CERTIFICATES: &str = "_gateway-ingress-certificates";
 
+/// The claim of a route or an Ingress to a name on the shared ports.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct HostClaim {
     /// The kind, namespace and name.
@@ -64,7 +65,8 @@ pub(crate) struct IngressInput {
     untrusted_tenants: bool,
 }
 
-/// Makes the hosts of a route take part in the division of names among namespaces, which Ingresses then obey too.
+/// Claims a route's hosts for its namespace under `untrusted_tenants`. It uses the same collections as the Ingresses,
+/// so that routes and Ingresses compete for a host.
 pub(crate) fn claim_for_tenant(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let claim = json!({ "namespace": metadata.namespace, "age": metadata.age(), "has_default": false });
@@ -143,7 +145,7 @@ pub(crate) fn claim_for_ingress(translation: &mut Translation, input: IngressInp
     Ok(())
 }
 
-/// Returns the other namespace to which the setting `untrusted_tenants` gives a name.
+/// Returns the namespace that owns a name under `untrusted_tenants`, unless it is the object's own namespace.
 pub(super) fn other_owning_namespace(
     translation: &mut Translation,
     untrusted_tenants: bool,
@@ -262,7 +264,7 @@ fn ingress_names(spec: &Value, options: &Value) -> BTreeSet<String> {
     names
 }
 
-/// Returns the names that get a certificate of an Ingress. `served` has those that it serves.
+/// Returns the names for which an Ingress has a certificate. `served` is the result of [`ingress_names`].
 fn certified_names<'a>(spec: &'a Value, served: &'a BTreeSet<String>) -> BTreeSet<&'a str> {
     let is_alias = |name: &str| items(&spec["rules"]).iter().all(|rule| rule["host"] != name);
     let mut names = BTreeSet::new();

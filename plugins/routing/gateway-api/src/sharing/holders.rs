@@ -1,4 +1,4 @@
-//! Decides who holds each name on the shared ports, and reports the decision to the objects that claim it.
+//! Assigns each name on the shared ports to the Ingresses or to a Gateway, and reports conflicts on the losing objects.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -22,13 +22,15 @@ const HOST_OWNERS: &str = "_gateway-holders";
 /// The value in the maps for a name that stays with the Ingresses.
 const INGRESSES: &str = "-";
 
-/// The map, the key and the value that give a name to its holder.
+/// The map, key and value of the entry that records the owner of a name.
 #[derive(Serialize)]
 pub(crate) struct HostOwnerEntry(&'static str, String, String);
 
-/// Decides a name that a route claims. The older object keeps it, but a route does not end the access control of an
-/// older Ingress that has its wildcard. Nor does it end that of a newer one with the same name and namespace, unless that
-/// would cost another namespace its routes or a Gateway its access control.
+/// Selects the owner of a name that a route claims. The oldest object with that name wins, with two exceptions that
+/// keep a route from bypassing access control.
+///
+/// An older protected Ingress wins if it has the name's wildcard. A protected Ingress with the same name in the route's
+/// namespace wins even if it is newer, unless [`displaces_older_routes`] is true for it.
 pub(crate) fn assign_host(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let (name,): (String,) = parse(&input.item)?;
     let route: Option<HostClaim> = translation.get(Query::first(ROUTE_CLAIMS, json!([name])))?;
@@ -50,7 +52,8 @@ pub(crate) fn assign_host(translation: &mut Translation, input: GatewayInput) ->
     Ok(())
 }
 
-/// Returns whether an Ingress would take a name from older routes that its namespace cannot change on its own.
+/// Returns whether an Ingress would take a name from an older route that is in another namespace, or on a listener
+/// whose RoutePolicies restrict access.
 fn displaces_older_routes(translation: &mut Translation, name: &str, ingress: &HostClaim) -> Result<bool> {
     let mut claims =
         Vec::from_iter(translation.get::<Option<HostClaim>>(Query::first(PROTECTED_CLAIMS, json!([name])))?);
@@ -61,7 +64,7 @@ fn displaces_older_routes(translation: &mut Translation, name: &str, ingress: &H
     Ok(claims.iter().any(|claim| claim.created < ingress.created))
 }
 
-/// Returns the entries for the names that stay with an Ingress, and reports the others.
+/// Returns the entries for the names that stay with an Ingress, and warns about those that a Gateway owns.
 pub(crate) fn ingress_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostOwnerEntry>> {
     let metadata = input.metadata()?;
     let mut names: Vec<String> = translation.get(Query::first("_gateway-ingress-names", json!([metadata.id()])))?;
@@ -102,7 +105,7 @@ fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[S
     Ok(exposed)
 }
 
-/// Returns the entries for the names that a route's Gateway holds, and reports the others.
+/// Returns the entries for the names that a route's Gateway owns, and reports a conflict for each of the others.
 pub(crate) fn route_entries(translation: &mut Translation, input: GatewayInput) -> Result<Vec<HostOwnerEntry>> {
     let metadata = input.metadata()?;
     let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
@@ -175,7 +178,7 @@ fn conflict(
     ))
 }
 
-/// Reports the Ingresses that have wider or narrower names than one that a Gateway holds.
+/// Warns if Ingresses have names that are wider or narrower than a name that the route's Gateway owns.
 fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
     let wider =
         parent_wildcard(name).map_or(Ok(None), |wildcard| oldest_ingress_claim(translation, &wildcard, "any"))?;
@@ -202,7 +205,8 @@ fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns who holds a name. A newer Ingress takes no host from the wildcard of a route under a Gateway's access control.
+/// Returns the claim that owns a name. If a route has a wildcard for the name on a listener with access control, a
+/// newer Ingress cannot take the name from it.
 fn find_host_owner(translation: &mut Translation, name: &str) -> Result<Option<HostClaim>> {
     let host_owner: Option<HostClaim> = translation.get(Query::first(HOST_OWNERS, json!([name])))?;
     if name.contains('/') || host_owner.as_ref().is_some_and(|host_owner| host_owner.gateway.is_some()) {
@@ -222,7 +226,7 @@ fn find_host_owner(translation: &mut Translation, name: &str) -> Result<Option<H
     Ok(if oldest.is_some_and(|oldest| route.created < oldest) { Some(route) } else { host_owner })
 }
 
-/// Returns those of a name and its wildcards that Gateways hold, the narrowest first.
+/// Looks up a name and its wildcards, the narrowest first, and returns the ones that a Gateway owns.
 fn gateway_owned_names(translation: &mut Translation, name: &str) -> Result<Vec<(String, HostClaim)>> {
     let mut holders = Vec::new();
     for name in with_wildcards(name) {
@@ -233,7 +237,7 @@ fn gateway_owned_names(translation: &mut Translation, name: &str) -> Result<Vec<
     Ok(holders)
 }
 
-/// Returns the oldest Ingress that has a name.
+/// Returns the claim of the oldest Ingress with a name. `which` is the second part of a key of [`INGRESS_CLAIMS`].
 fn oldest_ingress_claim(translation: &mut Translation, name: &str, which: &str) -> Result<Option<HostClaim>> {
     translation.get(Query::first(INGRESS_CLAIMS, json!([name, which])))
 }

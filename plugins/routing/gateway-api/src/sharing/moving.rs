@@ -1,7 +1,8 @@
-//! The paths that a route serves while the Ingresses still hold its host.
+//! Lets a route serve paths of a host that the Ingresses still own, so that a host can be migrated path by path.
 //!
-//! Each match gets an entry in the maps of the Ingresses that yields to theirs and leads to the Gateway. The path of a
-//! deleted Ingress thus goes to its route instead of a wider Ingress, and one lookup compares all readings of a path.
+//! Each match of the route gets an entry in the maps of the Ingresses, which passes the request to the Gateway. An
+//! Ingress with the same path overrides that entry. When the Ingress is deleted, its path therefore goes to the route
+//! instead of to a wider Ingress. Because the entries share the maps, one lookup checks all spellings of a path.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,7 @@ use crate::{
 
 /// The rules of each route on a shared Gateway.
 const RULES: &str = "_gateway-shared-rules";
-/// The places of each route whose host stays with the Ingresses, by kind, namespace and name.
+/// For each route, by kind, namespace and name: its hosts that the Ingresses still own.
 const MOVING_ROUTES: &str = "_gateway-moving-routes";
 /// The keys are a name, a Gateway and a match that has access control.
 const GUARDED_MATCHES: &str = "_gateway-guarded-matches";
@@ -31,7 +32,7 @@ const PROTECTED_ROUTE_PATHS: &str = "_gateway-protected-route-paths";
 /// For a name, the paths of each Ingress with access control.
 const PROTECTED_INGRESS_PATHS: &str = "_gateway-protected-ingress-paths";
 
-/// A name on a Gateway. The empty name stands for all hosts.
+/// A host name of a route, and the Gateway on which the route has it. The empty name stands for all hosts.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct GatewayHost {
     pub(super) name: String,
@@ -52,12 +53,13 @@ enum RuleAccess {
     Own,
 }
 
-/// A match of a route, as the maps of the Ingresses have it.
+/// A match of a route, converted to the format of the Ingresses' maps.
 struct MovedPath {
     matching: Match,
     /// Whether any rule with this path restricts access.
     is_guarded: bool,
-    /// The weakest access control of the rules that take the path whatever the method, headers and query, if any do.
+    /// The weakest access control among the rules that match the path without testing the method, headers or query.
+    /// `None` if every rule for the path has such a test.
     unconditional: Option<RuleAccess>,
 }
 
@@ -83,7 +85,8 @@ fn ingress_match(path: &Value) -> Match {
     Match { kind, path: text.to_owned(), ..Match::default() }
 }
 
-/// Emits those of a route's places, which the Ingresses hold, where the route may serve paths.
+/// Emits the hosts on which a route may serve paths although the Ingresses own them, and the route's protected matches
+/// on those hosts. `ingress_owned` has the candidates, which [`GatewayHost::allows_namespace`] filters.
 pub(super) fn publish_moving_hosts(
     translation: &mut Translation,
     input: &GatewayInput,
@@ -124,17 +127,19 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
     let mut routes = Vec::new();
     translation.wait()?;
     for host in &hosts {
-        // The rules read the Gateway from this name. No name of an object has a `_`.
+        // The frontend's rules extract the Gateway from this name. `_` is a safe separator, because no object name has
+        // one.
         let name = format!("{}/{}_{kind}_{}", metadata.namespace, host.gateway.replace('/', "_"), metadata.name);
         let mut claims = BTreeSet::new();
-        // The access control of a namespace without an Ingress here does not replace that of another one.
+        // A route's access control replaces that of an Ingress only if the route's namespace has an Ingress on this
+        // host.
         let has_ingress = host.has_ingress(translation, &metadata.namespace);
         for MovedPath { matching, unconditional, .. } in paths.iter().filter(|path| path.unconditional.is_some()) {
             let is_protected = has_ingress && *unconditional == Some(RuleAccess::Own);
             if !is_protected && (host.name.is_empty() || host.bypasses_access_control(translation, matching)?) {
                 continue;
             }
-            // Only the oldest route with this match gets the entry, so it has the flag for all of them.
+            // Only the oldest route with this match gets the entry, so `guard` is set if any of the routes protects it.
             let key = json!([host.name, host.gateway, match_key(matching)]);
             let target = json!({ "backend": MOVED_BACKEND, "guard": has_key(translation, GUARDED_MATCHES, key) });
             let mut claimed = matching.lookup().claims();
@@ -151,7 +156,7 @@ pub(crate) fn declare(translation: &mut Translation, input: GatewayInput) -> Res
     Ok(routes)
 }
 
-/// Returns the different paths of a route. All count as protected if its rules have not been translated.
+/// Returns the distinct paths of a route. If its rules have not been translated, all paths count as protected.
 fn paths(translation: &mut Translation, input: &GatewayInput, metadata: &Metadata) -> Result<Vec<MovedPath>> {
     let mut rules: Vec<SharedRule> = translation.get(Query::collected(RULES, route_key(input, metadata)))?;
     if rules.is_empty() {
@@ -246,7 +251,8 @@ impl SharedRule {
         Self { matches: matches.to_vec(), access }
     }
 
-    /// Counts the access control as the rule's own.
+    /// Records that the rule's access control comes from the route itself, and not only from its Gateway or the
+    /// defaults.
     pub(crate) fn mark_access_as_own(&mut self) {
         if self.access == RuleAccess::Inherited {
             self.access = RuleAccess::Own;
@@ -261,8 +267,11 @@ impl SharedRule {
 // === impl GatewayHost ===
 
 impl GatewayHost {
-    /// Returns whether the routes of a namespace may serve paths here. A namespace whose last Ingress is gone looks like
-    /// any other, so it needs one that still has an Ingress and is moving the name to the same Gateway.
+    /// Returns whether the routes of a namespace may serve paths of this host, which they may if it has an Ingress for
+    /// it.
+    ///
+    /// A namespace that has deleted its last Ingress cannot be told from an unrelated one. It is allowed only if
+    /// another namespace still has an Ingress for the host, and also has a route for it on the same Gateway.
     fn allows_namespace(&self, translation: &mut Translation, namespace: &str) -> Result<bool> {
         if self.has_ingress(translation, namespace) {
             return Ok(true);
@@ -280,7 +289,8 @@ impl GatewayHost {
         Ok(false)
     }
 
-    /// Returns the name by which the Ingresses hold this place: its own, or its wildcard.
+    /// Returns the name under which the Ingresses own this host: the host itself if one claims it, or else its
+    /// wildcard.
     fn ingress_owned_name(&self, translation: &mut Translation) -> String {
         let is_named = has_key(translation, INGRESS_CLAIMS, json!([self.name, "any"]));
         parent_wildcard(&self.name).filter(|_| !is_named).unwrap_or_else(|| self.name.clone())
@@ -291,9 +301,10 @@ impl GatewayHost {
         has_key(translation, INGRESS_CLAIMS, key)
     }
 
-    /// Returns whether an open match could take requests from a protected path that no protected route replaces.
+    /// Returns whether an unprotected match could take requests from a protected path of an Ingress. Paths that a
+    /// protected route already covers do not count.
     fn bypasses_access_control(&self, translation: &mut Translation, matching: &Match) -> Result<bool> {
-        // Without an early return, one attempt requests all lookups.
+        // The loops do not return early, so that a single run of the filter requests all the lookups that it needs.
         let own = literal_start(&matching.path);
         let mut is_ended = false;
         for name in [self.name.clone()].into_iter().chain(parent_wildcard(&self.name)) {

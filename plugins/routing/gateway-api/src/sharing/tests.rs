@@ -14,7 +14,7 @@ fn run(stage: &str, item: &Value, world: &Value) -> Translated {
     translate::<GatewayApi>(&format!("haptic_gateway_{stage}"), &input, world)
 }
 
-/// Returns the lookups for a route of 2020 that has `name`.
+/// Returns the lookup results for a route that was created in 2020 and claims `name`.
 fn with_route(name: &str) -> Value {
     let claim = json!({
         "object": "HTTPRoute shop/web", "namespace": "shop", "created": "2020", "gateway": "shop/edge",
@@ -79,7 +79,7 @@ fn a_wildcard_certificate_excludes_the_hosts_of_other_listeners() {
     assert_eq!(route.calls("crt_list_entry")[0].1["sni"], json!(["*.test", "!own.test"]));
 }
 
-/// Returns the lookups for a host that an older Ingress of `namespace` holds with one path.
+/// Returns the lookup results for a host that belongs to an older Ingress in `namespace`, which has one path.
 fn half_moved(namespace: &str, path: &str, is_protected: bool) -> Value {
     let mut world = with_route("a.test");
     let metadata = json!({ "namespace": namespace, "name": "old", "creationTimestamp": "2019" });

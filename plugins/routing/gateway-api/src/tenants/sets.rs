@@ -1,7 +1,8 @@
 //! Decides which listeners of tenants' ListenerSets keep their host names.
 //!
-//! A listener takes all requests and handshakes for its name from the wider ones, so this precedes the programming of
-//! any listener. A wildcard that covers a better claim of another namespace is rejected as a whole.
+//! A listener takes all requests and TLS handshakes for its name away from wider listeners, so this decision is made
+//! before any listener is programmed. A wildcard listener is rejected entirely if it covers a name to which another
+//! namespace has a better claim.
 
 use serde_json::{Value, json};
 use translation::{Metadata, Query, Result, Translation, parse};
@@ -14,7 +15,7 @@ use crate::{
     permissions::{admits, with_wildcards},
 };
 
-/// For each Gateway that takes part, the namespaces that can add ListenerSets.
+/// For each Gateway that is shared or allows ListenerSets, the namespaces that can add ListenerSets.
 const GATEWAYS: &str = "_gateway-early-gateways";
 /// The claims of tenants' listeners, by Gateway, wildcard and namespace.
 const WILDCARDS: &str = "_gateway-set-wildcards";
@@ -23,7 +24,7 @@ const COVERED_HOSTS: &str = "_gateway-set-takings";
 /// For a Gateway, a port and a wildcard, the hosts directly below it that listeners of the Gateway's namespace have.
 const OWN_HOSTS: &str = "_gateway-own-hosts";
 
-/// Offers the listeners of a Gateway, or of a ListenerSet in its namespace, for the claims of routes.
+/// Emits the listeners of a Gateway, or of a ListenerSet in its namespace, so that routes can claim names on them.
 pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     let spec = input.spec::<GatewaySpec>().unwrap_or_default();
@@ -55,7 +56,7 @@ pub(crate) fn publish_listeners(translation: &mut Translation, input: GatewayInp
     Ok(())
 }
 
-/// Claims the names of a tenant's ListenerSet, or those of a route on the offered listeners.
+/// Claims the names of a tenant's ListenerSet, or those of a route on the listeners from [`publish_listeners`].
 pub(crate) fn claim_early_hosts(translation: &mut Translation, input: GatewayInput) -> Result<()> {
     let metadata = input.metadata()?;
     if input.kind.as_deref() != Some("ListenerSet") {
@@ -105,7 +106,8 @@ pub(crate) fn reject_covering_wildcards(translation: &mut Translation, input: Ga
     for (wildcard, NamespaceClaim { namespace, .. }) in
         wider_claims.iter().filter(|(_, wider_claim)| wider_claim.namespace != winner.namespace)
     {
-        // A listener for the name itself may prefer the holder. It also keeps the requests, so it does not count here.
+        // Compare with the wildcard's claim as it was emitted. A listener for the name itself may not allow that
+        // namespace, but such a listener keeps the name's requests anyway.
         let oldest = wider_claims
             .iter()
             .map(|(_, wider_claim)| wider_claim)
@@ -153,7 +155,7 @@ pub(crate) fn own_hosts(
     translation.get(Query::collected(OWN_HOSTS, json!([gateway, port.to_string(), wildcard])))
 }
 
-/// Returns why a namespace cannot have a listener for a host name, or nothing.
+/// Returns why a namespace cannot have a listener for a host name, or an empty string if it can.
 fn host_conflict(
     translation: &mut Translation,
     gateway_claims: GatewayClaims<'_>,
@@ -183,6 +185,7 @@ fn host_conflict(
     })
 }
 
+/// Returns a name that a namespace's wildcard would take from another namespace, and that name's owner.
 fn find_covered_host(
     translation: &mut Translation,
     gateway_claims: GatewayClaims<'_>,

@@ -1,4 +1,4 @@
-//! Keeps the requests that no route of a name's owner matches from another namespace's wider routes.
+//! Keeps a request that matches no route of its host's owner from falling through to another tenant's wildcard route.
 
 use std::collections::BTreeSet;
 
@@ -21,6 +21,7 @@ const WITHHELD: &str = "_gateway-withheld-names";
 #[derive(Serialize)]
 pub(crate) struct LastCandidate(String, &'static str);
 
+/// Records a route whose name is a wildcard or empty, because requests for other hosts can fall through to it.
 pub(super) fn publish_wide_route(
     translation: &mut Translation,
     gateway: &str,
@@ -34,7 +35,8 @@ pub(super) fn publish_wide_route(
     }
 }
 
-/// Returns a candidate for each listener on which the next wider routes of a name are those of another tenant.
+/// Returns a final catch-all target for a name on each listener where its unmatched requests would otherwise fall
+/// through to the routes of another tenant.
 pub(crate) fn isolate_host(translation: &mut Translation, input: GatewayInput) -> Result<Vec<LastCandidate>> {
     let (gateway, name): (String, String) = parse(&input.item)?;
     let mut seen = BTreeSet::new();
@@ -62,7 +64,8 @@ pub(crate) fn isolate_host(translation: &mut Translation, input: GatewayInput) -
     Ok(candidates)
 }
 
-/// Returns whether a route may serve a name that its namespace owns, and warns if that covers those of others.
+/// Returns whether a route may serve a name that its namespace owns. Warns if the name is a wildcard or empty, and the
+/// hosts of other namespaces are excluded from it.
 pub(super) fn check_wide_route(
     translation: &mut Translation,
     gateway: &str,
@@ -73,7 +76,7 @@ pub(super) fn check_wide_route(
     if !is_wide(name) || !ClaimPhase::FINAL.for_gateway(gateway).receives_requests(translation, listener, name)? {
         return Ok(true);
     }
-    // If the unit that claims the route's names has failed, nothing keeps the hosts of others from the route.
+    // If the unit that claims the route's names has failed, the hosts of other namespaces are not isolated from it.
     if translation.value(Query::first(WIDE_ROUTES, json!([gateway, name, namespace, listener.id]))).is_null() {
         let message = format!("host {} is skipped, because the route's names cannot be claimed", or_default(name, "*"));
         translation.warn(&Finding::error(Reason::RouteConflict, message, "use fewer host names and parents"));
