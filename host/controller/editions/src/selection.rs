@@ -25,9 +25,9 @@ pub use self::{
     v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override},
 };
 use self::{
-    engine::{RuleOptions, Rules},
-    interface::Interfaces,
-    own::{Need, OwnLayer, path},
+    engine::{RuleOptions, RuleSet},
+    interface::InterfaceLibraries,
+    own::{EditionRequirement, UserLayer, path},
 };
 use crate::bundled::{BundledLibrary, Library, unchanged};
 
@@ -45,13 +45,13 @@ pub struct Selection {
 
 /// The objects of a configuration.
 #[derive(Clone, Copy)]
-struct Sources<'a> {
+struct ConfigLayers<'a> {
     config: &'a RawObject,
     libraries: &'a [Library],
     /// Those of `libraries` that belong to the current edition.
     current: &'a [&'a Library],
     /// The other libraries, and the configuration.
-    layers: &'a [OwnLayer<'a>],
+    layers: &'a [UserLayer<'a>],
 }
 
 /// Chooses the edition, and puts it in the place of the bundled libraries and their unedited copies.
@@ -73,51 +73,61 @@ fn select_edition(
     engine_failure: &dyn Fn() -> Option<EngineFailure>,
 ) -> Result<Selection, Vec<Finding>> {
     let (current, own): (Vec<_>, Vec<_>) = libraries.iter().partition(|library| is_current(library));
-    let layers: Vec<_> = own.into_iter().map(OwnLayer::from_library).chain([OwnLayer::from_config(config)]).collect();
-    let mut needs = v2::needs(libraries, &layers, named);
-    needs.extend(v1::needs(libraries, &layers, named));
-    let needed = needs.iter().map(|need| need.edition).min().unwrap_or(LibraryEdition::CURRENT);
-    needs.retain(|need| need.edition == needed);
+    let layers: Vec<_> = own.into_iter().map(UserLayer::from_library).chain([UserLayer::from_config(config)]).collect();
+    let mut requirements = v2::find_requirements(libraries, &layers, named);
+    requirements.extend(v1::find_requirements(libraries, &layers, named));
+    let needed = requirements.iter().map(|requirement| requirement.edition).min().unwrap_or(LibraryEdition::CURRENT);
+    requirements.retain(|requirement| requirement.edition == needed);
     let edition = named.unwrap_or(needed);
     if edition > needed {
         let summary =
             format!("spec.templating.libraryEdition is {}, but edition {} is needed", edition.name(), needed.name());
-        return Err(needs.iter().map(|need| config_error(need.layer, need.describe(&summary))).collect());
+        return Err(requirements
+            .iter()
+            .map(|requirement| config_error(requirement.layer, requirement.describe(&summary)))
+            .collect());
     }
     if edition < needed {
         let cause = "spec.templating.libraryEdition names it".to_owned();
         let remedy = "remove the field".to_owned();
-        needs = vec![Need { edition, layer: config, path: path(&FIELD), cause, remedy }];
+        requirements = vec![EditionRequirement { edition, layer: config, path: path(&FIELD), cause, remedy }];
     }
     if edition == LibraryEdition::CURRENT {
-        let sources = Sources { config, libraries, current: &current, layers: &layers };
+        let sources = ConfigLayers { config, libraries, current: &current, layers: &layers };
         return select_rules(sources, named, engine_failure);
     }
-    if let Some(obstacle) = obstacle_to_older(&layers, &current) {
-        let summary = format!("{obstacle}, but {} is needed", edition.name());
-        return Err(needs.iter().map(|need| config_error(need.layer, need.describe(&summary))).collect());
+    if let Some(conflict) = find_downgrade_conflict(&layers, &current) {
+        let summary = format!("{conflict}, but {} is needed", edition.name());
+        return Err(requirements
+            .iter()
+            .map(|requirement| config_error(requirement.layer, requirement.describe(&summary)))
+            .collect());
     }
     let summary =
         format!("the bundled libraries of edition {} are in use, which get only security fixes", edition.name());
-    let warnings = needs.iter().map(|need| config_warning(need.layer, need.describe(&summary))).collect();
-    Ok(Selection { edition, libraries: in_edition(libraries, edition), warnings, engine: None })
+    let warnings = requirements
+        .iter()
+        .map(|requirement| config_warning(requirement.layer, requirement.describe(&summary)))
+        .collect();
+    Ok(Selection { edition, libraries: switch_to_edition(libraries, edition), warnings, engine: None })
 }
 
 /// Chooses the rules of a configuration whose templates allow the current edition.
 fn select_rules(
-    sources: Sources<'_>,
+    sources: ConfigLayers<'_>,
     named: Option<LibraryEdition>,
     engine_failure: &dyn Fn() -> Option<EngineFailure>,
 ) -> Result<Selection, Vec<Finding>> {
-    let Sources { config, libraries, current, layers } = sources;
-    let interfaces = Interfaces::new(libraries);
-    let mut needs = interfaces.needs(current, layers);
-    let usual_interface = needs.iter().map(|need| need.interface).min().unwrap_or(NEWEST_INTERFACE);
-    needs.retain(|need| need.interface == usual_interface);
-    let needs: Vec<_> = needs.into_iter().map(|need| need.need).collect();
+    let ConfigLayers { config, libraries, current, layers } = sources;
+    let interfaces = InterfaceLibraries::new(libraries);
+    let mut requirements = interfaces.find_requirements(current, layers);
+    let preferred_interface =
+        requirements.iter().map(|requirement| requirement.interface).min().unwrap_or(NEWEST_INTERFACE);
+    requirements.retain(|requirement| requirement.interface == preferred_interface);
+    let requirements: Vec<_> = requirements.into_iter().map(|requirement| requirement.requirement).collect();
     if !engine::is_loaded_by(current) {
         // The rules without the engine are the same for the interfaces 1 and 2.
-        let libraries = interface::with_rules(libraries, usual_interface);
+        let libraries = interface::switch_to_interface(libraries, preferred_interface);
         let overrides = layers.iter().flat_map(|layer| private_overrides(layer, current, &|_| false));
         return Ok(Selection {
             edition: LibraryEdition::CURRENT,
@@ -126,57 +136,64 @@ fn select_rules(
             engine: None,
         });
     }
-    let obstacle = |interface| Some((interface, interfaces.obstacle(interface, current, layers)?));
-    let obstacles_to_interfaces: BTreeMap<_, _> = (INTERFACE..NEWEST_INTERFACE).filter_map(obstacle).collect();
-    if let Some(obstacle) = obstacles_to_interfaces.get(&usual_interface) {
+    let conflict = |interface| Some((interface, interfaces.find_conflict(interface, current, layers)?));
+    let interface_conflicts: BTreeMap<_, _> = (INTERFACE..NEWEST_INTERFACE).filter_map(conflict).collect();
+    if let Some(conflict) = interface_conflicts.get(&preferred_interface) {
         let summary =
-            format!("{obstacle}, but the rules for interface {usual_interface} of the request engine are needed");
-        return Err(needs.iter().map(|need| config_error(need.layer, need.describe(&summary))).collect());
+            format!("{conflict}, but the rules for interface {preferred_interface} of the request engine are needed");
+        return Err(requirements
+            .iter()
+            .map(|requirement| config_error(requirement.layer, requirement.describe(&summary)))
+            .collect());
     }
-    let obstacle_to_second_edition = named
+    let v2_conflict = named
         .map(|named| format!("spec.templating.libraryEdition is {}", named.name()))
-        .or_else(|| obstacle_to_older(layers, current))
-        .or_else(|| v2::missing_template(layers, current, &interfaces).map(|name| only_current(&name)));
-    let options = RuleOptions { usual_interface, obstacles_to_interfaces, obstacle_to_second_edition };
+        .or_else(|| find_downgrade_conflict(layers, current))
+        .or_else(|| v2::missing_template(layers, current, &interfaces).map(|name| describe_current_only(&name)));
+    let options = RuleOptions { preferred_interface, interface_conflicts, v2_conflict };
     let engine = EngineUse::new(config, options, engine_failure());
 
     let (edition, libraries) = match engine.rules() {
-        Rules::Interface(interface) => (LibraryEdition::CURRENT, interface::with_rules(libraries, interface)),
-        Rules::SecondEdition => (LibraryEdition::V2, in_edition(libraries, LibraryEdition::V2)),
+        RuleSet::Interface(interface) => {
+            (LibraryEdition::CURRENT, interface::switch_to_interface(libraries, interface))
+        }
+        RuleSet::SecondEdition => (LibraryEdition::V2, switch_to_edition(libraries, LibraryEdition::V2)),
     };
     let mut warnings = Vec::from_iter(engine.initial_warning());
     if edition == LibraryEdition::CURRENT {
         let summary = format!(
-            "the rules for interface {usual_interface} of the request engine are in use, which get only security fixes"
+            "the rules for interface {preferred_interface} of the request engine are in use, which get only security fixes"
         );
-        warnings.extend(needs.iter().map(|need| config_warning(need.layer, need.describe(&summary))));
+        warnings.extend(
+            requirements.iter().map(|requirement| config_warning(requirement.layer, requirement.describe(&summary))),
+        );
         // An override that selects an older interface has the warning above.
-        let has_warning = |name: &str| interfaces.last_with_text(name) == Some(usual_interface);
+        let has_warning = |name: &str| interfaces.interface_before_change(name) == Some(preferred_interface);
         warnings.extend(layers.iter().flat_map(|layer| private_overrides(layer, current, &has_warning)));
     }
     Ok(Selection { edition, libraries, warnings, engine: Some(engine) })
 }
 
 /// Returns why no older edition can replace the current one.
-fn obstacle_to_older(layers: &[OwnLayer<'_>], current: &[&Library]) -> Option<String> {
+fn find_downgrade_conflict(layers: &[UserLayer<'_>], current: &[&Library]) -> Option<String> {
     let edited = current.iter().find(|library| is_edited(library));
     let edited = edited.map(|(raw, _)| format!("{} is an edited copy of the current edition", raw.reference()));
-    edited.or_else(|| v2::newer_override(layers, current).map(only_current))
+    edited.or_else(|| v2::newer_override(layers, current).map(describe_current_only))
 }
 
-fn only_current(name: &str) -> String {
+fn describe_current_only(name: &str) -> String {
     format!("only the current edition has `{name}`")
 }
 
 /// Puts an older edition in the place of the bundled libraries and their unedited copies.
-fn in_edition(libraries: &[Library], edition: LibraryEdition) -> Vec<Library> {
+fn switch_to_edition(libraries: &[Library], edition: LibraryEdition) -> Vec<Library> {
     let replaced = libraries.iter().map(|library| match find_original(library) {
         Some(original) if is_current(library) || edition == LibraryEdition::V1 => {
             replace(library, original.in_edition(edition))
         }
         _ => library.clone(),
     });
-    guard::guarded(copies::completed(replaced.collect(), edition), edition)
+    guard::add_forwarding_guard(copies::add_missing_parts(replaced.collect(), edition), edition)
 }
 
 /// Returns whether a library is a current one, or a copy of it.
@@ -187,7 +204,7 @@ fn is_current(library: &Library) -> bool {
 
 /// Returns whether a library has other templates than every current one. Further files do not count.
 fn is_edited(library: &Library) -> bool {
-    !released::is_of_current_edition(library) && !has_current_templates(library)
+    !released::is_released_v3_copy(library) && !has_current_templates(library)
 }
 
 /// Returns whether a library has the templates of a bundled one of this release. Further files do not count.
@@ -210,25 +227,25 @@ fn find_original(library: &Library) -> Option<&'static BundledLibrary> {
 }
 
 /// Replaces only the bundled templates, because an exported copy may have other settings, watches or files.
-fn replace((_, library): &Library, wanted: &BundledLibrary) -> Library {
+fn replace((_, library): &Library, replacement: &BundledLibrary) -> Library {
     let mut library = library.clone();
     let spec = &mut library.spec;
-    let known = || wanted.versions().into_iter().map(BundledLibrary::spec);
-    spec.template_snippets.clone_from(&wanted.spec().template_snippets);
+    let known = || replacement.versions().into_iter().map(BundledLibrary::spec);
+    spec.template_snippets.clone_from(&replacement.spec().template_snippets);
     let has_released_main = spec.haproxy_config.as_ref().is_some_and(|main| released::has_text(&main.template));
     if has_released_main || known().any(|known_spec| known_spec.haproxy_config == spec.haproxy_config) {
-        spec.haproxy_config.clone_from(&wanted.spec().haproxy_config);
+        spec.haproxy_config.clone_from(&replacement.spec().haproxy_config);
     }
     spec.files.retain(|name, file| {
         !known().any(|known_spec| has_file(known_spec, name, file)) && !released::has_text(&file.template)
     });
-    for (name, file) in &wanted.spec().files {
+    for (name, file) in &replacement.spec().files {
         spec.files.entry(name.clone()).or_insert_with(|| file.clone());
     }
-    (wanted.object().clone(), library)
+    (replacement.object().clone(), library)
 }
 
-fn private_overrides(layer: &OwnLayer<'_>, current: &[&Library], has_warning: &dyn Fn(&str) -> bool) -> Vec<Finding> {
+fn private_overrides(layer: &UserLayer<'_>, current: &[&Library], has_warning: &dyn Fn(&str) -> bool) -> Vec<Finding> {
     let private = layer.snippets().filter(|(name, _)| !REPLACEABLE_SNIPPETS.contains(name) && !has_warning(name));
     let warnings = private.filter_map(|(name, _)| {
         let (owner, _) = current.iter().find(|(_, library)| library.spec.template_snippets.contains_key(name))?;

@@ -8,24 +8,24 @@ use haptic_api::{HAProxyTemplateLibrarySpec, LibraryEdition};
 use crate::bundled::{BundledLibrary, Library, unchanged};
 
 /// A bundled library that others build on.
-struct Foundation {
+struct CoreLibrary {
     name: &'static str,
     /// A snippet that every release of the library has.
     signature: &'static str,
     /// The snippets of hooks that access control needs. A user may have removed any other one on purpose.
     hooks: &'static [&'static str],
     /// A snippet that marks a copy as complete for the second edition. Any other copy gets snippets of the first.
-    second: Option<&'static str>,
+    v2_marker: Option<&'static str>,
 }
 
-const FOUNDATIONS: [Foundation; 3] = [
-    Foundation {
+const CORE_LIBRARIES: [CoreLibrary; 3] = [
+    CoreLibrary {
         name: "base",
         signature: "frontend/10-forwarded",
         hooks: &["frontend/00-client", "frontend/51-routed"],
-        second: None,
+        v2_marker: None,
     },
-    Foundation {
+    CoreLibrary {
         name: "ingress",
         signature: "units/50-ingress",
         hooks: &[
@@ -37,9 +37,9 @@ const FOUNDATIONS: [Foundation; 3] = [
             "units/47-unenforced-ingresses",
             "units/60-unenforced-routes",
         ],
-        second: Some("_ingress-routes"),
+        v2_marker: Some("_ingress-routes"),
     },
-    Foundation { name: "routing", signature: "routing-macros", hooks: &["global/89-route-checks"], second: None },
+    CoreLibrary { name: "routing", signature: "routing-macros", hooks: &["global/89-route-checks"], v2_marker: None },
 ];
 /// The snippet that adds the sections which the first release's main template lacks.
 const SECTIONS: &str = "sections/99-older-main-template";
@@ -47,10 +47,10 @@ const SECTIONS: &str = "sections/99-older-main-template";
 const POLICIES: &str = "haptic_routepolicies";
 
 /// Puts the parts that the copies lack before `libraries`.
-pub(super) fn completed(libraries: Vec<Library>, edition: LibraryEdition) -> Vec<Library> {
+pub(super) fn add_missing_parts(libraries: Vec<Library>, edition: LibraryEdition) -> Vec<Library> {
     let specs: Vec<_> = libraries.iter().map(|(_, library)| &library.spec).collect();
     let missing = |edition| {
-        FOUNDATIONS.iter().filter_map(|foundation| foundation.missing_from(&specs, edition)).collect::<Vec<_>>()
+        CORE_LIBRARIES.iter().filter_map(|core_library| core_library.missing_from(&specs, edition)).collect::<Vec<_>>()
     };
     let mut all = missing(edition);
     let builds_on_others = |library| {
@@ -65,16 +65,16 @@ pub(super) fn completed(libraries: Vec<Library>, edition: LibraryEdition) -> Vec
     all
 }
 
-impl Foundation {
+impl CoreLibrary {
     fn missing_from(&self, loaded: &[&HAProxyTemplateLibrarySpec], edition: LibraryEdition) -> Option<Library> {
         let has_snippet = |name: &str| loaded.iter().any(|spec| spec.template_snippets.contains_key(name));
         if !has_snippet(self.signature)
-            || (edition == LibraryEdition::V2 && self.second.is_some_and(has_snippet))
+            || (edition == LibraryEdition::V2 && self.v2_marker.is_some_and(has_snippet))
             || self.hooks.iter().all(|hook| has_snippet(hook))
         {
             return None;
         }
-        let edition = if self.second.is_some() { LibraryEdition::V1 } else { edition };
+        let edition = if self.v2_marker.is_some() { LibraryEdition::V1 } else { edition };
         let (raw, mut library) = BundledLibrary::find(self.name)?.in_edition(edition).library();
         let HAProxyTemplateLibrarySpec {
             mut template_snippets, mut files, extra_context, extra_context_schema, ..

@@ -23,7 +23,7 @@ pub struct EngineUse {
 
 /// A text of the libraries, by what it needs from the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rules {
+pub(super) enum RuleSet {
     /// Those of the current edition for this interface.
     Interface(u32),
     SecondEdition,
@@ -33,10 +33,10 @@ pub(super) enum Rules {
 #[derive(Clone, Debug)]
 pub(super) struct RuleOptions {
     /// The interface while the whole engine is available.
-    pub(super) usual_interface: u32,
+    pub(super) preferred_interface: u32,
     /// Why the rules for an older interface cannot be used.
-    pub(super) obstacles_to_interfaces: BTreeMap<u32, String>,
-    pub(super) obstacle_to_second_edition: Option<String>,
+    pub(super) interface_conflicts: BTreeMap<u32, String>,
+    pub(super) v2_conflict: Option<String>,
 }
 
 /// Returns the name of the script that loads the module, among the `files` of a library.
@@ -56,7 +56,7 @@ impl EngineUse {
     }
 
     /// Returns the rules that were chosen.
-    pub(super) fn rules(&self) -> Rules {
+    pub(super) fn rules(&self) -> RuleSet {
         self.rules_for(self.failure.as_ref())
     }
 
@@ -73,42 +73,42 @@ impl EngineUse {
     /// Returns the warning for an unavailable part of the engine.
     pub fn warning(&self, failure: &EngineFailure) -> Finding {
         let summary = if failure.lacks(EnginePart::Module) {
-            self.without_module()
+            self.describe_missing_module()
         } else {
-            self.without_interface(failure.newest_interface())
+            self.describe_missing_interface(failure.newest_interface())
         };
         Finding { message: format!("{summary} is unavailable: {}", failure.reason), ..self.warning.clone() }
     }
 
-    fn rules_for(&self, failure: Option<&EngineFailure>) -> Rules {
+    fn rules_for(&self, failure: Option<&EngineFailure>) -> RuleSet {
         let lacks_module = failure.is_some_and(|failure| failure.lacks(EnginePart::Module));
-        if lacks_module && self.options.obstacle_to_second_edition.is_none() {
-            return Rules::SecondEdition;
+        if lacks_module && self.options.v2_conflict.is_none() {
+            return RuleSet::SecondEdition;
         }
-        let usual = self.options.usual_interface;
-        let available = failure.map_or(usual, EngineFailure::newest_interface);
-        let oldest = (available..usual).find(|older| !self.options.obstacles_to_interfaces.contains_key(older));
-        Rules::Interface(oldest.unwrap_or(usual))
+        let preferred = self.options.preferred_interface;
+        let available = failure.map_or(preferred, EngineFailure::newest_interface);
+        let oldest = (available..preferred).find(|older| !self.options.interface_conflicts.contains_key(older));
+        RuleSet::Interface(oldest.unwrap_or(preferred))
     }
 
-    fn without_module(&self) -> String {
-        let summary = match (&self.options.obstacle_to_second_edition, self.rules()) {
-            (Some(obstacle), _) => format!("{obstacle}, so edition v3 is in use although"),
-            (None, Rules::SecondEdition) => "the bundled libraries of edition v2 are in use, because".to_owned(),
+    fn describe_missing_module(&self) -> String {
+        let summary = match (&self.options.v2_conflict, self.rules()) {
+            (Some(conflict), _) => format!("{conflict}, so edition v3 is in use although"),
+            (None, RuleSet::SecondEdition) => "the bundled libraries of edition v2 are in use, because".to_owned(),
             (None, _) => "edition v3 is still in use although".to_owned(),
         };
         format!("{summary} the request engine")
     }
 
-    fn without_interface(&self, available: u32) -> String {
-        let summary = match (self.options.obstacles_to_interfaces.get(&available), self.rules()) {
-            (_, Rules::Interface(used)) if used <= available => {
+    fn describe_missing_interface(&self, available: u32) -> String {
+        let summary = match (self.options.interface_conflicts.get(&available), self.rules()) {
+            (_, RuleSet::Interface(used)) if used <= available => {
                 format!("the rules for interface {used} are in use, because")
             }
-            (Some(obstacle), Rules::Interface(used)) if used < NEWEST_INTERFACE => {
-                format!("{obstacle}, so the rules for interface {used} are in use although")
+            (Some(conflict), RuleSet::Interface(used)) if used < NEWEST_INTERFACE => {
+                format!("{conflict}, so the rules for interface {used} are in use although")
             }
-            (Some(obstacle), _) => format!("{obstacle}, so the current rules are in use although"),
+            (Some(conflict), _) => format!("{conflict}, so the current rules are in use although"),
             (None, _) => format!("the rules for interface {available} are not yet in use although"),
         };
         format!("{summary} interface {} of the request engine", available + 1)

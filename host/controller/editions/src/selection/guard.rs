@@ -19,7 +19,7 @@ const LAST_RULES: &str = "_last-rules";
 const SHORT_BODIES: &str = "_short-bodies";
 
 /// Puts the guard against a user's `http-request allow` before `libraries`, which have older rules, unless they have one or need none.
-pub(super) fn guarded(mut libraries: Vec<Library>, edition: LibraryEdition) -> Vec<Library> {
+pub(super) fn add_forwarding_guard(mut libraries: Vec<Library>, edition: LibraryEdition) -> Vec<Library> {
     let has = |name: &str| libraries.iter().any(|(_, library)| library.spec.template_snippets.contains_key(name));
     if has(SIGNATURE) && !has(GUARD) {
         let guard = if edition == LibraryEdition::CURRENT { &ENGINE_GUARD } else { &SCRIPTS_GUARD };

@@ -9,7 +9,7 @@ use haptic_haproxy::engine::{INTERFACE, NEWEST_INTERFACE, interface_of_script};
 use super::{
     engine::script_name,
     find_original, guard, has_current_templates, is_edited,
-    own::{Need, OwnLayer, entries, loaded, path},
+    own::{EditionRequirement, UserLayer, entries, loaded, path},
     replace,
     v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, remedy_for},
 };
@@ -21,14 +21,14 @@ const ANNOTATION: &str = "haptic.rs/engine-interface";
 const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
 
 /// The loaded libraries that have other templates for an older interface.
-pub(super) struct Interfaces {
+pub(super) struct InterfaceLibraries {
     libraries: Vec<&'static BundledLibrary>,
 }
 
 /// A part of a layer that works only with the rules for this interface.
-pub(super) struct InterfaceNeed<'a> {
+pub(super) struct InterfaceRequirement<'a> {
     pub(super) interface: u32,
-    pub(super) need: Need<'a>,
+    pub(super) requirement: EditionRequirement<'a>,
 }
 
 /// A name that a user's template replaces or uses.
@@ -40,21 +40,21 @@ struct TemplateUse {
 
 /// Puts the rules for an interface in the place of the bundled libraries and of their unedited copies, so that these also
 /// get security fixes.
-pub(super) fn with_rules(libraries: &[Library], interface: u32) -> Vec<Library> {
+pub(super) fn switch_to_interface(libraries: &[Library], interface: u32) -> Vec<Library> {
     let replaced = libraries.iter().map(|library| {
-        let Some(current) = replaceable(library) else { return library.clone() };
+        let Some(current) = find_replacement(library) else { return library.clone() };
         match current.for_interface(interface) {
             Some(frozen) => replace(library, frozen),
             None if is_bundled(library) || has_current_templates(library) => library.clone(),
             None => replace(library, current),
         }
     });
-    guard::guarded(replaced.collect(), LibraryEdition::CURRENT)
+    guard::add_forwarding_guard(replaced.collect(), LibraryEdition::CURRENT)
 }
 
 /// Returns the bundled library whose templates can replace those of this one. Most copies from 0.3.0 lack settings that
 /// later templates read.
-fn replaceable(library: &Library) -> Option<&'static BundledLibrary> {
+fn find_replacement(library: &Library) -> Option<&'static BundledLibrary> {
     let has_settings = |original: &&BundledLibrary| {
         annotated_interface(library).is_some() || ["routing", "route-policies"].contains(&original.name)
     };
@@ -73,11 +73,11 @@ fn annotated_interface((raw, _): &Library) -> Option<u32> {
 }
 
 /// Returns the interface of a layer's own script for the engine.
-fn script_interface(layer: &OwnLayer<'_>) -> Option<u32> {
+fn script_interface(layer: &UserLayer<'_>) -> Option<u32> {
     layer.spec["files"][script_name()]["template"].as_str().map(interface_of_script)
 }
 
-fn private_uses(layer: &OwnLayer<'_>) -> Vec<TemplateUse> {
+fn private_uses(layer: &UserLayer<'_>) -> Vec<TemplateUse> {
     let mut uses = Vec::new();
     for field in ["templateSnippets", "files"] {
         for (name, _) in entries(&layer.spec[field]).filter(|(name, _)| !REPLACEABLE_SNIPPETS.contains(&name.as_str()))
@@ -91,9 +91,9 @@ fn private_uses(layer: &OwnLayer<'_>) -> Vec<TemplateUse> {
     uses
 }
 
-// === impl Interfaces ===
+// === impl InterfaceLibraries ===
 
-impl Interfaces {
+impl InterfaceLibraries {
     pub(super) fn new(libraries: &[Library]) -> Self {
         let mut libraries = loaded(libraries, LibraryEdition::CURRENT);
         libraries.retain(|library| library.for_interface(INTERFACE).is_some());
@@ -106,48 +106,58 @@ impl Interfaces {
     }
 
     /// Returns the oldest interface after which this snippet or file has changed or has been removed.
-    pub(super) fn last_with_text(&self, name: &str) -> Option<u32> {
+    pub(super) fn interface_before_change(&self, name: &str) -> Option<u32> {
         (INTERFACE..NEWEST_INTERFACE).find(|interface| {
             self.text(*interface, name).is_some_and(|text| self.text(interface + 1, name) != Some(text))
         })
     }
 
     /// Returns the reasons for an older interface. `current` are the libraries of the current edition, and their copies.
-    pub(super) fn needs<'a>(&self, current: &[&'a Library], layers: &[OwnLayer<'a>]) -> Vec<InterfaceNeed<'a>> {
+    pub(super) fn find_requirements<'a>(
+        &self,
+        current: &[&'a Library],
+        layers: &[UserLayer<'a>],
+    ) -> Vec<InterfaceRequirement<'a>> {
         let edition = LibraryEdition::CURRENT;
-        let mut needs = Vec::new();
+        let mut requirements = Vec::new();
         for &library in current {
-            let Some(interface) = self.interface_of_copy(library) else { continue };
+            let Some(interface) = self.required_interface(library) else { continue };
             let Some((_, release)) = (INTERFACE..).zip(RELEASES).find(|(own, _)| *own == interface) else { continue };
             let cause = format!("this library is a copy from {release}");
             let remedy = "use the bundled library, or export it again".to_owned();
-            needs.push(InterfaceNeed {
+            requirements.push(InterfaceRequirement {
                 interface,
-                need: Need { edition, layer: &library.0, path: path(&[]), cause, remedy },
+                requirement: EditionRequirement { edition, layer: &library.0, path: path(&[]), cause, remedy },
             });
         }
         for layer in layers {
-            let mut places = Vec::new();
+            let mut reported_paths = Vec::new();
             for TemplateUse { path, name, verb } in private_uses(layer) {
                 let interface =
-                    if name == script_name() { script_interface(layer) } else { self.last_with_text(&name) };
+                    if name == script_name() { script_interface(layer) } else { self.interface_before_change(&name) };
                 let Some(interface) = interface.filter(|interface| *interface < NEWEST_INTERFACE) else { continue };
-                if self.has_older(&name) && !places.contains(&path) {
-                    places.push(path.clone());
+                if self.has_older(&name) && !reported_paths.contains(&path) {
+                    reported_paths.push(path.clone());
                     let cause = format!("`{name}` is {verb}");
-                    let need = Need { edition, layer: layer.raw, path, cause, remedy: remedy_for(&name) };
-                    needs.push(InterfaceNeed { interface, need });
+                    let requirement =
+                        EditionRequirement { edition, layer: layer.raw, path, cause, remedy: remedy_for(&name) };
+                    requirements.push(InterfaceRequirement { interface, requirement });
                 }
             }
         }
-        needs
+        requirements
     }
 
     /// Returns why the rules for an older interface cannot replace later ones.
-    pub(super) fn obstacle(&self, interface: u32, current: &[&Library], layers: &[OwnLayer<'_>]) -> Option<String> {
+    pub(super) fn find_conflict(
+        &self,
+        interface: u32,
+        current: &[&Library],
+        layers: &[UserLayer<'_>],
+    ) -> Option<String> {
         for library in current.iter().filter(|library| !is_bundled(library) && is_edited(library)) {
             // A library that has no other templates for interface 2 works with them too.
-            let oldest = self.interface_of_copy(library).or(annotated_interface(library).map(|own| own.min(2)));
+            let oldest = self.required_interface(library).or(annotated_interface(library).map(|own| own.min(2)));
             if let Some(oldest) = oldest.filter(|oldest| *oldest > interface) {
                 return Some(format!("{} is an edited copy for interface {oldest}", library.0.reference()));
             }
@@ -164,8 +174,8 @@ impl Interfaces {
     }
 
     /// Returns the only interface with which a copy works, unless bundled templates replace it or it works with several.
-    fn interface_of_copy(&self, library: &Library) -> Option<u32> {
-        if has_current_templates(library) || replaceable(library).is_some() {
+    fn required_interface(&self, library: &Library) -> Option<u32> {
+        if has_current_templates(library) || find_replacement(library).is_some() {
             return None;
         }
         let Some(annotated) = annotated_interface(library) else { return Some(INTERFACE) };

@@ -8,14 +8,14 @@ use serde_json::Value;
 use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
 
 /// The configuration, or a library that is not a current one.
-pub(super) struct OwnLayer<'a> {
+pub(super) struct UserLayer<'a> {
     pub(super) raw: &'a RawObject,
     pub(super) library: Option<&'a Library>,
     pub(super) spec: Value,
 }
 
 /// A part of a layer that only an older edition supports.
-pub(super) struct Need<'a> {
+pub(super) struct EditionRequirement<'a> {
     pub(super) edition: LibraryEdition,
     pub(super) layer: &'a RawObject,
     pub(super) path: Vec<Step>,
@@ -47,9 +47,9 @@ pub(super) fn path(fields: &[&str]) -> Vec<Step> {
     ["spec"].iter().chain(fields).map(|field| Step::Field((*field).to_owned())).collect()
 }
 
-// === impl OwnLayer ===
+// === impl UserLayer ===
 
-impl<'a> OwnLayer<'a> {
+impl<'a> UserLayer<'a> {
     pub(super) fn from_config(raw: &'a RawObject) -> Self {
         Self { raw, library: None, spec: raw.value()["spec"].take() }
     }
@@ -95,9 +95,9 @@ impl<'a> OwnLayer<'a> {
     }
 }
 
-// === impl Need ===
+// === impl EditionRequirement ===
 
-impl Need<'_> {
+impl EditionRequirement<'_> {
     pub(super) fn describe(&self, summary: &str) -> FieldError {
         let hint = format!("{}; see `haptic docs editions`", self.remedy);
         FieldError { path: self.path.clone(), message: format!("{summary}: {}", self.cause), hint: Some(hint) }

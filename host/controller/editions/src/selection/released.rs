@@ -107,7 +107,7 @@ const TEXTS_0_4: &[(&str, &str)] = &[
 ];
 
 /// Returns whether a library is an unedited copy from an earlier release of the current edition. Further files do not count.
-pub(super) fn is_of_current_edition((_, library): &Library) -> bool {
+pub(super) fn is_released_v3_copy((_, library): &Library) -> bool {
     has_templates(&library.spec, SNIPPETS_0_3, TEXTS_0_3) || has_templates(&library.spec, SNIPPETS_0_4, TEXTS_0_4)
 }
 

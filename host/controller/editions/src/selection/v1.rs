@@ -1,6 +1,6 @@
 //! Finds the templates that need the first edition, in which templates parse annotations and Gateway API.
 //!
-//! The second edition has kept the name of a snippet only with its variables and macros, or where one of [`INTERFACES`]
+//! The second edition has kept the name of a snippet only with its variables and macros, or where one of [`V2_MARKERS`]
 //! distinguishes the versions.
 
 use haptic_api::{LibraryEdition, yaml::Step};
@@ -8,7 +8,7 @@ use haptic_render::usage::Usage;
 
 use super::{
     find_original,
-    own::{Need, OwnLayer, entries, loaded, path},
+    own::{EditionRequirement, UserLayer, entries, loaded, path},
     v2,
 };
 use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
@@ -24,7 +24,7 @@ const REPLACEMENTS: [(&[&str], &str); 4] = [
 ];
 const TABLES: &str = "the built-in forms in the setting annotation_vocabularies";
 /// Text that only the second edition's version of a snippet has.
-const INTERFACES: [(&str, &str); 3] =
+const V2_MARKERS: [(&str, &str); 3] =
     [("ingress", "_ingress-routes"), ("route-declarations", "macro declare_route("), ("gateway-", "run_stage")];
 /// The snippets that need the translation of the paths, which only `ingress` provides.
 const PATH_SNIPPETS: [&str; 2] = ["ingress-rules", "ingress-path"];
@@ -32,13 +32,13 @@ const PATH_SNIPPETS: [&str; 2] = ["ingress-rules", "ingress-path"];
 const WITHOUT_ROUTES: [&str; 3] = ["base", "ssl", "metrics"];
 
 /// The first edition of the loaded libraries.
-struct Libraries(Vec<&'static BundledLibrary>);
+struct V1Libraries(Vec<&'static BundledLibrary>);
 
-pub(super) fn needs<'a>(
+pub(super) fn find_requirements<'a>(
     libraries: &[Library],
-    layers: &[OwnLayer<'a>],
+    layers: &[UserLayer<'a>],
     named: Option<LibraryEdition>,
-) -> Vec<Need<'a>> {
+) -> Vec<EditionRequirement<'a>> {
     let declares_routes = |library: &BundledLibrary| !WITHOUT_ROUTES.contains(&library.name);
     let is_replaceable = |library: &Library| {
         find_original(library).is_some_and(declares_routes) || super::is_current(library) && super::is_edited(library)
@@ -47,17 +47,17 @@ pub(super) fn needs<'a>(
     if named != Some(LibraryEdition::V1) && !libraries.iter().any(is_replaceable) {
         return Vec::new();
     }
-    let loaded = Libraries(loaded(libraries, LibraryEdition::V1));
-    let mut needs = Vec::new();
+    let loaded = V1Libraries(loaded(libraries, LibraryEdition::V1));
+    let mut requirements = Vec::new();
     for layer in layers.iter().filter(|layer| layer.library.and_then(find_original).is_none()) {
         let mut uses = [loaded.retired_uses(layer), loaded.older_uses(layer)].concat();
-        let mut places = Vec::new();
+        let mut reported_paths = Vec::new();
         uses.truncate(if layer.original().is_some() { 1 } else { uses.len() });
         for (path, name) in uses {
-            if !places.contains(&path) {
-                places.push(path.clone());
+            if !reported_paths.contains(&path) {
+                reported_paths.push(path.clone());
                 let cause = format!("later editions lack this version of `{name}`");
-                needs.push(Need {
+                requirements.push(EditionRequirement {
                     edition: LibraryEdition::V1,
                     layer: layer.raw,
                     remedy: remedy_for(&path, &name),
@@ -67,13 +67,13 @@ pub(super) fn needs<'a>(
             }
         }
     }
-    needs
+    requirements
 }
 
-fn remedy_for(place: &[Step], name: &str) -> String {
+fn remedy_for(location: &[Step], name: &str) -> String {
     let listed = REPLACEMENTS.iter().find(|(starts, _)| starts.iter().any(|start| name.starts_with(start)));
     let replacement =
-        if place.starts_with(&path(&["extraContext"])) { Some(TABLES) } else { listed.map(|pair| pair.1) };
+        if location.starts_with(&path(&["extraContext"])) { Some(TABLES) } else { listed.map(|pair| pair.1) };
     replacement.map_or_else(|| v2::remedy_for(name), |replacement| format!("use {replacement}"))
 }
 
@@ -82,13 +82,13 @@ fn macros(text: &str) -> impl Iterator<Item = &str> {
     text.split("{% macro ").skip(1).filter_map(|rest| rest.split_inclusive('(').next())
 }
 
-impl Libraries {
+impl V1Libraries {
     fn snippet(&self, edition: LibraryEdition, name: &str) -> Option<&'static str> {
         self.0.iter().find_map(|library| library.in_edition(edition).snippet(name))
     }
 
     /// Returns the places in which a layer replaces, includes or extends a snippet that the second edition lacks.
-    fn retired_uses(&self, layer: &OwnLayer<'_>) -> Vec<(Vec<Step>, String)> {
+    fn retired_uses(&self, layer: &UserLayer<'_>) -> Vec<(Vec<Step>, String)> {
         let reads_annotations = self.0.iter().any(|library| library.name == "annotations");
         let is_retired = |name: &str| {
             let is_lost = |library: &&BundledLibrary| {
@@ -111,7 +111,7 @@ impl Libraries {
     }
 
     /// Returns the snippets of a layer that depend on the first edition's version of a snippet.
-    fn older_uses(&self, layer: &OwnLayer<'_>) -> Vec<(Vec<Step>, String)> {
+    fn older_uses(&self, layer: &UserLayer<'_>) -> Vec<(Vec<Step>, String)> {
         let later = |name: &str| self.snippet(LibraryEdition::V2, name);
         let uses = layer.snippets().filter_map(|(name, text)| {
             let has_changed = |used: &&str| {
@@ -125,7 +125,7 @@ impl Libraries {
                     let lacks = |(start, marker): &(&str, &str)| {
                         name.starts_with(start) && later.contains(marker) && !text.contains(marker)
                     };
-                    INTERFACES.iter().any(lacks).then_some(name)
+                    V2_MARKERS.iter().any(lacks).then_some(name)
                 }
                 None => Usage::scan(text).snippets.into_iter().find(has_changed),
             };

@@ -4,8 +4,8 @@ use haptic_api::{HAProxyTemplateLibrarySpec, LibraryEdition, yaml::Step};
 use haptic_render::usage::Usage;
 
 use super::{
-    interface::Interfaces,
-    own::{Need, OwnLayer, entries, loaded, path},
+    interface::InterfaceLibraries,
+    own::{EditionRequirement, UserLayer, entries, loaded, path},
 };
 use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
 
@@ -58,25 +58,31 @@ pub fn snippet_to_override(library: &BundledLibrary, name: &str) -> Option<&'sta
     [v2, v1].into_iter().chain(library.interfaces()).find_map(|version| version.snippet(name))
 }
 
-pub(super) fn needs<'a>(
+pub(super) fn find_requirements<'a>(
     libraries: &[Library],
-    layers: &[OwnLayer<'a>],
+    layers: &[UserLayer<'a>],
     named: Option<LibraryEdition>,
-) -> Vec<Need<'a>> {
+) -> Vec<EditionRequirement<'a>> {
     let loaded = loaded(libraries, LibraryEdition::V2);
-    let mut needs = Vec::new();
+    let mut requirements = Vec::new();
     let is_private = |name: &str| {
         !REPLACEABLE_SNIPPETS.contains(&name) && loaded.iter().any(|library| library.snippet(name).is_some())
     };
     // A snippet that the user both defines and uses is the user's own, even if a later edition has taken its name.
     let is_taken = |name: &str| {
-        layers.iter().flat_map(OwnLayer::snippets).any(|(own, _)| own == name)
+        layers.iter().flat_map(UserLayer::snippets).any(|(own, _)| own == name)
             && loaded.iter().all(|library| library.snippet(name).is_none())
             && loaded.iter().flat_map(|library| library.interfaces()).any(|later| later.snippet(name).is_some())
     };
     for layer in layers.iter().filter(|_| !loaded.is_empty()) {
         let mut add = |path, cause, remedy| {
-            needs.push(Need { edition: LibraryEdition::V2, layer: layer.raw, path, cause, remedy });
+            requirements.push(EditionRequirement {
+                edition: LibraryEdition::V2,
+                layer: layer.raw,
+                path,
+                cause,
+                remedy,
+            });
         };
         if let Some(original) = layer.original().filter(|_| layer.snippets().any(|(name, _)| is_private(name))) {
             let cause = format!("this library has snippets of `{}` from an earlier release", original.name);
@@ -88,9 +94,9 @@ pub(super) fn needs<'a>(
         let files =
             entries(&layer.spec["files"]).filter(|(name, _)| loaded.iter().any(|library| library.has_file(name)));
         let mut replaced = Vec::new();
-        for place @ [_, name] in snippets.chain(files.map(|(name, _)| ["files", name.as_str()])) {
-            replaced.push(path(&place));
-            add(path(&place), format!("`{name}` is replaced"), remedy_for(name));
+        for location @ [_, name] in snippets.chain(files.map(|(name, _)| ["files", name.as_str()])) {
+            replaced.push(path(&location));
+            add(path(&location), format!("`{name}` is replaced"), remedy_for(name));
         }
         // A main template may have been written for this edition, so only its author can select a later one.
         if !layer.spec["haproxyConfig"].is_null() && named != Some(LibraryEdition::CURRENT) {
@@ -115,33 +121,33 @@ pub(super) fn needs<'a>(
             }
         }
     }
-    needs
+    requirements
 }
 
 /// Returns a replaced snippet that older editions lack. They would skip its rules, which may restrict access.
-pub(super) fn newer_override<'a>(layers: &'a [OwnLayer<'_>], current: &[&Library]) -> Option<&'a str> {
+pub(super) fn newer_override<'a>(layers: &'a [UserLayer<'_>], current: &[&Library]) -> Option<&'a str> {
     let is_newer = |name: &&str| {
         REPLACEABLE_SNIPPETS.contains(name)
             && current.iter().any(|(_, library)| library.spec.template_snippets.contains_key(*name))
             && BUNDLED_LIBRARIES.iter().all(|library| library.in_edition(LibraryEdition::V2).snippet(name).is_none())
-            && layers.iter().flat_map(OwnLayer::references).all(|(_, used)| used != *name)
+            && layers.iter().flat_map(UserLayer::references).all(|(_, used)| used != *name)
     };
     let calls_hook =
-        || layers.iter().flat_map(OwnLayer::templates).any(|(_, text)| Usage::scan(text).hooks.contains(NEWER_HOOK));
+        || layers.iter().flat_map(UserLayer::templates).any(|(_, text)| Usage::scan(text).hooks.contains(NEWER_HOOK));
     let is_in_newer_hook =
         |name: &str| name.split_once('/').is_some_and(|(hook, _)| hook == NEWER_HOOK) && !calls_hook();
     layers
         .iter()
-        .flat_map(OwnLayer::snippets)
+        .flat_map(UserLayer::snippets)
         .map(|(name, _)| name)
         .find(|name| is_newer(name) || is_in_newer_hook(name))
 }
 
 /// Returns a snippet or file of the current edition that the user's templates replace or use, and that this one lacks.
 pub(super) fn missing_template(
-    layers: &[OwnLayer<'_>],
+    layers: &[UserLayer<'_>],
     current: &[&Library],
-    interfaces: &Interfaces,
+    interfaces: &InterfaceLibraries,
 ) -> Option<String> {
     let is_missing = |name: &String| {
         let has = |spec: &HAProxyTemplateLibrarySpec| {
@@ -152,17 +158,17 @@ pub(super) fn missing_template(
             && older().all(|library| library.snippet(name).is_none() && !library.has_file(name))
     };
     let replaced = layers.iter().flat_map(|layer| ["templateSnippets", "files"].map(|field| &layer.spec[field]));
-    let used = layers.iter().flat_map(OwnLayer::references).map(|(_, name)| name);
+    let used = layers.iter().flat_map(UserLayer::references).map(|(_, name)| name);
     replaced.flat_map(entries).map(|(name, _)| name.clone()).chain(used).find(is_missing)
 }
 
 /// Returns why HAProxy would reject a section of the user's beside the filter for request checks, and the remedy. The
 /// current libraries adapt only their own sections.
-fn spoe_conflict(path: &[Step], text: &str, usage: &Usage<'_>, layers: &[OwnLayer<'_>]) -> Option<[&'static str; 2]> {
+fn spoe_conflict(path: &[Step], text: &str, usage: &Usage<'_>, layers: &[UserLayer<'_>]) -> Option<[&'static str; 2]> {
     let has = |text: &str, words: &str| {
         text.lines().any(|line| line.split_whitespace().collect::<Vec<_>>().join(" ").starts_with(words))
     };
-    let anywhere = |words| layers.iter().flat_map(OwnLayer::templates).any(|(_, text)| has(text, words));
+    let anywhere = |words| layers.iter().flat_map(UserLayer::templates).any(|(_, text)| has(text, words));
     let is_implicit = |(rule, filter)| anywhere(rule) && !anywhere(filter);
     let filters = [("compression algo", "filter comp"), ("http-request cache-use", "filter cache")];
     let is_global = matches!(path.last(), Some(Step::Field(name)) if name.starts_with("global/"));
