@@ -25,7 +25,7 @@ use haptic_model::{
 use crate::{
     Memo, Quarantined, RenderError,
     compile::Compiled,
-    declare::{DeclarationIndex, Losses},
+    declare::{DeclarationIndex, LostMapParts},
     records::UnitOutput,
     sensitive::SensitivePaths,
     session::SessionOutput,
@@ -36,7 +36,7 @@ use layout::{Backends, Layout, Profiles};
 
 /// The result of the previous assembly, which is reused where the inputs are unchanged.
 #[derive(Clone)]
-pub(crate) struct Assembled {
+pub(crate) struct Assembly {
     layout: Layout,
     shared: merge::SharedFiles,
     sensitive: SensitivePaths,
@@ -57,11 +57,11 @@ pub(crate) fn assemble(
     outcome.records.binds.extend(compiled.constant_binds.sockets(&outcome.core));
     ports::reject_shared(compiled, &outcome)?;
     ports::exclude_conflicts(&mut outcome);
-    let outside = merge::TopLevel::new(&outcome, quarantined);
+    let top_level = merge::TopLevel::new(&outcome, quarantined);
     let mut earlier = memo.assembled.take();
     let steps = earlier.as_ref().and_then(|earlier| earlier.layout.steps(&outcome.units));
     let patched = match (&earlier, &steps) {
-        (Some(earlier), Some(steps)) => earlier.shared.patch(&outside, earlier.layout.units(), &outcome.units, steps),
+        (Some(earlier), Some(steps)) => earlier.shared.patch(&top_level, earlier.layout.units(), &outcome.units, steps),
         _ => None,
     };
     // A patch succeeds only if no declaration of a map or of a sensitive file has changed.
@@ -71,7 +71,7 @@ pub(crate) fn assemble(
     };
     let claimed = match patched {
         Some(shared) => shared,
-        None => merge::shared_files(outside, &outcome.units, earlier.as_ref().map(|earlier| &earlier.shared))?,
+        None => merge::shared_files(top_level, &outcome.units, earlier.as_ref().map(|earlier| &earlier.shared))?,
     };
     // The next render patches `claimed`, so a fallback lasts only as long as its cause.
     let with_fallbacks = fallbacks::add(&claimed, &outcome.units)?;
@@ -100,11 +100,11 @@ pub(crate) fn assemble(
         .map(|(unit, finding)| (unit, finding))
         .chain(shadowed)
         .chain(rejected_parts(&outcome.units, has_quarantine));
-    let losses = Losses { dropped: dropped.collect(), shadowed: shadowed.collect() };
+    let losses = LostMapParts { dropped: dropped.collect(), shadowed: shadowed.collect() };
     let declared = declared.update(&outcome, steps.as_deref(), &losses, &sensitive);
     let mut summary = earlier.as_mut().map(|earlier| std::mem::take(&mut earlier.summary)).unwrap_or_default();
     let (layout, earlier) = match earlier {
-        Some(Assembled { layout, config, config_record, plan, .. }) => {
+        Some(Assembly { layout, config, config_record, plan, .. }) => {
             (Some(layout), Some((config, config_record, plan)))
         }
         None => (None, None),
@@ -172,7 +172,7 @@ pub(crate) fn assemble(
         files: records,
     });
     let declarations = declared.declarations();
-    memo.assembled = Some(Assembled {
+    memo.assembled = Some(Assembly {
         layout,
         shared: claimed,
         sensitive,
@@ -222,8 +222,8 @@ fn conflict(loser: Option<&Arc<UnitOutput>>, message: String) -> Finding {
 }
 
 /// Names the holder of a claim.
-fn describe(holder: Option<&Arc<UnitOutput>>) -> String {
-    let object = holder.and_then(|unit| unit.origin.object.as_ref());
+fn describe_owner(owner: Option<&Arc<UnitOutput>>) -> String {
+    let object = owner.and_then(|unit| unit.origin.object.as_ref());
     object.map_or_else(|| "the configuration itself".to_owned(), ToString::to_string)
 }
 

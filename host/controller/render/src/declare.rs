@@ -12,7 +12,7 @@ use minijinja::{Environment, Value, value::Kwargs};
 use serde_json::json;
 
 use crate::{Installation, WriteAccess};
-pub(crate) use index::{DeclarationIndex, Losses};
+pub(crate) use index::{DeclarationIndex, LostMapParts};
 
 /// The declarations of one unit, or of the templates outside of units.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -15,7 +15,7 @@ use minijinja::Value;
 
 use crate::{
     Inputs, Quarantined, UnitMeter,
-    assemble::Assembled,
+    assemble::Assembly,
     history::History,
     http::HttpCalls,
     last_good::LastGood,
@@ -55,7 +55,7 @@ pub struct Memo {
     snapshot: Option<Arc<Snapshot>>,
     /// The differences between that snapshot and the current one, or `None` if unknown.
     changes: Option<Changes>,
-    pub(crate) assembled: Option<Assembled>,
+    pub(crate) assembled: Option<Assembly>,
     pub(crate) history: History,
     pub(crate) profiles: ProfileInterner,
     pub(crate) values: Collections,
@@ -161,9 +161,9 @@ impl Memo {
     /// visits every unit.
     pub fn unread_http(&self) -> Option<(&HttpContents, Vec<Arc<str>>)> {
         let contents = self.snapshot.as_ref()?.http();
-        let of_units = self.units.values().flat_map(|cached| cached.unit.reads.iter());
-        let of_snippets = self.snippet_results.values().flat_map(|snippet| snippet.reads.iter().flatten());
-        let tracked = of_units.chain(of_snippets).filter_map(|(read, _)| read.http_key());
+        let unit_reads = self.units.values().flat_map(|cached| cached.unit.reads.iter());
+        let snippet_reads = self.snippet_results.values().flat_map(|snippet| snippet.reads.iter().flatten());
+        let tracked = unit_reads.chain(snippet_reads).filter_map(|(read, _)| read.http_key());
         let read: HashSet<_> = tracked.chain(&self.http.keys).collect();
         let keys = contents.entries().map(|entry| entry.request.key());
         Some((contents, keys.filter(|key| !read.contains(key)).cloned().collect()))

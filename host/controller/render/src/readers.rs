@@ -59,11 +59,11 @@ impl Readers {
 }
 
 fn hashes(unit: &Unit) -> impl Iterator<Item = u32> {
-    let of_objects = unit.reads.iter().map(|(read, _)| match read {
+    let object_reads = unit.reads.iter().map(|(read, _)| match read {
         Read::List { resource } => hash_of_keys(resource, &[]),
         Read::Fetch { resource, keys } => hash_of_keys(resource, keys),
     });
-    of_objects.chain(unit.values.iter().flat_map(|values| values.reads().map(hash)))
+    object_reads.chain(unit.values.iter().flat_map(|values| values.reads().map(hash)))
 }
 
 fn hash_of_keys(resource: &str, keys: &[Arc<str>]) -> u32 {

@@ -24,22 +24,22 @@ pub(crate) use anywhere::emitted_anywhere;
 pub(crate) use collections::{AccessId, Collections, Emission};
 pub(crate) use key::{Key, Part, sort_key};
 pub(crate) use tracking::{SnippetValues, UnitValues, ValueRead, ValueUse};
-pub(crate) use views::{Collected, CollectedKeys};
+pub(crate) use views::{CollectedKeys, CollectedValues};
 
 use crate::{
     failure::Cause,
     session::{safe, try_with},
 };
-use data::Data;
-use key::Prefix;
-use tracking::View;
+use data::EmittedValue;
+use key::PrefixHash;
+use tracking::CollectionView;
 
 /// Adds a value to a collection.
 pub(crate) fn emit(collection: Arc<str>, kwargs: Kwargs) -> Result<Value, Error> {
     let key = if kwargs.has("key") { key::parts(&[kwargs.get("key")?])? } else { Box::default() };
     let value = if kwargs.has("value") { kwargs.get("value")? } else { Value::from(true) };
     kwargs.assert_all_used()?;
-    let data = Data::copy(&value)?;
+    let data = EmittedValue::copy(&value)?;
     try_with(|session| {
         let id = session.memo.values.id(&collection);
         let tentative = session.in_unit() || session.frame().open_parts > 0;
@@ -57,20 +57,20 @@ pub(crate) fn emit(collection: Arc<str>, kwargs: Kwargs) -> Result<Value, Error>
 
 /// Returns the values whose key starts with `prefix`.
 pub(crate) fn collected(collection: Arc<str>, prefix: Rest<Value>) -> Result<Value, Error> {
-    read(&collection, View::Values, &prefix)
+    read(&collection, CollectionView::Values, &prefix)
 }
 
 /// Returns the distinct keys that start with `prefix`.
 pub(crate) fn collected_keys(collection: Arc<str>, prefix: Rest<Value>) -> Result<Value, Error> {
-    read(&collection, View::Keys, &prefix)
+    read(&collection, CollectionView::Keys, &prefix)
 }
 
 /// Returns one value of each unit that has a key which overlaps with a key from another namespace.
 pub(crate) fn contested(collection: Arc<str>) -> Result<Value, Error> {
-    read(&collection, View::Contested, &[])
+    read(&collection, CollectionView::Contested, &[])
 }
 
-fn read(name: &Arc<str>, view: View, prefix: &[Value]) -> Result<Value, Error> {
+fn read(name: &Arc<str>, view: CollectionView, prefix: &[Value]) -> Result<Value, Error> {
     let prefix = Key(key::parts(prefix)?);
     try_with(|session| {
         let id = session.memo.values.id(name);
@@ -80,14 +80,16 @@ fn read(name: &Arc<str>, view: View, prefix: &[Value]) -> Result<Value, Error> {
         }
         session.open_for_reading(id)?;
         let collection = session.memo.values.get_mut(id);
-        let read = ValueRead { collection: id, view, prefix: Prefix::from_parts(&prefix.0) };
+        let read = ValueRead { collection: id, view, prefix: PrefixHash::from_parts(&prefix.0) };
         let value = match view {
-            View::Values => {
-                Value::from_object(Collected::new(collection.values.clone(), prefix, collection.length(&read)))
+            CollectionView::Values => {
+                Value::from_object(CollectedValues::new(collection.values.clone(), prefix, collection.length(&read)))
             }
-            View::Keys => Value::from_object(CollectedKeys::new(collection, prefix, collection.length(&read))),
-            View::Contested => {
-                Value::from_object(Collected::new(collection.contested(), prefix, collection.length(&read)))
+            CollectionView::Keys => {
+                Value::from_object(CollectedKeys::new(collection, prefix, collection.length(&read)))
+            }
+            CollectionView::Contested => {
+                Value::from_object(CollectedValues::new(collection.contested(), prefix, collection.length(&read)))
             }
         };
         let version = collection.version(&read);

@@ -18,10 +18,10 @@ type Units = SharedList<Arc<UnitOutput>>;
 
 /// The units that have conditional findings, by map.
 #[derive(Clone, Default)]
-pub(super) struct ConditionalIndex(BTreeMap<FilePath, OrdMap<Dependency, Arc<UnitOutput>>>);
+pub(super) struct ConditionalIndex(BTreeMap<FilePath, OrdMap<EntryDependency, Arc<UnitOutput>>>);
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Dependency {
+struct EntryDependency {
     key: Arc<str>,
     unit: Option<Arc<str>>,
 }
@@ -58,13 +58,15 @@ impl ConditionalIndex {
             } else {
                 units
                     .keys()
-                    .map(|claim| &claim.key)
+                    .map(|dependency| &dependency.key)
                     .filter(|key| entries.binary_search_by(|entry| entry.key.cmp(key)).is_ok())
                     .collect()
             };
             for key in keys {
-                let from_key = units.range(Dependency { key: Arc::clone(key), unit: None }..);
-                for (Dependency { unit: name, .. }, unit) in from_key.take_while(|(claim, _)| claim.key == *key) {
+                let from_key = units.range(EntryDependency { key: Arc::clone(key), unit: None }..);
+                for (EntryDependency { unit: name, .. }, unit) in
+                    from_key.take_while(|(dependency, _)| dependency.key == *key)
+                {
                     let own = unit
                         .claims
                         .conditional_findings
@@ -82,7 +84,7 @@ impl ConditionalIndex {
         for ConditionalFinding { map, keys, .. } in &unit.claims.conditional_findings {
             let units = self.0.entry(map.clone()).or_default();
             for key in keys {
-                let dependency = Dependency { key: Arc::clone(key), unit: unit.origin.unit.clone() };
+                let dependency = EntryDependency { key: Arc::clone(key), unit: unit.origin.unit.clone() };
                 match value {
                     Some(value) => units.insert(dependency, Arc::clone(value)),
                     None => units.remove(&dependency),

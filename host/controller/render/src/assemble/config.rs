@@ -8,7 +8,7 @@ use haptic_model::{CONFIG_PATH, Content, Digest, Origin, SectionKind, SectionRec
 
 use super::{
     Backends, Profiles, backend_section,
-    core::{Core, LineKind},
+    core::{CoreSections, LineKind},
     profile_section, section,
 };
 use crate::records::{BackendSection, ProfileSection, UnitOutput};
@@ -33,15 +33,15 @@ pub(super) struct ConfigText {
     /// The index of the first backend's span. The spans of the other backends follow it.
     first_span: usize,
     /// The size of each backend, in name order.
-    sizes: Vec<Size>,
+    sizes: Vec<SectionSize>,
     /// The size of each spare profile. These follow the backends.
-    spare_sizes: Vec<Size>,
+    spare_sizes: Vec<SectionSize>,
     /// The size of the text before the backends.
-    head: Size,
+    head: SectionSize,
 }
 
 /// A change to one backend.
-pub(super) enum Edit {
+pub(super) enum BackendEdit {
     Removed { section: Arc<BackendSection> },
     Replaced { updated: Arc<BackendSection> },
     Inserted { section: Arc<BackendSection>, origin: Arc<Origin> },
@@ -49,13 +49,13 @@ pub(super) enum Edit {
 
 /// The size of a section's text, including the blank line before it.
 #[derive(Clone, Copy)]
-pub(super) struct Size {
+pub(super) struct SectionSize {
     bytes: usize,
     lines: u32,
 }
 
 pub(super) fn write(
-    core: &Core,
+    core: &CoreSections,
     profiles: &Profiles,
     backends: &Backends,
     units: &SharedList<Arc<UnitOutput>>,
@@ -66,33 +66,33 @@ pub(super) fn write(
         + backends.values().map(|(backend, _)| backend.text.len() + 1).sum::<usize>();
     let mut text = BytesMut::with_capacity(size);
     let mut sections: SharedList<SectionRecord> = core.sections.into();
-    let outside = Arc::new(Origin { template: CONFIG_PATH.into(), unit: None, object: None });
-    let origin_of = |unit: Option<usize>| match unit.and_then(|index| units.get(index)) {
+    let top_level_origin = Arc::new(Origin { template: CONFIG_PATH.into(), unit: None, object: None });
+    let unit_origin = |unit: Option<usize>| match unit.and_then(|index| units.get(index)) {
         Some(unit) => Arc::clone(&unit.origin),
-        None => Arc::clone(&outside),
+        None => Arc::clone(&top_level_origin),
     };
     let mut spans = SourceSpans::default();
-    core.spans.iter().for_each(|(first_line, unit)| spans.push(*first_line, origin_of(*unit)));
+    core.spans.iter().for_each(|(first_line, unit)| spans.push(*first_line, unit_origin(*unit)));
     text.extend_from_slice(core.text.as_bytes());
     let mut line = 1 + lines(&core.text);
-    spans.push(line, Arc::clone(&outside));
+    spans.push(line, Arc::clone(&top_level_origin));
     for profile in profiles.values() {
         sections.push_back(profile_section(&profile.section.record));
     }
     for profile in profiles.values().filter(|profile| !profile.is_spare()) {
         text.extend_from_slice(b"\n");
         text.extend_from_slice(profile.section.text.as_bytes());
-        spans.push(line + 1, origin_of(profile.owner));
+        spans.push(line + 1, unit_origin(profile.owner));
         line += 1 + lines(&profile.section.text);
     }
     let first_span = spans.first_lines.len();
-    let head = Size { bytes: text.len(), lines: line - 1 };
+    let head = SectionSize { bytes: text.len(), lines: line - 1 };
     let mut sizes = Vec::with_capacity(backends.len());
     for (backend, owner) in backends.values() {
         text.extend_from_slice(b"\n");
         text.extend_from_slice(backend.text.as_bytes());
-        spans.push(line + 1, Arc::clone(owner.as_ref().unwrap_or(&outside)));
-        let size = Size::measure(backend);
+        spans.push(line + 1, Arc::clone(owner.as_ref().unwrap_or(&top_level_origin)));
+        let size = SectionSize::measure(backend);
         line += size.lines;
         sizes.push(size);
         sections.push_back(backend_section(&backend.record, backend.digest));
@@ -101,8 +101,8 @@ pub(super) fn write(
     for profile in profiles.values().filter(|profile| profile.is_spare()) {
         let section = spare_text(&profile.section);
         text.extend_from_slice(section.as_bytes());
-        spans.push(line + 1, origin_of(profile.owner));
-        let size = Size { bytes: section.len(), lines: lines(&section) };
+        spans.push(line + 1, unit_origin(profile.owner));
+        let size = SectionSize { bytes: section.len(), lines: lines(&section) };
         line += size.lines;
         spare_sizes.push(size);
     }
@@ -120,9 +120,9 @@ fn lines(text: &str) -> u32 {
     u32::try_from(text.bytes().filter(|byte| *byte == b'\n').count()).unwrap_or(u32::MAX)
 }
 
-// === impl Edit ===
+// === impl BackendEdit ===
 
-impl Edit {
+impl BackendEdit {
     pub(super) fn name(&self) -> &Arc<str> {
         match self {
             Self::Removed { section } | Self::Inserted { section, .. } => &section.record.name,
@@ -144,9 +144,9 @@ impl Edit {
     }
 }
 
-// === impl Size ===
+// === impl SectionSize ===
 
-impl Size {
+impl SectionSize {
     fn measure(section: &BackendSection) -> Self {
         Self { bytes: section.text.len() + 1, lines: 1 + lines(&section.text) }
     }
@@ -156,13 +156,14 @@ impl Size {
 
 impl ConfigText {
     /// Applies backend edits, which must be sorted by name and contain each name at most once.
-    pub(super) fn edit(&mut self, edits: &[Edit]) {
+    pub(super) fn edit(&mut self, edits: &[BackendEdit]) {
         let first = self.sections.len() - self.sizes.len();
         let order = |section: &SectionRecord, name: &Arc<str>| match section.kind {
             SectionKind::Core | SectionKind::Servers | SectionKind::Profile => Ordering::Less,
             SectionKind::Backend => section.name.cmp(name),
         };
-        let position = |edit: &Edit| match self.sections.binary_search_by(|section| order(section, edit.name())) {
+        let position = |edit: &BackendEdit| match self.sections.binary_search_by(|section| order(section, edit.name()))
+        {
             Ok(position) | Err(position) => position - first,
         };
         let positions: Vec<usize> = edits.iter().map(position).collect();
@@ -170,7 +171,7 @@ impl ConfigText {
 
         let mut offset = self.head.bytes;
         let mut passed = 0;
-        let splice = |(edit, position): (&Edit, &usize)| {
+        let splice = |(edit, position): (&BackendEdit, &usize)| {
             offset += self.sizes[passed..*position].iter().map(|size| size.bytes).sum::<usize>();
             passed = *position;
             let replaced = if edit.affects_existing() { self.sizes[*position].bytes } else { 0 };
@@ -181,12 +182,12 @@ impl ConfigText {
         self.text = self.text.spliced(&splices).expect("the edits are in the order of the text");
 
         let moves_lines = changes().any(|(edit, position)| {
-            let lines = edit.updated().map(|section| Size::measure(section).lines);
+            let lines = edit.updated().map(|section| SectionSize::measure(section).lines);
             !edit.affects_existing() || lines != Some(self.sizes[*position].lines)
         });
         // Iterate in reverse, so that earlier indexes stay valid.
         for (edit, &position) in changes().rev() {
-            let now = edit.updated().map(|now| (backend_section(&now.record, now.digest), Size::measure(now)));
+            let now = edit.updated().map(|now| (backend_section(&now.record, now.digest), SectionSize::measure(now)));
             match now {
                 Some(now) if edit.affects_existing() => (self.sections[first + position], self.sizes[position]) = now,
                 Some((section, size)) => {
@@ -205,14 +206,16 @@ impl ConfigText {
     }
 
     /// Recomputes the first line of each backend and spare profile.
-    fn move_spans(&mut self, edits: &[Edit], positions: &[usize]) {
+    fn move_spans(&mut self, edits: &[BackendEdit], positions: &[usize]) {
         let spans = Arc::make_mut(&mut self.spans);
         // Iterate in reverse, so that earlier indexes stay valid.
         for (edit, position) in edits.iter().zip(positions).rev() {
             match edit {
-                Edit::Removed { .. } => drop(spans.origins.remove(self.first_span + position)),
-                Edit::Replaced { .. } => {}
-                Edit::Inserted { origin, .. } => spans.origins.insert(self.first_span + position, Arc::clone(origin)),
+                BackendEdit::Removed { .. } => drop(spans.origins.remove(self.first_span + position)),
+                BackendEdit::Replaced { .. } => {}
+                BackendEdit::Inserted { origin, .. } => {
+                    spans.origins.insert(self.first_span + position, Arc::clone(origin))
+                }
             }
         }
         spans.first_lines.truncate(self.first_span);
@@ -227,7 +230,7 @@ impl ConfigText {
 // === impl CoreText ===
 
 impl CoreText {
-    fn new(core: &Core) -> Self {
+    fn new(core: &CoreSections) -> Self {
         let mut printed = Self { text: String::new(), spans: vec![(1, None)], sections: Vec::new() };
         let mut number = 0;
         let mut server_sections = Vec::new();

@@ -4,7 +4,7 @@
 
 use haptic_model::{Digest, Keyword, servers::parse_keywords, syntax};
 
-use super::core::Core;
+use super::core::CoreSections;
 
 /// The settings of a backend that decide whether its servers need a `cookie` keyword.
 #[derive(Clone, Copy, Default)]
@@ -15,7 +15,7 @@ pub(super) struct CookieSettings {
 }
 
 /// Adds the keyword to the pods of a written section.
-pub(super) fn add_to_section(core: &mut Core, index: usize) {
+pub(super) fn add_to_section(core: &mut CoreSections, index: usize) {
     let lines = core.effective_lines(Some(index)).map(|line| line.text.as_str());
     let settings = CookieSettings::default().with_lines(lines);
     if !settings.needs_values() || core.mode(index) != "http" {

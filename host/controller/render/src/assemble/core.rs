@@ -17,7 +17,7 @@ use crate::{
 };
 
 #[derive(Default)]
-pub(super) struct Core {
+pub(super) struct CoreSections {
     /// The first section has the lines before any header.
     pub(super) sections: Vec<Section>,
     /// The index of the last `defaults` section.
@@ -57,9 +57,9 @@ pub(super) enum LineKind {
     Server(NameConflict),
 }
 
-// === impl Core ===
+// === impl CoreSections ===
 
-impl Core {
+impl CoreSections {
     pub(super) fn parse(compiled: &Compiled, outcome: &SessionOutput) -> Result<Self, RenderError> {
         let mut core = Self { sections: vec![Section::default()], ..Self::default() };
         // MARK index MARK text MARK MARK

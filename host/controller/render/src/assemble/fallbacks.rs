@@ -14,7 +14,7 @@ pub(super) fn add(
 ) -> Result<Option<SharedFiles>, RenderError> {
     let dropped =
         shared.rejected_claims().map(|(rejected, _)| rejected).filter(|rejected| rejected.claim.join.is_some());
-    let losers: BTreeSet<_> = dropped.filter_map(|origin| origin.origin.unit.as_ref()).collect();
+    let losers: BTreeSet<_> = dropped.filter_map(|claim| claim.origin.unit.as_ref()).collect();
     if losers.is_empty() {
         return Ok(None);
     }

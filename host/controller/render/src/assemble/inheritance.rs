@@ -12,7 +12,7 @@ use haptic_model::{BackendRecord, Digest, Keyword, ProfileRecord, ProxyMode, ser
 
 use super::{
     cookies::{CookieSettings, pod_cookie},
-    core::{Core, Line},
+    core::{CoreSections, Line},
     layout::{Profiles, UsedProfile},
     selection::stable_keywords,
 };
@@ -44,15 +44,15 @@ struct InheritedSettings {
 
 impl Inheritance {
     /// Completes the profiles, and adds the sections that they need. `backends` are those outside of units.
-    pub(super) fn new(core: &mut Core, profiles: &mut Profiles, backends: &[Arc<BackendSection>]) -> Self {
+    pub(super) fn new(core: &mut CoreSections, profiles: &mut Profiles, backends: &[Arc<BackendSection>]) -> Self {
         let mut inheritance = Self::default();
         inheritance.read_frontends(core);
-        let parent_of = |section: &ProfileSection| match &section.from {
+        let find_parent = |section: &ProfileSection| match &section.from {
             Some(name) => core.find_defaults(name),
             None => core.last_defaults,
         };
         let mut parents: BTreeMap<_, _> =
-            profiles.iter().map(|(name, used)| (Arc::clone(name), parent_of(&used.section))).collect();
+            profiles.iter().map(|(name, used)| (Arc::clone(name), find_parent(&used.section))).collect();
         for BackendRecord { name, profile, .. } in backends.iter().map(|backend| &*backend.record) {
             if let Some(&parent) =
                 core.preceding_defaults.get(name).filter(|defaults| Some(**defaults) != core.last_defaults)
@@ -142,7 +142,7 @@ impl Inheritance {
             || keywords.any(|keyword| matches!(&*keyword.name, "cookie" | "proto" | "redir" | "ws"))
     }
 
-    fn read_frontends(&mut self, core: &Core) {
+    fn read_frontends(&mut self, core: &CoreSections) {
         for (index, section) in core.sections.iter().enumerate() {
             if !matches!(section.keyword.as_str(), "frontend" | "listen") {
                 continue;
@@ -181,7 +181,7 @@ fn is_rule(line: &Line) -> bool {
 }
 
 /// Makes a profile inherit from a copy of the section `parent`, and returns the copy.
-fn inherit_from_copy(core: &Core, parent: usize, profile: &mut ProfileSection) -> ProfileSection {
+fn inherit_from_copy(core: &CoreSections, parent: usize, profile: &mut ProfileSection) -> ProfileSection {
     let original = &core.sections[parent];
     let mut settings = String::new();
     let mut rules = String::new();
@@ -228,7 +228,7 @@ fn with_closed_conditions(lines: &[Line]) -> &[Line] {
 
 /// Adds `from` to the sections that implicitly inherit from a section that others name. It has the same meaning, but
 /// HAProxy would warn at every later use of that section.
-fn name_parents(core: &mut Core, mut referenced: HashSet<usize>) {
+fn name_parents(core: &mut CoreSections, mut referenced: HashSet<usize>) {
     referenced.extend(core.sections.iter().filter(|section| section.names_parent).filter_map(|section| section.parent));
     referenced.retain(|parent| !core.sections[*parent].lines[0].is_conditional);
     for index in 0..core.sections.len() {

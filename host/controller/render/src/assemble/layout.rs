@@ -10,9 +10,9 @@ use haptic_model::{BackendRecord, BindRecord, Finding, Origin, ProfileRecord, Sh
 use imbl::OrdMap;
 
 use super::{
-    config::{self, Edit},
+    config::{self, BackendEdit},
     conflict, cookies,
-    core::{Core, Line},
+    core::{CoreSections, Line},
     inheritance::Inheritance,
     missing_pods, written,
 };
@@ -37,7 +37,7 @@ pub(super) struct UsedProfile {
     /// outside of units.
     pub(super) owner: Option<usize>,
     /// The number of sections that inherit from the profile.
-    heirs: usize,
+    inheritors: usize,
 }
 
 /// Backends by name, each with the origin of the unit that declared it.
@@ -85,7 +85,7 @@ struct UnitVersions<'a> {
 
 impl Layout {
     pub(super) fn new(compiled: &Compiled, outcome: SessionOutput) -> Result<Self, RenderError> {
-        let mut core = Core::parse(compiled, &outcome)?;
+        let mut core = CoreSections::parse(compiled, &outcome)?;
         for section in &mut core.sections {
             written::resolve_repeated_names(&mut section.lines);
         }
@@ -102,7 +102,7 @@ impl Layout {
         let mut backends = backends(&outcome, &mut declared_twice, &mut findings);
         for (section, _) in backends.values_mut() {
             *section = inheritance.complete(section);
-            profiles.entry(Arc::clone(&section.record.profile)).and_modify(|used| used.heirs += 1);
+            profiles.entry(Arc::clone(&section.record.profile)).and_modify(|used| used.inheritors += 1);
         }
         let binds = outcome.records.binds.iter().chain(outcome.units.iter().flat_map(|unit| unit.binds.iter()));
         let mut binds: Vec<_> = binds.flat_map(crate::bind::BindLine::records).collect();
@@ -144,8 +144,8 @@ impl Layout {
         steps: &[UnitChange],
     ) -> Result<(Self, ChangedBackends), Box<SessionOutput>> {
         let Some(edits) = self.edits(&outcome, steps) else { return Err(Box::new(outcome)) };
-        self.count_profiles(&outcome.units, steps);
-        if self.count_heirs(&edits) || self.profiles.values().any(|used| used.uses == 0) {
+        self.update_profile_counts(&outcome.units, steps);
+        if self.update_inheritor_counts(&edits) || self.profiles.values().any(|used| used.uses == 0) {
             return Err(Box::new(outcome));
         }
         self.renumber(steps);
@@ -153,17 +153,17 @@ impl Layout {
         let mut changed = ChangedBackends::default();
         for edit in &edits {
             match edit {
-                Edit::Removed { section } => {
+                BackendEdit::Removed { section } => {
                     self.backends.remove(&section.record.name);
                     changed.removed.push(Arc::clone(&section.record.name));
                 }
-                Edit::Replaced { updated: now } => {
+                BackendEdit::Replaced { updated: now } => {
                     if let Some((existing, _)) = self.backends.get_mut(&now.record.name) {
                         *existing = Arc::clone(now);
                     }
                     changed.now.push(Arc::clone(&now.record));
                 }
-                Edit::Inserted { section, origin } => {
+                BackendEdit::Inserted { section, origin } => {
                     let backend = (Arc::clone(section), Some(Arc::clone(origin)));
                     self.backends.insert(Arc::clone(&section.record.name), backend);
                     changed.now.push(Arc::clone(&section.record));
@@ -179,8 +179,8 @@ impl Layout {
     }
 
     /// Returns the backend edits sorted by name, or `None` if anything other than backends changed.
-    fn edits(&self, outcome: &SessionOutput, steps: &[UnitChange]) -> Option<Vec<Edit>> {
-        if !self.has_core_of(outcome) || !self.records.same_configuration(&outcome.records) {
+    fn edits(&self, outcome: &SessionOutput, steps: &[UnitChange]) -> Option<Vec<BackendEdit>> {
+        if !self.has_same_core(outcome) || !self.records.same_configuration(&outcome.records) {
             return None;
         }
         let mut edits = Vec::new();
@@ -198,12 +198,12 @@ impl Layout {
         }
         edits.sort_by(|a, b| a.name().cmp(b.name()));
         let twice = edits.windows(2).any(|pair| pair[0].name() == pair[1].name());
-        let is_written = |edit: &Edit| self.written.iter().any(|backend| backend.name == *edit.name());
+        let is_written = |edit: &BackendEdit| self.written.iter().any(|backend| backend.name == *edit.name());
         (!twice && !edits.iter().any(is_written)).then_some(edits)
     }
 
     /// Returns true if the main template's text differs at most in the indexes of the same units.
-    fn has_core_of(&self, outcome: &SessionOutput) -> bool {
+    fn has_same_core(&self, outcome: &SessionOutput) -> bool {
         let origin = |units: &SharedList<Arc<UnitOutput>>, index: &str| {
             Some(Arc::clone(&units.get(index.parse().ok()?)?.origin))
         };
@@ -218,7 +218,7 @@ impl Layout {
     }
 
     /// Collects the edits for one unit's backends. Returns `None` if they affect another unit's backend.
-    fn collect_edits(&self, versions: &UnitVersions<'_>, edits: &mut Vec<Edit>) -> Option<()> {
+    fn collect_edits(&self, versions: &UnitVersions<'_>, edits: &mut Vec<BackendEdit>) -> Option<()> {
         let before = versions.old.map(|(_, unit)| &*unit.backends).unwrap_or_default();
         let now = versions.new.map(|(_, unit)| &*unit.backends).unwrap_or_default();
         let named = |sections: &[Arc<BackendSection>], name: &str| {
@@ -234,8 +234,10 @@ impl Layout {
             if owner != versions.old.map(|(_, unit)| &unit.origin) || self.declared_twice.contains(name) {
                 return None;
             }
-            let removed = || Edit::Removed { section: Arc::clone(section) };
-            edits.push(now.map_or_else(removed, |now| Edit::Replaced { updated: self.inheritance.complete(&now) }));
+            let removed = || BackendEdit::Removed { section: Arc::clone(section) };
+            edits.push(
+                now.map_or_else(removed, |now| BackendEdit::Replaced { updated: self.inheritance.complete(&now) }),
+            );
         }
         if let Some((_, output)) = versions.new {
             for section in now.iter().filter(|section| named(before, &section.record.name).is_none()) {
@@ -244,7 +246,7 @@ impl Layout {
                 }
                 let section = self.inheritance.complete(section);
                 let origin = Arc::clone(&output.origin);
-                edits.push(Edit::Inserted { section, origin });
+                edits.push(BackendEdit::Inserted { section, origin });
             }
         }
         Some(())
@@ -267,7 +269,7 @@ impl Layout {
             && now.all(|profile| self.profiles.contains_key(&profile.record.name) && !won(&profile.record.name))
     }
 
-    fn count_profiles(&mut self, units: &SharedList<Arc<UnitOutput>>, steps: &[UnitChange]) {
+    fn update_profile_counts(&mut self, units: &SharedList<Arc<UnitOutput>>, steps: &[UnitChange]) {
         for step in steps {
             let (old, new) = step.indexes();
             if let (Some(old), Some(new)) = (old, new)
@@ -289,7 +291,7 @@ impl Layout {
     }
 
     /// Returns true if a profile becomes or stops being spare, which moves it in the text.
-    fn count_heirs(&mut self, edits: &[Edit]) -> bool {
+    fn update_inheritor_counts(&mut self, edits: &[BackendEdit]) -> bool {
         let mut changes = BTreeMap::<&Arc<str>, isize>::new();
         for edit in edits {
             if let Some((old, _)) = self.backends.get(edit.name()) {
@@ -303,7 +305,7 @@ impl Layout {
         for (name, change) in changes {
             if let Some(used) = self.profiles.get_mut(name) {
                 let was_spare = used.is_spare();
-                used.heirs = used.heirs.saturating_add_signed(change);
+                used.inheritors = used.inheritors.saturating_add_signed(change);
                 has_moved |= was_spare != used.is_spare();
             }
         }
@@ -348,12 +350,12 @@ impl Layout {
 impl UsedProfile {
     /// Creates a profile that stays for as long as the core sections and the other profiles do.
     pub(super) fn from_core_section(section: Arc<ProfileSection>) -> Self {
-        Self { section, uses: 1, owner: None, heirs: 1 }
+        Self { section, uses: 1, owner: None, inheritors: 1 }
     }
 
     /// Returns whether the profile is loaded only for backends that may be added later.
     pub(super) fn is_spare(&self) -> bool {
-        self.heirs == 0
+        self.inheritors == 0
     }
 }
 
@@ -386,7 +388,7 @@ fn profiles(outcome: &SessionOutput) -> Profiles {
             if let Some(used) = profiles.get_mut(&section.record.name) {
                 used.uses += 1;
             } else {
-                let used = UsedProfile { section: Arc::clone(section), uses: 1, owner, heirs: 0 };
+                let used = UsedProfile { section: Arc::clone(section), uses: 1, owner, inheritors: 0 };
                 profiles.insert(Arc::clone(&section.record.name), used);
             }
         }

@@ -47,7 +47,7 @@ pub(super) struct SharedFiles {
 
 /// A claimant's place in an order that does not depend on the order of the units. The default is the configuration itself.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Rank(Option<Arc<(Precedence, Arc<Origin>)>>);
+struct ClaimantRank(Option<Arc<(Precedence, Arc<Origin>)>>);
 
 /// The files and entries declared outside of units.
 #[derive(Clone, PartialEq)]
@@ -68,11 +68,11 @@ pub(super) struct TopLevel {
 type Claimant<'a> = Option<&'a Arc<UnitOutput>>;
 
 /// A claim of a map key, with its claimant and its index among the claimant's claims.
-type Claimed<'a> = (&'a MapClaim, Claimant<'a>, usize);
+type IndexedClaim<'a> = (&'a MapClaim, Claimant<'a>, usize);
 
 /// A map line and its origin.
 #[derive(Clone, Copy)]
-pub(super) struct Line<'a> {
+pub(super) struct MapLine<'a> {
     pub(super) key: &'a Arc<str>,
     pub(super) value: &'a Arc<str>,
     pub(super) backends: Option<&'a BackendNames>,
@@ -110,7 +110,7 @@ fn merge_maps(
     earlier: Option<&SharedFiles>,
 ) -> Result<(), RenderError> {
     let literal = literal_map_lines(top_level)?;
-    let mut maps: BTreeMap<&FilePath, Vec<Claimed<'_>>> = BTreeMap::new();
+    let mut maps: BTreeMap<&FilePath, Vec<IndexedClaim<'_>>> = BTreeMap::new();
     for declaration in top_level.maps.iter().chain(units.iter().flat_map(|unit| &unit.claims.maps)) {
         *merged.declared_maps.entry(declaration.path.clone()).or_default() |= declaration.ordered;
         maps.entry(&declaration.path).or_default();
@@ -130,9 +130,10 @@ fn merge_maps(
         claims.sort_by(|a, b| a.0.key.cmp(&b.0.key));
         let by_key = claims.chunk_by(|a, b| a.0.key == b.0.key);
         let needs_resolving =
-            |claims: &[Claimed<'_>]| ordered || claims.len() > 1 || !is_simple(claims[0].0, top_level);
+            |claims: &[IndexedClaim<'_>]| ordered || claims.len() > 1 || !is_simple(claims[0].0, top_level);
         for claims in by_key.clone().filter(|claims| needs_resolving(claims)) {
-            let own = |&(claim, unit, index): &Claimed<'_>| KeyClaim::new(claim.clone(), unit.map(Arc::as_ref), index);
+            let own =
+                |&(claim, unit, index): &IndexedClaim<'_>| KeyClaim::new(claim.clone(), unit.map(Arc::as_ref), index);
             let mut by_age: Vec<_> = claims.iter().map(own).map(Arc::new).collect();
             by_age.sort_by(|a, b| a.precedence.cmp(&b.precedence));
             merged.set_key(path, &claims[0].0.key, Some(&Arc::new(ResolvedKey::new(by_age, top_level))));
@@ -146,7 +147,7 @@ fn merge_maps(
             }
             let (MapClaim { key, value, backends, guard, .. }, unit, _) = claims[0];
             let origin = unit.map_or(&outside, |unit| &unit.origin);
-            Some(Line { key, value, backends: backends.as_ref(), guard: *guard, origin })
+            Some(MapLine { key, value, backends: backends.as_ref(), guard: *guard, origin })
         });
         let lines = if ordered {
             ordered_lines(&keys, &unit_order)
@@ -166,10 +167,10 @@ fn top_level_origin(map: &FilePath) -> Arc<Origin> {
 }
 
 /// Returns true if `newcomer` wins. Templates outside of units come first, then the older object.
-fn wins(newcomer: Claimant<'_>, holder: Claimant<'_>) -> bool {
-    match (newcomer, holder) {
-        (Some(newcomer), Some(holder)) => newcomer.precedence < holder.precedence,
-        (newcomer, holder) => newcomer.is_none() && holder.is_some(),
+fn wins(newcomer: Claimant<'_>, owner: Claimant<'_>) -> bool {
+    match (newcomer, owner) {
+        (Some(newcomer), Some(owner)) => newcomer.precedence < owner.precedence,
+        (newcomer, owner) => newcomer.is_none() && owner.is_some(),
     }
 }
 
@@ -252,8 +253,8 @@ impl SharedFiles {
     }
 
     /// Adds a map with these lines. Reuses the file from `earlier` if it is unchanged.
-    fn add_map(&mut self, path: &FilePath, ordered: bool, lines: &[Line<'_>], earlier: Option<&Self>) {
-        let mut text = String::with_capacity(lines.iter().map(Line::size).sum());
+    fn add_map(&mut self, path: &FilePath, ordered: bool, lines: &[MapLine<'_>], earlier: Option<&Self>) {
+        let mut text = String::with_capacity(lines.iter().map(MapLine::size).sum());
         let mut spans = SourceSpans::default();
         for (number, line) in (1..).zip(lines) {
             line.write(&mut text);
@@ -265,21 +266,21 @@ impl SharedFiles {
         let reused = reused.filter(|(_, record)| {
             record.digest == file.digest
                 && matches!(&record.entries, Entries::Map { ordered: was, entries }
-                    if *was == ordered && lines.iter().zip(entries).all(|(a, b)| a.has_attributes_of(b)))
+                    if *was == ordered && lines.iter().zip(entries).all(|(a, b)| a.has_same_attributes(b)))
         });
         if let Some((file, record)) = reused {
             self.files.insert(path.clone(), file.clone());
             self.records.insert(path.clone(), Arc::clone(record));
             return;
         }
-        let entries = lines.iter().copied().map(Line::entry).collect();
+        let entries = lines.iter().copied().map(MapLine::entry).collect();
         self.add(file, Entries::Map { ordered, entries });
     }
 }
 
-// === impl Rank ===
+// === impl ClaimantRank ===
 
-impl Rank {
+impl ClaimantRank {
     fn from_unit(unit: Option<&UnitOutput>) -> Self {
         Self(unit.map(|unit| Arc::new((unit.precedence.clone(), Arc::clone(&unit.origin)))))
     }
@@ -294,9 +295,9 @@ impl Rank {
     }
 }
 
-// === impl Line ===
+// === impl MapLine ===
 
-impl Line<'_> {
+impl MapLine<'_> {
     fn size(&self) -> usize {
         self.key.len() + self.value.len() + 2
     }
@@ -318,11 +319,11 @@ impl Line<'_> {
     }
 
     fn is(&self, entry: &MapEntry) -> bool {
-        *self.key == entry.key && *self.value == entry.value && self.has_attributes_of(entry)
+        *self.key == entry.key && *self.value == entry.value && self.has_same_attributes(entry)
     }
 
     /// Compares what the record holds beyond the text of the line.
-    fn has_attributes_of(&self, entry: &MapEntry) -> bool {
+    fn has_same_attributes(&self, entry: &MapEntry) -> bool {
         self.backends == entry.backends.as_ref() && self.guard == entry.guard
     }
 }

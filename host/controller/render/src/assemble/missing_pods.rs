@@ -12,7 +12,7 @@ use haptic_model::{
     servers::{ServerReference, server_references},
 };
 
-use super::core::{Core, Line, Section};
+use super::core::{CoreSections, Line, Section};
 use crate::{compile::Compiled, locate};
 
 /// The address of a disabled placeholder.
@@ -21,7 +21,7 @@ const NOWHERE: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST
 const MAX_LISTED: usize = 10;
 
 /// Adds the placeholders to written sections, and returns a warning for each.
-pub(super) fn add_to_sections(compiled: &Compiled, core: &mut Core) -> Vec<Finding> {
+pub(super) fn add_to_sections(compiled: &Compiled, core: &mut CoreSections) -> Vec<Finding> {
     let has_pods = |section: &Section| section.lines.iter().any(Line::is_pod);
     if !core.sections.iter().any(has_pods) {
         return Vec::new();

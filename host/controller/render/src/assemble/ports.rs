@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
 use haptic_model::{Finding, FindingCode};
 
-use super::describe;
+use super::describe_owner;
 use crate::{RenderError, bind::BindLine, compile::Compiled, records::UnitOutput, session::SessionOutput, sink::MARK};
 
 /// The bind lines by claim, each with its unit, or `None` for the configuration itself.
-type Holders<'a> = BTreeMap<String, Vec<(&'a BindLine, Option<&'a Arc<UnitOutput>>)>>;
+type BindsByClaim<'a> = BTreeMap<String, Vec<(&'a BindLine, Option<&'a Arc<UnitOutput>>)>>;
 
 /// Fails if two frontends of the configuration itself share a socket. One frontend may bind a port several times, for
 /// example once for each thread group. Two constant lines mean what they mean to HAProxy.
@@ -18,22 +18,22 @@ pub(super) fn reject_shared(compiled: &Compiled, outcome: &SessionOutput) -> Res
     let is_open = |bind: &BindLine| {
         !bind.is_confined() && (bind.is_testable || !bind.is_constant) && outcome.core.contains(&bind.text)
     };
-    let mut held = Holders::new();
+    let mut claimed = BindsByClaim::new();
     for (index, bind) in binds.iter().enumerate() {
         for claim in bind.socket.claims() {
-            let mut others = held.get(&claim).into_iter().flatten().map(|(other, _)| *other);
-            let is_rival = |other: &&BindLine| {
+            let mut others = claimed.get(&claim).into_iter().flatten().map(|(other, _)| *other);
+            let is_conflicting = |other: &&BindLine| {
                 other.frontend != bind.frontend
                     && !(other.is_constant && bind.is_constant)
                     && bind.socket.overlaps(&other.socket)
                     && is_open(other)
                     && is_open(bind)
             };
-            if let Some(other) = others.find(is_rival) {
+            if let Some(other) = others.find(is_conflicting) {
                 return Err(RenderError { findings: vec![shared_socket(compiled, &claim, other, bind)] });
             }
         }
-        hold(&mut held, &binds[index..=index], None);
+        add_claims(&mut claimed, &binds[index..=index], None);
     }
     Ok(())
 }
@@ -61,18 +61,18 @@ pub(super) fn exclude_conflicts(outcome: &mut SessionOutput) {
         .collect();
     binding.sort_by(|(_, a), (_, b)| (&a.precedence, &a.origin).cmp(&(&b.precedence, &b.origin)));
     binding.dedup_by_key(|(index, _)| *index);
-    let mut held = Holders::new();
-    hold(&mut held, &outcome.records.binds, None);
+    let mut claimed = BindsByClaim::new();
+    add_claims(&mut claimed, &outcome.records.binds, None);
     let mut losers = BTreeMap::new();
     for (index, unit) in &binding {
         let mut claims =
             unit.binds.iter().flat_map(|bind| bind.socket.claims().into_iter().map(move |claim| (bind, claim)));
         let taken = claims.find_map(|(bind, claim)| {
-            let (_, holder) = held.get(&claim)?.iter().find(|(other, _)| bind.socket.overlaps(&other.socket))?;
-            Some((claim, *holder))
+            let (_, owner) = claimed.get(&claim)?.iter().find(|(other, _)| bind.socket.overlaps(&other.socket))?;
+            Some((claim, *owner))
         });
-        if let Some((claim, holder)) = taken {
-            let message = format!("{claim} is already taken by {}", describe(holder));
+        if let Some((claim, owner)) = taken {
+            let message = format!("{claim} is already taken by {}", describe_owner(owner));
             let finding = Finding::error(FindingCode::RouteConflict, message)
                 .about(unit.origin.object.clone())
                 .hint("choose another port; this object is skipped until then");
@@ -87,7 +87,7 @@ pub(super) fn exclude_conflicts(outcome: &mut SessionOutput) {
                 .falling_back_to(&unit.fallback),
             );
         } else {
-            hold(&mut held, &unit.binds, Some(unit));
+            add_claims(&mut claimed, &unit.binds, Some(unit));
         }
     }
     if losers.is_empty() {
@@ -106,10 +106,10 @@ pub(super) fn exclude_conflicts(outcome: &mut SessionOutput) {
     }
 }
 
-fn hold<'a>(held: &mut Holders<'a>, binds: &'a [BindLine], unit: Option<&'a Arc<UnitOutput>>) {
+fn add_claims<'a>(claimed: &mut BindsByClaim<'a>, binds: &'a [BindLine], unit: Option<&'a Arc<UnitOutput>>) {
     for bind in binds {
         for claim in bind.socket.claims() {
-            held.entry(claim).or_default().push((bind, unit));
+            claimed.entry(claim).or_default().push((bind, unit));
         }
     }
 }

@@ -9,14 +9,14 @@ use haptic_model::{
 };
 
 use super::{
-    core::{Core, Line, LineKind},
+    core::{CoreSections, Line, LineKind},
     selection::stable_keywords,
 };
 use crate::server::{NameConflict, numbered_name};
 
 /// Returns a record for each section with such servers. A server that no record can describe becomes plain text, so
 /// that changing it causes a reload.
-pub(super) fn backends(core: &mut Core) -> Vec<Arc<BackendRecord>> {
+pub(super) fn backends(core: &mut CoreSections) -> Vec<Arc<BackendRecord>> {
     let mut backends = Vec::new();
     for index in 0..core.sections.len() {
         if core.sections[index].lines.iter().all(|line| line.kind == LineKind::Text) {
@@ -61,7 +61,7 @@ pub(super) fn resolve_repeated_names(lines: &mut Vec<Line>) {
 }
 
 /// Returns whether the worker has this backend for certain, and with the same settings for all its servers.
-fn is_describable(core: &Core, index: usize) -> bool {
+fn is_describable(core: &CoreSections, index: usize) -> bool {
     let section = &core.sections[index];
     let is_uncertain =
         |line: &Line| line.keyword() == "disabled" || (line.is_conditional && is_server_setting(&line.text));
@@ -73,7 +73,7 @@ fn is_describable(core: &Core, index: usize) -> bool {
         && from_first_server.all(|line| line.keyword() != "default-server")
 }
 
-fn record(core: &mut Core, index: usize) -> Option<BackendRecord> {
+fn record(core: &mut CoreSections, index: usize) -> Option<BackendRecord> {
     let defaults = ServerDefaults::from_lines(core.effective_lines(Some(index)).map(|line| line.text.as_str()));
     let mut servers = Vec::new();
     let mut lines = Vec::new();

@@ -51,14 +51,14 @@ pub(super) fn call(state: &mut State, value: &Value, method: &str, args: &[Value
     if resources::is_handle(value) {
         return Err(resources::unknown_method(method));
     }
-    let of_strings = STRING_METHODS.contains(&method);
-    let of_maps = MAP_METHODS.contains(&method);
-    if !(of_strings || of_maps) || has_macro(value, method) {
+    let is_string_method = STRING_METHODS.contains(&method);
+    let is_map_method = MAP_METHODS.contains(&method);
+    if !(is_string_method || is_map_method) || has_macro(value, method) {
         return Err(ErrorKind::UnknownMethod.into());
     }
     match value.kind() {
-        ValueKind::String if of_strings => string_method(state, value, method, args),
-        ValueKind::Map if of_maps => pycompat::unknown_method_callback(state, value, method, args),
+        ValueKind::String if is_string_method => string_method(state, value, method, args),
+        ValueKind::Map if is_map_method => pycompat::unknown_method_callback(state, value, method, args),
         ValueKind::Seq if method == "count" => {
             state.consume_fuel(value.len().unwrap_or(0) as u64)?;
             pycompat::unknown_method_callback(state, value, method, args)

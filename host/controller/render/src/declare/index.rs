@@ -43,7 +43,7 @@ pub(crate) struct DeclarationIndex {
 }
 
 /// The parts of joined map lines that do not apply in full, each with its unit and the reason.
-pub(crate) struct Losses<'a> {
+pub(crate) struct LostMapParts<'a> {
     pub(crate) dropped: Vec<(&'a Arc<str>, &'a Finding)>,
     pub(crate) shadowed: Vec<(&'a Arc<str>, &'a Finding)>,
 }
@@ -76,7 +76,7 @@ impl DeclarationIndex {
         self,
         outcome: &SessionOutput,
         steps: Option<&[UnitChange]>,
-        losses: &Losses<'_>,
+        losses: &LostMapParts<'_>,
         sensitive: &SensitivePaths,
     ) -> Self {
         let mut index = if steps.is_some() { self } else { Self::default() };
@@ -132,7 +132,7 @@ impl DeclarationIndex {
     }
 
     /// Returns the failure of each unit that declares a status. Its message is masked like the finding itself.
-    fn find_failures(&self, losses: &Losses<'_>, sensitive: &SensitivePaths) -> BTreeMap<Arc<str>, Failure> {
+    fn find_failures(&self, losses: &LostMapParts<'_>, sensitive: &SensitivePaths) -> BTreeMap<Arc<str>, Failure> {
         let mut failures = BTreeMap::new();
         let emptied = self.emptied_units(losses);
         let failed = self.failed_units.iter().map(|unit| (unit, None, false));
@@ -154,7 +154,7 @@ impl DeclarationIndex {
     }
 
     /// Returns the units that have lost all their parts of joined lines.
-    fn emptied_units(&self, losses: &Losses<'_>) -> BTreeSet<&Arc<str>> {
+    fn emptied_units(&self, losses: &LostMapParts<'_>) -> BTreeSet<&Arc<str>> {
         if losses.dropped.is_empty() {
             return BTreeSet::new();
         }
@@ -262,9 +262,9 @@ impl DeclarationIndex {
                     declared_by: claimant.object.clone(),
                 });
                 if winner.manifest != claim.manifest {
-                    let holder = winner.declared_by.as_ref();
-                    let holder = holder.map_or_else(|| "the configuration itself".to_owned(), ToString::to_string);
-                    let message = format!("{} is already declared by {holder}, with different content", claim.object);
+                    let owner = winner.declared_by.as_ref();
+                    let owner = owner.map_or_else(|| "the configuration itself".to_owned(), ToString::to_string);
+                    let message = format!("{} is already declared by {owner}, with different content", claim.object);
                     let finding = Finding::warning(FindingCode::RouteConflict, message).about(claimant.object.clone());
                     conflicts.push(finding.hint("give one of them another name; until then the older object wins"));
                 }

@@ -107,10 +107,10 @@ fn mark_entries(fields: &mut Map<String, Json>, shared: &SharedList) -> Result<(
     Ok(())
 }
 
-type Visit<'a> = dyn FnMut(&mut Map<String, Json>) -> Result<(), Cause> + 'a;
+type ConditionVisitor<'a> = dyn FnMut(&mut Map<String, Json>) -> Result<(), Cause> + 'a;
 
 /// Visits the entries of every list named `conditions`, at any depth.
-fn for_each_condition(fields: &mut Map<String, Json>, visit: &mut Visit<'_>) -> Result<(), Cause> {
+fn for_each_condition(fields: &mut Map<String, Json>, visit: &mut ConditionVisitor<'_>) -> Result<(), Cause> {
     for (name, value) in fields {
         match value {
             Json::Array(conditions) if name == "conditions" => {

@@ -10,7 +10,7 @@ use crate::{
     resources::Selected,
     session::Session,
     unit::UnitInput,
-    values::{Collected, CollectedKeys, Key},
+    values::{CollectedKeys, CollectedValues, Key},
 };
 
 /// The items of a list, if they are of a kind that can be diffed without visiting the unchanged ones.
@@ -18,7 +18,7 @@ use crate::{
 pub(super) enum Items {
     Objects(Objects),
     Keys(Arc<CollectedKeys>),
-    Values(Arc<Collected>),
+    Values(Arc<CollectedValues>),
     Other,
 }
 
@@ -64,10 +64,10 @@ impl UnitList {
             (Items::Objects(before), Items::Objects(now)) => {
                 self.locate(session, now.differences(before, limit)?, |object| object.as_value())?
             }
-            (Items::Keys(before), Items::Keys(now)) if before.has_prefix_of(now) => {
+            (Items::Keys(before), Items::Keys(now)) if before.has_same_prefix(now) => {
                 self.locate(session, now.differences(before, limit)?, Value::from_dyn_object)?
             }
-            (Items::Values(before), Items::Values(now)) if before.has_prefix_of(now) => {
+            (Items::Values(before), Items::Values(now)) if before.has_same_prefix(now) => {
                 self.locate(session, now.differences(before, limit)?, |value| value)?
             }
             _ => self.compare(session, items, limit)?,

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use minijinja::{Error, Value};
 
-use super::{Collections, Data, Emission, Key, View, read};
+use super::{CollectionView, Collections, Emission, EmittedValue, Key, read};
 
 const COMPANION_PREFIX: &str = "@anywhere/";
 
 /// Returns whether the collection has a value at the end of the render.
 pub(crate) fn emitted_anywhere(collection: &str) -> Result<bool, Error> {
-    Ok(read(&format!("{COMPANION_PREFIX}{collection}").into(), View::Keys, &[])?.is_true())
+    Ok(read(&format!("{COMPANION_PREFIX}{collection}").into(), CollectionView::Keys, &[])?.is_true())
 }
 
 impl Collections {
@@ -25,7 +25,7 @@ impl Collections {
             let Some(name) = companion.name.strip_prefix(COMPANION_PREFIX) else { continue };
             let is_emitted = self.find(name).is_some_and(|collection| !collection.values.is_empty());
             if is_emitted {
-                let data = Data::copy(&Value::from(true)).expect("a Boolean is plain data");
+                let data = EmittedValue::copy(&Value::from(true)).expect("a Boolean is plain data");
                 let key = Arc::new(Key(Box::default()));
                 assumed.push(Emission { collection: Arc::clone(&companion.name), key, data });
             }

@@ -7,18 +7,20 @@ use std::{
 
 use imbl::OrdMap;
 
-use super::{Emission, Key, ValueRead, contests::Contests, data::Data, key::Prefix, tracking::View};
+use super::{
+    Emission, Key, ValueRead, contests::Contests, data::EmittedValue, key::PrefixHash, tracking::CollectionView,
+};
 use crate::records::Precedence;
 
 /// The index of a collection in [`super::Collections`].
 pub(super) type CollectionId = usize;
 
-pub(super) type Values = OrdMap<Slot, Data>;
+pub(super) type Values = OrdMap<ValueSlot, EmittedValue>;
 
 #[derive(Clone, Default)]
 pub(super) struct Collection {
     pub(super) name: Arc<str>,
-    pub(super) phase: Phase,
+    pub(super) phase: CollectionPhase,
     /// The number of units that write to the collection, including those that this render has not produced yet.
     pub(super) writers: usize,
     /// The number of those units that this render has produced.
@@ -35,7 +37,7 @@ pub(super) struct Collection {
     edited_keys: BTreeMap<Arc<Key>, isize>,
     /// The emissions from outside of units.
     top_level: Vec<Emission>,
-    summaries: HashMap<Prefix, Summary, foldhash::fast::RandomState>,
+    summaries: HashMap<PrefixHash, PrefixSummary, foldhash::fast::RandomState>,
     /// The result of `contested` and its version, once a template has read it.
     contests: Option<(Contests, u64)>,
     last_version: u64,
@@ -43,7 +45,7 @@ pub(super) struct Collection {
 
 /// The state of a collection within one render.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(super) enum CollectionPhase {
     /// It still has the values of units that the render has not reached.
     #[default]
     Open,
@@ -55,7 +57,7 @@ pub(super) enum Phase {
 
 /// The position of a value in reading order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Slot {
+pub(super) struct ValueSlot {
     pub(super) key: Arc<Key>,
     /// `None` for the templates outside of units, which come first.
     pub(super) emitter: Option<Arc<Emitter>>,
@@ -70,7 +72,7 @@ pub(super) struct Emitter {
 
 /// The values and the distinct keys that start with one prefix.
 #[derive(Clone, Copy, Default)]
-struct Summary {
+struct PrefixSummary {
     values: Extent,
     keys: Extent,
 }
@@ -100,11 +102,13 @@ impl Collection {
     fn extent(&self, read: &ValueRead) -> Extent {
         let summary = self.summaries.get(&read.prefix).copied().unwrap_or_default();
         match read.view {
-            View::Values => summary.values,
-            View::Keys => summary.keys,
-            View::Contested => {
-                let extent =
-                    |(contests, version): &(Contests, u64)| Extent { length: contests.firsts.len(), version: *version };
+            CollectionView::Values => summary.values,
+            CollectionView::Keys => summary.keys,
+            CollectionView::Contested => {
+                let extent = |(contests, version): &(Contests, u64)| Extent {
+                    length: contests.first_values.len(),
+                    version: *version,
+                };
                 self.contests.as_ref().map(extent).unwrap_or_default()
             }
         }
@@ -112,12 +116,16 @@ impl Collection {
 
     /// Returns the result of `contested`. From then on, each `commit` updates it.
     pub(super) fn contested(&mut self) -> Values {
-        self.contests.get_or_insert_with(|| (Contests::from_values(&self.values), self.last_version)).0.firsts.clone()
+        self.contests
+            .get_or_insert_with(|| (Contests::from_values(&self.values), self.last_version))
+            .0
+            .first_values
+            .clone()
     }
 
     pub(super) fn insert<'a>(&mut self, emitter: Option<&Arc<Emitter>>, emissions: impl Iterator<Item = &'a Emission>) {
         for (index, Emission { key, data, .. }) in emissions.enumerate() {
-            self.edited.insert(Slot { key: Arc::clone(key), emitter: emitter.cloned(), index }, data.clone());
+            self.edited.insert(ValueSlot { key: Arc::clone(key), emitter: emitter.cloned(), index }, data.clone());
             *self.edited_keys.entry(Arc::clone(key)).or_default() += 1;
         }
     }
@@ -125,7 +133,7 @@ impl Collection {
     /// Reverts an `insert` with the same arguments.
     pub(super) fn remove<'a>(&mut self, emitter: Option<&Arc<Emitter>>, emissions: impl Iterator<Item = &'a Emission>) {
         for (index, Emission { key, .. }) in emissions.enumerate() {
-            self.edited.remove(&Slot { key: Arc::clone(key), emitter: emitter.cloned(), index });
+            self.edited.remove(&ValueSlot { key: Arc::clone(key), emitter: emitter.cloned(), index });
             *self.edited_keys.entry(Arc::clone(key)).or_default() -= 1;
         }
     }
@@ -166,11 +174,15 @@ impl Collection {
             }
         }
         if let Some((contests, version)) = &mut self.contests {
-            let before = contests.firsts.clone();
+            let before = contests.first_values.clone();
             contests.update(&self.values, &self.edited);
-            if before.diff(&contests.firsts).next().is_some() {
+            if before.diff(&contests.first_values).next().is_some() {
                 *version = self.last_version;
-                self.changed.push(ValueRead { collection: id, view: View::Contested, prefix: Prefix::default() });
+                self.changed.push(ValueRead {
+                    collection: id,
+                    view: CollectionView::Contested,
+                    prefix: PrefixHash::default(),
+                });
             }
         }
         self.values = self.edited.clone();
@@ -178,7 +190,7 @@ impl Collection {
 
     /// Updates the summary of every prefix of a key whose values changed.
     fn summarize(&mut self, id: CollectionId, key: &Key, value_growth: isize, key_growth: isize) {
-        for prefix in (0..=key.0.len()).map(|length| Prefix::from_parts(&key.0[..length])) {
+        for prefix in (0..=key.0.len()).map(|length| PrefixHash::from_parts(&key.0[..length])) {
             let summary = self.summaries.entry(prefix).or_default();
             let mut update = |extent: &mut Extent, view, growth| {
                 if extent.version != self.last_version {
@@ -186,9 +198,9 @@ impl Collection {
                 }
                 *extent = Extent { length: extent.length.saturating_add_signed(growth), version: self.last_version };
             };
-            update(&mut summary.values, View::Values, value_growth);
+            update(&mut summary.values, CollectionView::Values, value_growth);
             if key_growth != 0 {
-                update(&mut summary.keys, View::Keys, key_growth);
+                update(&mut summary.keys, CollectionView::Keys, key_growth);
             }
             if summary.values.length == 0 {
                 self.summaries.remove(&prefix);
@@ -198,6 +210,6 @@ impl Collection {
 }
 
 /// Iterates from the first value whose key is not less than `key` to the end of the collection.
-pub(super) fn starting_at<'a>(values: &'a Values, key: &Arc<Key>) -> impl Iterator<Item = &'a Data> + use<'a> {
-    values.range(Slot { key: Arc::clone(key), emitter: None, index: 0 }..).map(|(_, data)| data)
+pub(super) fn starting_at<'a>(values: &'a Values, key: &Arc<Key>) -> impl Iterator<Item = &'a EmittedValue> + use<'a> {
+    values.range(ValueSlot { key: Arc::clone(key), emitter: None, index: 0 }..).map(|(_, data)| data)
 }

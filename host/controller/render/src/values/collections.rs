@@ -7,8 +7,8 @@ use std::{
 
 use super::{
     Key, ValueRead,
-    collection::{Collection, CollectionId, Emitter, Phase},
-    data::Data,
+    collection::{Collection, CollectionId, CollectionPhase, Emitter},
+    data::EmittedValue,
 };
 use crate::unit::Unit;
 
@@ -19,10 +19,10 @@ const MAX_UNUSED: usize = 1024;
 pub(crate) struct Collections {
     ids: HashMap<Arc<str>, CollectionId>,
     list: Vec<Collection>,
-    access_ids: HashMap<Arc<Access>, AccessId>,
-    accesses: Vec<Arc<Access>>,
+    access_ids: HashMap<Arc<CollectionAccess>, AccessId>,
+    accesses: Vec<Arc<CollectionAccess>>,
     /// The units whose emissions are in the collections, by key.
-    writers: HashMap<Arc<str>, Writer>,
+    writers: HashMap<Arc<str>, EmittingUnit>,
     /// Set while only the changed units of a cached snippet or list are evaluated.
     pub(super) replay: Option<Replay>,
     /// The emissions with which the next render starts, for `emitted_anywhere`.
@@ -34,18 +34,18 @@ pub(crate) struct Collections {
 pub(crate) struct Emission {
     pub(super) collection: Arc<str>,
     pub(super) key: Arc<Key>,
-    pub(super) data: Data,
+    pub(super) data: EmittedValue,
 }
 
 /// The collections that a unit reads and writes. Thousands of units share one, so checking it touches little memory.
 #[derive(PartialEq, Eq, Hash)]
-pub(super) struct Access {
+pub(super) struct CollectionAccess {
     pub(super) reads: Vec<CollectionId>,
     /// This includes emissions that were discarded, because they too are an error after a read.
     pub(super) writes: Vec<CollectionId>,
 }
 
-/// The index of an [`Access`].
+/// The index of an [`CollectionAccess`].
 pub(crate) type AccessId = usize;
 
 #[derive(Clone, Default)]
@@ -58,9 +58,9 @@ pub(super) struct Replay {
 }
 
 #[derive(Clone)]
-struct Writer {
+struct EmittingUnit {
     emitter: Arc<Emitter>,
-    access: Arc<Access>,
+    access: Arc<CollectionAccess>,
     emissions: Arc<[Emission]>,
 }
 
@@ -70,7 +70,7 @@ impl Collections {
     /// Returns true if the last render left so many collections unused that they should be discarded.
     pub(crate) fn is_bloated(&self) -> bool {
         let is_unused = |collection: &&Collection| {
-            collection.phase != Phase::Sealed && collection.writers == 0 && collection.values.is_empty()
+            collection.phase != CollectionPhase::Sealed && collection.writers == 0 && collection.values.is_empty()
         };
         self.list.iter().filter(is_unused).count() > MAX_UNUSED
     }
@@ -78,7 +78,7 @@ impl Collections {
     /// Prepares for a render.
     pub(crate) fn begin(&mut self) {
         for collection in &mut self.list {
-            collection.phase = Phase::Open;
+            collection.phase = CollectionPhase::Open;
             collection.present = 0;
             collection.changed = Vec::new();
         }
@@ -108,17 +108,17 @@ impl Collections {
     }
 
     pub(super) fn is_sealed(&self, id: CollectionId) -> bool {
-        self.list[id].phase == Phase::Sealed
+        self.list[id].phase == CollectionPhase::Sealed
     }
 
-    pub(super) fn intern(&mut self, access: Access) -> AccessId {
+    pub(super) fn intern(&mut self, access: CollectionAccess) -> AccessId {
         *self.access_ids.entry(Arc::new(access)).or_insert_with_key(|access| {
             self.accesses.push(Arc::clone(access));
             self.accesses.len() - 1
         })
     }
 
-    pub(super) fn access(&self, id: AccessId) -> &Access {
+    pub(super) fn access(&self, id: AccessId) -> &CollectionAccess {
         &self.accesses[id]
     }
 
@@ -149,14 +149,12 @@ impl Collections {
         let before = self.writers.remove(unit);
         let access = version.access().map(|id| &self.accesses[id]).filter(|access| !access.writes.is_empty());
         let now = access.map(|access| {
-            let emitter = before
-                .as_ref()
-                .map(|emitted| &emitted.emitter)
-                .filter(|emitter| emitter.precedence == output.precedence);
+            let emitter =
+                before.as_ref().map(|writer| &writer.emitter).filter(|emitter| emitter.precedence == output.precedence);
             let new = || Arc::new(Emitter { precedence: output.precedence.clone(), unit: Arc::clone(unit) });
             let access = Arc::clone(access);
             let emissions = Arc::clone(&output.emissions);
-            Writer { emitter: emitter.map_or_else(new, Arc::clone), access, emissions }
+            EmittingUnit { emitter: emitter.map_or_else(new, Arc::clone), access, emissions }
         });
         if let Some(before) = &before {
             before.withdraw(&mut self.list, now.as_ref());
@@ -175,7 +173,7 @@ impl Collections {
         mut is_present: impl FnMut(&str) -> bool,
     ) {
         let Self { list, writers, .. } = self;
-        if list[id].phase == Phase::Sealed {
+        if list[id].phase == CollectionPhase::Sealed {
             return;
         }
         if list[id].present != list[id].writers {
@@ -192,27 +190,27 @@ impl Collections {
         let name = Arc::clone(&collection.name);
         collection.set_top_level(top_level.filter(|emission| emission.collection == name));
         collection.commit(id);
-        collection.phase = Phase::Settled;
+        collection.phase = CollectionPhase::Settled;
     }
 }
 
 // === impl Replay ===
 
 impl Replay {
-    pub(super) fn add(&mut self, access: &Access) {
+    pub(super) fn add(&mut self, access: &CollectionAccess) {
         self.reads.extend(&access.reads);
         self.writes.extend(&access.writes);
     }
 
     /// Returns true if no unit reads what another one emits, and the emissions of the last render are still in place.
     pub(super) fn is_order_irrelevant(&self, collections: &Collections) -> bool {
-        self.writes.iter().all(|id| collections.get(*id).phase == Phase::Open && !self.reads.contains(id))
+        self.writes.iter().all(|id| collections.get(*id).phase == CollectionPhase::Open && !self.reads.contains(id))
     }
 }
 
-// === impl Writer ===
+// === impl EmittingUnit ===
 
-impl Writer {
+impl EmittingUnit {
     /// Adds the emissions, except to collections in which the unit's previous version left the same.
     fn contribute(&self, list: &mut [Collection], previous: Option<&Self>) {
         for id in &self.access.writes {

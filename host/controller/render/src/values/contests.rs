@@ -12,21 +12,21 @@ use imbl::ordmap::DiffItem;
 
 use super::{
     Key,
-    collection::{Emitter, Slot, Values},
-    data::Data,
+    collection::{Emitter, ValueSlot, Values},
+    data::EmittedValue,
 };
 
 #[derive(Clone, Default)]
 pub(super) struct Contests {
     /// The first contested value of each unit, under the empty key.
-    pub(super) firsts: Values,
-    contested: BTreeMap<Place, Data>,
+    pub(super) first_values: Values,
+    contested: BTreeMap<SlotByEmitter, EmittedValue>,
     /// The number of values from each namespace, for the groups that have more than one value.
     groups: BTreeMap<Arc<Key>, BTreeMap<Arc<str>, usize>>,
 }
 
-/// The parts of a [`Slot`], with the unit first.
-type Place = (Option<Arc<Emitter>>, Arc<Key>, usize);
+/// The parts of a [`ValueSlot`], with the unit first.
+type SlotByEmitter = (Option<Arc<Emitter>>, Arc<Key>, usize);
 
 impl Contests {
     pub(super) fn from_values(values: &Values) -> Self {
@@ -53,7 +53,7 @@ impl Contests {
     }
 
     /// Adds or removes one value.
-    fn edit(&mut self, values: &mut Values, slot: &Slot, data: Option<&Data>) {
+    fn edit(&mut self, values: &mut Values, slot: &ValueSlot, data: Option<&EmittedValue>) {
         let before = values.clone();
         match data {
             Some(data) => values.insert(slot.clone(), data.clone()),
@@ -80,7 +80,7 @@ impl Contests {
 
     fn add_groups(&mut self, values: &Values, prefix: &Arc<Key>) {
         let mut rest = starting_with(values, prefix).peekable();
-        while let Some(first @ (Slot { key, .. }, _)) = rest.next() {
+        while let Some(first @ (ValueSlot { key, .. }, _)) = rest.next() {
             let others = std::iter::from_fn(|| rest.next_if(|(slot, _)| slot.key.0.starts_with(&key.0)));
             let mut members: Vec<_> = others.collect();
             if members.is_empty() {
@@ -99,18 +99,18 @@ impl Contests {
     }
 
     /// Makes a value contested, or with `None` uncontested.
-    fn set(&mut self, Slot { key, emitter, index }: &Slot, data: Option<&Data>) {
-        let place = (emitter.clone(), Arc::clone(key), *index);
+    fn set(&mut self, ValueSlot { key, emitter, index }: &ValueSlot, data: Option<&EmittedValue>) {
+        let position = (emitter.clone(), Arc::clone(key), *index);
         match data {
-            Some(data) => drop(self.contested.insert(place, data.clone())),
-            None if self.contested.remove(&place).is_none() => return,
+            Some(data) => drop(self.contested.insert(position, data.clone())),
+            None if self.contested.remove(&position).is_none() => return,
             None => {}
         }
-        let slot = Slot { key: Arc::default(), emitter: emitter.clone(), index: 0 };
+        let slot = ValueSlot { key: Arc::default(), emitter: emitter.clone(), index: 0 };
         let first = self.contested.range((emitter.clone(), Arc::clone(&slot.key), 0)..).next();
         match first.filter(|((unit, ..), _)| unit == emitter) {
-            Some((_, first)) => self.firsts.insert(slot, first.clone()),
-            None => self.firsts.remove(&slot),
+            Some((_, first)) => self.first_values.insert(slot, first.clone()),
+            None => self.first_values.remove(&slot),
         };
     }
 }
@@ -121,7 +121,7 @@ fn find_group(values: &Values, key: &Key) -> Option<Arc<Key>> {
     prefixes.find(|prefix| starting_with(values, prefix).next().is_some_and(|(slot, _)| slot.key == *prefix))
 }
 
-fn count(namespaces: &mut BTreeMap<Arc<str>, usize>, slot: &Slot, is_added: bool) {
+fn count(namespaces: &mut BTreeMap<Arc<str>, usize>, slot: &ValueSlot, is_added: bool) {
     let namespace = slot.emitter.as_ref().map(|emitter| Arc::clone(&emitter.precedence.namespace)).unwrap_or_default();
     match namespaces.entry(namespace) {
         entry if is_added => *entry.or_default() += 1,
@@ -134,7 +134,10 @@ fn has_several(namespaces: &BTreeMap<Arc<str>, usize>) -> bool {
     namespaces.len() > 1 || namespaces.values().any(|count| *count > 1)
 }
 
-fn starting_with<'a>(values: &'a Values, prefix: &'a Arc<Key>) -> impl Iterator<Item = (&'a Slot, &'a Data)> {
-    let from = values.range(Slot { key: Arc::clone(prefix), emitter: None, index: 0 }..);
+fn starting_with<'a>(
+    values: &'a Values,
+    prefix: &'a Arc<Key>,
+) -> impl Iterator<Item = (&'a ValueSlot, &'a EmittedValue)> {
+    let from = values.range(ValueSlot { key: Arc::clone(prefix), emitter: None, index: 0 }..);
     from.take_while(|(slot, _)| slot.key.0.starts_with(&prefix.0))
 }

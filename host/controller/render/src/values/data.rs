@@ -22,7 +22,7 @@ const MAX_PACKED_STRING: usize = 256;
 
 /// An emitted value. Two are equal only if no template can distinguish them, so `1`, `1.0` and `true` all differ.
 #[derive(Clone, Debug)]
-pub(super) enum Data {
+pub(super) enum EmittedValue {
     /// A value that JSON can represent exactly. It takes a fifth of the memory.
     Packed(Arc<Packed>),
     Other(Arc<(Value, Digest)>),
@@ -33,20 +33,20 @@ static INTERNER: LazyLock<Mutex<Interner>> = LazyLock::new(Mutex::default);
 static RECENT: Mutex<[Weak<Packed>; 256]> = Mutex::new([const { Weak::new() }; 256]);
 
 #[derive(Default)]
-struct Copier {
+struct ValueCopier {
     framer: Framer,
     elements: usize,
 }
 
-// === impl Data ===
+// === impl EmittedValue ===
 
-impl Data {
+impl EmittedValue {
     pub(super) fn copy(value: &Value) -> Result<Self, Error> {
         let exact = |value: &Value| exact_json(value, 0, &mut (0..MAX_ELEMENTS));
         if let Some(json) = exact(value) {
             return Ok(Self::pack(&json));
         }
-        let mut copier = Copier::default();
+        let mut copier = ValueCopier::default();
         let value = copier.copy(value, 0)?;
         Ok(exact(&value)
             .map_or_else(|| Self::Other(Arc::new((value, copier.framer.finish()))), |plain| Self::pack(&plain)))
@@ -68,7 +68,7 @@ impl Data {
     }
 }
 
-impl PartialEq for Data {
+impl PartialEq for EmittedValue {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Packed(a), Self::Packed(b)) => a == b,
@@ -99,9 +99,9 @@ fn exact_json(value: &Value, depth: usize, budget: &mut Range<usize>) -> Option<
     }
 }
 
-// === impl Copier ===
+// === impl ValueCopier ===
 
-impl Copier {
+impl ValueCopier {
     fn copy(&mut self, value: &Value, depth: usize) -> Result<Value, Error> {
         self.elements += 1;
         if depth > MAX_DEPTH || self.elements > MAX_ELEMENTS {
@@ -162,7 +162,7 @@ mod tests {
     fn emissions_share_a_long_string() {
         let long: Arc<str> = "x".repeat(100_000).into();
         let value = Value::from(vec![Value::from(1), Value::from(Arc::clone(&long))]);
-        let kept = Data::copy(&value).unwrap().value().get_item_by_index(1).unwrap();
+        let kept = EmittedValue::copy(&value).unwrap().value().get_item_by_index(1).unwrap();
         assert_eq!(kept.as_str().unwrap().as_ptr(), long.as_ptr());
     }
 }

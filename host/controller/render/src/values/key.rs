@@ -26,7 +26,7 @@ pub(crate) enum Part {
 
 /// The first parts of a key, as 128 bits of SipHash with a secret key. Every unit keeps those that it has read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct Prefix([u64; 2]);
+pub(super) struct PrefixHash([u64; 2]);
 
 /// Converts arguments into the parts of a key. A list contributes each of its elements.
 pub(super) fn parts(arguments: &[Value]) -> Result<Box<[Part]>, Error> {
@@ -77,9 +77,9 @@ impl Part {
     }
 }
 
-// === impl Prefix ===
+// === impl PrefixHash ===
 
-impl Prefix {
+impl PrefixHash {
     pub(super) fn from_parts(parts: &[Part]) -> Self {
         static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
         if parts.is_empty() { Self::default() } else { Self([0_u8, 1].map(|half| HASHER.hash_one((half, parts)))) }

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Collections, Emission,
-    collection::{CollectionId, Phase},
-    collections::{Access, AccessId, Replay},
+    collection::{CollectionId, CollectionPhase},
+    collections::{AccessId, CollectionAccess, Replay},
     emitted_after_read,
-    key::Prefix,
+    key::PrefixHash,
 };
 use crate::{failure::Cause, records::UnitOutput, session::Session, unit::Unit};
 
@@ -19,12 +19,12 @@ use crate::{failure::Cause, records::UnitOutput, session::Session, unit::Unit};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ValueRead {
     pub(super) collection: CollectionId,
-    pub(super) view: View,
-    pub(super) prefix: Prefix,
+    pub(super) view: CollectionView,
+    pub(super) prefix: PrefixHash,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum View {
+pub(super) enum CollectionView {
     Values,
     Keys,
     Contested,
@@ -73,7 +73,7 @@ impl ValueUse {
     }
 
     pub(super) fn has_read(&self, id: CollectionId) -> bool {
-        let first = ValueRead { collection: id, view: View::Values, prefix: Prefix::default() };
+        let first = ValueRead { collection: id, view: CollectionView::Values, prefix: PrefixHash::default() };
         self.reads.range(first..).next().is_some_and(|(read, _)| read.collection == id)
     }
 
@@ -100,7 +100,7 @@ impl ValueUse {
         }
         let mut reads: Vec<_> = self.reads.keys().map(|read| read.collection).collect();
         reads.dedup();
-        let access = collections.intern(Access { reads, writes: self.writes.into_iter().collect() });
+        let access = collections.intern(CollectionAccess { reads, writes: self.writes.into_iter().collect() });
         Some(UnitValues { access, reads: self.reads.into_iter().collect() })
     }
 
@@ -139,7 +139,7 @@ impl Session {
     fn seal(&mut self, id: CollectionId) {
         if !self.memo.values.is_sealed(id) {
             self.settle(id);
-            self.memo.values.get_mut(id).phase = Phase::Sealed;
+            self.memo.values.get_mut(id).phase = CollectionPhase::Sealed;
         }
     }
 
@@ -220,7 +220,7 @@ impl Session {
 
     /// Settles the collections that a cached snippet only reads. Returns false if the snippet must run.
     pub(crate) fn settle_reads(&mut self, snippet: &SnippetValues) -> bool {
-        if snippet.writes.iter().any(|id| self.memo.values.get(*id).phase != Phase::Open) {
+        if snippet.writes.iter().any(|id| self.memo.values.get(*id).phase != CollectionPhase::Open) {
             return false;
         }
         let mut external = snippet.own_reads.iter().filter(|(read, _)| !snippet.writes.contains(&read.collection));

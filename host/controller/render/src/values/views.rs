@@ -11,13 +11,13 @@ use minijinja::{
 
 use super::{
     Key,
-    collection::{Collection, Slot, Values, starting_at},
-    data::Data,
+    collection::{Collection, ValueSlot, Values, starting_at},
+    data::EmittedValue,
 };
 
 /// The result of `collected` or `contested`. `render_each` recognizes it and takes a fast path.
 #[derive(Debug)]
-pub(crate) struct Collected {
+pub(crate) struct CollectedValues {
     values: Values,
     prefix: Arc<Key>,
     length: usize,
@@ -36,27 +36,24 @@ fn exactly(length: usize, mut values: impl Iterator<Item = Value>) -> impl Itera
     (0..length).map(move |_| values.next().unwrap_or_default())
 }
 
-// === impl Collected ===
+// === impl CollectedValues ===
 
-impl Collected {
+impl CollectedValues {
     pub(super) fn new(values: Values, prefix: Key, length: usize) -> Self {
         Self { values, prefix: Arc::new(prefix), length }
     }
 
-    pub(crate) fn has_prefix_of(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_prefix(&self, other: &Self) -> bool {
         self.prefix == other.prefix
     }
 
     /// Returns the differences from a result with the same prefix in order, or `None` if there are more than `limit`.
     pub(crate) fn differences(&self, earlier: &Self, limit: usize) -> Option<Vec<Difference<Value>>> {
-        let is_listed = |slot: &Slot| slot.key.0.starts_with(&self.prefix.0);
+        let is_listed = |slot: &ValueSlot| slot.key.0.starts_with(&self.prefix.0);
         let differences = earlier.values.diff(&self.values).filter_map(|difference| match difference {
             DiffItem::Add(slot, data) if is_listed(slot) => {
-                let after = earlier
-                    .values
-                    .get_prev(slot)
-                    .filter(|(slot, _)| is_listed(slot))
-                    .map(|(_, slot_value)| slot_value.value());
+                let after =
+                    earlier.values.get_prev(slot).filter(|(slot, _)| is_listed(slot)).map(|(_, data)| data.value());
                 Some(Difference::Added { item: data.value(), after })
             }
             DiffItem::Update { old: (slot, before), new: (_, now) } if is_listed(slot) => {
@@ -70,22 +67,22 @@ impl Collected {
         Some(differences.take(limit + 1).collect::<Vec<_>>()).filter(|differences| differences.len() <= limit)
     }
 
-    fn values(&self) -> impl Iterator<Item = &Data> {
+    fn values(&self) -> impl Iterator<Item = &EmittedValue> {
         starting_at(&self.values, &self.prefix).take(self.length)
     }
 }
 
-impl Object for Collected {
+impl Object for CollectedValues {
     fn repr(self: &Arc<Self>) -> ObjectRepr {
         ObjectRepr::Seq
     }
 
     fn get_value(self: &Arc<Self>, index: &Value) -> Option<Value> {
-        self.values().nth(index.as_usize()?).map(Data::value)
+        self.values().nth(index.as_usize()?).map(EmittedValue::value)
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        self.mapped_enumerator(|this| Box::new(exactly(this.length, this.values().map(Data::value))))
+        self.mapped_enumerator(|this| Box::new(exactly(this.length, this.values().map(EmittedValue::value))))
     }
 
     fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
@@ -100,7 +97,7 @@ impl CollectedKeys {
         Self { keys: collection.keys.clone(), prefix: Arc::new(prefix), length }
     }
 
-    pub(crate) fn has_prefix_of(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_prefix(&self, other: &Self) -> bool {
         self.prefix == other.prefix
     }
 

@@ -12,7 +12,7 @@ use haptic_model::{
 };
 use imbl::{OrdMap, OrdSet};
 
-use super::{Rank, SharedFiles, TopLevel, text::SortedLines};
+use super::{ClaimantRank, SharedFiles, TopLevel, text::SortedLines};
 use crate::{
     assemble::conflict,
     certificates::KeyAlgorithm,
@@ -24,9 +24,9 @@ use crate::{
 #[derive(Clone, Default)]
 pub(super) struct CrtListClaims {
     /// By list, certificate, claimant and the claim's index among those of its claimant.
-    claims: OrdMap<(FilePath, FilePath, Rank, usize), Arc<CrtListClaim>>,
+    claims: OrdMap<(FilePath, FilePath, ClaimantRank, usize), Arc<CrtListClaim>>,
     /// The certificate of each list and host name.
-    holders: OrdMap<(FilePath, Arc<str>), FilePath>,
+    host_owners: OrdMap<(FilePath, Arc<str>), FilePath>,
     /// The certificates with a name that is also claimed with other settings.
     contested: OrdSet<FilePath>,
 }
@@ -39,66 +39,66 @@ struct LineSettings<'a> {
     exclusions: &'a [Arc<str>],
 }
 
-struct Group<'a> {
+struct HostGroup<'a> {
     names: Vec<Arc<str>>,
     /// Whether a claim had no names, in which case HAProxy reads them from the certificate.
     unnamed: bool,
-    oldest: &'a Rank,
+    oldest: &'a ClaimantRank,
 }
 
 /// The owner of a host name.
-struct Holder<'a> {
+struct HostOwner<'a> {
     settings: LineSettings<'a>,
     algorithm: Option<KeyAlgorithm>,
-    claimant: &'a Rank,
+    claimant: &'a ClaimantRank,
     /// The owner's second certificate, for clients that support only the other key algorithm.
     companion: Option<LineSettings<'a>>,
 }
 
-type Groups<'a> = BTreeMap<LineSettings<'a>, Group<'a>>;
+type HostGroups<'a> = BTreeMap<LineSettings<'a>, HostGroup<'a>>;
 
 /// The outcome of a list of claims.
 #[derive(Default)]
-struct Resolution<'a> {
-    lists: BTreeMap<&'a FilePath, Groups<'a>>,
-    holders: HashMap<(&'a FilePath, &'a Arc<str>), Holder<'a>>,
+struct ClaimResolution<'a> {
+    lists: BTreeMap<&'a FilePath, HostGroups<'a>>,
+    host_owners: HashMap<(&'a FilePath, &'a Arc<str>), HostOwner<'a>>,
     contested: OrdSet<FilePath>,
     findings: Vec<Finding>,
 }
 
 /// Consecutive lines of a crt-list.
 #[derive(Default)]
-struct Lines {
+struct CrtListLines {
     text: String,
     entries: Vec<(CrtListEntry, Arc<Origin>)>,
 }
 
 pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, merged: &mut SharedFiles) {
     let claimants = units.iter().filter(|unit| !unit.claims.crt_list_entries.is_empty());
-    let mut claimants: Vec<_> = claimants.map(|unit| (&**unit, Rank::from_unit(Some(unit)))).collect();
+    let mut claimants: Vec<_> = claimants.map(|unit| (&**unit, ClaimantRank::from_unit(Some(unit)))).collect();
     // The first claim wins, so the configuration itself comes first and then the objects by age.
     claimants.sort_by(|a, b| a.0.precedence.cmp(&b.0.precedence));
-    let outside = Rank::default();
+    let outside = ClaimantRank::default();
     let claimants = claimants.iter().map(|(unit, rank)| (&unit.claims.crt_list_entries, rank));
-    let mut resolution = Resolution::default();
+    let mut resolution = ClaimResolution::default();
     for (claims, rank) in std::iter::once((&top_level.crt_list_entries, &outside)).chain(claimants) {
         merged.crt_list_claims.insert(claims, rank);
         for claim in claims {
             resolution.add(claim, rank);
         }
     }
-    let Resolution { mut lists, holders, contested, findings } = resolution;
+    let ClaimResolution { mut lists, host_owners, contested, findings } = resolution;
     for list in top_level.crt_lists.iter().chain(units.iter().flat_map(|unit| &unit.claims.crt_lists)) {
         lists.entry(list).or_default();
     }
     let index = &mut merged.crt_list_claims;
-    for ((list, name), holder) in holders {
-        index.holders.insert((list.clone(), Arc::clone(name)), holder.settings.certificate.clone());
+    for ((list, name), host_owner) in host_owners {
+        index.host_owners.insert((list.clone(), Arc::clone(name)), host_owner.settings.certificate.clone());
     }
     index.contested = contested;
     merged.findings.extend(findings);
     for (list, groups) in lists {
-        let lines = Lines::new(list, groups);
+        let lines = CrtListLines::new(list, groups);
         let (entries, origins) = lines.entries.into_iter().unzip();
         merged.add_crt_list(list, Bytes::from(lines.text).into(), entries, origins);
     }
@@ -157,83 +157,90 @@ impl SharedFiles {
 // === impl CrtListClaims ===
 
 impl CrtListClaims {
-    pub(super) fn insert(&mut self, claims: &[CrtListClaim], rank: &Rank) {
+    pub(super) fn insert(&mut self, claims: &[CrtListClaim], rank: &ClaimantRank) {
         for (index, claim) in claims.iter().enumerate() {
             let key = (claim.list.clone(), claim.certificate.clone(), rank.clone(), index);
             self.claims.insert(key, Arc::new(claim.clone()));
         }
     }
 
-    pub(super) fn remove(&mut self, claims: &[CrtListClaim], rank: &Rank) {
+    pub(super) fn remove(&mut self, claims: &[CrtListClaim], rank: &ClaimantRank) {
         for (index, claim) in claims.iter().enumerate() {
             self.claims.remove(&(claim.list.clone(), claim.certificate.clone(), rank.clone(), index));
         }
     }
 
     /// Returns the lines of a certificate, which had the names `before`, and records its new names.
-    fn resolve(&mut self, list: &FilePath, certificate: &FilePath, before: &HashSet<&Arc<str>>) -> Option<Lines> {
-        let mut resolution = Resolution::default();
-        let claims = self.claims.range((list.clone(), certificate.clone(), Rank::default(), 0)..);
+    fn resolve(
+        &mut self,
+        list: &FilePath,
+        certificate: &FilePath,
+        before: &HashSet<&Arc<str>>,
+    ) -> Option<CrtListLines> {
+        let mut resolution = ClaimResolution::default();
+        let claims = self.claims.range((list.clone(), certificate.clone(), ClaimantRank::default(), 0)..);
         for ((_, _, rank, _), claim) in claims.take_while(|(key, _)| key.0 == *list && key.1 == *certificate) {
             resolution.add(claim, rank);
         }
         if self.contested.contains(certificate) || !resolution.contested.is_empty() {
             return None;
         }
-        for name in before.iter().filter(|name| !resolution.holders.contains_key(&(list, **name))) {
-            self.holders.remove(&(list.clone(), Arc::clone(name)));
+        for name in before.iter().filter(|name| !resolution.host_owners.contains_key(&(list, **name))) {
+            self.host_owners.remove(&(list.clone(), Arc::clone(name)));
         }
-        for (_, name) in resolution.holders.keys().filter(|(_, name)| !before.contains(name)) {
-            if self.holders.insert((list.clone(), Arc::clone(name)), certificate.clone()).is_some() {
+        for (_, name) in resolution.host_owners.keys().filter(|(_, name)| !before.contains(name)) {
+            if self.host_owners.insert((list.clone(), Arc::clone(name)), certificate.clone()).is_some() {
                 return None;
             }
         }
-        Some(Lines::new(list, resolution.lists.remove(list).unwrap_or_default()))
+        Some(CrtListLines::new(list, resolution.lists.remove(list).unwrap_or_default()))
     }
 }
 
-// === impl Resolution ===
+// === impl ClaimResolution ===
 
-impl<'a> Resolution<'a> {
+impl<'a> ClaimResolution<'a> {
     /// Adds a claim, which loses the names that earlier claims have.
-    fn add(&mut self, claim: &'a CrtListClaim, claimant: &'a Rank) {
+    fn add(&mut self, claim: &'a CrtListClaim, claimant: &'a ClaimantRank) {
         let settings =
             LineSettings { certificate: &claim.certificate, options: &claim.options, exclusions: &claim.exclusions };
-        let new_group = Group { names: Vec::new(), unnamed: false, oldest: claimant };
+        let new_group = HostGroup { names: Vec::new(), unnamed: false, oldest: claimant };
         let group = self.lists.entry(&claim.list).or_default().entry(settings).or_insert(new_group);
         group.oldest = group.oldest.min(claimant);
         group.unnamed |= claim.sni.is_empty();
         for name in &claim.sni {
-            let Some(holder) = self.holders.get_mut(&(&claim.list, name)) else {
-                let holder = Holder { settings, algorithm: claim.algorithm, claimant, companion: None };
-                self.holders.insert((&claim.list, name), holder);
+            let Some(host_owner) = self.host_owners.get_mut(&(&claim.list, name)) else {
+                let host_owner = HostOwner { settings, algorithm: claim.algorithm, claimant, companion: None };
+                self.host_owners.insert((&claim.list, name), host_owner);
                 group.names.push(Arc::clone(name));
                 continue;
             };
-            if holder.settings == settings || holder.companion == Some(settings) {
+            if host_owner.settings == settings || host_owner.companion == Some(settings) {
                 continue;
             }
-            self.contested.extend([holder.settings.certificate.clone(), claim.certificate.clone()]);
-            if holder.accepts_companion(claim, claimant) {
-                holder.companion = Some(settings);
+            self.contested.extend([host_owner.settings.certificate.clone(), claim.certificate.clone()]);
+            if host_owner.accepts_companion(claim, claimant) {
+                host_owner.companion = Some(settings);
                 group.names.push(Arc::clone(name));
                 continue;
             }
-            let owner =
-                holder.claimant.object().map_or_else(|| crate::assemble::describe(None), |object| object.to_string());
+            let owner = host_owner
+                .claimant
+                .object()
+                .map_or_else(|| crate::assemble::describe_owner(None), |object| object.to_string());
             let message = format!(
                 "the certificate for host `{name}` is already set by {owner} ({}), so {} is not used for it",
-                holder.settings.certificate, claim.certificate
+                host_owner.settings.certificate, claim.certificate
             );
             self.findings.push(conflict(None, message).about(claimant.object()));
         }
     }
 }
 
-// === impl Lines ===
+// === impl CrtListLines ===
 
-impl Lines {
-    fn new(list: &FilePath, groups: Groups<'_>) -> Self {
+impl CrtListLines {
+    fn new(list: &FilePath, groups: HostGroups<'_>) -> Self {
         let mut lines = Self::default();
         for (settings, mut group) in groups {
             group.names.sort();
@@ -264,12 +271,12 @@ impl Lines {
     }
 }
 
-// === impl Holder ===
+// === impl HostOwner ===
 
-impl Holder<'_> {
+impl HostOwner<'_> {
     /// Returns whether the claim completes a pair of an RSA and an ECDSA certificate. Both must come from the owner and
     /// have the same options, because the client chooses between them.
-    fn accepts_companion(&self, claim: &CrtListClaim, claimant: &Rank) -> bool {
+    fn accepts_companion(&self, claim: &CrtListClaim, claimant: &ClaimantRank) -> bool {
         self.companion.is_none()
             && self.claimant == claimant
             && *self.settings.options == claim.options

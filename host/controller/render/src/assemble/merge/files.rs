@@ -5,11 +5,11 @@ use std::{collections::HashMap, sync::Arc};
 use haptic_model::{Entries, File, FileKind, FilePath, SharedList, SourceSpans};
 use imbl::OrdMap;
 
-use super::{Rank, SharedFiles, TopLevel, wins};
+use super::{ClaimantRank, SharedFiles, TopLevel, wins};
 use crate::{assemble::conflict, records::UnitOutput};
 
 /// The declarations of units by path, oldest first.
-pub(super) type FileClaims = OrdMap<(FilePath, Rank), File>;
+pub(super) type FileClaims = OrdMap<(FilePath, ClaimantRank), File>;
 
 pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, merged: &mut SharedFiles) {
     for ((path, text), (kind, reload_on_change, _)) in top_level.texts.iter().zip(&top_level.kinds) {
@@ -22,34 +22,34 @@ pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, m
     for file in &top_level.files {
         merged.add(file.clone(), Entries::Opaque);
     }
-    let mut holders: HashMap<&FilePath, &Arc<UnitOutput>> = HashMap::new();
+    let mut owners: HashMap<&FilePath, &Arc<UnitOutput>> = HashMap::new();
     for unit in units {
         for file in &unit.claims.files {
-            let rank = Rank::from_unit(Some(unit));
+            let rank = ClaimantRank::from_unit(Some(unit));
             merged.file_claims.insert((file.path.clone(), rank.clone()), file.clone());
-            let holder = holders.get(&file.path).copied();
+            let owner = owners.get(&file.path).copied();
             if merged.files.get(&file.path).is_some_and(|existing| existing.digest != file.digest) {
-                let newcomer_wins = wins(Some(unit), holder);
-                let loser = if newcomer_wins { holder } else { Some(unit) };
+                let newcomer_wins = wins(Some(unit), owner);
+                let loser = if newcomer_wins { owner } else { Some(unit) };
                 let message = format!("`{}` is also declared by another object, with different content", file.path);
                 merged.findings.push(conflict(loser, message));
                 if !newcomer_wins {
                     continue;
                 }
             } else if merged.files.contains_key(&file.path)
-                && holder.is_none_or(|holder| Rank::from_unit(Some(holder)) < rank)
+                && owner.is_none_or(|owner| ClaimantRank::from_unit(Some(owner)) < rank)
             {
                 // An equal declaration does not take the file from an older unit or from the configuration itself.
                 continue;
             }
-            holders.insert(&file.path, unit);
+            owners.insert(&file.path, unit);
             merged.add_claimed(file, &rank);
         }
     }
 }
 
-fn file_claims<'a>(claims: &'a FileClaims, path: &'a FilePath) -> impl Iterator<Item = (&'a Rank, &'a File)> {
-    let claims = claims.range((path.clone(), Rank::default())..);
+fn file_claims<'a>(claims: &'a FileClaims, path: &'a FilePath) -> impl Iterator<Item = (&'a ClaimantRank, &'a File)> {
+    let claims = claims.range((path.clone(), ClaimantRank::default())..);
     claims.take_while(move |((claimed, _), _)| claimed == path).map(|((_, rank), file)| (rank, file))
 }
 
@@ -84,7 +84,7 @@ impl SharedFiles {
         Some(())
     }
 
-    fn add_claimed(&mut self, file: &File, rank: &Rank) {
+    fn add_claimed(&mut self, file: &File, rank: &ClaimantRank) {
         let mut spans = SourceSpans::default();
         spans.push(1, rank.origin(&file.path));
         self.sources.insert(file.path.clone(), Arc::new(spans));

@@ -47,10 +47,11 @@ impl JoinedLine {
         let Some(Overflow { prefix, skipped }) = overflow.filter(|_| fitting(claims, key.len()) < claims.len()) else {
             return Self { value: join(claims).into(), fragments: Vec::new(), count: claims.len() };
         };
-        let room = limit.saturating_sub(key.len() + 1 + skipped.len()) / (prefix.len() + KEY_BYTES + separator.len());
+        let max_references =
+            limit.saturating_sub(key.len() + 1 + skipped.len()) / (prefix.len() + KEY_BYTES + separator.len());
         let mut fragments = Vec::new();
         let mut count = 0;
-        while fragments.len() < room.min(MAX_FRAGMENTS) {
+        while fragments.len() < max_references.min(MAX_FRAGMENTS) {
             let rest = &claims[count..claims.len().min(MAX_CLAIMS)];
             let taken = &rest[..fitting(rest, KEY_BYTES)];
             let Some(first) = taken.first() else { break };

@@ -5,7 +5,7 @@ use std::{cell::OnceCell, cmp::Ordering, collections::HashMap, sync::Arc};
 use haptic_model::{BackendNames, Finding, FindingCode, Origin, SharedList};
 use imbl::OrdMap;
 
-use super::{Line, TopLevel, joined::JoinedLine};
+use super::{MapLine, TopLevel, joined::JoinedLine};
 use crate::{
     map_entry::{MapClaim, Overflow, backend_names},
     records::{Precedence, UnitOutput},
@@ -58,7 +58,7 @@ pub(super) fn is_simple(claim: &MapClaim, top_level: &TopLevel) -> bool {
 }
 
 /// Returns the lines of an ordered map.
-pub(super) fn ordered_lines<'a>(keys: &'a ResolvedKeys, units: &UnitOrder<'_>) -> Vec<Line<'a>> {
+pub(super) fn ordered_lines<'a>(keys: &'a ResolvedKeys, units: &UnitOrder<'_>) -> Vec<MapLine<'a>> {
     let mut lines: Vec<_> = keys.values().filter_map(|key| key.accepted.first().zip(key.line())).collect();
     lines.sort_by(|(a, _), (b, _)| a.claim.order.cmp(&b.claim.order).then_with(|| units.compare(a, b)));
     lines.into_iter().map(|(_, line)| line).chain(keys.values().flat_map(|key| key.fragments())).collect()
@@ -78,8 +78,8 @@ impl ResolvedKey {
     pub(super) fn new(claims: Vec<Arc<KeyClaim>>, top_level: &TopLevel) -> Self {
         let mut key = Self::default();
         let mut length = claims.first().map_or(0, |first| first.claim.key.len());
-        let overflow = claims.iter().find_map(|accepted| accepted.claim.overflow.clone());
-        let having = |yields: bool| claims.iter().filter(move |accepted| accepted.claim.yields == yields);
+        let overflow = claims.iter().find_map(|candidate| candidate.claim.overflow.clone());
+        let having = |yields: bool| claims.iter().filter(move |candidate| candidate.claim.yields == yields);
         for next in having(false).chain(having(true)) {
             let MapClaim { value, join, yields, .. } = &next.claim;
             if *yields && !key.accepted.is_empty() {
@@ -140,16 +140,16 @@ impl ResolvedKey {
 
     /// Warns about each claim that follows a different one with the same `condition`.
     fn report_repeated(&mut self) {
-        let mut holders = HashMap::new();
+        let mut first_claims = HashMap::new();
         for next in &self.accepted {
             let Some(condition) = &next.claim.condition else { continue };
-            let holder = *holders.entry(condition).or_insert(next);
-            if holder.claim.value != next.claim.value {
+            let first_claim = *first_claims.entry(condition).or_insert(next);
+            if first_claim.claim.value != next.claim.value {
                 let message = format!(
                     "its part of {} gets no requests, and its filters and policies have no effect there, because {} has \
                      the same match and comes first",
                     next.entry_name(),
-                    holder.claimant()
+                    first_claim.claimant()
                 );
                 let finding = Finding::warning(FindingCode::RouteConflict, message)
                     .about(next.origin.object.clone())
@@ -202,12 +202,12 @@ impl ResolvedKey {
     }
 
     /// Returns the line, unless every claim was rejected. A joined line belongs to the first unit in it.
-    pub(super) fn line(&self) -> Option<Line<'_>> {
+    pub(super) fn line(&self) -> Option<MapLine<'_>> {
         // A line in which no claim fits still has the part that replaces them.
         let first = self.accepted.first().or(self.claims.first().filter(|_| !self.line.value.is_empty()))?;
         let owner = self.accepted.iter().find(|accepted| first.claim.join.is_some() && accepted.origin.unit.is_some());
         let origin = &owner.unwrap_or(first).origin;
-        Some(Line {
+        Some(MapLine {
             key: &first.claim.key,
             value: &self.line.value,
             backends: self.backends.as_ref(),
@@ -217,9 +217,9 @@ impl ResolvedKey {
     }
 
     /// Returns the entries in which the line continues.
-    pub(super) fn fragments(&self) -> impl Iterator<Item = Line<'_>> {
+    pub(super) fn fragments(&self) -> impl Iterator<Item = MapLine<'_>> {
         let fragments = self.line.fragments.iter();
-        fragments.map(|fragment| Line {
+        fragments.map(|fragment| MapLine {
             key: &fragment.key,
             value: &fragment.value,
             backends: None,
@@ -241,9 +241,14 @@ impl KeyClaim {
         Self { claim, origin, precedence: claimant.map(|unit| unit.precedence.clone()), index }
     }
 
-    /// Returns the reason to reject this claim. `holder` is the oldest accepted claim, and `joined_length` the length
+    /// Returns the reason to reject this claim. `first_claim` is the oldest accepted claim, and `joined_length` the length
     /// that a joined line would have with this one, unless the line can overflow.
-    fn rejection(&self, holder: Option<&Self>, joined_length: Option<usize>, top_level: &TopLevel) -> Option<Finding> {
+    fn rejection(
+        &self,
+        first_claim: Option<&Self>,
+        joined_length: Option<usize>,
+        top_level: &TopLevel,
+    ) -> Option<Finding> {
         let MapClaim { map, key, value, join, .. } = &self.claim;
         let too_long = |message| Finding::error(FindingCode::UnsafeValue, message).at(map.as_str(), 0, 0);
         if let Err(message) = sink::map_line(key, value, top_level.map_line_limit)
@@ -252,17 +257,20 @@ impl KeyClaim {
             return Some(too_long(format!("{message}; it is skipped")).hint("shorten it"));
         }
         let limit = MAX_JOINED_LINE.min(top_level.map_line_limit);
-        match holder {
-            Some(holder) if holder.claim.join != *join => {
-                let message =
-                    format!("{} is already claimed by {} with a different join", self.entry_name(), holder.claimant());
+        match first_claim {
+            Some(first_claim) if first_claim.claim.join != *join => {
+                let message = format!(
+                    "{} is already claimed by {} with a different join",
+                    self.entry_name(),
+                    first_claim.claimant()
+                );
                 Some(
                     Finding::error(FindingCode::RouteConflict, message)
                         .hint("use the same `join` in all claims of a key"),
                 )
             }
-            Some(holder) if join.is_none() && holder.claim.value != *value => {
-                let message = format!("{} is already taken by {}", self.entry_name(), holder.claimant());
+            Some(first_claim) if join.is_none() && first_claim.claim.value != *value => {
+                let message = format!("{} is already taken by {}", self.entry_name(), first_claim.claimant());
                 Some(crate::assemble::conflict(None, message))
             }
             _ if join.is_some() && joined_length.is_some_and(|length| length > limit) => {
@@ -279,7 +287,7 @@ impl KeyClaim {
     }
 
     fn claimant(&self) -> String {
-        self.origin.object.as_ref().map_or_else(|| crate::assemble::describe(None), ToString::to_string)
+        self.origin.object.as_ref().map_or_else(|| crate::assemble::describe_owner(None), ToString::to_string)
     }
 }
 

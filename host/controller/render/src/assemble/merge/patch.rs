@@ -9,7 +9,7 @@ use std::{
 use haptic_model::{Content, Entries, File, FileKind, FilePath, MapEntry, SharedList, SourceSpans, Splice};
 
 use super::{
-    Line, Rank, SharedFiles, TopLevel,
+    ClaimantRank, MapLine, SharedFiles, TopLevel,
     keys::{KeyClaim, ResolvedKey, UnitOrder, is_simple, ordered_lines},
     text::SortedLines,
 };
@@ -29,11 +29,11 @@ struct Changes<'a> {
 }
 
 /// An edit to one map entry.
-struct Edit<'a> {
+struct MapEdit<'a> {
     /// The index of the entry, or the insertion point for a new one.
     position: usize,
     existed: bool,
-    now: Option<Line<'a>>,
+    now: Option<MapLine<'a>>,
 }
 
 // === impl SharedFiles ===
@@ -83,7 +83,7 @@ impl SharedFiles {
             if std::ptr::eq(withdrawn, added) {
                 continue;
             }
-            let rank = Rank::from_unit(now.or(before));
+            let rank = ClaimantRank::from_unit(now.or(before));
             if withdrawn.files != added.files {
                 for file in &withdrawn.files {
                     self.file_claims.remove(&(file.path.clone(), rank.clone()));
@@ -156,7 +156,7 @@ impl SharedFiles {
         let edits = lines.into_iter().map(|(key, now)| {
             let position = entries.binary_search_by(|entry| entry.key.cmp(key));
             let (Ok(index) | Err(index)) = position;
-            Edit { position: index, existed: position.is_ok(), now }
+            MapEdit { position: index, existed: position.is_ok(), now }
         });
         let edits: Vec<_> = edits.filter(|edit| edit.existed || edit.now.is_some()).collect();
         self.apply(path, &mut entries, &edits)?;
@@ -167,10 +167,10 @@ impl SharedFiles {
     }
 
     /// Applies edits, which are in map order, to an unordered map.
-    fn apply(&mut self, path: &FilePath, entries: &mut SharedList<MapEntry>, edits: &[Edit<'_>]) -> Option<()> {
+    fn apply(&mut self, path: &FilePath, entries: &mut SharedList<MapEntry>, edits: &[MapEdit<'_>]) -> Option<()> {
         let file = self.files.get(path);
         let is_unchanged =
-            |edit: &Edit<'_>| edit.existed && edit.now.is_some_and(|line| line.is(&entries[edit.position]));
+            |edit: &MapEdit<'_>| edit.existed && edit.now.is_some_and(|line| line.is(&entries[edit.position]));
         let text = if file.is_some() && edits.iter().all(is_unchanged) {
             None
         } else {
@@ -251,12 +251,12 @@ fn collect<'a>(
 }
 
 /// Applies the edits to the map's text, which has one line per entry.
-fn edited(text: &Content, entries: &SharedList<MapEntry>, edits: &[Edit<'_>]) -> Option<Content> {
+fn edited(text: &Content, entries: &SharedList<MapEntry>, edits: &[MapEdit<'_>]) -> Option<Content> {
     let lines = SortedLines::new(text);
     let offset = |position: usize| {
         entries.get(position).map_or(text.len(), |entry| lines.offset(|key| key < entry.key.as_bytes()))
     };
-    let splice = |edit: &Edit<'_>| {
+    let splice = |edit: &MapEdit<'_>| {
         let mut line = String::new();
         if let Some(now) = edit.now {
             now.write(&mut line);
