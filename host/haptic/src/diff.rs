@@ -60,10 +60,10 @@ impl DiffOptions {
             Some(known) => known,
             None => self.haproxy.find()?.minor,
         };
-        let of_running = running.as_ref().map(|running| running.engine_failure.clone());
+        let running_failure = running.as_ref().map(|running| running.engine_failure.clone());
         // With a target version, the installed HAProxy says nothing about the target.
-        let of_installed = || self.haproxy_version.is_none().then(|| self.haproxy.engine_failure())?;
-        let engine_failure = || of_running.clone().unwrap_or_else(of_installed);
+        let installed_failure = || self.haproxy_version.is_none().then(|| self.haproxy.engine_failure())?;
+        let engine_failure = || running_failure.clone().unwrap_or_else(installed_failure);
         let next = self.manifests.render(haproxy, &engine_failure)?;
         let running = match running {
             Some(running) => Ok(running),

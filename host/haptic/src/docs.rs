@@ -12,7 +12,7 @@ use clap::Args;
 use haptic_command::output::OutputOption;
 use serde_json::json;
 
-use self::{codes::Explanation, manual::Section, topics::Target};
+use self::{codes::Explanation, manual::Section, topics::PageLink};
 
 #[derive(Args, Debug)]
 pub(crate) struct DocsOptions {
@@ -31,7 +31,7 @@ impl DocsOptions {
             self.print_contents()?;
             return Ok(ExitCode::SUCCESS);
         };
-        if let Some(Target { page, anchor }) = topics::resolve(topic) {
+        if let Some(PageLink { page, anchor }) = topics::resolve(topic) {
             let Some(section) = page.section(anchor) else {
                 let sections = suggestions::similar_sections(page, anchor);
                 bail!("the page `{}` has no section `{}`{}", page.topic(), anchor.escape_debug(), listed(&sections));

@@ -27,7 +27,7 @@ pub(crate) async fn serve(backends: Vec<EchoBackend>, stop: CancellationToken) -
         let listener = haptic_util::listen(backend.address)
             .await
             .with_context(|| format!("listening on {} for `{}`", backend.address, backend.name));
-        let listener = ports::name_holder(listener, backend.address, "the address")?;
+        let listener = ports::explain_address_in_use(listener, backend.address, "the address")?;
         let router = Router::new().fallback(respond).with_state(backend.name.clone());
         let stop = stop.clone();
         tracing::info!(address = %backend.address, name = %backend.name, "echo backend listening");

@@ -29,13 +29,13 @@ const LISTEN: &str = "0A";
 struct Listeners {
     sockets: Vec<TcpNetEntry>,
     /// The oldest process that has each socket, by inode. The sockets of other users' processes are missing.
-    holders: BTreeMap<u64, Holder>,
+    owners: BTreeMap<u64, SocketOwner>,
     /// The master of each HAProxy that an agent has started, by run directory. It may not have its workers' sockets.
-    masters: BTreeMap<PathBuf, Holder>,
+    masters: BTreeMap<PathBuf, SocketOwner>,
 }
 
 #[derive(Clone)]
-struct Holder {
+struct SocketOwner {
     pid: i32,
     name: String,
     started: u64,
@@ -45,7 +45,7 @@ struct Holder {
 
 /// Replaces the error of a listener whose address is in use with one that names the other process. `option` sets the
 /// address.
-pub(crate) fn name_holder<T>(
+pub(crate) fn explain_address_in_use<T>(
     bound: Result<T, impl Into<anyhow::Error>>,
     address: SocketAddr,
     option: &str,
@@ -98,26 +98,27 @@ fn listening_sockets(table: &str) -> Vec<TcpNetEntry> {
 impl Listeners {
     fn read() -> Self {
         let sockets = [listening_sockets("/proc/net/tcp"), listening_sockets("/proc/net/tcp6")].concat();
-        let mut holders: BTreeMap<u64, Option<Holder>> = sockets.iter().map(|socket| (socket.inode, None)).collect();
-        let mut masters = BTreeMap::<PathBuf, Holder>::new();
+        let mut owners: BTreeMap<u64, Option<SocketOwner>> =
+            sockets.iter().map(|socket| (socket.inode, None)).collect();
+        let mut masters = BTreeMap::<PathBuf, SocketOwner>::new();
         for process in all_processes().into_iter().flatten().flatten() {
-            let Some(holder) = Holder::from_process(&process) else { continue };
-            if let Some(run_dir) = &holder.run_dir
-                && masters.get(run_dir).is_none_or(|known| holder.started < known.started)
+            let Some(owner) = SocketOwner::from_process(&process) else { continue };
+            if let Some(run_dir) = &owner.run_dir
+                && masters.get(run_dir).is_none_or(|known| owner.started < known.started)
             {
-                masters.insert(run_dir.clone(), holder.clone());
+                masters.insert(run_dir.clone(), owner.clone());
             }
             for descriptor in process.fd().into_iter().flatten().flatten() {
                 if let FDTarget::Socket(inode) = descriptor.target
-                    && let Some(known) = holders.get_mut(&inode)
-                    && known.as_ref().is_none_or(|known| holder.started < known.started)
+                    && let Some(known) = owners.get_mut(&inode)
+                    && known.as_ref().is_none_or(|known| owner.started < known.started)
                 {
-                    *known = Some(holder.clone());
+                    *known = Some(owner.clone());
                 }
             }
         }
-        let holders = holders.into_iter().filter_map(|(inode, holder)| Some((inode, holder?))).collect();
-        Self { sockets, holders, masters }
+        let owners = owners.into_iter().filter_map(|(inode, owner)| Some((inode, owner?))).collect();
+        Self { sockets, owners, masters }
     }
 
     /// Describes the listener that keeps `address` from being bound, with the step that frees it. The HAProxy with the
@@ -140,10 +141,10 @@ impl Listeners {
             sockets.extend(on_port().filter(is_dual_stack));
         }
         let is_running = own.is_some_and(|own| self.masters.contains_key(own));
-        let description = sockets.into_iter().find_map(|socket| match self.holders.get(&socket.inode) {
-            Some(holder) if own.is_some() && holder.run_dir.as_deref() == own => None,
-            Some(holder) => {
-                Some(holder.run_dir.as_ref().and_then(|run_dir| self.masters.get(run_dir)).unwrap_or(holder).describe())
+        let description = sockets.into_iter().find_map(|socket| match self.owners.get(&socket.inode) {
+            Some(owner) if own.is_some() && owner.run_dir.as_deref() == own => None,
+            Some(owner) => {
+                Some(owner.run_dir.as_ref().and_then(|run_dir| self.masters.get(run_dir)).unwrap_or(owner).describe())
             }
             // The descriptors of an HAProxy with file capabilities are not visible either.
             None if is_running => None,
@@ -157,9 +158,9 @@ impl Listeners {
     }
 }
 
-// === impl Holder ===
+// === impl SocketOwner ===
 
-impl Holder {
+impl SocketOwner {
     fn from_process(process: &Process) -> Option<Self> {
         let stat = process.stat().ok()?;
         let arguments = std::fs::read(format!("/proc/{}/cmdline", process.pid)).unwrap_or_default();
@@ -179,7 +180,7 @@ impl Holder {
             return format!("{process}; stop that process");
         };
         let shown = state.display().to_string().escape_debug().to_string();
-        match state_lock::holder(state) {
+        match state_lock::owner_pid(state) {
             Some(pid) => {
                 format!(
                     "{process}, the HAProxy of another haptic (PID {pid}) with the state directory {shown}; stop that haptic"

@@ -9,7 +9,7 @@ use haptic_command::{
     offline,
     output::{self, OutputOption},
 };
-use haptic_controller::cluster::{Access, AccessNames};
+use haptic_controller::cluster::{AccessNames, ControllerPermissions};
 
 use crate::certificates::CertificateOptions;
 
@@ -44,7 +44,7 @@ impl RbacOptions {
             name: self.name,
             certificates: self.certificates.names()?,
         };
-        let access = Access::from_objects(&objects, names).map_err(NegativeResult::from)?;
+        let access = ControllerPermissions::from_objects(&objects, names).map_err(NegativeResult::from)?;
         self.output.print(&output::to_json_list(&access.manifests()), || access.yaml())?;
         Ok(ExitCode::SUCCESS)
     }

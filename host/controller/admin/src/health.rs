@@ -48,11 +48,11 @@ pub struct HealthReport {
 #[derive(Debug)]
 struct HealthState {
     grace: Duration,
-    state: Mutex<State>,
+    state: Mutex<IterationStates>,
 }
 
 #[derive(Debug)]
-struct State {
+struct IterationStates {
     iterations: BTreeMap<u64, Iteration>,
     /// Since when no iteration has been active, or `None` if one is. Set at process start and not reset by retries.
     inactive_since: Option<Instant>,
@@ -85,7 +85,7 @@ enum Phase {
 impl Health {
     /// Starts the first grace period. The default is [`START_GRACE`].
     pub fn new(grace: Duration) -> Self {
-        let state = State {
+        let state = IterationStates {
             iterations: BTreeMap::new(),
             inactive_since: Some(Instant::now()),
             reload_since: None,
@@ -243,9 +243,9 @@ impl IterationHealth {
     }
 }
 
-// === impl State ===
+// === impl IterationStates ===
 
-impl State {
+impl IterationStates {
     fn serving(&self) -> Option<(&u64, &Iteration)> {
         self.iterations.iter().rev().find(|(_, iteration)| matches!(iteration.phase, Phase::Serving))
     }

@@ -232,11 +232,11 @@ impl Overview {
         let iteration = self.0.iteration.read().clone()?;
         let is_leader = is_leader(Some(&iteration));
         let (render, is_running) = self.0.record.lock().listed_render(is_leader)?;
-        let of_pods = if is_leader { self.0.record.lock().failed_checks() } else { Vec::new() };
+        let pod_findings = if is_leader { self.0.record.lock().failed_checks() } else { Vec::new() };
         let list = self.0.routes.get(&render, &process.tracer, || {
             self.0.lists_built.fetch_add(1, Ordering::Relaxed);
         });
-        let mut routes = RoutePage::new(&list, &render, (query, page), &of_pods, process.clock.timestamp());
+        let mut routes = RoutePage::new(&list, &render, (query, page), &pod_findings, process.clock.timestamp());
         routes.deployed = is_running;
         Some(routes)
     }

@@ -21,7 +21,7 @@ use haptic_store::{RawChange, Snapshot};
 use crate::{
     Admission, Proposal,
     issues::{Issue, haproxy_issue, new_issues, validator_issues},
-    scope::{self, Scope},
+    scope::{self, CheckScope},
     state::{ReviewInputs, States},
     verdict::ReviewOutcome,
 };
@@ -306,7 +306,7 @@ fn check_scope(
     check: impl Fn(&FileSet) -> ConfigCheckResult,
     cancelled: &Cancellation,
 ) -> Result<Option<ConfigCheckOutcome>, EarlyExit> {
-    let Some(scope) = Scope::from_change(before, after) else { return Ok(None) };
+    let Some(scope) = CheckScope::from_change(before, after) else { return Ok(None) };
     let messages = match to_verdict(scope.translate(check(&scope.files)), cancelled)? {
         Ok(warnings) => return Ok(Some(review.passed(&warnings, after))),
         Err(messages) => messages,

@@ -44,7 +44,7 @@ const TIME_PER_BYTE: Duration = Duration::from_nanos(50);
 const MAX_SEARCHES: usize = 512;
 
 /// A file set that HAProxy can check in place of a whole render.
-pub(crate) struct Scope<'a> {
+pub(crate) struct CheckScope<'a> {
     pub(crate) files: FileSet,
     rendered: &'a Rendered,
     backends: BTreeMap<&'a str, &'a BackendRecord>,
@@ -106,9 +106,9 @@ pub(crate) fn is_preferable(before: &Rendered, after: &Rendered, limit: Duration
     exceeds(after, if may_conflict && !limit.is_zero() { limit.max(FULL_CHECK_LIMIT) } else { limit })
 }
 
-// === impl Scope ===
+// === impl CheckScope ===
 
-impl<'a> Scope<'a> {
+impl<'a> CheckScope<'a> {
     /// Reduces `after` to its difference from `before`. Returns `None` if only a full check can cover the change.
     pub(crate) fn from_change(before: &'a Rendered, after: &'a Rendered) -> Option<Self> {
         Self::new(after, before, &[])

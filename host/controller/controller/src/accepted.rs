@@ -15,7 +15,7 @@ use haptic_plugin_fetch::{DataSlot, ModuleRequest};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
-    keeper::Keeper,
+    keeper::RetainedConfigWriter,
     restore::{Restored, not_loaded, restore},
 };
 

@@ -50,7 +50,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    accepted::Keeper,
+    accepted::RetainedConfigWriter,
     cluster::{
         config::{credentials_watch::wait_until_issued, watch::ConfigWatch},
         context::ProcessContext,
@@ -67,7 +67,7 @@ pub use config::{
 };
 pub use discovery::{Discovery, DiscoveryError, DiscoveryMetrics, DiscoverySettings};
 pub use leader::LeaderError;
-pub use rbac::{Access, AccessNames};
+pub use rbac::{AccessNames, ControllerPermissions};
 pub use webhook::{FailurePolicy, WebhookConfiguration, WebhookHandle, WebhookNames, WebhookServer};
 
 #[cfg(debug_assertions)]
@@ -133,8 +133,8 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         let mut registry = registry.write();
         registry.register_collector(Box::new(options.plugin_host.metrics()));
         let metrics = Metrics::register(&mut registry);
-        let of_cluster = ClusterMetrics::register(&mut registry, metrics.clone(), config_state.subscribe());
-        (metrics, of_cluster, DiscoveryMetrics::register(&mut registry))
+        let cluster_metrics = ClusterMetrics::register(&mut registry, metrics.clone(), config_state.subscribe());
+        (metrics, cluster_metrics, DiscoveryMetrics::register(&mut registry))
     };
     let modules = create_fetcher(&options.state_dir)?;
     let gate = LoadContext {
@@ -227,12 +227,12 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
     });
     let shutdown = background.clone();
     let recovery = Recovery::new(shared.clone(), &mut registry.write());
-    let keeper = Keeper::new(shared.gate.loader.modules().clone());
+    let config_writer = RetainedConfigWriter::new(shared.gate.loader.modules().clone());
     let mut writer = Writer::new(
         shared.api.clone(),
         shared.config_updates.clone(),
         shared.term.subscribe(),
-        keeper,
+        config_writer,
         shared.config_state.clone(),
     );
     tasks.spawn(async move {

@@ -237,9 +237,9 @@ impl BundledLibrary {
 
     /// Searches the manifest for a name, which avoids decoding the libraries that are not in use.
     fn may_have(&self, name: &str) -> bool {
-        let key_of =
+        let parse_key =
             |line: &'static str| line.strip_prefix("    ").filter(|key| !key.starts_with(' '))?.split(':').next();
-        self.keys.get_or_init(|| self.text().lines().filter_map(key_of).collect()).contains(name)
+        self.keys.get_or_init(|| self.text().lines().filter_map(parse_key).collect()).contains(name)
     }
 
     /// Returns whether `other` is an exported copy of any release. It may have been edited or renamed.

@@ -12,7 +12,7 @@ use crate::{
     Api, ApiError, Backoff, BackoffState, Content, WatchRequest,
     decode::{Event, read_event, read_page},
     discovery::ServedResource,
-    request::Scope,
+    request::WatchScope,
 };
 
 /// A counter that increments whenever the served resources may have changed.
@@ -50,7 +50,7 @@ pub(crate) async fn watch_definitions(api: Api, mut backoff: BackoffState, revis
 }
 
 /// Runs one watch until it closes.
-async fn watch(api: &Api, scope: &Scope, backoff: &mut BackoffState, revision: &Revision) -> Result<(), ApiError> {
+async fn watch(api: &Api, scope: &WatchScope, backoff: &mut BackoffState, revision: &Revision) -> Result<(), ApiError> {
     let limits = api.limits();
     let unknown = crate::ResourceVersion::unknown();
     // Only the resource version is needed. Discovery determines what is served.
@@ -71,7 +71,7 @@ async fn watch(api: &Api, scope: &Scope, backoff: &mut BackoffState, revision: &
     }
 }
 
-fn scope() -> Scope {
+fn scope() -> WatchScope {
     let spec = haptic_api::WatchedResource {
         api_version: Some("apiextensions.k8s.io/v1".to_owned()),
         resources: "customresourcedefinitions".to_owned(),

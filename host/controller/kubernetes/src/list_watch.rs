@@ -18,7 +18,7 @@ use crate::{
     Api, ApiError, BackoffState, ErrorResponse, ResourceVersion,
     decode::{Decoder, Event, read_event, read_page},
     pager::Pager,
-    request::Scope,
+    request::WatchScope,
     source::{SourceClosed, UpdateSink},
     transport::Lines,
     watch_cache::{PendingList, WatchCache, WatchEvent},
@@ -26,7 +26,7 @@ use crate::{
 
 pub(crate) struct ListWatch {
     api: Api,
-    scope: Scope,
+    scope: WatchScope,
     decoder: Decoder,
     cache: WatchCache,
     backoff: BackoffState,
@@ -81,7 +81,7 @@ enum Stop {
 
 impl ListWatch {
     /// Creates the loop. `cache` holds the objects delivered so far, possibly from another API version of the resource.
-    pub(crate) fn new(api: Api, scope: Scope, cache: WatchCache, backoff: BackoffState, sink: UpdateSink) -> Self {
+    pub(crate) fn new(api: Api, scope: WatchScope, cache: WatchCache, backoff: BackoffState, sink: UpdateSink) -> Self {
         let decoder = Decoder::new(scope.served.clone(), scope.extent).with_body_limit(scope.body_limit());
         Self {
             api,

@@ -29,7 +29,7 @@ pub enum Content {
 
 /// The set of objects that one list and watch covers.
 #[derive(Clone, Debug)]
-pub(crate) struct Scope {
+pub(crate) struct WatchScope {
     pub(crate) served: Arc<ServedResource>,
     /// `None` means all namespaces.
     pub(crate) namespace: Option<Arc<str>>,
@@ -64,8 +64,8 @@ impl WatchRequest {
     }
 
     /// Returns one scope per namespace, or a single scope for all namespaces.
-    pub(crate) fn scopes(&self, served: &Arc<ServedResource>) -> Vec<Scope> {
-        let scope = |namespace: Option<Arc<str>>| Scope {
+    pub(crate) fn scopes(&self, served: &Arc<ServedResource>) -> Vec<WatchScope> {
+        let scope = |namespace: Option<Arc<str>>| WatchScope {
             served: Arc::clone(served),
             namespace,
             labels: self.spec.label_selector.to_string(),
@@ -83,9 +83,9 @@ impl WatchRequest {
     }
 }
 
-// === impl Scope ===
+// === impl WatchScope ===
 
-impl Scope {
+impl WatchScope {
     /// Returns the URI for one page of a list that is not older than `version`.
     pub(crate) fn page(&self, version: &ResourceVersion, limit: Option<usize>, next: Option<&str>) -> String {
         let mut query = self.query();

@@ -20,7 +20,7 @@ pub(crate) struct WatchCache {
 
 /// A list that is being received. It has no effect until it is complete.
 #[derive(Default)]
-pub(crate) struct PendingList(HashMap<ObjectKey, Listed>);
+pub(crate) struct PendingList(HashMap<ObjectKey, ListedObject>);
 
 /// The last delivered state of one object.
 struct Delivered {
@@ -29,7 +29,7 @@ struct Delivered {
     content: Digest,
 }
 
-struct Listed {
+struct ListedObject {
     delivered: Delivered,
     /// `None` if the object is unchanged.
     new: Option<Arc<RawObject>>,
@@ -60,7 +60,7 @@ impl WatchCache {
         let mut changes = Vec::new();
         let mut upserts = Vec::new();
         let mut before = std::mem::take(&mut self.objects);
-        for (identity, Listed { delivered, new }) in listing.0 {
+        for (identity, ListedObject { delivered, new }) in listing.0 {
             let old = before.remove(&identity);
             // The store treats the same name in another API group as a different object.
             if let Some(old) = old.as_ref().filter(|old| !old.has_same_group_kind(&delivered)) {
@@ -142,7 +142,7 @@ impl PendingList {
         let delivered = Delivered::new(&object);
         let is_cached = cache.objects.get(&identity).is_some_and(|old| old.content == delivered.content);
         let new = (!is_cached).then(|| Arc::new(object));
-        self.0.insert(identity, Listed { delivered, new });
+        self.0.insert(identity, ListedObject { delivered, new });
     }
 
     /// Removes an object that was deleted while the list was streaming.

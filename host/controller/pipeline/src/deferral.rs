@@ -83,7 +83,7 @@ struct Usage {
 }
 
 /// The meter of a background render, which stops when the function returns true.
-struct Until<F>(F);
+struct CancellableMeter<F>(F);
 
 // === impl Deferrals ===
 
@@ -224,7 +224,7 @@ impl Preparation {
         if self.completed_runs == 0 {
             self.memo = self.compiled.memo.lock().clone();
         }
-        self.memo.set_meter(Some(Arc::new(Until(is_cancelled))));
+        self.memo.set_meter(Some(Arc::new(CancellableMeter(is_cancelled))));
         let quarantined = quarantine.still_quarantined(&self.snapshot);
         let inputs = Inputs { snapshot: Arc::clone(&self.snapshot), quarantined, haproxy };
         // The render that adopts the memo has the same error, and reports it.
@@ -237,7 +237,7 @@ impl Preparation {
     }
 }
 
-impl<F: Fn() -> bool + Send + Sync> UnitMeter for Until<F> {
+impl<F: Fn() -> bool + Send + Sync> UnitMeter for CancellableMeter<F> {
     fn start(&self, _: Option<&ObjectRef>) -> bool {
         !(self.0)()
     }

@@ -86,7 +86,7 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
         return Ok(Arc::clone(unit));
     }
     if let Some(object) = &input.object {
-        [&object.namespace, &object.name].into_iter().for_each(strings::offer);
+        [&object.namespace, &object.name].into_iter().for_each(strings::remember);
     }
     let meter = with(|session| session.memo.meter.clone())?;
     if meter.as_ref().is_some_and(|meter| !meter.start(input.object.as_ref())) {

@@ -35,7 +35,7 @@ use crate::{
     events::{Cause, Correlation, Event, EventKind, GateOutcome, GateVerdict, Render, Trigger},
     latch::Latch,
     pod::{Pod, PodReport},
-    render_gate::{busy_ports::BusyPorts, pace::Pause},
+    render_gate::{busy_ports::BusyPorts, pace::FullCheckPause},
 };
 
 /// Delay before retrying a check that produced no verdict.
@@ -61,7 +61,7 @@ pub struct RenderGate {
     /// When to retry a check that did not finish.
     retry_at: Option<Instant>,
     /// `None` unless the output is large, a full check has passed, and nothing was rejected since.
-    pause: Option<Pause>,
+    pause: Option<FullCheckPause>,
     busy_ports: BusyPorts,
 }
 
@@ -305,7 +305,7 @@ impl RenderGate {
         let combined = CombinedVerdict::from_results(&results, &render, &self.compiled.get());
         let is_unfinished = matches!(combined.verdict, GateVerdict::Unfinished { .. });
         self.pause = match self.pause.take() {
-            _ if combined.verdict == GateVerdict::Passed => Pause::after(&render, duration),
+            _ if combined.verdict == GateVerdict::Passed => FullCheckPause::after(&render, duration),
             pause => pause.filter(|_| is_unfinished).map(|pause| pause.extended(duration)),
         };
         // An output that has outgrown the timeout still gets scoped checks.

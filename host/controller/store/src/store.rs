@@ -85,7 +85,7 @@ struct WrongVersion {
 }
 
 /// The result of preparing an object for storage.
-enum Shaping {
+enum ShapeOutcome {
     /// The object does not match the selectors.
     NotSelected,
     Skipped(Finding),
@@ -357,8 +357,8 @@ impl Resource {
             return;
         }
         let (key, reference, source, fields) = match self.shape(raw, interner) {
-            Shaping::NotSelected => return self.remove(&identity, changed),
-            Shaping::Skipped(finding) => {
+            ShapeOutcome::NotSelected => return self.remove(&identity, changed),
+            ShapeOutcome::Skipped(finding) => {
                 if self.findings.get(&identity) != Some(&finding) {
                     self.remove(&identity, changed);
                     // Findings are published with a render, so a new one must cause a render.
@@ -367,7 +367,7 @@ impl Resource {
                 }
                 return;
             }
-            Shaping::Object { key, reference, source, fields } => (key, reference, source, fields),
+            ShapeOutcome::Object { key, reference, source, fields } => (key, reference, source, fields),
         };
         self.findings.remove(&identity);
         let version = (raw.extent() == Extent::Metadata).then(|| raw.resource_version());
@@ -401,10 +401,10 @@ impl Resource {
     }
 
     /// Applies the selectors, computes the index key and prunes the object.
-    fn shape(&self, raw: &RawObject, interner: &mut Interner) -> Shaping {
+    fn shape(&self, raw: &RawObject, interner: &mut Interner) -> ShapeOutcome {
         let mut value = raw.value();
         if !self.spec.selects(&raw.namespace, &value) {
-            return Shaping::NotSelected;
+            return ShapeOutcome::NotSelected;
         }
         let reference = ObjectRef {
             kind: interner.name(&raw.kind),
@@ -420,16 +420,16 @@ impl Resource {
                     raw.source.line,
                     raw.source.column,
                 );
-                return Shaping::Skipped(finding);
+                return ShapeOutcome::Skipped(finding);
             }
         };
         self.spec.prune(&mut value);
         if !value.is_object() {
-            return Shaping::NotSelected;
+            return ShapeOutcome::NotSelected;
         }
         let fields = interner.pack(&value);
         let source = Some(raw.source.clone()).filter(|source| !source.file.is_empty());
-        Shaping::Object { key, reference, source, fields }
+        ShapeOutcome::Object { key, reference, source, fields }
     }
 
     /// Returns `state` with the change applied, or `None` if the change has no effect.
@@ -445,18 +445,18 @@ impl Resource {
                 (NamespacedName::from_object(object), self.shape(object, interner))
             }
             RawChange::Delete(key) if self.spec.serves_group(&key.group, &key.kind) => {
-                (NamespacedName::named(key), Shaping::NotSelected)
+                (NamespacedName::named(key), ShapeOutcome::NotSelected)
             }
             RawChange::Upsert(_) | RawChange::Delete(_) => return None,
         };
         let existing = self.entries.get(&identity);
         let object = match shaping {
-            Shaping::NotSelected => None,
-            Shaping::Skipped(finding) => {
+            ShapeOutcome::NotSelected => None,
+            ShapeOutcome::Skipped(finding) => {
                 findings.push(finding);
                 None
             }
-            Shaping::Object { key, reference, source, fields } => {
+            ShapeOutcome::Object { key, reference, source, fields } => {
                 // A metadata-only entry cannot show that the body is unchanged.
                 let same = |existing: &StoredEntry| {
                     existing.object.partial_version().is_none() && existing.object.same_content(&fields)

@@ -26,7 +26,7 @@ pub fn shared(text: &str) -> Arc<str> {
 }
 
 /// Makes [`shared`] return a string that is kept anyway.
-pub fn offer(text: &Arc<str>) {
+pub fn remember(text: &Arc<str>) {
     RECENT.lock()[slot(text)] = Some(Arc::clone(text));
 }
 

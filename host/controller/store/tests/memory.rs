@@ -17,7 +17,7 @@ const MAX_BYTES: u64 = 1_600;
 #[test]
 fn object_takes_little_more_than_its_json() {
     let file: Arc<str> = "dir/slices.yaml".into();
-    let store_of = |count: u32| {
+    let build_store = |count: u32| {
         let mut store = Store::new(vec![resource()]);
         // Deliver objects in batches, as a scan of files does.
         for numbers in (0..count).collect::<Vec<_>>().chunks(500) {
@@ -31,9 +31,9 @@ fn object_takes_little_more_than_its_json() {
     };
     let json = slice(OBJECTS).to_string().len();
     assert!((1000..1300).contains(&json), "the object must be about as large as the measured ones: {json}");
-    let warm = store_of(100);
+    let warm = build_store(100);
     let before = resident_bytes();
-    let store = store_of(OBJECTS);
+    let store = build_store(OBJECTS);
     let each = resident_bytes().saturating_sub(before) / u64::from(OBJECTS);
     assert_eq!(store.snapshot().len() + warm.snapshot().len(), OBJECTS as usize + 100);
     assert!(each > 0 && each <= MAX_BYTES, "{each} bytes per object with {json} bytes of JSON");

@@ -154,7 +154,7 @@ impl Listeners {
 
 async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
     let listener = haptic_util::listen(address).await.with_context(|| format!("listening on {option} {address}"));
-    let listener = ports::name_holder(listener, address, option)?;
+    let listener = ports::explain_address_in_use(listener, address, option)?;
     tracing::info!(option, address = %listener.local_addr()?, "listening");
     Ok(listener)
 }

@@ -9,7 +9,7 @@ const MOVED: &str = include_str!("../../../../docs/moved.txt");
 
 /// A page, and an anchor that it may lack. The anchor is empty for the whole page.
 #[derive(Clone, Copy)]
-pub(super) struct Target<'a> {
+pub(super) struct PageLink<'a> {
     pub(super) page: Page,
     pub(super) anchor: &'a str,
 }
@@ -18,15 +18,15 @@ pub(super) struct Target<'a> {
 struct Move {
     old_topic: String,
     old_anchor: &'static str,
-    target: Target<'static>,
+    target: PageLink<'static>,
 }
 
 /// Resolves `NAME[#ANCHOR]`. Returns nothing if no page has or had the name.
-pub(super) fn resolve(topic: &str) -> Option<Target<'_>> {
+pub(super) fn resolve(topic: &str) -> Option<PageLink<'_>> {
     resolve_with(topic, &parse(MOVED))
 }
 
-fn resolve_with<'a>(topic: &'a str, moves: &[Move]) -> Option<Target<'a>> {
+fn resolve_with<'a>(topic: &'a str, moves: &[Move]) -> Option<PageLink<'a>> {
     let (name, anchor) = split_anchor(topic);
     let whole = find_page(name, moves);
     if anchor.is_empty() {
@@ -45,14 +45,14 @@ fn resolve_with<'a>(topic: &'a str, moves: &[Move]) -> Option<Target<'a>> {
             return Some(moved.target);
         }
     }
-    Some(Target { page, anchor })
+    Some(PageLink { page, anchor })
 }
 
 /// Finds a page by its path, its topic, an old topic, or a last part that only one topic or old topic has, in this order.
-fn find_page(name: &str, moves: &[Move]) -> Option<Target<'static>> {
+fn find_page(name: &str, moves: &[Move]) -> Option<PageLink<'static>> {
     let topic = normalize_topic(name);
     let last_part = format!("/{topic}");
-    let whole = |page| Target { page, anchor: "" };
+    let whole = |page| PageLink { page, anchor: "" };
     let moved_pages = || moves.iter().filter(|moved| moved.old_anchor.is_empty());
     Page::at(name.trim_start_matches("./"))
         .or_else(|| Page::all().find(|page| page.topic() == topic))
@@ -88,7 +88,7 @@ impl Move {
         Some(Self {
             old_topic: normalize_topic(old_name),
             old_anchor,
-            target: Target { page: Page::at(path)?, anchor },
+            target: PageLink { page: Page::at(path)?, anchor },
         })
     }
 }

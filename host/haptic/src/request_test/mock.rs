@@ -27,12 +27,12 @@ const MAX_RECEIVED: usize = 64;
 
 /// The running servers. They stop on drop.
 pub(super) struct Mocks {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<MockState>>,
     _listeners: JoinSet<()>,
 }
 
 #[derive(Default)]
-struct State {
+struct MockState {
     response: BackendResponse,
     received: Vec<ReceivedRequest>,
 }
@@ -59,7 +59,7 @@ impl Mocks {
 
     /// Discards the recorded requests and sets the response to the next ones.
     pub(super) fn reset(&self, response: BackendResponse) {
-        *self.state.lock() = State { response, received: Vec::new() };
+        *self.state.lock() = MockState { response, received: Vec::new() };
     }
 
     pub(super) fn received(&self) -> Vec<ReceivedRequest> {
@@ -67,7 +67,7 @@ impl Mocks {
     }
 }
 
-async fn accept(listener: TcpListener, server: SocketAddr, tls: TlsAcceptor, state: Arc<Mutex<State>>) {
+async fn accept(listener: TcpListener, server: SocketAddr, tls: TlsAcceptor, state: Arc<Mutex<MockState>>) {
     let mut connections = JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
         while connections.try_join_next().is_some() {}
@@ -80,7 +80,7 @@ async fn detect_tls(
     stream: TcpStream,
     server: SocketAddr,
     tls: TlsAcceptor,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<MockState>>,
 ) -> anyhow::Result<()> {
     let mut first = [0];
     stream.peek(&mut first).await?;
@@ -94,7 +94,7 @@ async fn detect_tls(
 async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     server: SocketAddr,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<MockState>>,
 ) -> anyhow::Result<()> {
     let service = service_fn(move |request| respond(request, server, state.clone()));
     Ok(http1::Builder::new().serve_connection(TokioIo::new(stream), service).await?)
@@ -103,7 +103,7 @@ async fn serve(
 async fn respond(
     request: Request<Incoming>,
     server: SocketAddr,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<MockState>>,
 ) -> hyper::http::Result<Response<Full<Bytes>>> {
     let (head, mut body) = request.into_parts();
     while let Some(Ok(_)) = body.frame().await {}

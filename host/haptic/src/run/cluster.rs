@@ -106,11 +106,11 @@ impl ClusterArgs {
 
         // The probe and debug servers start before anything is loaded, and stop last.
         let probes = ProbeServer::bind(self.probe_listen, health.clone()).await;
-        let probes = ports::name_holder(probes, self.probe_listen, "--probe-listen")?;
+        let probes = ports::explain_address_in_use(probes, self.probe_listen, "--probe-listen")?;
         let debug =
             DebugServer::bind(debug_listen, health.clone(), history.clone(), debug_state.clone(), registry.clone())
                 .await;
-        let debug = ports::name_holder(debug, debug_listen, "--debug-listen")?;
+        let debug = ports::explain_address_in_use(debug, debug_listen, "--debug-listen")?;
         let shutdown = CancellationToken::new();
         let mut servers = JoinSet::new();
         servers.spawn(probes.run(shutdown.clone()));
@@ -118,7 +118,7 @@ impl ClusterArgs {
         servers.spawn(ignored_class::log(debug_state.overview().clone(), shutdown.clone()));
         if let Some(address) = self.metrics_listen {
             let metrics = MetricsServer::bind(address, registry.clone()).await;
-            let metrics = ports::name_holder(metrics, address, "--metrics-listen")?;
+            let metrics = ports::explain_address_in_use(metrics, address, "--metrics-listen")?;
             servers.spawn(metrics.run(shutdown.clone()));
         }
 
@@ -126,7 +126,7 @@ impl ClusterArgs {
             Some((address, dir)) => {
                 let clock = WallClock::system();
                 let webhook = WebhookServer::bind(address, dir, health.clone(), clock, &registry).await;
-                let webhook = ports::name_holder(webhook, address, "--webhook-listen")?;
+                let webhook = ports::explain_address_in_use(webhook, address, "--webhook-listen")?;
                 let handle = webhook.handle();
                 servers.spawn(webhook.run(shutdown.clone()));
                 Some(handle)

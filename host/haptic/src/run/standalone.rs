@@ -117,14 +117,14 @@ impl StandaloneArgs {
             let health = options.health.clone();
             let history = options.history.clone();
             let server = DebugServer::bind(address, health, history, options.debugged.clone(), registry.clone()).await;
-            let server = ports::name_holder(server, address, "--debug-listen")?;
+            let server = ports::explain_address_in_use(server, address, "--debug-listen")?;
             tracing::info!("status page: http://{}/", server.address());
             config.own_ports.insert(server.address().port());
             servers.spawn(server.with_metrics(host_metrics.clone()).run(exited.clone()));
         }
         if let Some(address) = metrics_listen {
             let server = MetricsServer::bind(address, registry.clone()).await;
-            let server = ports::name_holder(server, address, "--metrics-listen")?;
+            let server = ports::explain_address_in_use(server, address, "--metrics-listen")?;
             config.own_ports.insert(server.address().port());
             servers.spawn(server.with_metrics(host_metrics).run(exited.clone()));
         }

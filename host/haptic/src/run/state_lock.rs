@@ -41,14 +41,14 @@ pub(super) async fn acquire(state: &Path) -> anyhow::Result<File> {
 }
 
 /// Returns the ID of the process that has locked the state directory.
-pub(crate) fn holder(state: &Path) -> Option<u32> {
+pub(crate) fn owner_pid(state: &Path) -> Option<u32> {
     let path = state.join(FILE);
     let is_locked = matches!(File::open(&path).ok()?.try_lock_shared(), Err(TryLockError::WouldBlock));
     fs::read_to_string(path).ok().filter(|_| is_locked)?.parse().ok()
 }
 
 fn in_use(state: &Path) -> String {
-    let pid = holder(state).map(|pid| format!(" (PID {pid})")).unwrap_or_default();
+    let pid = owner_pid(state).map(|pid| format!(" (PID {pid})")).unwrap_or_default();
     let config = fs::read_to_string(state.join("haproxy").join(haptic_model::CONFIG_PATH)).unwrap_or_default();
     let ports = match haptic_util::join(listening_addresses(&config), ", ") {
         addresses if addresses.is_empty() => addresses,

@@ -17,7 +17,7 @@ use crate::overview::{
         TruncatedList,
         findings::{FindingEntry, entries},
     },
-    traffic::{Figures, FleetTraffic},
+    traffic::{FleetTraffic, TrafficFigures},
 };
 
 /// Number of routes on a page. Each costs a query in every pod.
@@ -90,7 +90,7 @@ struct TargetEntry {
     /// `None` if no template declares the backend with `backend()`.
     endpoints: Option<usize>,
     /// `None` if they are unknown.
-    figures: Option<Figures>,
+    figures: Option<TrafficFigures>,
     /// Whether most of the backend's requests fail.
     failing: bool,
 }
@@ -126,12 +126,12 @@ impl RouteCache {
 // === impl RoutePage ===
 
 impl RoutePage {
-    /// Selects a page of the matches, or the nearest one that exists. `of_pods` are the findings that the pods report.
+    /// Selects a page of the matches, or the nearest one that exists. `pod_findings` are the findings that the pods report.
     pub(super) fn new(
         list: &RouteList,
         render: &Render,
         (query, page): (&str, usize),
-        of_pods: &[Finding],
+        pod_findings: &[Finding],
         now: Timestamp,
     ) -> Self {
         let matches = list.search(query);
@@ -149,7 +149,7 @@ impl RoutePage {
             matches: matches.len(),
             page,
             pages,
-            shown: shown.map(|route| RouteEntry::new(route, list, render, of_pods, now)).collect(),
+            shown: shown.map(|route| RouteEntry::new(route, list, render, pod_findings, now)).collect(),
             error: list.error.clone(),
             pods: 0,
             failing: 0,
@@ -165,8 +165,8 @@ impl RoutePage {
     pub(super) fn set_traffic(&mut self, traffic: FleetTraffic) {
         for entry in self.shown.iter_mut().flat_map(|route| &mut route.targets).chain(&mut self.backends) {
             entry.figures = traffic.figures(&entry.target);
-            self.measuring |= entry.figures.as_ref().is_some_and(Figures::is_measuring);
-            entry.failing = entry.figures.as_ref().is_some_and(Figures::is_failing);
+            self.measuring |= entry.figures.as_ref().is_some_and(TrafficFigures::is_measuring);
+            entry.failing = entry.figures.as_ref().is_some_and(TrafficFigures::is_failing);
         }
         self.failing = self.shown.iter().filter(|route| route.targets.iter().any(|target| target.failing)).count();
         self.pods = traffic.pods();
@@ -177,10 +177,10 @@ impl RoutePage {
 // === impl RouteEntry ===
 
 impl RouteEntry {
-    fn new(route: &ListedRoute, list: &RouteList, render: &Render, of_pods: &[Finding], now: Timestamp) -> Self {
+    fn new(route: &ListedRoute, list: &RouteList, render: &Render, pod_findings: &[Finding], now: Timestamp) -> Self {
         let mut findings = list.findings(route).to_vec();
         findings.extend(
-            of_pods.iter().filter(|finding| finding.object.is_some() && finding.object == route.object).cloned(),
+            pod_findings.iter().filter(|finding| finding.object.is_some() && finding.object == route.object).cloned(),
         );
         findings.sort_by_key(|finding| finding.severity != Severity::Error);
         let expires = route.certificate.as_ref().and_then(|certificate| certificate.expires);

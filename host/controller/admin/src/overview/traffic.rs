@@ -29,7 +29,7 @@ pub(super) struct FleetTraffic {
 /// The figures of a backend in all pods.
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Figures {
+pub(super) struct TrafficFigures {
     /// The healthy endpoints in the pod that has the fewest.
     healthy: u64,
     /// The same in the pod that has the most.
@@ -109,13 +109,13 @@ impl FleetTraffic {
     }
 
     /// Sums the figures of a backend and its copies. Returns `None` if a pod lacks one of them.
-    pub(super) fn figures(&self, target: &ListedTarget) -> Option<Figures> {
+    pub(super) fn figures(&self, target: &ListedTarget) -> Option<TrafficFigures> {
         let backend = target.backend.as_ref()?;
         let healthy: Vec<_> = self.by_pod.iter().map(|pod| Some(pod.get(backend)?.healthy)).collect::<Option<_>>()?;
         let all =
             self.by_pod.iter().flat_map(|pod| [backend].into_iter().chain(&target.copies).map(|copy| pod.get(copy)));
         let all: Vec<_> = all.collect::<Option<_>>()?;
-        Some(Figures {
+        Some(TrafficFigures {
             healthy: *healthy.iter().min()?,
             healthy_at_most: *healthy.iter().max()?,
             requests: all.iter().map(|counters| counters.requests).fold(0, u64::saturating_add),
@@ -132,9 +132,9 @@ impl FleetTraffic {
     }
 }
 
-// === impl Figures ===
+// === impl TrafficFigures ===
 
-impl Figures {
+impl TrafficFigures {
     /// Returns whether over half of the requests fail: the recent ones, or without any all since the last reload.
     pub(super) fn is_failing(&self) -> bool {
         match self.rates.as_ref().filter(|rates| rates.requests_per_second > 0.0) {
@@ -169,7 +169,7 @@ mod tests {
         let pod = |healthy| Ok(vec![backend("web", healthy, Some(1.0)), backend("web:zone", 1, Some(4.0))]);
         let figures = FleetTraffic::from_responses(vec![pod(3), pod(2)]).figures(&target("web", &["web:zone"]));
         let rates = Some(Rates { requests_per_second: 10.0, errors_per_second: 2.0, seconds: 2.0 });
-        assert_eq!(figures, Some(Figures { healthy: 2, healthy_at_most: 3, requests: 40, errors: 4, rates }));
+        assert_eq!(figures, Some(TrafficFigures { healthy: 2, healthy_at_most: 3, requests: 40, errors: 4, rates }));
     }
 
     #[test]

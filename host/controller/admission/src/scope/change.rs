@@ -9,7 +9,7 @@ use haptic_pipeline::{
 };
 use haptic_render::Renderer;
 
-use super::Scope;
+use super::CheckScope;
 
 /// Checks the scope of the change from `before` to `after`. Returns `None` if only a full check can decide.
 ///
@@ -21,7 +21,7 @@ pub fn check_change(
     renderer: &Renderer,
     check: impl Fn(&FileSet) -> ConfigCheckResult,
 ) -> Option<ConfigCheckResult> {
-    let scope = Scope::from_change(before, after)?;
+    let scope = CheckScope::from_change(before, after)?;
     let result = scope.translate(check(&scope.files));
     let messages = match &result {
         ConfigCheckResult::Passed { .. } => return Some(result),

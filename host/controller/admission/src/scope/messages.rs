@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use haptic_pipeline::config_check::{ConfigCheckMessage, ConfigCheckResult};
 use regex::{Captures, Regex};
 
-use super::{KeptLine, Scope, references::references};
+use super::{CheckScope, KeptLine, references::references};
 
 /// Matches `haproxy.cfg:7`.
 static PATH_AND_LINE: LazyLock<Regex> =
@@ -15,9 +15,9 @@ static LINE_AND_PATH: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new("line ([0-9]+)( (?:in|of) (?:file ')?)([A-Za-z0-9._/-]+)").expect("the pattern is valid")
 });
 
-// === impl Scope ===
+// === impl CheckScope ===
 
-impl Scope<'_> {
+impl CheckScope<'_> {
     /// Replaces the line numbers of the scope with those of the whole render.
     pub(crate) fn translate(&self, mut result: ConfigCheckResult) -> ConfigCheckResult {
         if let ConfigCheckResult::Passed { warnings: messages, .. } | ConfigCheckResult::Rejected { messages, .. } =

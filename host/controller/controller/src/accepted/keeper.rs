@@ -13,7 +13,7 @@ use crate::archive::{self, Encoder, PART_BYTES, Part, next_write};
 /// With more outdated entries than this, the section is written at once, which bounds the size of the index.
 const MAX_OUTDATED: usize = 1_000;
 
-pub(crate) struct Keeper {
+pub(crate) struct RetainedConfigWriter {
     modules: Arc<Modules>,
     /// The index as last written. `config` and `last_good` describe the storage only while it has the same.
     index: Index,
@@ -25,7 +25,7 @@ pub(crate) struct Keeper {
     omitted: BTreeMap<Section, String>,
 }
 
-impl Keeper {
+impl RetainedConfigWriter {
     pub(crate) fn new(modules: Arc<Modules>) -> Self {
         Self {
             modules,

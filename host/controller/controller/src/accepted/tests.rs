@@ -76,7 +76,7 @@ async fn restored(storage: &Memory) -> Restored {
 #[tokio::test]
 async fn unchanged_objects_are_the_live_ones_and_credentials_are_not_stored() {
     let mut storage = Memory::default();
-    Keeper::new(modules().0).sync(&mut storage, &config("old"), None).await.unwrap();
+    RetainedConfigWriter::new(modules().0).sync(&mut storage, &config("old"), None).await.unwrap();
     for (text, is_same) in [("old", true), ("new", false)] {
         let live = config(text).objects.clone();
         let objects = restore(&storage, live.clone(), modules().0).await.unwrap().objects.unwrap();
@@ -88,10 +88,10 @@ async fn unchanged_objects_are_the_live_ones_and_credentials_are_not_stored() {
 #[tokio::test]
 async fn an_interrupted_write_never_restores_the_older_configuration() {
     let mut storage = Memory::default();
-    let mut keeper = Keeper::new(modules().0);
-    keeper.sync(&mut storage, &config("open"), None).await.unwrap();
+    let mut config_writer = RetainedConfigWriter::new(modules().0);
+    config_writer.sync(&mut storage, &config("open"), None).await.unwrap();
     storage.is_full = true;
-    keeper.sync(&mut storage, &config("protected"), None).await.unwrap_err();
+    config_writer.sync(&mut storage, &config("protected"), None).await.unwrap_err();
     let Restored { objects, damaged, .. } = restored(&storage).await;
     assert_eq!((objects.is_none(), damaged), (true, vec!["config-0".to_owned()]));
 }
@@ -99,21 +99,21 @@ async fn an_interrupted_write_never_restores_the_older_configuration() {
 #[tokio::test(start_paused = true)]
 async fn replaced_and_deleted_keys_are_withdrawn_before_the_next_write() {
     let mut storage = Memory::default();
-    let mut keeper = Keeper::new(modules().0);
+    let mut config_writer = RetainedConfigWriter::new(modules().0);
     let config = config("");
     let before = certificates(&[("kept", "1"), ("replaced", "1"), ("deleted", "1")]);
     let after = certificates(&[("kept", "1"), ("replaced", "2")]);
-    keeper.sync(&mut storage, &config, Some(&before)).await.unwrap();
-    let due = keeper.sync(&mut storage, &config, Some(&after)).await.unwrap();
+    config_writer.sync(&mut storage, &config, Some(&before)).await.unwrap();
+    let due = config_writer.sync(&mut storage, &config, Some(&after)).await.unwrap();
     assert!(restored(&storage).await.last_good.changes_since(&certificates(&[("kept", "1")])).is_empty());
 
     tokio::time::sleep_until(due.unwrap()).await;
-    assert_eq!(keeper.sync(&mut storage, &config, Some(&after)).await, Ok(None));
+    assert_eq!(config_writer.sync(&mut storage, &config, Some(&after)).await, Ok(None));
     assert!(restored(&storage).await.last_good.changes_since(&after).is_empty());
 
     storage.parts.borrow_mut().clear();
-    keeper.verify(&storage).await.unwrap();
-    keeper.sync(&mut storage, &config, Some(&after)).await.unwrap();
+    config_writer.verify(&storage).await.unwrap();
+    config_writer.sync(&mut storage, &config, Some(&after)).await.unwrap();
     assert!(restored(&storage).await.last_good.changes_since(&after).is_empty(), "the damage must be repaired");
 }
 
@@ -132,9 +132,9 @@ async fn a_module_that_does_not_fit_is_reported_and_the_others_are_kept() {
     let config =
         Arc::new(ConfigSource { objects: ConfigObjects::default(), modules: requests.to_vec(), data: Vec::new() });
     let mut storage = Memory::default();
-    let mut keeper = Keeper::new(first);
-    keeper.sync(&mut storage, &config, None).await.unwrap();
-    assert!(keeper.warnings()[0].message.contains("plugins `large`, because at most 32 MB"));
+    let mut config_writer = RetainedConfigWriter::new(first);
+    config_writer.sync(&mut storage, &config, None).await.unwrap();
+    assert!(config_writer.warnings()[0].message.contains("plugins `large`, because at most 32 MB"));
 
     drop(directory);
     let (second, _cache) = modules();
@@ -150,7 +150,7 @@ async fn the_last_good_version_of_a_data_file_survives_a_restart() {
     first.cache().unwrap().set_last_good(&slot, digest, b"database").unwrap();
     let config = ConfigSource { objects: ConfigObjects::default(), modules: Vec::new(), data: vec![slot.clone()] };
     let mut storage = Memory::default();
-    Keeper::new(first).sync(&mut storage, &Arc::new(config), None).await.unwrap();
+    RetainedConfigWriter::new(first).sync(&mut storage, &Arc::new(config), None).await.unwrap();
 
     let (second, _cache) = modules();
     restore(&storage, ConfigObjects::default(), second.clone()).await.unwrap();
@@ -161,7 +161,7 @@ async fn the_last_good_version_of_a_data_file_survives_a_restart() {
 async fn only_a_damaged_part_is_reported() {
     let mut storage = Memory::default();
     assert!(restored(&storage).await.report_damage().is_empty(), "a first start loses nothing");
-    Keeper::new(modules().0).sync(&mut storage, &config(""), None).await.unwrap();
+    RetainedConfigWriter::new(modules().0).sync(&mut storage, &config(""), None).await.unwrap();
     assert!(restored(&storage).await.report_damage().is_empty());
     storage.parts.borrow_mut().insert("config-0".to_owned(), b"damaged".to_vec());
     assert!(restored(&storage).await.report_damage()[0].message.contains("`config-0`"));

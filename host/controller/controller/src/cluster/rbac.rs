@@ -20,7 +20,7 @@ use haptic_pipeline::declared::OwnedKind;
 use haptic_store::{FieldSelector, RawObject, WatchedResource, api_group};
 
 use crate::cluster::retained;
-use grants::{Grants, Scope, Verbs};
+use grants::{GrantScope, Grants, Verbs};
 pub use objects::RbacObject;
 
 /// The subject and the names of the RBAC objects.
@@ -39,7 +39,7 @@ pub struct AccessNames {
 
 /// The permissions that a controller needs, and the subject that receives them.
 #[derive(Clone, Debug)]
-pub struct Access {
+pub struct ControllerPermissions {
     namespace: String,
     names: AccessNames,
     grants: Grants,
@@ -65,9 +65,9 @@ const CLUSTER_SCOPED: [(&str, &str); 13] = [
     ("storage.k8s.io", "storageclasses"),
 ];
 
-// === impl Access ===
+// === impl ControllerPermissions ===
 
-impl Access {
+impl ControllerPermissions {
     /// Derives the permissions from a configuration with its libraries and plugins.
     ///
     /// # Errors
@@ -82,14 +82,14 @@ impl Access {
         let namespace = names.namespace.clone().unwrap_or_else(|| config.namespace.to_string());
         let spec = config.decode::<api::HAProxyTemplateConfig>()?.spec;
         let mut grants = Grants::default();
-        let own_namespace = Scope::Namespace(namespace.clone());
+        let own_namespace = GrantScope::Namespace(namespace.clone());
         grant_own_kinds(&mut grants, &own_namespace, &config.name);
         for secret in retained::secret_names(&config.name) {
             grants.named(&own_namespace, "", "secrets", Verbs::RETAIN, &secret);
         }
         grant_plugin_references(&mut grants, &own_namespace, &objects.plugins)?;
         if let Some(secret) = &spec.credentials_secret_ref {
-            let scope = secret.namespace.clone().map_or_else(|| own_namespace.clone(), Scope::Namespace);
+            let scope = secret.namespace.clone().map_or_else(|| own_namespace.clone(), GrantScope::Namespace);
             grants.named(&scope, "", "secrets", Verbs::WATCH, &secret.name);
         }
         if let Some(certificates) = &names.certificates {
@@ -100,7 +100,7 @@ impl Access {
         grant_lease(&mut grants, &own_namespace, &spec.controller.leader_election);
         grants.all(&own_namespace, "events.k8s.io", "events", Verbs::CREATE_PATCH);
         // Watch CRDs to notice added, changed and removed kinds immediately.
-        grants.all(&Scope::Cluster, "apiextensions.k8s.io", "customresourcedefinitions", Verbs::WATCH);
+        grants.all(&GrantScope::Cluster, "apiextensions.k8s.io", "customresourcedefinitions", Verbs::WATCH);
         let status = spec.controller.ingress_status;
         let features = Features {
             admission: watched.iter().any(|resource| resource.admission),
@@ -120,10 +120,10 @@ impl Access {
             grant_owned(&mut grants, &own_namespace, kind);
         }
         if status.as_ref().is_some_and(|status| status.publish_nodes) {
-            grants.all(&Scope::Cluster, "", "nodes", Verbs::GET);
+            grants.all(&GrantScope::Cluster, "", "nodes", Verbs::GET);
         }
         if let Some(service) = status.and_then(|status| status.publish_service) {
-            let scope = service.namespace.map_or(own_namespace, Scope::Namespace);
+            let scope = service.namespace.map_or(own_namespace, GrantScope::Namespace);
             grants.named(&scope, "", "services", Verbs::GET, &service.name);
         }
         Ok(Self { namespace, names, grants })
@@ -155,7 +155,7 @@ struct Features {
 
 /// Grants access to haptic's own kinds: read and status access to the input kinds, and write access to the published
 /// kinds.
-fn grant_own_kinds(grants: &mut Grants, own_namespace: &Scope, config: &str) {
+fn grant_own_kinds(grants: &mut Grants, own_namespace: &GrantScope, config: &str) {
     let group = api::GROUP;
     grants.named(own_namespace, group, "haproxytemplateconfigs", Verbs::GET, config);
     grants.named(own_namespace, group, "haproxytemplateconfigs", Verbs::WATCH, config);
@@ -179,7 +179,7 @@ fn grant_own_kinds(grants: &mut Grants, own_namespace: &Scope, config: &str) {
 /// plugin.
 fn grant_plugin_references<'a>(
     grants: &mut Grants,
-    own_namespace: &Scope,
+    own_namespace: &GrantScope,
     plugins: impl IntoIterator<Item = &'a std::sync::Arc<RawObject>>,
 ) -> Result<(), Vec<Finding>> {
     for plugin in plugins {
@@ -196,7 +196,7 @@ fn grant_plugin_references<'a>(
 }
 
 /// Grants access to update the certificate Secrets and the webhook's `caBundle`, but not to create them.
-fn grant_certificates(grants: &mut Grants, own_namespace: &Scope, names: &CertificateNames) {
+fn grant_certificates(grants: &mut Grants, own_namespace: &GrantScope, names: &CertificateNames) {
     for secret in names.secrets() {
         for verbs in [Verbs::GET, Verbs::WATCH, Verbs::UPDATE, Verbs::CREATE_PATCH] {
             grants.named(own_namespace, "", "secrets", verbs, secret);
@@ -205,11 +205,11 @@ fn grant_certificates(grants: &mut Grants, own_namespace: &Scope, names: &Certif
     if let Some(configuration) = names.configuration() {
         let group = "admissionregistration.k8s.io";
         let resource = "validatingwebhookconfigurations";
-        grants.named(&Scope::Cluster, group, resource, Verbs::GET_PATCH, configuration);
+        grants.named(&GrantScope::Cluster, group, resource, Verbs::GET_PATCH, configuration);
     }
 }
 
-fn grant_lease(grants: &mut Grants, own_namespace: &Scope, election: &api::LeaderElection) {
+fn grant_lease(grants: &mut Grants, own_namespace: &GrantScope, election: &api::LeaderElection) {
     let group = "coordination.k8s.io";
     grants.all(own_namespace, group, "leases", Verbs::CREATE);
     grants.named(own_namespace, group, "leases", Verbs::LEASE, &election.lease_name);
@@ -220,7 +220,7 @@ fn grant_watched(grants: &mut Grants, resource: &WatchedResource, features: Feat
         // A write may use a different version than the templates read. The CRD shows whether their fields differ.
         for group in resource.versions.iter().map(|version| api_group(version)).filter(|group| group.contains('.')) {
             let name = format!("{}.{group}", resource.resources);
-            grants.named(&Scope::Cluster, "apiextensions.k8s.io", "customresourcedefinitions", Verbs::GET, &name);
+            grants.named(&GrantScope::Cluster, "apiextensions.k8s.io", "customresourcedefinitions", Verbs::GET, &name);
         }
     }
     for group in resource.versions.iter().map(|version| api_group(version)) {
@@ -238,8 +238,8 @@ fn grant_watched(grants: &mut Grants, resource: &WatchedResource, features: Feat
             // Events are created in their object's namespace, or in `default` for cluster-scoped objects.
             let event_scope = match (cluster_scoped, features.events_everywhere) {
                 (false, _) => scope.clone(),
-                (true, true) => Scope::Cluster,
-                (true, false) => Scope::Namespace(CLUSTER_EVENT_NAMESPACE.to_owned()),
+                (true, true) => GrantScope::Cluster,
+                (true, false) => GrantScope::Namespace(CLUSTER_EVENT_NAMESPACE.to_owned()),
             };
             grants.all(&event_scope, "events.k8s.io", "events", Verbs::CREATE_PATCH);
         }
@@ -261,19 +261,19 @@ fn grant_status(grants: &mut Grants, resource: &WatchedResource) {
     }
 }
 
-fn grant_owned(grants: &mut Grants, own_namespace: &Scope, kind: &OwnedKind) {
-    let scope = if kind.namespace().is_some() { own_namespace } else { &Scope::Cluster };
+fn grant_owned(grants: &mut Grants, own_namespace: &GrantScope, kind: &OwnedKind) {
+    let scope = if kind.namespace().is_some() { own_namespace } else { &GrantScope::Cluster };
     for version in &kind.resource.versions {
         grants.all(scope, api_group(version), &kind.resource.resources, Verbs::OWN);
     }
 }
 
 /// Returns the scopes in which a resource is watched.
-fn scopes(resource: &WatchedResource, group: &str) -> Vec<Scope> {
+fn scopes(resource: &WatchedResource, group: &str) -> Vec<GrantScope> {
     if resource.namespaces.is_empty() || CLUSTER_SCOPED.contains(&(group, resource.resources.as_str())) {
-        return vec![Scope::Cluster];
+        return vec![GrantScope::Cluster];
     }
-    resource.namespaces.iter().cloned().map(Scope::Namespace).collect()
+    resource.namespaces.iter().cloned().map(GrantScope::Namespace).collect()
 }
 
 /// Returns whether a namespaced resource is watched in all namespaces.

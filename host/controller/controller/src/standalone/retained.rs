@@ -18,7 +18,7 @@ use haptic_stages::{
 use haptic_util::AtomicFile;
 use tokio::{fs, sync::watch, task::spawn_blocking, time::Instant};
 
-use crate::accepted::{self, ConfigSource, Index, Keeper, Restored, Storage};
+use crate::accepted::{self, ConfigSource, Index, Restored, RetainedConfigWriter, Storage};
 
 const INDEX_FILE: &str = "index.v1.json";
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -33,7 +33,7 @@ pub(crate) struct RetainedDirectory {
 
 pub(super) struct Writer {
     directory: RetainedDirectory,
-    keeper: Keeper,
+    config_writer: RetainedConfigWriter,
     events: Subscription,
     config: watch::Receiver<Arc<ConfigSource>>,
     last_good: Option<LastGood>,
@@ -109,8 +109,8 @@ impl Writer {
         config: watch::Receiver<Arc<ConfigSource>>,
     ) -> Self {
         let events = bus.subscribe("RetainedConfig", &[EventKind::TemplateRendered]);
-        let keeper = Keeper::new(directory.modules.clone());
-        Self { directory, keeper, events, config, last_good: None, reported: Vec::new() }
+        let config_writer = RetainedConfigWriter::new(directory.modules.clone());
+        Self { directory, config_writer, events, config, last_good: None, reported: Vec::new() }
     }
 
     /// Runs until the bus is closed.
@@ -127,14 +127,14 @@ impl Writer {
                 () = sleep_until_due(due) => {}
             }
         }
-        self.keeper.expedite();
+        self.config_writer.expedite();
         self.sync().await;
     }
 
     async fn sync(&mut self) -> Option<Instant> {
         let config = self.config.borrow_and_update().clone();
-        let due = self.keeper.sync(&mut self.directory, &config, self.last_good.as_ref()).await;
-        let warnings = self.keeper.warnings();
+        let due = self.config_writer.sync(&mut self.directory, &config, self.last_good.as_ref()).await;
+        let warnings = self.config_writer.warnings();
         for warning in warnings.iter().filter(|warning| !self.reported.contains(warning)) {
             tracing::warn!(target: "haptic::config", "{warning}");
         }

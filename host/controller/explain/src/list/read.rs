@@ -119,7 +119,7 @@ impl<'a> Reader<'a> {
         routes: &[ListedRoute],
     ) -> Vec<ListedRoute> {
         let served: BTreeSet<_> = routes.iter().filter_map(|route| Some((route.owner?, route.host.as_str()))).collect();
-        let hosts_of = |owner: usize| served.range((owner, "")..(owner + 1, "")).map(|(_, host)| *host);
+        let served_hosts = |owner: usize| served.range((owner, "")..(owner + 1, "")).map(|(_, host)| *host);
         let mut objects = Vec::new();
         for object in faulty {
             let reference = object.reference();
@@ -127,7 +127,7 @@ impl<'a> Reader<'a> {
             let owner = self.number(Some(reference.clone()));
             let has_error = own.iter().any(|finding| finding.severity == Severity::Error);
             let has_conflict = own.iter().any(|finding| finding.code == FindingCode::RouteConflict);
-            if has_error || has_conflict || hosts_of(owner).next().is_none() {
+            if has_error || has_conflict || served_hosts(owner).next().is_none() {
                 let annotations = field(object, &["metadata", "annotations"]);
                 let keys: Vec<_> = annotations.as_object().into_iter().flat_map(|all| all.keys()).collect();
                 let kind = &*reference.kind;
@@ -142,7 +142,7 @@ impl<'a> Reader<'a> {
             let Some(owner) = row.owner else { return false };
             // A listener narrows a wildcard, or the lack of a host, to its own name.
             match row.host.strip_prefix('*').or(row.host.is_empty().then_some("")) {
-                Some(domain) => !hosts_of(owner).any(|host| host.ends_with(domain)),
+                Some(domain) => !served_hosts(owner).any(|host| host.ends_with(domain)),
                 None => !served.contains(&(owner, row.host.as_str())),
             }
         });

@@ -4,7 +4,7 @@ use haptic_api as api;
 
 use super::*;
 
-fn scopes(spec: api::WatchedResource, namespaced: bool) -> Vec<Scope> {
+fn scopes(spec: api::WatchedResource, namespaced: bool) -> Vec<WatchScope> {
     let spec = WatchedResource::new("things", &spec, &[]).unwrap();
     let served = ServedResource {
         api_version: "example.com/v1".into(),
@@ -67,7 +67,7 @@ fn sends_selectors_to_the_server() {
 #[test]
 fn namespaced_kind_gets_one_list_per_namespace() {
     let narrow = || api::WatchedResource { namespaces: ["b", "a", "b"].map(str::to_owned).to_vec(), ..spec() };
-    let paths = |scopes: Vec<Scope>| -> Vec<String> {
+    let paths = |scopes: Vec<WatchScope>| -> Vec<String> {
         scopes.iter().map(|scope| scope.page(&ResourceVersion::unknown(), None, None)).collect()
     };
     let own = ["/apis/example.com/v1/namespaces/a/things", "/apis/example.com/v1/namespaces/b/things"];

@@ -11,7 +11,7 @@ use tokio::{
 use crate::{
     Api, ApiError, Discovery, ServedResource, WatchRequest,
     list_watch::{ListWatch, ListWatchExit},
-    request::Scope,
+    request::WatchScope,
     source::{SourceSettings, UpdateSink, state::SourceClosed},
     watch_cache::WatchCache,
 };
@@ -120,7 +120,7 @@ impl Resource {
     }
 
     /// Removes the objects of scopes that are no longer watched, for example after a kind became cluster-scoped.
-    async fn drop_unwatched_scopes(&self, cache: &mut ByNamespace, scopes: &[Scope]) -> Result<(), SourceClosed> {
+    async fn drop_unwatched_scopes(&self, cache: &mut ByNamespace, scopes: &[WatchScope]) -> Result<(), SourceClosed> {
         let is_watched =
             |namespace: &Option<String>| scopes.iter().any(|scope| scope.namespace.as_deref() == namespace.as_deref());
         let dropped: Vec<WatchCache> =

@@ -22,8 +22,8 @@ pub struct ResourceState {
     absent: bool,
     synced: bool,
     /// The namespaces that have not been listed yet. `None` stands for all namespaces.
-    pending: BTreeSet<Scope>,
-    errors: BTreeMap<Scope, Arc<ApiError>>,
+    pending: BTreeSet<NamespaceScope>,
+    errors: BTreeMap<NamespaceScope, Arc<ApiError>>,
     /// The discovery error, if the resource could not be resolved.
     discovery_error: Option<Arc<ApiError>>,
     retained: Option<String>,
@@ -57,7 +57,7 @@ pub(crate) struct Delivery<'a> {
 #[derive(Debug)]
 pub(crate) struct SourceClosed;
 
-type Scope = Option<Arc<str>>;
+type NamespaceScope = Option<Arc<str>>;
 
 // === impl ResourceState ===
 
@@ -84,7 +84,7 @@ impl ResourceState {
 
     /// Returns the namespaces that the initial sync waits for, if the API server forbids all of them or does not serve the
     /// resource. `None` in the list stands for all namespaces.
-    pub fn blocked_scopes(&self) -> Option<Vec<Scope>> {
+    pub fn blocked_scopes(&self) -> Option<Vec<NamespaceScope>> {
         if self.synced {
             return None;
         }
@@ -187,7 +187,7 @@ impl UpdateSink {
     }
 
     /// Records the API version and namespaces that are now watched.
-    pub(crate) fn resolved(&self, served: &Arc<ServedResource>, namespaces: impl Iterator<Item = Scope>) {
+    pub(crate) fn resolved(&self, served: &Arc<ServedResource>, namespaces: impl Iterator<Item = NamespaceScope>) {
         tracing::info!(resource = %self.resource, api_version = %served.api_version, kind = %served.kind, "watching resource");
         self.change(|state| {
             state.served = Some(Arc::clone(served));

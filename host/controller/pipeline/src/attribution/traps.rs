@@ -107,8 +107,8 @@ fn split<'a>(files: &'a FileSet, output: ValidatedOutput<'_>) -> (Vec<Piece<'a>>
         for (line, text) in (1..).zip(file.content.split_inclusive(|byte| has_lines && *byte == b'\n')) {
             let piece = Piece { file, line, bytes: start..start + text.len() };
             start += text.len();
-            let of_route = output.route_at(path.as_str(), line).and_then(|route| route.unit());
-            match of_route.or_else(|| rendered.sources.origin(path.as_str(), line)?.unit.as_ref()) {
+            let route_unit = output.route_at(path.as_str(), line).and_then(|route| route.unit());
+            match route_unit.or_else(|| rendered.sources.origin(path.as_str(), line)?.unit.as_ref()) {
                 Some(unit) => units.entry(unit).or_default().push(piece),
                 None => common.push(piece),
             }

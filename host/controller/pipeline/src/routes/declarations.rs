@@ -100,15 +100,15 @@ impl<'a> RenderedMap<'a> {
     /// Returns the numbers of the first and of the last lines that have the same entries and origins in both maps.
     fn common_ends(self, other: Self) -> (usize, usize) {
         let (Some(own_origins), Some(other_origins)) = (self.origins(), other.origins()) else { return (0, 0) };
-        let of_entries = self.entries.common_ends(other.entries);
-        let of_origins = own_origins.common_ends(other_origins);
-        let start = of_entries.0.min(of_origins.0);
+        let common_entries = self.entries.common_ends(other.entries);
+        let common_origins = own_origins.common_ends(other_origins);
+        let start = common_entries.0.min(common_origins.0);
         // A common end is counted only after the common start, so a list that is equal has none.
         let end = |(own_start, end): (usize, usize)| {
             let is_equal = own_start == self.entries.len() && own_start == other.entries.len();
             if is_equal { own_start - start } else { end }
         };
-        (start, end(of_entries).min(end(of_origins)))
+        (start, end(common_entries).min(end(common_origins)))
     }
 
     /// Returns the origins of the lines, if each has its own span.

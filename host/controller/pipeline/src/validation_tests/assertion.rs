@@ -30,7 +30,7 @@ pub(super) struct Subject<'a> {
 }
 
 /// The text that an assertion examines.
-struct Target {
+struct AssertedText {
     text: String,
     quoting: Quoting,
 }
@@ -153,15 +153,15 @@ impl<'a> Subject<'a> {
 
     /// Returns the text of a target. An unknown target is an error, because a fallback would let `not_contains` pass on
     /// a typo.
-    fn text(&self, target: &str) -> Result<Target, String> {
+    fn text(&self, target: &str) -> Result<AssertedText, String> {
         if target == RENDERING_ERROR {
-            let error = self.render_error().map(|text| Target { text, quoting: Quoting::Allowed });
+            let error = self.render_error().map(|text| AssertedText { text, quoting: Quoting::Allowed });
             return error.ok_or_else(|| "the render did not fail, so there is no rendering_error".to_owned());
         }
         if declared::is_target(target) {
             let text = declared::text(self.declarations()?, target)?;
             let quoting = if has_private_key(&text) { Quoting::Withheld } else { Quoting::Allowed };
-            return Ok(Target { text, quoting });
+            return Ok(AssertedText { text, quoting });
         }
         let path = match target.split_once(':') {
             None if target == CONFIG_PATH => CONFIG_PATH.to_owned(),
@@ -178,7 +178,7 @@ impl<'a> Subject<'a> {
         };
         let files = &self.outcome.as_ref().map_err(String::clone)?.files;
         match files.get(path.as_str()) {
-            Some(file) => Ok(Target {
+            Some(file) => Ok(AssertedText {
                 text: String::from_utf8_lossy(&file.content).into_owned(),
                 quoting: Quoting::for_file(file),
             }),
@@ -274,7 +274,7 @@ impl<'a> Subject<'a> {
     }
 }
 
-fn evaluate_text(assertion: &Assertion, Target { text, quoting }: &Target) -> Result<(), String> {
+fn evaluate_text(assertion: &Assertion, AssertedText { text, quoting }: &AssertedText) -> Result<(), String> {
     let pattern = || regex(assertion.pattern.as_deref().ok_or("`pattern` is missing")?);
     match assertion.kind {
         AssertionType::Contains => {

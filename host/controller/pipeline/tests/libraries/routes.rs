@@ -403,10 +403,10 @@ fn the_webhook_denies_only_the_write_that_causes_a_violation() {
 #[test]
 fn an_uncovered_route_does_not_deny_a_deletion() {
     let installation = Installation::new(Rule::LOGIN);
-    let holder = ingress("a", "/shared", &[PASSWORD]);
-    installation.apply([holder.clone(), ingress("b", "/shared", &[])]);
-    let deletion = RawChange::Delete(raw(&holder).key());
-    assert_eq!(installation.review_change("ingresses", &holder, deletion.clone()), [""; 0]);
+    let path_owner = ingress("a", "/shared", &[PASSWORD]);
+    installation.apply([path_owner.clone(), ingress("b", "/shared", &[])]);
+    let deletion = RawChange::Delete(raw(&path_owner).key());
+    assert_eq!(installation.review_change("ingresses", &path_owner, deletion.clone()), [""; 0]);
     installation.change(&[deletion]);
     assert_eq!(objects_with_errors(&installation.execute().findings), ["Ingress shop/b"]);
 }

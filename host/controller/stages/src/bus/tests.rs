@@ -101,13 +101,16 @@ async fn closing_scope_ends_only_its_subscriptions() {
     let bus = EventBus::new();
     let term = bus.scope();
     let mut all = bus.subscribe("all", ALL);
-    let mut of_term = term.subscribe("term", ALL);
+    let mut term_events = term.subscribe("term", ALL);
     bus.start();
     term.publish(Event::IndexSynchronized { correlation: bus.correlate() });
     term.close();
     term.publish(Event::DriftPreventionTriggered { correlation: term.correlate() });
-    assert!(matches!(of_term.next().await, Some(Event::IndexSynchronized { .. })), "queued events are still delivered");
-    assert!(of_term.next().await.is_none());
+    assert!(
+        matches!(term_events.next().await, Some(Event::IndexSynchronized { .. })),
+        "queued events are still delivered"
+    );
+    assert!(term_events.next().await.is_none());
     bus.publish(Event::BecameLeader { correlation: bus.correlate(), epoch: 2 });
     assert!(matches!(all.next().await, Some(Event::IndexSynchronized { .. })));
     assert!(

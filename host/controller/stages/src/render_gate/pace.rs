@@ -23,7 +23,7 @@ const PAUSE_FACTOR: u32 = 20;
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 
 /// The pause between two full checks, in which renders get scoped checks.
-pub(super) struct Pause {
+pub(super) struct FullCheckPause {
     pub(super) end: Instant,
     /// The last render that passed a full check.
     verified: Arc<Render>,
@@ -31,9 +31,9 @@ pub(super) struct Pause {
     pub(super) unverified: Option<Arc<Render>>,
 }
 
-// === impl Pause ===
+// === impl FullCheckPause ===
 
-impl Pause {
+impl FullCheckPause {
     /// Starts the pause after `render` has passed a full check. A small output has none.
     pub(super) fn after(render: &Arc<Render>, duration: Duration) -> Option<Self> {
         render.is_large().then(|| Self { end: end_after(duration), verified: render.clone(), unverified: None })

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_config::ConfigObjects;
-use haptic_controller::cluster::{Access, AccessNames};
+use haptic_controller::cluster::{AccessNames, ControllerPermissions};
 use haptic_kubernetes::{ApiError, ListContent, Objects};
 use haptic_model::SourceLocation;
 use haptic_store::RawObject;
@@ -27,7 +27,7 @@ pub(super) async fn check(installation: &Installation<'_>, report: &mut Report) 
         name: (*name).to_owned(),
         certificates: None,
     };
-    let access = match Access::from_objects(&config_objects(installation).await?, names) {
+    let access = match ControllerPermissions::from_objects(&config_objects(installation).await?, names) {
         Ok(access) => access,
         Err(findings) => {
             let cause = findings.first().map(ToString::to_string).unwrap_or_default();

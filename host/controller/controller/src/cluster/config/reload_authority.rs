@@ -36,12 +36,12 @@ pub(crate) struct Reload<Snapshot> {
 
 #[derive(Debug)]
 pub(crate) struct ReloadAuthority<Snapshot = AcceptedSnapshot> {
-    state: Mutex<State<Snapshot>>,
+    state: Mutex<PendingReload<Snapshot>>,
     changed: watch::Sender<u64>,
 }
 
 #[derive(Debug)]
-struct State<Snapshot> {
+struct PendingReload<Snapshot> {
     pending: BTreeSet<ReloadReason>,
     accepted: Option<Box<Snapshot>>,
 }
@@ -117,7 +117,7 @@ impl<Snapshot> ReloadAuthority<Snapshot> {
 
     /// Takes the pending reload, without a snapshot that one of its reasons invalidates.
     fn take(&self) -> Option<Reload<Snapshot>> {
-        let State { pending, accepted } = &mut *self.state.lock();
+        let PendingReload { pending, accepted } = &mut *self.state.lock();
         if pending.is_empty() {
             return None;
         }
@@ -141,7 +141,7 @@ impl<Snapshot> ReloadAuthority<Snapshot> {
 
 impl<Snapshot> Default for ReloadAuthority<Snapshot> {
     fn default() -> Self {
-        let state = State { pending: BTreeSet::new(), accepted: None };
+        let state = PendingReload { pending: BTreeSet::new(), accepted: None };
         Self { state: Mutex::new(state), changed: watch::Sender::new(0) }
     }
 }

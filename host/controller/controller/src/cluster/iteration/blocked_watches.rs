@@ -15,7 +15,7 @@ use super::Predecessor;
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// What was watched before this iteration.
-pub(super) enum Earlier {
+pub(super) enum EarlierWatches {
     /// The configuration has never been active.
     Nothing,
     /// The same configuration was active in an earlier iteration or process.
@@ -35,7 +35,7 @@ pub(super) struct BlockedWatches {
     pub(super) has_unread_resource: bool,
 }
 
-impl Earlier {
+impl EarlierWatches {
     pub(super) fn new(predecessor: Option<&Predecessor>, was_active: bool) -> Self {
         match predecessor {
             Some(Predecessor { compiled, states, .. }) => Self::Predecessor {

@@ -45,7 +45,7 @@ use crate::{
         follower::{FollowerWarmer, warm_up},
         iteration::{
             Attempt, Iteration, Predecessor, Prepared, StartError,
-            blocked_watches::{BlockedWatches, Earlier, wait_until_readable},
+            blocked_watches::{BlockedWatches, EarlierWatches, wait_until_readable},
             sync::{CONFIG, WATCHERS, report_unsynced, sync_timeout, unsynced_findings, wait_if_some},
         },
         resources::{
@@ -136,7 +136,7 @@ impl Iteration {
         let awaits_modules = config.awaits_modules;
         let resources = config.validated.resources.clone();
         let was_active = config.validated.inheritance.was_active || self.shared.config_state.borrow().active.is_some();
-        let earlier = Earlier::new(serving.as_ref(), was_active);
+        let earlier = EarlierWatches::new(serving.as_ref(), was_active);
         let mut skipped_namespaces = BTreeSet::new();
         let (mut feed, mut store, blocked) = loop {
             let mut feed = self.start_feed(&resources, &resolution);
@@ -178,15 +178,15 @@ impl Iteration {
         &self,
         feed: &mut ResourceFeed,
         store: &mut Store,
-        earlier: &Earlier,
+        earlier: &EarlierWatches,
         resources: &[WatchedResource],
         config_name: &str,
     ) -> Result<BlockedWatches, StartError> {
         let states = feed.states();
         // The first start has no configuration to fall back to, so it waits indefinitely.
-        let sync_timeout = (!matches!(earlier, Earlier::Nothing)).then(|| sync_timeout(states.clone()));
+        let sync_timeout = (!matches!(earlier, EarlierWatches::Nothing)).then(|| sync_timeout(states.clone()));
         // A predecessor reports its own watches.
-        let report_errors = (!matches!(earlier, Earlier::Predecessor { .. }))
+        let report_errors = (!matches!(earlier, EarlierWatches::Predecessor { .. }))
             .then(|| report_watch_errors(states.clone(), &self.shared.config_state));
         tokio::select! {
             biased;

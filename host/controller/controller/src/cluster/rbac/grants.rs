@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The scope of a permission.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Scope {
+pub(super) enum GrantScope {
     Cluster,
     Namespace(String),
 }
@@ -15,7 +15,7 @@ pub(super) struct Verbs(pub(super) &'static [&'static str]);
 
 /// Permissions by scope and resource.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Grants(BTreeMap<Scope, BTreeMap<Resource, Objects>>);
+pub(super) struct Grants(BTreeMap<GrantScope, BTreeMap<Resource, Objects>>);
 
 /// One rule of a Role.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,21 +63,21 @@ impl Verbs {
 
 impl Grants {
     /// Grants `verbs` on all objects of a resource.
-    pub(super) fn all(&mut self, scope: &Scope, group: &str, resource: &str, verbs: Verbs) {
+    pub(super) fn all(&mut self, scope: &GrantScope, group: &str, resource: &str, verbs: Verbs) {
         self.objects(scope, group, resource).all.extend(verbs.0);
     }
 
     /// Grants `verbs` on one named object.
-    pub(super) fn named(&mut self, scope: &Scope, group: &str, resource: &str, verbs: Verbs, name: &str) {
+    pub(super) fn named(&mut self, scope: &GrantScope, group: &str, resource: &str, verbs: Verbs, name: &str) {
         self.objects(scope, group, resource).named.entry(name.to_owned()).or_default().extend(verbs.0);
     }
 
-    pub(super) fn scopes(&self) -> impl Iterator<Item = &Scope> {
+    pub(super) fn scopes(&self) -> impl Iterator<Item = &GrantScope> {
         self.0.keys()
     }
 
     /// Returns the sorted rules of a scope. Resources in one group with the same permissions share a rule.
-    pub(super) fn rules(&self, scope: &Scope) -> Vec<Rule> {
+    pub(super) fn rules(&self, scope: &GrantScope) -> Vec<Rule> {
         type RuleKey<'a> = (&'a str, Vec<&'a str>, BTreeSet<&'static str>);
         let mut rules: BTreeMap<RuleKey<'_>, Vec<&str>> = BTreeMap::new();
         for ((group, resource), objects) in self.0.get(scope).into_iter().flatten() {
@@ -105,7 +105,7 @@ impl Grants {
         rules.into_iter().map(rule).collect()
     }
 
-    fn objects(&mut self, scope: &Scope, group: &str, resource: &str) -> &mut Objects {
+    fn objects(&mut self, scope: &GrantScope, group: &str, resource: &str) -> &mut Objects {
         self.0.entry(scope.clone()).or_default().entry((group.to_owned(), resource.to_owned())).or_default()
     }
 }

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use crate::cluster::rbac::{
     AccessNames,
-    grants::{Grants, Rule, Scope},
+    grants::{GrantScope, Grants, Rule},
 };
 
 /// One of the objects that give a controller its permissions.
@@ -40,7 +40,7 @@ pub(super) fn manifests(namespace: &str, names: &AccessNames, grants: &Grants) -
         let rules = Some(grants.rules(scope).into_iter().map(policy_rule).collect());
         let subjects = Some(vec![subject.clone()]);
         manifests.extend(match scope {
-            Scope::Cluster => {
+            GrantScope::Cluster => {
                 let metadata = metadata(&qualified_name, None);
                 let role_ref = role_ref(ClusterRole::KIND, &qualified_name);
                 [
@@ -48,7 +48,7 @@ pub(super) fn manifests(namespace: &str, names: &AccessNames, grants: &Grants) -
                     RbacObject::ClusterRoleBinding(ClusterRoleBinding { metadata, role_ref, subjects }),
                 ]
             }
-            Scope::Namespace(scope) => {
+            GrantScope::Namespace(scope) => {
                 let name = if scope == namespace { &names.name } else { &qualified_name };
                 let metadata = metadata(name, Some(scope));
                 let role_ref = role_ref(Role::KIND, name);

@@ -30,8 +30,8 @@ fn config(spec: Value) -> std::sync::Arc<RawObject> {
     object("HAProxyTemplateConfig", "main", spec)
 }
 
-fn access(objects: impl IntoIterator<Item = std::sync::Arc<RawObject>>, names: AccessNames) -> Access {
-    Access::from_objects(&ConfigObjects::select(objects), names).unwrap()
+fn access(objects: impl IntoIterator<Item = std::sync::Arc<RawObject>>, names: AccessNames) -> ControllerPermissions {
+    ControllerPermissions::from_objects(&ConfigObjects::select(objects), names).unwrap()
 }
 
 fn compare(file: &str, found: &str) {
@@ -44,7 +44,7 @@ fn compare(file: &str, found: &str) {
 }
 
 /// Returns whether a rule in `namespace`, or in the ClusterRole for `None`, allows the request.
-fn allows(access: &Access, namespace: Option<&str>, verb: &str, resource: &str, name: &str) -> bool {
+fn allows(access: &ControllerPermissions, namespace: Option<&str>, verb: &str, resource: &str, name: &str) -> bool {
     let (group, resource) = resource.split_once(':').unwrap();
     access.manifests().iter().map(to_json).any(|object| {
         let here = object["metadata"]["namespace"].as_str() == namespace;
@@ -193,9 +193,9 @@ fn ingress_status_is_granted_only_when_enabled() {
 #[test]
 fn invalid_configuration_yields_findings_and_no_permissions() {
     let incomplete = config(json!({ "libraryRefs": [{ "name": "gone" }] }));
-    let findings = Access::from_objects(&ConfigObjects::select([incomplete]), names()).unwrap_err();
+    let findings = ControllerPermissions::from_objects(&ConfigObjects::select([incomplete]), names()).unwrap_err();
     assert!(findings[0].message.contains("the library `gone` is missing"), "{findings:?}");
-    assert!(Access::from_objects(&ConfigObjects::default(), names()).is_err());
+    assert!(ControllerPermissions::from_objects(&ConfigObjects::default(), names()).is_err());
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn reviewing_a_multi_version_kind_grants_access_to_its_crd_only() {
         access([config(spec)], names())
     };
     let definitions = "apiextensions.k8s.io:customresourcedefinitions";
-    let reads = |access: &Access, name: &str| allows(access, None, "get", definitions, name);
+    let reads = |access: &ControllerPermissions, name: &str| allows(access, None, "get", definitions, name);
     assert!(reads(&gadgets(true), "gadgets.example.com"));
     assert!(!reads(&gadgets(true), "others.example.com"));
     assert!(!reads(&gadgets(false), "gadgets.example.com"));
@@ -255,6 +255,7 @@ fn events_for_cluster_scoped_kinds_are_granted_in_the_default_namespace() {
 fn malformed_module_of_an_unused_plugin_is_reported() {
     let plugin =
         object("HAProxyPlugin", "broken", json!({ "module": { "oci": { "image": "r/p:1", "pullSecret": 7 } } }));
-    let findings = Access::from_objects(&ConfigObjects::select([config(json!({})), plugin]), names()).unwrap_err();
+    let findings =
+        ControllerPermissions::from_objects(&ConfigObjects::select([config(json!({})), plugin]), names()).unwrap_err();
     assert!(findings.iter().any(|finding| finding.to_string().contains("pullSecret")), "{findings:?}");
 }

@@ -23,7 +23,7 @@ use super::{
     *,
 };
 use crate::{
-    accepted::Keeper,
+    accepted::RetainedConfigWriter,
     archive::{Encoder, decode},
     cluster::{
         config::watch::ObservedConfig,
@@ -44,12 +44,12 @@ impl Leader {
     fn new(server: &FakeApi, epoch: u64) -> Self {
         let observed = Arc::new(ObservedConfig { owner: Some(owner()), ..ObservedConfig::default() });
         let state = watch::Sender::new(TermState::default());
-        let keeper = Keeper::new(create_fetcher(tempfile::tempdir().unwrap().path()).unwrap());
+        let config_writer = RetainedConfigWriter::new(create_fetcher(tempfile::tempdir().unwrap().path()).unwrap());
         let writer = Writer::new(
             server.api.clone(),
             watch::channel(Some(observed)).1,
             state.subscribe(),
-            keeper,
+            config_writer,
             Arc::default(),
         );
         state.send_modify(|state| {

@@ -63,7 +63,7 @@ pub(crate) enum OnInvalidConfig {
 }
 
 /// A configuration that passed the load gate.
-struct Passed {
+struct PassedConfig {
     compiled: Arc<CompiledConfig>,
     quarantine: Quarantine,
     warnings: Vec<Finding>,
@@ -88,11 +88,11 @@ impl FirstLoader<'_> {
             let LoadResult { outcome, awaits_modules, .. } =
                 self.load(live.clone(), &cache, earlier.as_ref(), inheritance).await?;
             let (passed, rejection) = match outcome {
-                Ok(accepted) => (Some(Passed::new(accepted)), Vec::new()),
+                Ok(accepted) => (Some(PassedConfig::new(accepted)), Vec::new()),
                 Err(errors) => (earlier, errors),
             };
             retry.schedule(&rejection);
-            if let Some(Passed { compiled, quarantine, warnings, source: active }) = passed {
+            if let Some(PassedConfig { compiled, quarantine, warnings, source: active }) = passed {
                 let active = watch::Sender::new(Arc::new(active));
                 let start = FeedStart { active, source, cache, last_validated: live, awaits_modules, retry };
                 return Ok(Ok(FirstLoad { start, compiled, quarantine, warnings, rejection }));
@@ -120,7 +120,7 @@ impl FirstLoader<'_> {
         &self,
         live: &ConfigObjects,
         cache: &RawObjects,
-    ) -> Result<(Option<Passed>, Inheritance), FeedError> {
+    ) -> Result<(Option<PassedConfig>, Inheritance), FeedError> {
         let Some(retained) = self.retained else { return Ok((None, Inheritance::default())) };
         let restored = retained.restore(live).await;
         let losses = restored.report_damage();
@@ -132,7 +132,7 @@ impl FirstLoader<'_> {
         if let Err(errors) = &result.outcome {
             inheritance.losses.push(not_loaded(haptic_util::join(errors, "; ")));
         }
-        Ok((result.outcome.ok().map(Passed::new), inheritance))
+        Ok((result.outcome.ok().map(PassedConfig::new), inheritance))
     }
 
     /// Changes that arrive meanwhile stay queued, because there is no active configuration to apply them to.
@@ -140,7 +140,7 @@ impl FirstLoader<'_> {
         &self,
         objects: ConfigObjects,
         cache: &RawObjects,
-        earlier: Option<&Passed>,
+        earlier: Option<&PassedConfig>,
         inheritance: Inheritance,
     ) -> Result<LoadResult, FeedError> {
         let active = earlier.map(|earlier| ActiveState {
@@ -153,7 +153,7 @@ impl FirstLoader<'_> {
     }
 }
 
-impl Passed {
+impl PassedConfig {
     fn new((mut accepted, source): (AcceptedConfig, ConfigSource)) -> Self {
         let quarantine = Quarantine::default();
         accepted.fill_quarantine(&quarantine);

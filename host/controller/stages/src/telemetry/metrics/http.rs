@@ -38,13 +38,13 @@ impl HttpMetrics {
     }
 
     pub(crate) fn set_urls(&self, contents: &HttpContents) {
-        let state_of = |entry: &HttpEntry| match (&entry.content, &entry.error) {
+        let entry_state = |entry: &HttpEntry| match (&entry.content, &entry.error) {
             (Some(_), None) => "current",
             (Some(_), Some(_)) => "stale",
             (None, _) => "missing",
         };
         for state in ["current", "stale", "missing"] {
-            let count = contents.entries().filter(|entry| state_of(entry) == state).count();
+            let count = contents.entries().filter(|entry| entry_state(entry) == state).count();
             self.urls.get_or_create(&StateLabel { state }).set(count as u64);
         }
     }

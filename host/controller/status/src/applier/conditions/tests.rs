@@ -148,13 +148,13 @@ async fn rejected_pod_is_reported_regardless_of_the_other_pods() {
 #[test]
 fn documentation_lists_exactly_the_condition_reasons() {
     let text = include_str!("../../../../../../docs/reference/conditions.md");
-    let rows_of = |head: &str| -> BTreeSet<String> {
+    let table_rows = |head: &str| -> BTreeSet<String> {
         let (_, table) = text.split_once(head).unwrap();
         let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
         rows.filter_map(|row| Some(row.split('`').nth(1)?.to_owned())).collect()
     };
     let known: BTreeSet<String> = Reason::ALL.iter().map(ToString::to_string).collect();
-    assert_eq!(rows_of("| Reason | Condition | Meaning | Action |"), known);
+    assert_eq!(table_rows("| Reason | Condition | Meaning | Action |"), known);
     let known: BTreeSet<String> = haptic_api::OutputReason::ALL.iter().map(ToString::to_string).collect();
-    assert_eq!(rows_of("| HAProxyCfg reason | Condition | Meaning |"), known);
+    assert_eq!(table_rows("| HAProxyCfg reason | Condition | Meaning |"), known);
 }

@@ -85,9 +85,9 @@ fn metric_labels_come_from_a_fixed_set() {
         Some("example.com/v1/Widget"),
         "the label ignores the request's version"
     );
-    let of_group = |group: &str| request(json!({ "resource": { "group": group, "resource": "widgets" } }));
-    assert_eq!(label(&of_group("example.org")), None, "watched, but admission is disabled");
-    assert_eq!(label(&of_group("example.net")), None, "not watched");
+    let request_for_group = |group: &str| request(json!({ "resource": { "group": group, "resource": "widgets" } }));
+    assert_eq!(label(&request_for_group("example.org")), None, "watched, but admission is disabled");
+    assert_eq!(label(&request_for_group("example.net")), None, "not watched");
     let invented = request(json!({ "kind": { "group": "example.com", "version": "v1", "kind": "Invented" } }));
     assert_eq!(label(&invented), None);
 }
