@@ -13,7 +13,7 @@ use haptic_command::{
     offline::HaproxyChoice,
     output::{self, OutputOption},
 };
-use haptic_kubernetes::Access;
+use haptic_kubernetes::ClusterAccess;
 use serde::Serialize;
 
 /// Check this machine or an installation in a cluster, with a next step for each problem.
@@ -90,7 +90,7 @@ impl DoctorOptions {
         let progress = output::progress("checking");
         if self.cluster || self.kubeconfig.is_some() {
             let path = self.kubeconfig.or_else(default_kubeconfig).context("found no kubeconfig; use --kubeconfig")?;
-            let access = Access::Kubeconfig { path, context: self.context };
+            let access = ClusterAccess::Kubeconfig { path, context: self.context };
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(cluster::check(&access, self.namespace.as_deref(), &mut report));
         } else if !self.providers.is_empty() {

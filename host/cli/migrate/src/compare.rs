@@ -11,7 +11,7 @@ use haptic_command::{
     output::{self, OutputOption},
 };
 use haptic_compare::{Address, Aspect, ComparisonSettings, RequestPlan, compare};
-use haptic_kubernetes::Access;
+use haptic_kubernetes::ClusterAccess;
 use serde_json::Value;
 
 use super::input::MigrationInput;
@@ -87,7 +87,7 @@ impl CompareOptions {
         let _progress = output::progress("reading the objects");
         let input = match self.kubeconfig.clone() {
             Some(path) => {
-                let access = Access::Kubeconfig { path, context: self.context.clone() };
+                let access = ClusterAccess::Kubeconfig { path, context: self.context.clone() };
                 MigrationInput::from_cluster(&access, API_TIMEOUT, None).await?
             }
             None => MigrationInput::from_dump(&[&self.paths[..], &self.resources].concat())?,

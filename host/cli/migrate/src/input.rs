@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use haptic_command::foreign_policies::is_foreign_group;
 use haptic_config::ConfigObjects;
 use haptic_editions::BundledLibrary;
-use haptic_kubernetes::{Access, Api, ApiError, Limits, Objects, connect};
+use haptic_kubernetes::{Api, ApiError, ClusterAccess, Limits, Objects, connect};
 use haptic_model::Finding;
 use haptic_store::RawObject;
 use serde_json::Value;
@@ -84,7 +84,7 @@ impl MigrationInput {
     /// Lists the objects of a cluster. A user who may not list ConfigMaps and workloads everywhere gets those of
     /// `controller_namespace`.
     pub(crate) async fn from_cluster(
-        access: &Access,
+        access: &ClusterAccess,
         timeout: Duration,
         controller_namespace: Option<&str>,
     ) -> anyhow::Result<Self> {
@@ -110,7 +110,7 @@ impl MigrationInput {
     }
 
     /// Lists the Namespaces and the configuration of haptic. A cluster without its CRDs has none.
-    pub(crate) async fn list_configuration(&mut self, access: &Access, timeout: Duration) -> anyhow::Result<()> {
+    pub(crate) async fn list_configuration(&mut self, access: &ClusterAccess, timeout: Duration) -> anyhow::Result<()> {
         let api = Api::new(connect(access, timeout).await.context("connecting to the API server")?, Limits::default());
         let mut objects = self.objects.clone();
         for resource in &CONFIGURATION {
@@ -127,7 +127,7 @@ impl MigrationInput {
         Ok(())
     }
 
-    pub(crate) async fn list_custom(&mut self, access: &Access, timeout: Duration) -> anyhow::Result<()> {
+    pub(crate) async fn list_custom(&mut self, access: &ClusterAccess, timeout: Duration) -> anyhow::Result<()> {
         let client = connect(access, timeout).await.context("connecting to the API server")?;
         self.custom = CustomResources::list(&Api::new(client, Limits::default())).await;
         Ok(())

@@ -4,7 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{ArgGroup, Args};
 use haptic_command::output;
-use haptic_kubernetes::Access;
+use haptic_kubernetes::ClusterAccess;
 
 use super::{
     controller::NginxInstallation, gateways::GatewaySelection, haproxy::HaproxyInstallations, input::MigrationInput,
@@ -52,7 +52,7 @@ impl ObjectSource {
         let Some(path) = self.kubeconfig.clone() else {
             return MigrationInput::from_dump(&[&self.paths[..], &self.resources].concat());
         };
-        let access = Access::Kubeconfig { path, context: self.context.clone() };
+        let access = ClusterAccess::Kubeconfig { path, context: self.context.clone() };
         let namespace = self.configmap.as_deref().and_then(|name| name.split('/').next());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let mut input = runtime.block_on(MigrationInput::from_cluster(&access, CONNECT_TIMEOUT, namespace))?;

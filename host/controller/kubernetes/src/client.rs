@@ -22,7 +22,7 @@ use crate::client::proxy::Proxy;
 
 /// The address of the API server and the credentials to use.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Access {
+pub enum ClusterAccess {
     /// The pod's service account.
     InCluster(InCluster),
     /// A kubeconfig file. If `context` is `None`, the current context is used.
@@ -71,11 +71,11 @@ pub enum ConnectError {
 }
 
 /// Creates a client without sending a request. `connect_timeout` covers both the TCP connect and the TLS handshake.
-pub async fn connect(access: &Access, connect_timeout: Duration) -> Result<Client, ConnectError> {
+pub async fn connect(access: &ClusterAccess, connect_timeout: Duration) -> Result<Client, ConnectError> {
     let mut proxy = None;
     let mut config = match access {
-        Access::InCluster(pod) => pod.config().await?,
-        Access::Kubeconfig { path, context } => {
+        ClusterAccess::InCluster(pod) => pod.config().await?,
+        ClusterAccess::Kubeconfig { path, context } => {
             let failed = |source| ConnectError::Kubeconfig { path: path.clone(), source };
             let kubeconfig = Kubeconfig::read_from(path).map_err(failed)?;
             let options = KubeConfigOptions { context: context.clone(), ..KubeConfigOptions::default() };
@@ -85,7 +85,7 @@ pub async fn connect(access: &Access, connect_timeout: Duration) -> Result<Clien
             proxy = Proxy::select(&config.cluster_url, proxy_url, |name| std::env::var(name).ok())?;
             config
         }
-        Access::Plain { url } => Config::new(uri(url)?),
+        ClusterAccess::Plain { url } => Config::new(uri(url)?),
     };
     config.connect_timeout = Some(connect_timeout);
     config.write_timeout = Some(connect_timeout);

@@ -35,7 +35,7 @@ mod transport;
 mod version;
 mod watch_cache;
 
-pub use client::{Access, ConnectError, InCluster, connect};
+pub use client::{ClusterAccess, ConnectError, InCluster, connect};
 pub use decode::MalformedResponse;
 pub use discovery::{Discovery, ServedResource};
 pub use election::{

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use crate::{Access, Api, Limits, connect};
+use crate::{Api, ClusterAccess, Limits, connect};
 
 pub struct FakeApi {
     pub api: Api,
@@ -44,7 +44,7 @@ struct WriteRejection {
 impl FakeApi {
     pub async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let access = Access::Plain { url: format!("http://{}", listener.local_addr().unwrap()) };
+        let access = ClusterAccess::Plain { url: format!("http://{}", listener.local_addr().unwrap()) };
         let storage = Arc::new(Mutex::new(Storage::default()));
         let router = Router::new().fallback(handle).with_state(storage.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });

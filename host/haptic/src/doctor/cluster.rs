@@ -9,7 +9,7 @@ mod webhook;
 use std::time::Duration;
 
 use haptic_api::GROUP;
-use haptic_kubernetes::{Access, Api, ApiError, Limits, ListContent, Objects, connect};
+use haptic_kubernetes::{Api, ApiError, ClusterAccess, Limits, ListContent, Objects, connect};
 use haptic_util::{
     ErrorChain,
     json::{items, text},
@@ -33,7 +33,7 @@ struct Installation<'a> {
     haproxies: Vec<&'a Value>,
 }
 
-pub(super) async fn check(access: &Access, namespace: Option<&str>, report: &mut Report) {
+pub(super) async fn check(access: &ClusterAccess, namespace: Option<&str>, report: &mut Report) {
     let Some(api) = open(access, report).await else { return };
     let checked = crds::check(&api, report).await;
     report_unreadable(report, "CRDs", checked);
@@ -71,7 +71,7 @@ pub(super) async fn check(access: &Access, namespace: Option<&str>, report: &mut
     }
 }
 
-async fn open(access: &Access, report: &mut Report) -> Option<Api> {
+async fn open(access: &ClusterAccess, report: &mut Report) -> Option<Api> {
     let connecting = async {
         let client = connect(access, TIMEOUT).await?;
         let version = tokio::time::timeout(TIMEOUT, client.apiserver_version()).await??;

@@ -4,7 +4,8 @@ use std::{collections::BTreeSet, fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use haptic_kubernetes::{
-    Access, Api, ApiError, Jitter, Limits, ResourceState, Source, SourceSettings, States, Update, WatchRequest, connect,
+    Api, ApiError, ClusterAccess, Jitter, Limits, ResourceState, Source, SourceSettings, States, Update, WatchRequest,
+    connect,
 };
 use haptic_model::{Finding, FindingCode};
 use haptic_store::{RawChange, Store, WatchedResource};
@@ -45,7 +46,7 @@ impl ClusterReader {
         resources: &[WatchedResource],
         store: &mut Store,
     ) -> anyhow::Result<(Vec<ResourceLine>, Vec<Finding>)> {
-        let access = Access::Kubeconfig { path: self.kubeconfig.clone(), context: self.context.clone() };
+        let access = ClusterAccess::Kubeconfig { path: self.kubeconfig.clone(), context: self.context.clone() };
         let client = connect(&access, self.timeout).await.context("connecting to the API server")?;
         // Read full objects, even for resources with `store: on-demand`.
         let wanted = resources.iter().cloned().map(WatchRequest::whole);

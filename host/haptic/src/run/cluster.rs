@@ -20,7 +20,7 @@ use haptic_command::{
 };
 use haptic_controller::cluster::{ClusterOptions, ConfigName, WebhookServer, run_cluster};
 use haptic_haproxy::version::HaproxyBinary;
-use haptic_kubernetes::{Access, Api, InCluster, Limits, connect};
+use haptic_kubernetes::{Api, ClusterAccess, InCluster, Limits, connect};
 use haptic_pipeline::clock::WallClock;
 use haptic_stages::telemetry::commentator::History;
 use tokio::task::JoinSet;
@@ -173,15 +173,15 @@ impl ClusterArgs {
         self.certificates.is_enabled()
     }
 
-    fn access(&self) -> anyhow::Result<Access> {
+    fn access(&self) -> anyhow::Result<ClusterAccess> {
         if let Some(path) = &self.kubeconfig {
-            return Ok(Access::Kubeconfig { path: path.clone(), context: self.context.clone() });
+            return Ok(ClusterAccess::Kubeconfig { path: path.clone(), context: self.context.clone() });
         }
         let host = env::var("KUBERNETES_SERVICE_HOST")
             .context("not running in a pod: KUBERNETES_SERVICE_HOST is not set; use --kubeconfig")?;
         let port = env::var("KUBERNETES_SERVICE_PORT").context("KUBERNETES_SERVICE_PORT is not set")?;
         let port = port.parse().with_context(|| format!("KUBERNETES_SERVICE_PORT `{port}` is not a valid port"))?;
-        Ok(Access::InCluster(InCluster { host, port, directory: InCluster::DIRECTORY.into() }))
+        Ok(ClusterAccess::InCluster(InCluster { host, port, directory: InCluster::DIRECTORY.into() }))
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use haptic_kubernetes::{Access, Api, InCluster, Limits, connect};
+use haptic_kubernetes::{Api, ClusterAccess, InCluster, Limits, connect};
 use http::Method;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -62,7 +62,7 @@ pub(crate) async fn account(env: &TestEnv, rules: Vec<Value>) -> Result<(Api, Te
         directory.path().join("token"),
         token["status"]["token"].as_str().context("the response has a token")?,
     )?;
-    let access = Access::InCluster(InCluster {
+    let access = ClusterAccess::InCluster(InCluster {
         host: server.host().context("the server URL has a host")?.to_owned(),
         port: server.port_u16().context("the server URL has a port")?,
         directory: directory.path().to_owned(),

@@ -26,7 +26,7 @@ async fn in_cluster_config_reloads_service_account_files() {
 #[tokio::test]
 async fn reports_missing_file_and_invalid_url_with_a_hint() {
     let directory = tempfile::tempdir().unwrap();
-    let access = Access::InCluster(pod(directory.path(), "10.96.0.1"));
+    let access = ClusterAccess::InCluster(pod(directory.path(), "10.96.0.1"));
     let error = connect(&access, Duration::from_secs(1)).await.err().unwrap();
     let token = directory.path().join("token");
     let expected = format!(
@@ -34,10 +34,10 @@ async fn reports_missing_file_and_invalid_url_with_a_hint() {
         token.display()
     );
     assert_eq!(error.to_string(), expected);
-    let access = Access::Kubeconfig { path: directory.path().join("none"), context: None };
+    let access = ClusterAccess::Kubeconfig { path: directory.path().join("none"), context: None };
     let error = connect(&access, Duration::from_secs(1)).await.err().unwrap();
     assert!(matches!(error, ConnectError::Kubeconfig { .. }), "{error}");
-    let access = Access::Plain { url: "http://a b".to_owned() };
+    let access = ClusterAccess::Plain { url: "http://a b".to_owned() };
     let error = connect(&access, Duration::from_secs(1)).await.err().unwrap();
     assert!(matches!(error, ConnectError::Url { .. }), "{error}");
 }

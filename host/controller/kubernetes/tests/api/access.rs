@@ -4,7 +4,7 @@ use std::{path::Path, time::Duration};
 
 use anyhow::{Context as _, Result};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use haptic_kubernetes::{Access, Api, InCluster, Limits, connect};
+use haptic_kubernetes::{Api, ClusterAccess, InCluster, Limits, connect};
 use http::Method;
 use serde_json::{Value, json};
 
@@ -51,7 +51,7 @@ async fn watches_permitted_resources_and_reports_forbidden_ones() -> Result<()> 
     allow(&env, "config", &["configmaps"]).await?;
     let address = env.address()?;
     let pod = InCluster { host: address.0, port: address.1, directory: directory.path().to_owned() };
-    let client = connect(&Access::InCluster(pod), Duration::from_secs(5)).await?;
+    let client = connect(&ClusterAccess::InCluster(pod), Duration::from_secs(5)).await?;
     assert_eq!(client.default_namespace(), env.namespace);
 
     let all = vec![config_maps(&env.namespace), watch_request(&spec("v1", "secrets", &env.namespace))];
@@ -79,7 +79,7 @@ async fn rejects_server_certificate_from_another_ca() -> Result<()> {
     std::fs::write(directory.path().join("ca.crt"), other.cert.pem())?;
     let address = env.address()?;
     let pod = InCluster { host: address.0, port: address.1, directory: directory.path().to_owned() };
-    let client = connect(&Access::InCluster(pod), Duration::from_secs(5)).await?;
+    let client = connect(&ClusterAccess::InCluster(pod), Duration::from_secs(5)).await?;
     let watched = TestSource::start(Api::new(client, Limits::default()), vec![config_maps(&env.namespace)], settings());
     let state = watched.state("configmaps", |state| state.api_error().is_some()).await?;
     assert!(!state.is_synced() && state.served().is_none());

@@ -13,7 +13,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
-use haptic_kubernetes::{Access, Api, Backoff, Client, Jitter, Limits, SourceSettings, connect};
+use haptic_kubernetes::{Api, Backoff, Client, ClusterAccess, Jitter, Limits, SourceSettings, connect};
 use haptic_test_support::{scratch_path, tools};
 use http::{Method, Request};
 use kube::client::Body;
@@ -140,7 +140,7 @@ impl TestEnv {
 
     /// Creates a namespace in the given cluster.
     pub(crate) async fn in_cluster(cluster: &Cluster) -> Result<Self> {
-        let access = Access::Kubeconfig { path: cluster.kubeconfig.clone(), context: None };
+        let access = ClusterAccess::Kubeconfig { path: cluster.kubeconfig.clone(), context: None };
         let client = connect(&access, Duration::from_secs(10)).await?;
         let namespace = format!("room-{}", NEXT_NAMESPACE.fetch_add(1, Ordering::Relaxed));
         let env = Self { client, namespace, kubeconfig: cluster.kubeconfig.clone() };

@@ -13,7 +13,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use futures_util::StreamExt as _;
-use haptic_kubernetes::{Access, Api, Client, Limits, connect};
+use haptic_kubernetes::{Api, Client, ClusterAccess, Limits, connect};
 use http::StatusCode;
 use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
@@ -80,7 +80,7 @@ impl FaultProxy {
     }
 
     pub(crate) async fn api(&self, limits: Limits) -> Result<Api> {
-        let access = Access::Plain { url: self.url.clone() };
+        let access = ClusterAccess::Plain { url: self.url.clone() };
         Ok(Api::new(connect(&access, Duration::from_secs(5)).await?, limits))
     }
 

@@ -3,7 +3,7 @@
 use std::{env, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::{Result, ensure};
-use haptic_kubernetes::{Access, connect};
+use haptic_kubernetes::{ClusterAccess, connect};
 use haptic_util::ErrorChain;
 use parking_lot::Mutex;
 use tempfile::TempDir;
@@ -94,7 +94,7 @@ async fn tunnel(
 
 /// Sends a request that needs the kubeconfig's credentials.
 async fn request(path: PathBuf) -> Result<()> {
-    let client = connect(&Access::Kubeconfig { path, context: None }, Duration::from_secs(30)).await?;
+    let client = connect(&ClusterAccess::Kubeconfig { path, context: None }, Duration::from_secs(30)).await?;
     let listed = client.list_core_api_versions().await.map_err(|error| anyhow::anyhow!("{}", ErrorChain(&error)))?;
     ensure!(listed.versions == ["v1"], "{listed:?}");
     Ok(())

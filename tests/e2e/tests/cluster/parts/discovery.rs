@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use haptic_controller::cluster::{Discovery, DiscoveryMetrics, DiscoverySettings};
 use haptic_e2e::cluster::{Cluster, Component};
-use haptic_kubernetes::{Access, Api, Jitter, Limits, SourceSettings, connect};
+use haptic_kubernetes::{Api, ClusterAccess, Jitter, Limits, SourceSettings, connect};
 use haptic_model::MinorVersion;
 use haptic_stages::{
     agent::{Connect, client},
@@ -84,7 +84,7 @@ async fn discovers_pods_by_label_probes_them_over_tls_and_keeps_them_during_outa
         .kubectl(&["-n", "edge", "patch", "pod", "other", "--subresource=status", "--type=merge", "-p", &running()])
         .await?;
 
-    let access = Access::Kubeconfig { path: cluster.kubeconfig().to_owned(), context: None };
+    let access = ClusterAccess::Kubeconfig { path: cluster.kubeconfig().to_owned(), context: None };
     let api = Api::new(connect(&access, Duration::from_secs(10)).await?, Limits::default());
     let bus = EventBus::new();
     let mut events = bus.subscribe("test", &[EventKind::HAProxyPodsDiscovered]);

@@ -66,7 +66,7 @@ impl World {
         let metrics = DiscoveryMetrics::register(&mut registry);
         let settings = DiscoverySettings::new("shop", &labels, PORT, source, metrics).unwrap();
         // The client never connects, because the updates are scripted.
-        let access = haptic_kubernetes::Access::Plain { url: "http://127.0.0.1:1".to_owned() };
+        let access = haptic_kubernetes::ClusterAccess::Plain { url: "http://127.0.0.1:1".to_owned() };
         let client = haptic_kubernetes::connect(&access, Duration::from_secs(1)).await.unwrap();
         let api = Api::new(client, haptic_kubernetes::Limits::default());
         let stop = CancellationToken::new();

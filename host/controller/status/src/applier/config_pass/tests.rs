@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use haptic_api::ConfigReason;
-use haptic_kubernetes::{Access, Limits, connect};
+use haptic_kubernetes::{ClusterAccess, Limits, connect};
 use haptic_pipeline::{clock::Timestamp, testing::compile};
 use haptic_stages::{
     events::{Correlation, Event, Render},
@@ -13,7 +13,7 @@ use super::*;
 
 /// Returns a client that never sends a request.
 async fn api() -> Api {
-    let access = Access::Plain { url: "http://127.0.0.1:1".to_owned() };
+    let access = ClusterAccess::Plain { url: "http://127.0.0.1:1".to_owned() };
     Api::new(connect(&access, Duration::from_secs(1)).await.unwrap(), Limits::default())
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haptic_kubernetes::{Access, Jitter, Limits, connect};
+use haptic_kubernetes::{ClusterAccess, Jitter, Limits, connect};
 use haptic_pipeline::testing::{compile, raw};
 use haptic_stages::events::EventKind;
 use serde_json::json;
@@ -17,7 +17,7 @@ async fn own_write_does_not_hide_a_change_in_a_list() {
             "metadata": { "namespace": "shop", "name": "web", "resourceVersion": version },
         }))
     };
-    let access = Access::Plain { url: "http://127.0.0.1:1".to_owned() };
+    let access = ClusterAccess::Plain { url: "http://127.0.0.1:1".to_owned() };
     let api = Api::new(connect(&access, Duration::from_secs(1)).await.unwrap(), Limits::default());
     let retained = RetainedObjects::new(&api, "edge", "main-retained-objects".to_owned(), &[]);
     let source = Source::start(api, [], SourceSettings::new(Jitter::new(|| 0.0)));

@@ -7,7 +7,7 @@ use std::sync::{
 
 use axum::{Json, Router, http::StatusCode};
 use haptic_api as api;
-use haptic_kubernetes::{Access, Limits, connect};
+use haptic_kubernetes::{ClusterAccess, Limits, connect};
 use serde_json::json;
 
 use super::*;
@@ -21,7 +21,7 @@ async fn read(first: StatusCode) -> (Result<Option<Value>, UnreadableBody>, u32)
         (if first_time { first } else { StatusCode::OK }, Json(json!({ "data": "x" })))
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let access = Access::Plain { url: format!("http://{}", listener.local_addr().unwrap()) };
+    let access = ClusterAccess::Plain { url: format!("http://{}", listener.local_addr().unwrap()) };
     let server = tokio::spawn(async { axum::serve(listener, Router::new().fallback(respond)).await });
     let api = Api::new(connect(&access, Duration::from_secs(1)).await.unwrap(), Limits::default());
     let reader = OnDemandReader::new(api, Resolution::default());
