@@ -3,9 +3,9 @@
 //! Each [`Section`] is an archive in parts, whose digests are in the [`Index`]. A write replaces the digests first, so
 //! an interrupted one leaves a section unusable, but never out of date.
 
-mod keeper;
 mod objects;
 mod restore;
+mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +15,8 @@ use haptic_plugin_fetch::{DataSlot, ModuleRequest};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
-    keeper::RetainedConfigWriter,
     restore::{Restored, not_loaded, restore},
+    writer::RetainedConfigWriter,
 };
 
 /// What the active configuration was loaded from.
