@@ -1,9 +1,10 @@
 //! Issues and rotates the mTLS certificates of controllers and agents and the webhook's serving certificate, using a
 //! built-in CA.
 //!
-//! [`CertificateIssuer`] fills and renews existing Secrets for the lifetime of the process, regardless of leadership.
-//! It does not create Secrets, distribute files or touch contents that it did not write. Every replica runs it. Writes
-//! are conditional on the resource version, so the replica that loses a race reads the Secrets again.
+//! [`CertificateIssuer`] fills and renews Secrets for the lifetime of the process, regardless of leadership. It creates
+//! a missing Secret with the configuration as its owner, if that owner is known and RBAC allows it. It does not
+//! distribute files or touch contents that it did not write. Every replica runs it. Writes of contents are conditional
+//! on the resource version, so the replica that loses a race reads the Secrets again.
 //!
 //! ```text
 //! watches ─▶ pass: read all ─▶ Policy::decide (pure; clock and keys are arguments) ─▶ one write ─▶ read all …
