@@ -1,5 +1,9 @@
-//! Chooses the edition of the bundled libraries: the newest that has everything which the user's templates replace,
-//! include or import, and that HAProxy can load.
+//! Chooses the edition of the bundled libraries. It is the newest edition that HAProxy can load and that has every
+//! snippet and file that the user's templates replace, include or import.
+//!
+//! An edition is a released set of the bundled libraries. Within the current edition, the libraries also have one
+//! version for each *interface*, which is a version of the calls from HAProxy's rules to the request engine. A *copy*
+//! is a bundled library that the user has exported and loads as an object of their own.
 
 mod copies;
 mod engine;
@@ -31,30 +35,31 @@ use self::{
 };
 use crate::bundled::{BundledLibrary, Library, unchanged};
 
-/// The annotation with which a copy of a current library names its edition.
+/// The annotation that records the edition from which a library was exported.
 const ANNOTATION: &str = "haptic.rs/library-edition";
 const FIELD: [&str; 2] = ["templating", "libraryEdition"];
 
 pub struct Selection {
     pub edition: LibraryEdition,
     pub libraries: Vec<Library>,
-    /// Why an older edition or interface is in use, and which private snippets are replaced.
+    /// Warnings that explain the use of an older edition or interface, or that report replaced private snippets.
     pub warnings: Vec<Finding>,
     pub engine: Option<EngineUse>,
 }
 
-/// The objects of a configuration.
+/// A configuration and its libraries, divided into the current edition's libraries and the user's templates.
 #[derive(Clone, Copy)]
 struct ConfigLayers<'a> {
     config: &'a RawObject,
     libraries: &'a [Library],
-    /// Those of `libraries` that belong to the current edition.
+    /// The subset of `libraries` that belongs to the current edition.
     current: &'a [&'a Library],
     /// The other libraries, and the configuration.
     layers: &'a [UserLayer<'a>],
 }
 
-/// Chooses the edition, and puts it in the place of the bundled libraries and their unedited copies.
+/// Chooses the edition, and replaces the bundled libraries and their unedited copies with that edition's versions.
+/// `named` is the value of `spec.templating.libraryEdition`.
 pub fn select(
     config: &RawObject,
     named: Option<LibraryEdition>,
@@ -112,7 +117,8 @@ fn select_edition(
     Ok(Selection { edition, libraries: switch_to_edition(libraries, edition), warnings, engine: None })
 }
 
-/// Chooses the rules of a configuration whose templates allow the current edition.
+/// Chooses the engine interface for a configuration whose templates work with the current edition. Falls back to
+/// edition v2 if the request engine is unavailable and the templates allow it.
 fn select_rules(
     sources: ConfigLayers<'_>,
     named: Option<LibraryEdition>,
@@ -174,7 +180,7 @@ fn select_rules(
     Ok(Selection { edition, libraries, warnings, engine: Some(engine) })
 }
 
-/// Returns why no older edition can replace the current one.
+/// Returns the reason why the configuration cannot use an older edition, if there is one.
 fn find_downgrade_conflict(layers: &[UserLayer<'_>], current: &[&Library]) -> Option<String> {
     let edited = current.iter().find(|library| is_edited(library));
     let edited = edited.map(|(raw, _)| format!("{} is an edited copy of the current edition", raw.reference()));
@@ -185,7 +191,7 @@ fn describe_current_only(name: &str) -> String {
     format!("only the current edition has `{name}`")
 }
 
-/// Puts an older edition in the place of the bundled libraries and their unedited copies.
+/// Replaces the bundled libraries and their unedited copies with their versions from an older edition.
 fn switch_to_edition(libraries: &[Library], edition: LibraryEdition) -> Vec<Library> {
     let replaced = libraries.iter().map(|library| match find_original(library) {
         Some(original) if is_current(library) || edition == LibraryEdition::V1 => {
@@ -196,18 +202,20 @@ fn switch_to_edition(libraries: &[Library], edition: LibraryEdition) -> Vec<Libr
     guard::add_forwarding_guard(copies::add_missing_parts(replaced.collect(), edition), edition)
 }
 
-/// Returns whether a library is a current one, or a copy of it.
+/// Returns whether a library belongs to the current edition, because it is unedited or its annotation names that
+/// edition.
 fn is_current(library: &Library) -> bool {
     let named = || library.0.value()["metadata"]["annotations"][ANNOTATION] == LibraryEdition::CURRENT.name();
     !is_edited(library) || named()
 }
 
-/// Returns whether a library has other templates than every current one. Further files do not count.
+/// Returns whether a library's templates differ from those of every release of the current edition. Added files are
+/// ignored.
 fn is_edited(library: &Library) -> bool {
     !released::is_released_v3_copy(library) && !has_current_templates(library)
 }
 
-/// Returns whether a library has the templates of a bundled one of this release. Further files do not count.
+/// Returns whether a library has the same templates as a bundled library of this release. Added files are ignored.
 fn has_current_templates(library: &Library) -> bool {
     let own = &library.1.spec;
     unchanged(LibraryEdition::CURRENT, library).map(BundledLibrary::spec).is_some_and(|bundled| {
@@ -220,13 +228,14 @@ fn has_file(spec: &HAProxyTemplateLibrarySpec, name: &str, file: &FileTemplate) 
     spec.files.get(name).is_some_and(|own| own.template == file.template)
 }
 
-/// Returns the bundled library whose snippets this one has, unless they are from the first edition.
+/// Returns the bundled library that has the same snippets as this one. Copies from edition v1 are not recognized.
 fn find_original(library: &Library) -> Option<&'static BundledLibrary> {
     let older = || unchanged(LibraryEdition::V2, library).or_else(|| released::find_original(library));
     unchanged(LibraryEdition::CURRENT, library).or_else(older)
 }
 
-/// Replaces only the bundled templates, because an exported copy may have other settings, watches or files.
+/// Returns the library with the templates of `replacement`. An exported copy keeps its own settings, watches and added
+/// files.
 fn replace((_, library): &Library, replacement: &BundledLibrary) -> Library {
     let mut library = library.clone();
     let spec = &mut library.spec;

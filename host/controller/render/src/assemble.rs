@@ -73,7 +73,8 @@ pub(crate) fn assemble(
         Some(shared) => shared,
         None => merge::shared_files(top_level, &outcome.units, earlier.as_ref().map(|earlier| &earlier.shared))?,
     };
-    // The next render patches `claimed`, so a fallback lasts only as long as its cause.
+    // The next render patches `claimed`, which has no fallback entries. They therefore disappear once their cause is
+    // fixed.
     let with_fallbacks = fallbacks::add(&claimed, &outcome.units)?;
     let shared = with_fallbacks.as_ref().unwrap_or(&claimed);
     memo.history.record_certificates(&shared.files);
@@ -203,7 +204,7 @@ impl Memo {
     }
 }
 
-/// Returns the findings about the parts of units that a validator has rejected.
+/// Returns each unit from which a validator rejected a part, with the finding.
 fn rejected_parts(
     units: &haptic_model::SharedList<Arc<UnitOutput>>,
     has_quarantine: bool,
@@ -221,7 +222,7 @@ fn conflict(loser: Option<&Arc<UnitOutput>>, message: String) -> Finding {
         .hint("remove one of the conflicting declarations; until then the older object wins")
 }
 
-/// Names the holder of a claim.
+/// Describes the owner of a claim for a message: the unit's object, or else the configuration itself.
 fn describe_owner(owner: Option<&Arc<UnitOutput>>) -> String {
     let object = owner.and_then(|unit| unit.origin.object.as_ref());
     object.map_or_else(|| "the configuration itself".to_owned(), ToString::to_string)

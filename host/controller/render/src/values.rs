@@ -1,8 +1,10 @@
-//! Values between units: `emit`, `collected`, `collected_keys` and `contested`.
+//! The template functions that pass values between units through named collections: `emit`, `collected`,
+//! `collected_keys` and `contested`.
 //!
-//! Collections live in the memo and are edited when a unit's emissions change. The first read of a collection in a render
-//! *settles* it, which removes the values of units that the render has not produced, and *seals* it, which makes any
-//! later `emit` an error. Every reader therefore sees the final content, and there are no cycles.
+//! Collections are cached across renders in the memo, and are edited when a unit's emissions change. The first read of
+//! a collection in a render *settles* it, which removes the values of units that the render has not produced. It also
+//! *seals* it, which makes any later `emit` an error. Every reader therefore sees the final content, and there are no
+//! cycles.
 
 mod anywhere;
 mod collection;

@@ -175,7 +175,7 @@ impl WatchedResource {
 
     /// Returns true if this resource has the kind, regardless of group and version.
     pub fn is_kind(&self, kind: &str) -> bool {
-        // Every object is offered to every resource, and most kinds differ in their first letter.
+        // Every object is matched against every resource, and most kinds differ in their first letter.
         let has_plural = || {
             self.resources.starts_with(|first: char| kind.starts_with([first, first.to_ascii_uppercase()]))
                 && pluralize(kind) == self.resources

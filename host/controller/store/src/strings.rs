@@ -25,7 +25,7 @@ pub fn shared(text: &str) -> Arc<str> {
     }
 }
 
-/// Makes [`shared`] return a string that is kept anyway.
+/// Caches a string that is already allocated, so that [`shared`] returns it instead of a copy.
 pub fn remember(text: &Arc<str>) {
     RECENT.lock()[slot(text)] = Some(Arc::clone(text));
 }

@@ -1,4 +1,4 @@
-//! Keeps the stored accepted state current. An endpoint change writes nothing.
+//! Writes the accepted state to storage when it changes. A change of endpoints causes no write.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -15,13 +15,14 @@ const MAX_OUTDATED: usize = 1_000;
 
 pub(crate) struct RetainedConfigWriter {
     modules: Arc<Modules>,
-    /// The index as last written. `config` and `last_good` describe the storage only while it has the same.
+    /// The index as last written. `config` and `last_good` describe the stored content only while the stored index
+    /// equals it.
     index: Index,
     config: Option<Arc<ConfigSource>>,
     last_good: Option<LastGood>,
     encoder: Encoder,
     next_write: Instant,
-    /// What does not fit into each section.
+    /// A description of the content that was omitted from each section because of its size.
     omitted: BTreeMap<Section, String>,
 }
 

@@ -1,20 +1,22 @@
-//! Completes older copies of the libraries that others build on.
+//! Adds the parts that are missing from a user's older copies of `base`, `ingress` and `routing`.
 //!
-//! A library of the first two editions includes snippets and reads settings of `base`, `ingress` and `routing` that a
-//! user's copy may lack.
+//! The other libraries of editions v1 and v2 include snippets and read settings of these three, and a copy from an
+//! earlier release may lack them.
 
 use haptic_api::{HAProxyTemplateLibrarySpec, LibraryEdition};
 
 use crate::bundled::{BundledLibrary, Library, unchanged};
 
-/// A bundled library that others build on.
+/// A bundled library that other libraries depend on.
 struct CoreLibrary {
     name: &'static str,
-    /// A snippet that every release of the library has.
+    /// A snippet that every release of the library has. Its presence shows that the library or a copy is loaded.
     signature: &'static str,
-    /// The snippets of hooks that access control needs. A user may have removed any other one on purpose.
+    /// The hook snippets that access control needs. Other hook snippets are not restored, because the user may have
+    /// removed them on purpose.
     hooks: &'static [&'static str],
-    /// A snippet that marks a copy as complete for the second edition. Any other copy gets snippets of the first.
+    /// A snippet whose presence shows that a copy is complete for edition v2. If this is set, missing snippets always
+    /// come from edition v1.
     v2_marker: Option<&'static str>,
 }
 
@@ -43,10 +45,10 @@ const CORE_LIBRARIES: [CoreLibrary; 3] = [
 ];
 /// The snippet that adds the sections which the first release's main template lacks.
 const SECTIONS: &str = "sections/99-older-main-template";
-/// The only watch that a copy gets, because each further one needs a permission.
+/// The only watched resource that is added to a copy, because each one needs an RBAC permission.
 const POLICIES: &str = "haptic_routepolicies";
 
-/// Puts the parts that the copies lack before `libraries`.
+/// Prepends a library with the missing parts of each incomplete copy to `libraries`.
 pub(super) fn add_missing_parts(libraries: Vec<Library>, edition: LibraryEdition) -> Vec<Library> {
     let specs: Vec<_> = libraries.iter().map(|(_, library)| &library.spec).collect();
     let missing = |edition| {
@@ -57,7 +59,8 @@ pub(super) fn add_missing_parts(libraries: Vec<Library>, edition: LibraryEdition
         unchanged(edition, library).is_some_and(|bundled| bundled.name != "metrics" && bundled.has_editions())
     };
     if !all.is_empty() && !libraries.iter().any(builds_on_others) {
-        // The copies of one release work without further parts, but an older `ingress` would ignore newer protection.
+        // Copies from the same release work together without additions. An older `ingress` is still completed, because
+        // it would ignore access control that was added later.
         let has_older_ingress = all.iter().any(|(raw, _)| *raw.name == *"ingress");
         all = if has_older_ingress { missing(LibraryEdition::V1) } else { Vec::new() };
     }
@@ -82,9 +85,10 @@ impl CoreLibrary {
         let is_needed = |name: &str| !name.contains('/') || name == SECTIONS || self.hooks.contains(&name);
         template_snippets.retain(|name, _| is_needed(name) && !has_snippet(name));
         files.retain(|name, _| !loaded.iter().any(|spec| spec.files.contains_key(name)));
-        // A value for a setting of the copy stays as valid as it was.
+        // Add no default or schema for a setting that a loaded library has, so that its valid values stay valid.
         let is_new = |name: &String| !loaded.iter().any(|spec| spec.extra_context.contains_key(name));
-        // The snippets that close what a copy cannot enforce need the RoutePolicies and the current plugins.
+        // The added snippets close routes whose policies the copy cannot enforce. They need the RoutePolicy watch and
+        // the current plugins.
         let current = BundledLibrary::find(self.name)?.spec();
         let mut watched_resources = current.watched_resources.clone();
         let is_watched = |name: &str| loaded.iter().any(|spec| spec.watched_resources.contains_key(name));

@@ -1,5 +1,5 @@
-//! The current edition's need for the request engine. Older rules replace the current ones while a part of the engine is
-//! unavailable.
+//! Chooses between the current rules, which need the request engine, and older rules, which replace them while a part
+//! of the engine is unavailable.
 
 use std::collections::BTreeMap;
 
@@ -11,35 +11,35 @@ use haptic_store::{RawObject, config_warning};
 use super::own::path;
 use crate::bundled::Library;
 
-/// The choice of rules for libraries that need the request engine.
+/// The rule set chosen for libraries that need the request engine, and the inputs of that choice.
 #[derive(Clone, Debug)]
 pub struct EngineUse {
-    /// What was unavailable at the time of the choice.
+    /// The engine failure at the time of the choice, if there was one.
     failure: Option<EngineFailure>,
     options: RuleOptions,
-    /// The warning without its message.
+    /// The location and hint for warnings. The message is filled in for each failure.
     warning: Finding,
 }
 
-/// A text of the libraries, by what it needs from the engine.
+/// A version of the libraries' HAProxy rules, identified by what it needs from the request engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RuleSet {
-    /// Those of the current edition for this interface.
+    /// The current edition's rules for this engine interface.
     Interface(u32),
     SecondEdition,
 }
 
-/// The rules that a configuration can use.
+/// The rule sets that a configuration's templates allow.
 #[derive(Clone, Debug)]
 pub(super) struct RuleOptions {
-    /// The interface while the whole engine is available.
+    /// The interface to use when the whole engine is available.
     pub(super) preferred_interface: u32,
-    /// Why the rules for an older interface cannot be used.
+    /// For each older interface that cannot be used, the reason.
     pub(super) interface_conflicts: BTreeMap<u32, String>,
     pub(super) v2_conflict: Option<String>,
 }
 
-/// Returns the name of the script that loads the module, among the `files` of a library.
+/// Returns the key, in a library's `files`, of the Lua script that loads the request engine.
 pub(super) fn script_name() -> &'static str {
     SCRIPT_PATH.trim_start_matches("general/")
 }
@@ -60,12 +60,12 @@ impl EngineUse {
         self.rules_for(self.failure.as_ref())
     }
 
-    /// Returns whether other rules would be chosen now.
+    /// Returns whether a different rule set would be chosen for the engine's current `failure`.
     pub fn is_outdated(&self, failure: Option<&EngineFailure>) -> bool {
         self.rules_for(failure) != self.rules()
     }
 
-    /// Returns the warning that the candidate has.
+    /// Returns the warning for the engine failure that existed at the time of the choice.
     pub fn initial_warning(&self) -> Option<Finding> {
         self.failure.as_ref().map(|failure| self.warning(failure))
     }

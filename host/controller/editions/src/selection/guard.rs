@@ -1,24 +1,26 @@
-//! Adds security fixes to the texts of the libraries that lack them.
+//! Adds security fixes to older versions of the libraries.
 //!
-//! Each guard is a layer of its own, so it also covers exported and edited copies, and their digests stay the same.
+//! Each fix is a separate library, called a guard. It therefore also protects exported and edited copies, and does not
+//! change their digests.
 
 use haptic_api::LibraryEdition;
 
 use crate::bundled::{BundledLibrary, ENGINE_GUARD, Library, SCRIPTS_GUARD, SHORT_BODIES_GUARD};
 
-/// The snippet with the guard's `use_backend` rules.
+/// The forwarding guard's snippet with the `use_backend` rules.
 const GUARD: &str = "routed/99-may-forward";
-/// The guard's snippet in the hook `filters`. The plain rules may skip it.
+/// The forwarding guard's snippet in the hook `filters`. The rules listed in `plain_rules` may skip it.
 pub(super) const FILTER: &str = "filters/79-may-forward";
-/// A snippet that every older text of `routing` has.
+/// A snippet that every older version of `routing` has.
 const SIGNATURE: &str = "routed/60-filters";
-/// The same for `ingress`.
+/// A snippet that every older version of `ingress` has.
 const INGRESS_SIGNATURE: &str = "units/50-ingress";
 /// The snippets with which the current backends and hops close a connection after a body that ends early.
 const LAST_RULES: &str = "_last-rules";
 const SHORT_BODIES: &str = "_short-bodies";
 
-/// Puts the guard against a user's `http-request allow` before `libraries`, which have older rules, unless they have one or need none.
+/// Prepends the guard that protects older rules against a user's `http-request allow`. Does nothing if `libraries`
+/// already have the guard or do not include `routing`.
 pub(super) fn add_forwarding_guard(mut libraries: Vec<Library>, edition: LibraryEdition) -> Vec<Library> {
     let has = |name: &str| libraries.iter().any(|(_, library)| library.spec.template_snippets.contains_key(name));
     if has(SIGNATURE) && !has(GUARD) {
@@ -28,7 +30,8 @@ pub(super) fn add_forwarding_guard(mut libraries: Vec<Library>, edition: Library
     libraries
 }
 
-/// Puts the guard against requests whose body ends early before `libraries`, unless their backends have its rule.
+/// Prepends the guard that closes the connection after a truncated request body, unless the backends and hops in
+/// `libraries` already have that rule.
 pub(super) fn guard_short_bodies(libraries: &mut Vec<Library>) {
     let text = |name: &str| {
         let snippet = libraries.iter().rev().find_map(|(_, library)| library.spec.template_snippets.get(name));

@@ -1,5 +1,5 @@
-//! Finds what needs the current edition's rules for an older interface of the request engine, and what cannot work with
-//! them. The rules for the interfaces 1 and 2 are those of 0.3.0 and 0.4.0, with security fixes.
+//! Finds the user's templates and copies that require an older interface of the request engine, and those that conflict
+//! with one. The rules for interfaces 1 and 2 are those of releases 0.3.0 and 0.4.0, with security fixes.
 
 use std::sync::Arc;
 
@@ -15,31 +15,31 @@ use super::{
 };
 use crate::bundled::{BundledLibrary, Library};
 
-/// The annotation of the libraries since 0.4.0.
+/// The annotation that records a library's engine interface. Libraries have it since 0.4.0.
 const ANNOTATION: &str = "haptic.rs/engine-interface";
-/// The release that has introduced each interface, the oldest first.
+/// The release that introduced each older interface, starting with interface 1.
 const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
 
-/// The loaded libraries that have other templates for an older interface.
+/// The loaded bundled libraries whose templates depend on the engine interface.
 pub(super) struct InterfaceLibraries {
     libraries: Vec<&'static BundledLibrary>,
 }
 
-/// A part of a layer that works only with the rules for this interface.
+/// A field of a user's object that works only with the rules for one interface.
 pub(super) struct InterfaceRequirement<'a> {
     pub(super) interface: u32,
     pub(super) requirement: EditionRequirement<'a>,
 }
 
-/// A name that a user's template replaces or uses.
+/// A snippet or file that a user's template replaces or uses.
 struct TemplateUse {
     path: Vec<Step>,
     name: String,
     verb: &'static str,
 }
 
-/// Puts the rules for an interface in the place of the bundled libraries and of their unedited copies, so that these also
-/// get security fixes.
+/// Replaces the bundled libraries and their unedited copies with their versions for an interface. The copies thereby
+/// also get security fixes.
 pub(super) fn switch_to_interface(libraries: &[Library], interface: u32) -> Vec<Library> {
     let replaced = libraries.iter().map(|library| {
         let Some(current) = find_replacement(library) else { return library.clone() };
@@ -72,7 +72,7 @@ fn annotated_interface((raw, _): &Library) -> Option<u32> {
     raw.value()["metadata"]["annotations"][ANNOTATION].as_str()?.parse().ok()
 }
 
-/// Returns the interface of a layer's own script for the engine.
+/// Returns the interface of the layer's replacement for the engine's Lua script, if it has one.
 fn script_interface(layer: &UserLayer<'_>) -> Option<u32> {
     layer.spec["files"][script_name()]["template"].as_str().map(interface_of_script)
 }
@@ -105,14 +105,15 @@ impl InterfaceLibraries {
         (INTERFACE..NEWEST_INTERFACE).any(|interface| self.text(interface, name).is_some())
     }
 
-    /// Returns the oldest interface after which this snippet or file has changed or has been removed.
+    /// Returns the oldest interface whose successor changes or removes this snippet or file.
     pub(super) fn interface_before_change(&self, name: &str) -> Option<u32> {
         (INTERFACE..NEWEST_INTERFACE).find(|interface| {
             self.text(*interface, name).is_some_and(|text| self.text(interface + 1, name) != Some(text))
         })
     }
 
-    /// Returns the reasons for an older interface. `current` are the libraries of the current edition, and their copies.
+    /// Finds the copies and templates that require an older interface. `current` holds the libraries of the current
+    /// edition, including copies.
     pub(super) fn find_requirements<'a>(
         &self,
         current: &[&'a Library],
@@ -148,7 +149,7 @@ impl InterfaceLibraries {
         requirements
     }
 
-    /// Returns why the rules for an older interface cannot replace later ones.
+    /// Returns the reason why the configuration cannot use this older interface, if there is one.
     pub(super) fn find_conflict(
         &self,
         interface: u32,
@@ -156,7 +157,8 @@ impl InterfaceLibraries {
         layers: &[UserLayer<'_>],
     ) -> Option<String> {
         for library in current.iter().filter(|library| !is_bundled(library) && is_edited(library)) {
-            // A library that has no other templates for interface 2 works with them too.
+            // A copy that is not tied to one interface works with the rules for interface 2, even if it is annotated
+            // with a later one.
             let oldest = self.required_interface(library).or(annotated_interface(library).map(|own| own.min(2)));
             if let Some(oldest) = oldest.filter(|oldest| *oldest > interface) {
                 return Some(format!("{} is an edited copy for interface {oldest}", library.0.reference()));
@@ -173,7 +175,8 @@ impl InterfaceLibraries {
         })
     }
 
-    /// Returns the only interface with which a copy works, unless bundled templates replace it or it works with several.
+    /// Returns the interface that a copy requires. Returns `None` if bundled templates replace the copy's, or if it
+    /// works with several interfaces.
     fn required_interface(&self, library: &Library) -> Option<u32> {
         if has_current_templates(library) || find_replacement(library).is_some() {
             return None;

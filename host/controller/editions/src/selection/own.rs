@@ -1,4 +1,4 @@
-//! The user's templates, and their reasons for an older edition.
+//! The user's templates, and the reasons why they require an older edition.
 
 use haptic_api::{FieldError, LibraryEdition, yaml::Step};
 use haptic_render::usage::Usage;
@@ -7,14 +7,14 @@ use serde_json::Value;
 
 use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
 
-/// The configuration, or a library that is not a current one.
+/// A source of user templates: the configuration, or a library that does not belong to the current edition.
 pub(super) struct UserLayer<'a> {
     pub(super) raw: &'a RawObject,
     pub(super) library: Option<&'a Library>,
     pub(super) spec: Value,
 }
 
-/// A part of a layer that only an older edition supports.
+/// A field of a user's object that requires an older edition or engine interface, with the cause and a remedy.
 pub(super) struct EditionRequirement<'a> {
     pub(super) edition: LibraryEdition,
     pub(super) layer: &'a RawObject,
@@ -23,7 +23,7 @@ pub(super) struct EditionRequirement<'a> {
     pub(super) remedy: String,
 }
 
-/// Returns an edition's version of the bundled libraries that are loaded, or of which a copy is.
+/// Returns this edition's version of each bundled library that is loaded, either directly or as a copy.
 pub(super) fn loaded(libraries: &[Library], edition: LibraryEdition) -> Vec<&'static BundledLibrary> {
     let originals: Vec<_> = libraries.iter().map(|library| (library, super::find_original(library))).collect();
     let is_loaded = |bundled: &&BundledLibrary| {
@@ -71,7 +71,7 @@ impl<'a> UserLayer<'a> {
             .filter_map(|(name, snippet)| Some((name.as_str(), snippet["template"].as_str()?)))
     }
 
-    /// Returns the place and the text of each template.
+    /// Returns the field path and the text of each template.
     pub(super) fn templates(&self) -> impl Iterator<Item = (Vec<Step>, &str)> {
         let fields = ["templateSnippets", "maps", "files", "sslCertificates", "crtLists"].into_iter();
         let named =
@@ -80,8 +80,11 @@ impl<'a> UserLayer<'a> {
         all.filter_map(|(path, entry)| Some((path, entry["template"].as_str()?)))
     }
 
-    /// Returns the names that the templates include, import or render, each with the template's place. If one of them
-    /// computes a name, any string may be one, and so may its literal start followed by any string.
+    /// Returns the names of the snippets that the templates include, import or render, each with the template's field
+    /// path.
+    ///
+    /// If any template computes a name, the result also has every string literal appended to that name's literal
+    /// prefix, which may be empty.
     pub(super) fn references(&self) -> Vec<(Vec<Step>, String)> {
         let usages: Vec<_> = self.templates().map(|(path, text)| (path, Usage::scan(text))).collect();
         let starts: Vec<_> = usages.iter().flat_map(|(_, usage)| &usage.computed_snippets).collect();

@@ -1,7 +1,7 @@
-//! Removes the second edition's plain HAProxy rules that replace a script, if a configuration depends on that script
-//! running.
+//! Removes edition v2's plain rules if the user has customized something that they bypass.
 //!
-//! These rules skip the scripts and the hook `filters`, so they must not hide an override or an older copy of either.
+//! Plain rules handle a request with native HAProxy rules, and skip the Lua scripts and the hook `filters`. An override
+//! or an older copy of a script or filter would then have no effect.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::bundled::{BundledLibrary, edition_libraries};
 
 const PLAIN_SNIPPETS: [&str; 5] =
     ["filters/00-early-policy", "filters/00-native", "filters/64-native", "routed/00-native-weights", "_own-pattern"];
-/// The starts of the names of the snippets whose rules the plain rules can skip.
+/// The name prefixes of the snippets that the plain rules can skip.
 const SKIPPED_SNIPPETS: [&str; 3] = ["filters/", "routed/60-filters", "routed/00-select-target"];
 const LIBRARIES_WITH_SCRIPTS: [&str; 4] = ["routing", "route-policies", "route-access", "route-rules"];
 

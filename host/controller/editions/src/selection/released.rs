@@ -7,7 +7,8 @@ use haptic_model::Digest;
 
 use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
 
-/// The start of the SHA-256 digest of each library's snippets in 0.2.0, as `NAME\0TEXT\0` in the order of their names.
+/// A prefix of the SHA-256 digest of each library's snippets in 0.2.0. The input is `NAME\0TEXT\0` for each snippet,
+/// sorted by name.
 const SNIPPETS_0_2: &[(&str, &str)] = &[
     ("annotation-routes", "9699376b9352352c"),
     ("annotations", "16991fe7bebb37e2"),
@@ -26,7 +27,7 @@ const SNIPPETS_0_2: &[(&str, &str)] = &[
     ("ssl", "cdce061ed31deba2"),
     ("tcp", "4fbf608388b94867"),
 ];
-/// The same for the text of each file, and of the main template.
+/// The digest prefixes of the files and the main template in 0.2.0.
 const TEXTS_0_2: &[(&str, &str)] = &[
     ("haproxy.cfg", "ac528cbab3a23a23"),
     ("route-access.lua", "e19d0eb04eccf49f"),
@@ -45,7 +46,7 @@ const TEXTS_0_2: &[(&str, &str)] = &[
     ("routing.lua", "f6af80d3b8d862b2"),
 ];
 
-/// The scripts of the older editions in 0.3.0 that a security fix has changed since.
+/// The digest prefixes of the v1 and v2 scripts as released in 0.3.0, for those that later got a security fix.
 const FIXED_TEXTS: &[(&str, &str)] = &[
     ("v1/route-filters.lua", "13ca09f9fe4c3632"),
     ("v1/route-request.lua", "19a94f44428b6532"),
@@ -53,7 +54,7 @@ const FIXED_TEXTS: &[(&str, &str)] = &[
     ("v2/route-filters.lua", "e83991444419dfd9"),
 ];
 
-/// The snippets and texts of release 0.3.0, which has the current edition.
+/// The digest prefixes for 0.3.0, which has the current edition.
 const SNIPPETS_0_3: &[(&str, &str)] = &[
     ("annotation-routes", "044538c3423359c1"),
     ("annotations", "f7622bd421144dca"),
@@ -79,7 +80,7 @@ const TEXTS_0_3: &[(&str, &str)] = &[
     ("route-deadlines.lua", "311e5b644766feaa"),
 ];
 
-/// The same for 0.4.0.
+/// The digest prefixes for 0.4.0.
 const SNIPPETS_0_4: &[(&str, &str)] = &[
     ("annotation-routes", "eae41c1dd5e0e2d0"),
     ("annotations", "72d8594417df5e0a"),
@@ -106,7 +107,8 @@ const TEXTS_0_4: &[(&str, &str)] = &[
     ("route-deadlines.lua", "df5da01aea2a55d8"),
 ];
 
-/// Returns whether a library is an unedited copy from an earlier release of the current edition. Further files do not count.
+/// Returns whether a library is an unedited copy from an earlier release of the current edition. Added files are
+/// ignored.
 pub(super) fn is_released_v3_copy((_, library): &Library) -> bool {
     has_templates(&library.spec, SNIPPETS_0_3, TEXTS_0_3) || has_templates(&library.spec, SNIPPETS_0_4, TEXTS_0_4)
 }
@@ -117,7 +119,8 @@ fn has_templates(spec: &HAProxyTemplateLibrarySpec, snippets: &[(&str, &str)], t
     has_digest(snippets, &joined_snippets(spec)) && own.all(|text| has_digest(texts, text))
 }
 
-/// Returns the bundled library of which this one has the released snippets. The object's name may have a prefix.
+/// Returns the bundled library that this one was exported from, if its snippets match an earlier release. The object's
+/// name may have a prefix.
 pub(super) fn find_original((raw, library): &Library) -> Option<&'static BundledLibrary> {
     let named = BUNDLED_LIBRARIES.iter().filter(|bundled| raw.name.ends_with(bundled.name));
     let named = named.max_by_key(|bundled| bundled.name.len())?;
@@ -132,7 +135,7 @@ fn joined_snippets(spec: &HAProxyTemplateLibrarySpec) -> String {
         .collect()
 }
 
-/// Returns whether a file or a main template has its released text.
+/// Returns whether a file or a main template is identical to one from an earlier release.
 pub(super) fn has_text(template: &str) -> bool {
     [TEXTS_0_2, FIXED_TEXTS, TEXTS_0_3, TEXTS_0_4].iter().any(|digests| has_digest(digests, template))
 }

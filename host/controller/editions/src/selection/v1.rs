@@ -1,7 +1,7 @@
 //! Finds the templates that need the first edition, in which templates parse annotations and Gateway API.
 //!
-//! The second edition has kept the name of a snippet only with its variables and macros, or where one of [`V2_MARKERS`]
-//! distinguishes the versions.
+//! A snippet that has the same name in v1 and v2 has the same variables and macros in both, or is listed in
+//! [`V2_MARKERS`].
 
 use haptic_api::{LibraryEdition, yaml::Step};
 use haptic_render::usage::Usage;
@@ -13,9 +13,9 @@ use super::{
 };
 use crate::bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library};
 
-/// The first edition includes these snippets by a computed name, so users could add their own.
+/// The name prefix of the snippets that v1 includes by a computed name. Users may have added their own.
 pub(crate) const FORMS: &str = "annotation-form/";
-/// What replaces its snippets, by the start of their names.
+/// The alternative to each v1 snippet in later editions, by name prefix.
 const REPLACEMENTS: [(&[&str], &str); 4] = [
     (&["annotation-parts/", "global/"], "spec.requires"),
     (&["routing-macros"], "declare_route in the snippet `route-declarations`"),
@@ -23,7 +23,7 @@ const REPLACEMENTS: [(&[&str], &str); 4] = [
     (&[FORMS, "annotations-", "ingress-nginx", "haproxy"], TABLES),
 ];
 const TABLES: &str = "the built-in forms in the setting annotation_vocabularies";
-/// Text that only the second edition's version of a snippet has.
+/// Pairs of a snippet name prefix and a text that only the v2 version of such a snippet contains.
 const V2_MARKERS: [(&str, &str); 3] =
     [("ingress", "_ingress-routes"), ("route-declarations", "macro declare_route("), ("gateway-", "run_stage")];
 /// The snippets that need the translation of the paths, which only `ingress` provides.
@@ -43,7 +43,7 @@ pub(super) fn find_requirements<'a>(
     let is_replaceable = |library: &Library| {
         find_original(library).is_some_and(declares_routes) || super::is_current(library) && super::is_edited(library)
     };
-    // Copies of one release work together as they are.
+    // Copies from the same release work together without changes.
     if named != Some(LibraryEdition::V1) && !libraries.iter().any(is_replaceable) {
         return Vec::new();
     }
@@ -87,7 +87,8 @@ impl V1Libraries {
         self.0.iter().find_map(|library| library.in_edition(edition).snippet(name))
     }
 
-    /// Returns the places in which a layer replaces, includes or extends a snippet that the second edition lacks.
+    /// Returns the field path and the name for each snippet that the layer replaces, includes or extends, and that v2
+    /// lacks.
     fn retired_uses(&self, layer: &UserLayer<'_>) -> Vec<(Vec<Step>, String)> {
         let reads_annotations = self.0.iter().any(|library| library.name == "annotations");
         let is_retired = |name: &str| {
@@ -98,7 +99,7 @@ impl V1Libraries {
         };
         let replaced = layer.snippets().map(|(name, _)| (path(&["templateSnippets", name]), name.to_owned()));
 
-        // A table can name a snippet of its own that combines its keys.
+        // An annotation table can name a user's snippet in `finish`, which combines the table's keys.
         let tables = entries(&layer.spec["extraContext"]["annotation_vocabularies"]).filter(|_| reads_annotations);
         let finishing = tables.filter_map(|(name, table)| {
             let is_own = |snippet: &&str| {

@@ -20,7 +20,7 @@ pub const REPLACEABLE_SNIPPETS: [&str; 8] = [
     "ingress-classes",
     "ingress-retries",
 ];
-/// Those that it may only include or import.
+/// The snippets of the current edition that a configuration may include or import, but not replace.
 pub const INCLUDABLE_SNIPPETS: [&str; 6] = [
     "frontend/00-accept-proxy",
     "log-macros",
@@ -33,7 +33,7 @@ pub const INCLUDABLE_SNIPPETS: [&str; 6] = [
 /// The hook that older editions lack.
 const NEWER_HOOK: &str = "ingress-backend-lines";
 
-/// What the current edition offers in the place of a template, by the start of its name. The first match counts.
+/// The current edition's alternative to each older template, by name prefix. The first match applies.
 const REPLACEMENTS: [(&[&str], &str); 9] = [
     (
         &["ingress-annotations", "ingress-backend", "ingress-policy", "ingress-protocol"],
@@ -49,7 +49,8 @@ const REPLACEMENTS: [(&[&str], &str); 9] = [
     (&["rout"], "a snippet in the hook `routed` or `filters`, or a request plugin"),
 ];
 
-/// Returns the text that an override of this snippet replaces, which is that of the edition or interface that it selects.
+/// Returns the bundled text that an override of this snippet would replace. Overriding a private snippet selects an
+/// older edition or interface, so the text comes from that version.
 pub fn snippet_to_override(library: &BundledLibrary, name: &str) -> Option<&'static str> {
     let [current, v2, v1] = library.editions();
     if REPLACEABLE_SNIPPETS.contains(&name) {
@@ -68,7 +69,8 @@ pub(super) fn find_requirements<'a>(
     let is_private = |name: &str| {
         !REPLACEABLE_SNIPPETS.contains(&name) && loaded.iter().any(|library| library.snippet(name).is_some())
     };
-    // A snippet that the user both defines and uses is the user's own, even if a later edition has taken its name.
+    // A snippet that the user both defines and uses is not an override, even if a later edition has added one with the
+    // same name.
     let is_taken = |name: &str| {
         layers.iter().flat_map(UserLayer::snippets).any(|(own, _)| own == name)
             && loaded.iter().all(|library| library.snippet(name).is_none())
@@ -98,7 +100,8 @@ pub(super) fn find_requirements<'a>(
             replaced.push(path(&location));
             add(path(&location), format!("`{name}` is replaced"), remedy_for(name));
         }
-        // A main template may have been written for this edition, so only its author can select a later one.
+        // A user's main template may have been written for v2, so it selects v2 unless `libraryEdition` names the
+        // current edition.
         if !layer.spec["haproxyConfig"].is_null() && named != Some(LibraryEdition::CURRENT) {
             replaced.push(path(&["haproxyConfig"]));
             let remedy = "set spec.templating.libraryEdition to v3, or use the library base with snippets in its hooks";
@@ -124,7 +127,8 @@ pub(super) fn find_requirements<'a>(
     requirements
 }
 
-/// Returns a replaced snippet that older editions lack. They would skip its rules, which may restrict access.
+/// Returns a user's snippet that only the current edition includes. An older edition would skip its rules, which may
+/// restrict access.
 pub(super) fn newer_override<'a>(layers: &'a [UserLayer<'_>], current: &[&Library]) -> Option<&'a str> {
     let is_newer = |name: &&str| {
         REPLACEABLE_SNIPPETS.contains(name)
@@ -143,7 +147,7 @@ pub(super) fn newer_override<'a>(layers: &'a [UserLayer<'_>], current: &[&Librar
         .find(|name| is_newer(name) || is_in_newer_hook(name))
 }
 
-/// Returns a snippet or file of the current edition that the user's templates replace or use, and that this one lacks.
+/// Returns a snippet or file that the user's templates replace or use, and that the current edition has but v2 lacks.
 pub(super) fn missing_template(
     layers: &[UserLayer<'_>],
     current: &[&Library],
@@ -162,8 +166,8 @@ pub(super) fn missing_template(
     replaced.flat_map(entries).map(|(name, _)| name.clone()).chain(used).find(is_missing)
 }
 
-/// Returns why HAProxy would reject a section of the user's beside the filter for request checks, and the remedy. The
-/// current libraries adapt only their own sections.
+/// Returns the cause and the remedy if HAProxy would reject a user's section in combination with the SPOE filter for
+/// request checks. The current libraries make only their own sections compatible with that filter.
 fn spoe_conflict(path: &[Step], text: &str, usage: &Usage<'_>, layers: &[UserLayer<'_>]) -> Option<[&'static str; 2]> {
     let has = |text: &str, words: &str| {
         text.lines().any(|line| line.split_whitespace().collect::<Vec<_>>().join(" ").starts_with(words))

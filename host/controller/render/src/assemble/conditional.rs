@@ -1,4 +1,4 @@
-//! Finds the findings of `warn(while_entry=…)` that apply, without visiting every unit.
+//! Selects the warnings from `warn(while_entry=…)` whose map entries exist, without iterating over all units.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -52,7 +52,7 @@ impl ConditionalIndex {
             let Some(Entries::Map { entries, ordered }) = shared.records.get(map).map(|record| &record.entries) else {
                 continue;
             };
-            // The cost follows the smaller side, because either can have an item for every route.
+            // Iterate over the smaller collection, because either can have an item for every route.
             let keys: BTreeSet<_> = if *ordered || entries.len() < units.len() {
                 entries.iter().map(|entry| &entry.key).collect()
             } else {

@@ -1,5 +1,8 @@
-//! Writes `haproxy.cfg`: the core sections, the profiles in use, the backends, and last the spare profiles. All but the
-//! first are sorted by name.
+//! Writes `haproxy.cfg` in this order: the main template's (core) sections, the profiles in use, the backends, and the
+//! spare profiles. All but the core sections are sorted by name.
+//!
+//! A profile is a named `defaults` section for backends. A spare profile has no backend yet, and is loaded so that one
+//! can be added without a reload.
 
 use std::{cmp::Ordering, sync::Arc};
 
@@ -109,7 +112,7 @@ pub(super) fn write(
     ConfigText { text: text.freeze().into(), sections, spans: Arc::new(spans), first_span, sizes, spare_sizes, head }
 }
 
-/// Returns the section with the blank line before it, and with a comment on why it is there.
+/// Returns a spare profile's text, with a leading blank line and a comment that explains why it is loaded.
 fn spare_text(profile: &ProfileSection) -> String {
     let (header, settings) = profile.text.split_once('\n').unwrap_or_default();
     let purpose = profile.purpose.as_deref().unwrap_or("a backend with these settings");

@@ -14,7 +14,7 @@ pub(super) struct CookieSettings {
     has_dynamic_key: bool,
 }
 
-/// Adds the keyword to the pods of a written section.
+/// Adds the `cookie` keyword to the pods' `server` lines in a section of the main template.
 pub(super) fn add_to_section(core: &mut CoreSections, index: usize) {
     let lines = core.effective_lines(Some(index)).map(|line| line.text.as_str());
     let settings = CookieSettings::default().with_lines(lines);
@@ -30,14 +30,15 @@ pub(super) fn add_to_section(core: &mut CoreSections, index: usize) {
     }
 }
 
-/// Returns the value for a pod, unless it has one. A backup server gets none, so that clients return after an outage.
+/// Returns the cookie value for a pod, unless it already has one. A backup server gets none, so that clients return to
+/// the regular servers after an outage.
 pub(super) fn pod_cookie(name: &str, keywords: &[Keyword]) -> Option<String> {
     let is_decided = keywords.iter().any(|keyword| matches!(&*keyword.name, "cookie" | "backup"));
     (!is_decided).then(|| Digest::compute(name.as_bytes()).short())
 }
 
 impl CookieSettings {
-    /// Returns the settings after these further lines.
+    /// Returns the settings with these additional configuration lines applied.
     pub(super) fn with_lines<'a>(mut self, lines: impl IntoIterator<Item = &'a str>) -> Self {
         for line in lines {
             match syntax::keyword(line) {

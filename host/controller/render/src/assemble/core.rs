@@ -1,4 +1,4 @@
-//! The main template's text, as sections of lines.
+//! Parses the main template's output into HAProxy sections and their lines. These are called the core sections.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -22,7 +22,8 @@ pub(super) struct CoreSections {
     pub(super) sections: Vec<Section>,
     /// The index of the last `defaults` section.
     pub(super) last_defaults: Option<usize>,
-    /// The `defaults` section before each call of `backend` that has printed its position.
+    /// For each backend name, the index of the last `defaults` section before the place where `backend()` printed its
+    /// marker.
     pub(super) preceding_defaults: HashMap<Arc<str>, usize>,
     /// The number of open `.if` blocks.
     conditions: usize,
@@ -77,7 +78,7 @@ impl CoreSections {
         self.sections.iter().rposition(|section| section.keyword == "defaults" && section.name == name)
     }
 
-    /// Returns the lines of a section after those that it inherits, without headers.
+    /// Returns the lines that a section inherits from `defaults` sections, followed by its own. Headers are excluded.
     pub(super) fn effective_lines(&self, section: Option<usize>) -> impl Iterator<Item = &Line> {
         let chain: Vec<_> = std::iter::successors(section, |index| self.sections[*index].parent).collect();
         chain.into_iter().rev().flat_map(|index| self.sections[index].lines.iter().skip(1))
@@ -102,7 +103,7 @@ impl CoreSections {
             if is_blank_line || !start.trim().is_empty() {
                 self.push(start, unit, LineKind::Text);
             }
-            // A call in a comment has no effect.
+            // A `server()` call inside an HAProxy comment has no effect.
             if !start.trim_start().starts_with('#') {
                 let marks = line.chars().filter(|character| SERVER_MARKS.contains(character));
                 for (mark, server) in marks.zip(parts) {
@@ -126,7 +127,8 @@ impl CoreSections {
             _ => {}
         }
         let section = self.sections.last_mut().expect("the first section always exists");
-        // Blank lines collapse also across servers, so that the other text does not depend on their number.
+        // Collapse blank lines even if `server()` lines separate them, so that the remaining text does not depend on
+        // the number of servers.
         let previous = || section.lines.iter().rfind(|line| line.kind == LineKind::Text);
         if text.trim().is_empty() && previous().is_none_or(|line| line.text.is_empty()) {
             return;
@@ -155,7 +157,8 @@ impl CoreSections {
         self.sections.push(Section { keyword, name, parent, names_parent: from.is_some(), lines: Vec::new() });
     }
 
-    /// Rejects the `bind` lines whose address an object may have chosen without claiming it.
+    /// Rejects `bind` lines that are neither constant nor written by `bind()`. A watched object could otherwise choose
+    /// an address that is not checked for port conflicts.
     fn check_binds(&self, compiled: &Compiled, outcome: &SessionOutput) -> Result<(), RenderError> {
         let binds = outcome.records.binds.iter().chain(outcome.units.iter().flat_map(|unit| unit.binds.iter()));
         let declared: HashSet<&str> =
@@ -177,7 +180,8 @@ impl CoreSections {
     }
 }
 
-/// Replaces the host name of a log server or the like with the reference to its variable.
+/// Replaces the host name in a destination, such as a log server, with a reference to the variable that holds its
+/// address.
 fn with_host_variable(section: &str, line: &str) -> String {
     let replaced = || {
         let index = host_names::destination(section, syntax::keyword(line))?;
@@ -222,7 +226,7 @@ impl Line {
         }
     }
 
-    /// Returns the line as haproxy.cfg has it.
+    /// Returns the line with its indentation and line feed.
     pub(super) fn printed(&self) -> String {
         let indentation = if self.text.is_empty() || syntax::is_section(self.keyword()) { "" } else { "  " };
         [indentation, &self.text, "\n"].concat()

@@ -1,4 +1,5 @@
-//! Adds the fallback entries of the units that lost their part of a joined map line.
+//! Adds the fallback entries of each unit whose value was rejected from a joined map line, which is a line that
+//! combines the values of several units.
 
 use std::{collections::BTreeSet, sync::Arc};
 

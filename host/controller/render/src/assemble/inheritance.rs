@@ -1,7 +1,8 @@
-//! Gives declared backends what a written section would inherit from its `defaults` section.
+//! Makes backends from `backend()` inherit the same `defaults` settings as a `backend` section in the main template
+//! would.
 //!
-//! A profile can inherit only from a section that has a name and no rules. In the other cases, it inherits from a named
-//! copy, and gets the rules itself.
+//! A profile is itself a `defaults` section, so it can inherit only from a section that has a name and no rules.
+//! Otherwise it inherits from a named copy without rules, and the rules are copied into the profile.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -21,13 +22,14 @@ use crate::{
     records::{BackendSection, ProfileSection},
 };
 
-/// The facts about the core sections that complete a backend.
+/// The settings from the main template's sections that affect declared backends.
 #[derive(Clone, Default)]
 pub(super) struct Inheritance {
     profiles: HashMap<Arc<str>, InheritedSettings>,
-    /// The profile of each backend whose call follows another `defaults` section than the last.
+    /// By backend name, the replacement profile for a `backend()` call that follows a `defaults` section other than the
+    /// last.
     variants: HashMap<Arc<str>, Arc<str>>,
-    /// The backends that frontends name, each with whether an HTTP frontend does.
+    /// The backends that frontends refer to by name. The value is true if an HTTP frontend does.
     named: HashMap<String, bool>,
     /// Whether an HTTP frontend computes the name of its backend.
     has_computed_http: bool,
@@ -94,7 +96,7 @@ impl Inheritance {
         inheritance
     }
 
-    /// Returns a backend as haproxy.cfg has it. Most need no change.
+    /// Applies the inherited mode, profile and server keywords to a backend. Most backends need no change.
     pub(super) fn complete(&self, section: &Arc<BackendSection>) -> Arc<BackendSection> {
         let declared = &*section.record;
         let profile = self.variants.get(&declared.name).unwrap_or(&declared.profile);
@@ -226,8 +228,8 @@ fn with_closed_conditions(lines: &[Line]) -> &[Line] {
     &lines[..open.first().copied().unwrap_or(lines.len())]
 }
 
-/// Adds `from` to the sections that implicitly inherit from a section that others name. It has the same meaning, but
-/// HAProxy would warn at every later use of that section.
+/// Adds an explicit `from` to each section that implicitly inherits from a `defaults` section that is also referenced
+/// by name. The meaning is the same, but HAProxy warns about implicit use of such a section.
 fn name_parents(core: &mut CoreSections, mut referenced: HashSet<usize>) {
     referenced.extend(core.sections.iter().filter(|section| section.names_parent).filter_map(|section| section.parent));
     referenced.retain(|parent| !core.sections[*parent].lines[0].is_conditional);

@@ -54,7 +54,7 @@ pub(super) struct Layout {
     pub(super) with_findings: BTreeMap<Arc<str>, Arc<UnitOutput>>,
     profiles: Profiles,
     backends: Backends,
-    /// The core sections that have declared servers.
+    /// The records of the main template's sections that contain `server()` lines.
     written: Vec<Arc<BackendRecord>>,
     inheritance: Inheritance,
     pub(super) binds: Vec<BindRecord>,
@@ -137,7 +137,8 @@ impl Layout {
         &self.units
     }
 
-    /// Patches the layout and returns it with the changed backends. Gives the outcome back if anything else changed.
+    /// Patches the layout and returns it with the changed backends. Returns `outcome` as the error if anything other
+    /// than backends changed, so that the caller can rebuild the layout.
     pub(super) fn patch(
         mut self,
         outcome: SessionOutput,
@@ -290,7 +291,8 @@ impl Layout {
         }
     }
 
-    /// Returns true if a profile becomes or stops being spare, which moves it in the text.
+    /// Updates the number of backends that inherit from each profile. Returns true if a profile becomes or stops being
+    /// spare, which moves it in the text.
     fn update_inheritor_counts(&mut self, edits: &[BackendEdit]) -> bool {
         let mut changes = BTreeMap::<&Arc<str>, isize>::new();
         for edit in edits {
@@ -348,7 +350,8 @@ impl Layout {
 // === impl UsedProfile ===
 
 impl UsedProfile {
-    /// Creates a profile that stays for as long as the core sections and the other profiles do.
+    /// Creates a profile that is derived from a core section. It always counts as in use, so only a rebuild of the
+    /// layout removes it.
     pub(super) fn from_core_section(section: Arc<ProfileSection>) -> Self {
         Self { section, uses: 1, owner: None, inheritors: 1 }
     }

@@ -1,4 +1,6 @@
 //! Merges the files that several units contribute to: maps and crt-lists by entry, and other files by path.
+//!
+//! A *claim* is one declaration of a map key, host name or file. Its *claimant* is the unit that made it.
 
 mod crt_lists;
 mod files;
@@ -45,7 +47,8 @@ pub(super) struct SharedFiles {
     pub(super) keys_with_findings: OrdMap<(FilePath, Arc<str>), Arc<ResolvedKey>>,
 }
 
-/// A claimant's place in an order that does not depend on the order of the units. The default is the configuration itself.
+/// The sort key of a claimant, which does not depend on the order in which units were rendered. The default value is
+/// the configuration itself, which sorts first.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct ClaimantRank(Option<Arc<(Precedence, Arc<Origin>)>>);
 
@@ -60,7 +63,8 @@ pub(super) struct TopLevel {
     crt_list_entries: Vec<CrtListClaim>,
     files: Vec<File>,
     map_line_limit: usize,
-    /// The quarantined content of files. A joined line is checked against it, because no single claim matches.
+    /// The quarantined file contents. A joined line must be checked against them as a whole, because none of its claims
+    /// matches on its own.
     pub(super) quarantined: Quarantined,
 }
 
@@ -225,17 +229,17 @@ impl SharedFiles {
         self.sources.remove(path);
     }
 
-    /// Returns the map claims that are not in their line, each with the reason.
+    /// Returns the map claims that were rejected from their line, each with the reason.
     pub(super) fn rejected_claims(&self) -> impl Iterator<Item = &(Arc<KeyClaim>, Finding)> {
         self.keys_with_findings.values().flat_map(|key| &key.rejected)
     }
 
-    /// Returns the map claims that a guard shadows, each with the reason.
+    /// Returns the accepted map claims whose requests go to another claim in the same line, each with the reason.
     pub(super) fn shadowed_claims(&self) -> impl Iterator<Item = &(Arc<KeyClaim>, Finding)> {
         self.keys_with_findings.values().flat_map(|key| &key.shadowed)
     }
 
-    /// Remembers the claims of a map key, or forgets them.
+    /// Stores the resolved claims of a map key, or removes them if `resolved` is `None`.
     fn set_key(&mut self, map: &FilePath, key: &Arc<str>, resolved: Option<&Arc<ResolvedKey>>) {
         let name = (map.clone(), Arc::clone(key));
         match resolved.filter(|resolved| resolved.has_findings()) {
@@ -322,7 +326,7 @@ impl MapLine<'_> {
         *self.key == entry.key && *self.value == entry.value && self.has_same_attributes(entry)
     }
 
-    /// Compares what the record holds beyond the text of the line.
+    /// Compares the attributes that the plan records but that are not part of the line's text.
     fn has_same_attributes(&self, entry: &MapEntry) -> bool {
         self.backends == entry.backends.as_ref() && self.guard == entry.guard
     }

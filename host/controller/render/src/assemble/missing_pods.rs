@@ -1,4 +1,4 @@
-//! Keeps a disabled server for each pod that a rule names, and that its Service no longer has.
+//! Adds a disabled placeholder server for each pod that a rule refers to but that is no longer in its Service.
 //!
 //! HAProxy rejects a configuration that names an unknown server, which would stop every other change.
 
@@ -20,7 +20,7 @@ const NOWHERE: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST
 /// The number of server names that a finding lists.
 const MAX_LISTED: usize = 10;
 
-/// Adds the placeholders to written sections, and returns a warning for each.
+/// Adds the placeholders to the main template's sections, and returns a warning for each.
 pub(super) fn add_to_sections(compiled: &Compiled, core: &mut CoreSections) -> Vec<Finding> {
     let has_pods = |section: &Section| section.lines.iter().any(Line::is_pod);
     if !core.sections.iter().any(has_pods) {
@@ -51,7 +51,8 @@ pub(super) fn add_to_sections(compiled: &Compiled, core: &mut CoreSections) -> V
     findings
 }
 
-/// Adds the placeholders that the lines of a `backend()` need to its pods, and returns a warning for each.
+/// Adds a placeholder to `pods` for each missing server that the `lines` of a `backend()` call refer to. Returns a
+/// warning for each.
 pub(crate) fn add_to_records(backend: &str, lines: &[&str], pods: &mut Vec<ServerRecord>) -> Vec<Finding> {
     let has_plain_servers = lines.iter().any(|line| line.starts_with("server"));
     let Some(first) = pods.first().filter(|_| !lines.is_empty() && !has_plain_servers).cloned() else {
@@ -80,7 +81,8 @@ fn has_server(section: &Section, name: &str) -> bool {
     })
 }
 
-/// Copies the options of another pod, so that the missing one can leave and return without a reload.
+/// Adds a placeholder line with the options of another pod, so that the missing pod can be removed and added again
+/// without a reload.
 fn add_line(section: &mut Section, name: &str) {
     let Some(position) = section.lines.iter().rposition(Line::is_pod) else { return };
     let mut line = section.lines[position].clone();

@@ -1,4 +1,5 @@
-//! Treats a port as a claim. HAProxy binds with `SO_REUSEPORT`, so two frontends on one port would share its connections.
+//! Detects frontends that bind the same port. HAProxy binds with `SO_REUSEPORT`, so it would accept them and divide the
+//! connections between them.
 
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
@@ -7,11 +8,11 @@ use haptic_model::{Finding, FindingCode};
 use super::describe_owner;
 use crate::{RenderError, bind::BindLine, compile::Compiled, records::UnitOutput, session::SessionOutput, sink::MARK};
 
-/// The bind lines by claim, each with its unit, or `None` for the configuration itself.
+/// The bind lines for each claimed port. Each has its unit, or `None` for the configuration itself.
 type BindsByClaim<'a> = BTreeMap<String, Vec<(&'a BindLine, Option<&'a Arc<UnitOutput>>)>>;
 
-/// Fails if two frontends of the configuration itself share a socket. One frontend may bind a port several times, for
-/// example once for each thread group. Two constant lines mean what they mean to HAProxy.
+/// Fails if two frontends outside of units share a socket. One frontend may bind a port several times, for example once
+/// for each thread group. Two constant `bind` lines may also share one, as in a hand-written configuration.
 pub(super) fn reject_shared(compiled: &Compiled, outcome: &SessionOutput) -> Result<(), RenderError> {
     let binds = &outcome.records.binds;
     // A template may call `bind` without printing the result.
@@ -38,7 +39,7 @@ pub(super) fn reject_shared(compiled: &Compiled, outcome: &SessionOutput) -> Res
     Ok(())
 }
 
-/// Describes a shared socket, at a setting that has its port.
+/// Builds the error for a shared socket. If an `extraContext` setting has that port, the error points to it.
 fn shared_socket(compiled: &Compiled, claim: &str, first: &BindLine, second: &BindLine) -> Finding {
     let port = claim.rsplit(' ').next().unwrap_or_default();
     let settings = compiled.env.globals().filter(|(name, value)| name.ends_with("port") && value.to_string() == port);

@@ -13,8 +13,8 @@ use haptic_model::{
 /// The lowest derived ID. Other servers keep the numbers below it.
 const FIRST_ID: u32 = 1 << 20;
 
-/// Returns the keyword that each server needs, with the server's index. `is_ordered` says whether the template has
-/// chosen their order, which `balance first` must then keep.
+/// Returns the `hash-key` or `id` keyword to add to each server, with the server's index. `is_ordered` means that the
+/// template chose the order of the servers, which `balance first` must then keep.
 pub(super) fn stable_keywords(
     defaults: &ServerDefaults,
     servers: &[ServerRecord],

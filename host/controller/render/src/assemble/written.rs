@@ -14,8 +14,8 @@ use super::{
 };
 use crate::server::{NameConflict, numbered_name};
 
-/// Returns a record for each section with such servers. A server that no record can describe becomes plain text, so
-/// that changing it causes a reload.
+/// Returns a backend record for each section that has such servers. A server that a record cannot represent is treated
+/// as plain text, so changing it causes a reload.
 pub(super) fn backends(core: &mut CoreSections) -> Vec<Arc<BackendRecord>> {
     let mut backends = Vec::new();
     for index in 0..core.sections.len() {
@@ -31,7 +31,8 @@ pub(super) fn backends(core: &mut CoreSections) -> Vec<Arc<BackendRecord>> {
     backends
 }
 
-/// Keeps one line for each server name of a section, as far as the calls allow it.
+/// Resolves duplicate server names in a section. Each `server()` call's [`NameConflict`] decides whether the duplicate
+/// is merged, renamed or kept.
 pub(super) fn resolve_repeated_names(lines: &mut Vec<Line>) {
     let is_disabled = |line: &Line| line.text.split(' ').skip(3).any(|word| word == "disabled");
     let mut positions = HashMap::new();
@@ -60,7 +61,8 @@ pub(super) fn resolve_repeated_names(lines: &mut Vec<Line>) {
     }
 }
 
-/// Returns whether the worker has this backend for certain, and with the same settings for all its servers.
+/// Returns whether a backend record can represent the section: the HAProxy worker must be certain to have the backend,
+/// and the same defaults must apply to all its servers.
 fn is_describable(core: &CoreSections, index: usize) -> bool {
     let section = &core.sections[index];
     let is_uncertain =
@@ -90,7 +92,8 @@ fn record(core: &mut CoreSections, index: usize) -> Option<BackendRecord> {
         lines[position].insert_after(2, &format!(" {} {}", keyword.name, keyword.value.as_deref().unwrap_or_default()));
         servers[position].keywords.insert(0, keyword);
     }
-    // The plan needs only these lines, because a change of any line causes a reload.
+    // The record needs only the lines that affect servers, because any change to the section's text already causes a
+    // reload.
     let affects_servers = |line: &&Line| {
         let is_server = matches!(line.keyword(), "server" | "server-template" | "use-server" | "be-unpublished");
         line.kind == LineKind::Text && (is_server || is_server_setting(&line.text))
@@ -104,7 +107,7 @@ fn record(core: &mut CoreSections, index: usize) -> Option<BackendRecord> {
     })
 }
 
-/// Reads a line, in which the template may have written further keywords after the call.
+/// Parses a `server` line, including any keywords that the template wrote after the `server()` call.
 fn parse_server(line: &Line, defaults: &ServerDefaults) -> Option<ServerRecord> {
     let words = syntax::words(&line.text);
     let [_, name, address, ref keywords @ ..] = syntax::texts(&words)[..] else { return None };

@@ -1,7 +1,7 @@
-//! `emitted_anywhere`, which reads a collection ahead of the units that emit into it.
+//! `emitted_anywhere`, which checks whether a collection is non-empty before the units that emit into it have run.
 //!
-//! A render assumes the answer of the previous one, and is repeated if that was wrong. The assumption is a value in a
-//! companion collection, so that its readers are tracked like any others.
+//! A render assumes the result of the previous render, and is repeated if that was wrong. The assumption is stored as a
+//! value in a companion collection, so that reads of it are tracked like any other read.
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ pub(crate) fn emitted_anywhere(collection: &str) -> Result<bool, Error> {
 }
 
 impl Collections {
-    /// Sets the assumptions to the result of a finished render. Returns the name of a collection for which it was wrong.
+    /// Updates the assumptions from a finished render. Returns the name of a collection whose assumption was wrong, if
+    /// any.
     pub(crate) fn correct_assumptions(&mut self) -> Option<Arc<str>> {
         let mut assumed = Vec::new();
         let mut wrong = None;

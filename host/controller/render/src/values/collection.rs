@@ -23,7 +23,7 @@ pub(super) struct Collection {
     pub(super) phase: CollectionPhase,
     /// The number of units that write to the collection, including those that this render has not produced yet.
     pub(super) writers: usize,
-    /// The number of those units that this render has produced.
+    /// The number of writers that this render has produced so far.
     pub(super) present: usize,
     /// The reads whose result has changed in this render.
     pub(super) changed: Vec<ValueRead>,
@@ -31,9 +31,9 @@ pub(super) struct Collection {
     pub(super) values: Values,
     /// The number of values of each key, as of the last `commit`.
     pub(super) keys: OrdMap<Arc<Key>, usize>,
-    /// The values, including later edits.
+    /// The values, including the edits since the last `commit`.
     edited: Values,
-    /// The keys with later edits, and the change in their number of values.
+    /// The keys edited since the last `commit`, each with the change in its number of values.
     edited_keys: BTreeMap<Arc<Key>, isize>,
     /// The emissions from outside of units.
     top_level: Vec<Emission>,
@@ -46,12 +46,13 @@ pub(super) struct Collection {
 /// The state of a collection within one render.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum CollectionPhase {
-    /// It still has the values of units that the render has not reached.
+    /// The collection may still hold values from the previous render, of units that this render has not reached.
     #[default]
     Open,
-    /// Those values were removed in order to check a cached reader. Units can still emit, but must add their values again.
+    /// The values of units that this render has not reached were removed, to check whether a reader's cached output is
+    /// valid. Units can still emit, but must add their values again.
     Settled,
-    /// It has been read, so its content is final.
+    /// A template has read the collection, so its content is final.
     Sealed,
 }
 
@@ -70,7 +71,7 @@ pub(super) struct Emitter {
     pub(super) unit: Arc<str>,
 }
 
-/// The values and the distinct keys that start with one prefix.
+/// The number and version of the values, and of the distinct keys, that start with one prefix.
 #[derive(Clone, Copy, Default)]
 struct PrefixSummary {
     values: Extent,
@@ -147,7 +148,8 @@ impl Collection {
         }
     }
 
-    /// Returns true if nothing was edited, and these are still the emissions from outside of units.
+    /// Returns true if there are no uncommitted edits, and `top_level` equals the stored emissions from outside of
+    /// units.
     pub(super) fn is_unedited<'a>(&self, top_level: impl Iterator<Item = &'a Emission>) -> bool {
         self.edited_keys.is_empty() && self.top_level.iter().eq(top_level)
     }

@@ -12,7 +12,8 @@ use super::{
 };
 use crate::unit::Unit;
 
-/// The number of unused collections above which the memo starts over. Only names that are built from data add up.
+/// The number of unused collections above which the memo is discarded. Unused collections accumulate only if templates
+/// build their names from data.
 const MAX_UNUSED: usize = 1024;
 
 #[derive(Clone, Default)]
@@ -37,7 +38,8 @@ pub(crate) struct Emission {
     pub(super) data: EmittedValue,
 }
 
-/// The collections that a unit reads and writes. Thousands of units share one, so checking it touches little memory.
+/// The collections that a unit reads and writes. Thousands of units share one instance, so checking it touches little
+/// memory.
 #[derive(PartialEq, Eq, Hash)]
 pub(super) struct CollectionAccess {
     pub(super) reads: Vec<CollectionId>,
@@ -45,15 +47,16 @@ pub(super) struct CollectionAccess {
     pub(super) writes: Vec<CollectionId>,
 }
 
-/// The index of an [`CollectionAccess`].
+/// The index of an interned [`CollectionAccess`].
 pub(crate) type AccessId = usize;
 
 #[derive(Clone, Default)]
 pub(super) struct Replay {
-    /// The collections that the units write. Their content depends on the position among the units.
+    /// The collections that the replayed units write. They cannot be read during the replay, because their content
+    /// depends on which units have run.
     pub(super) writes: BTreeSet<CollectionId>,
     pub(super) reads: BTreeSet<CollectionId>,
-    /// Whether a unit tried to read one of them.
+    /// Whether a unit tried to read a collection in `writes`.
     pub(super) interrupted: bool,
 }
 
@@ -122,14 +125,14 @@ impl Collections {
         &self.accesses[id]
     }
 
-    /// Counts units whose emissions are in the collections as part of this render.
+    /// Counts cached units as produced by this render. Their emissions are already in the collections.
     pub(super) fn count_present(&mut self, access: AccessId, units: usize) {
         for id in &self.accesses[access].writes {
             self.list[*id].present += units;
         }
     }
 
-    /// Returns the reads whose result has changed in this render, of the collections that these accesses read.
+    /// Returns the reads whose result changed in this render, for each collection that one of `accesses` reads.
     pub(crate) fn changed_for(&self, accesses: impl Iterator<Item = AccessId>) -> Vec<&[ValueRead]> {
         let ids: BTreeSet<_> = accesses.flat_map(|access| &self.accesses[access].reads).collect();
         ids.into_iter().map(|id| self.list[*id].changed.as_slice()).collect()
@@ -211,7 +214,7 @@ impl Replay {
 // === impl EmittingUnit ===
 
 impl EmittingUnit {
-    /// Adds the emissions, except to collections in which the unit's previous version left the same.
+    /// Adds the unit's emissions. Skips collections to which its `previous` version emitted the same values.
     fn contribute(&self, list: &mut [Collection], previous: Option<&Self>) {
         for id in &self.access.writes {
             let name = Arc::clone(&list[*id].name);
@@ -222,7 +225,7 @@ impl EmittingUnit {
         }
     }
 
-    /// Removes the emissions, except from collections to which the unit's next version adds the same.
+    /// Removes the unit's emissions. Skips collections to which its `next` version emits the same values.
     fn withdraw(&self, list: &mut [Collection], next: Option<&Self>) {
         for id in &self.access.writes {
             let name = Arc::clone(&list[*id].name);

@@ -1,7 +1,8 @@
 //! The result of `contested`: the units whose keys overlap with those of another namespace.
 //!
-//! A *group* is a key that starts with no other key, together with all keys that start with it. It is contested if its
-//! values come from several namespaces. An edit visits a whole group only if it changes that, or the group's key.
+//! A *group* is a key that has no other key as a prefix, together with all keys that start with it. A group is
+//! contested if its values come from several namespaces. An edit iterates over a whole group only if the group is
+//! created or removed, gets another key, or becomes or stops being contested.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -25,7 +26,7 @@ pub(super) struct Contests {
     groups: BTreeMap<Arc<Key>, BTreeMap<Arc<str>, usize>>,
 }
 
-/// The parts of a [`ValueSlot`], with the unit first.
+/// The fields of a [`ValueSlot`], reordered so that they sort by unit first.
 type SlotByEmitter = (Option<Arc<Emitter>>, Arc<Key>, usize);
 
 impl Contests {
@@ -98,7 +99,7 @@ impl Contests {
         }
     }
 
-    /// Makes a value contested, or with `None` uncontested.
+    /// Marks a value as contested, or as uncontested if `data` is `None`.
     fn set(&mut self, ValueSlot { key, emitter, index }: &ValueSlot, data: Option<&EmittedValue>) {
         let position = (emitter.clone(), Arc::clone(key), *index);
         match data {
@@ -115,7 +116,7 @@ impl Contests {
     }
 }
 
-/// Returns the shortest key of the collection with which `key` starts.
+/// Returns the key of the group that `key` belongs to: the shortest key in the collection that is a prefix of it.
 fn find_group(values: &Values, key: &Key) -> Option<Arc<Key>> {
     let mut prefixes = (0..=key.0.len()).map(|length| Arc::new(Key(key.0[..length].into())));
     prefixes.find(|prefix| starting_with(values, prefix).next().is_some_and(|(slot, _)| slot.key == *prefix))

@@ -17,19 +17,21 @@ use crate::{failure::Cause, sink::MARK};
 
 const MAX_DEPTH: usize = 64;
 const MAX_ELEMENTS: usize = 1_000_000;
-/// Packing would copy a longer string for each emission that shares it.
+/// The maximum length of a packed string. Longer strings stay shared, because packing would copy them for each
+/// emission.
 const MAX_PACKED_STRING: usize = 256;
 
 /// An emitted value. Two are equal only if no template can distinguish them, so `1`, `1.0` and `true` all differ.
 #[derive(Clone, Debug)]
 pub(super) enum EmittedValue {
-    /// A value that JSON can represent exactly. It takes a fifth of the memory.
+    /// A value that JSON can represent exactly. It takes a fifth of the memory of a template value.
     Packed(Arc<Packed>),
     Other(Arc<(Value, Digest)>),
 }
 
 static INTERNER: LazyLock<Mutex<Interner>> = LazyLock::new(Mutex::default);
-/// Recent values by the first byte of their hash, because many units emit the same few.
+/// Recently packed values, indexed by the first byte of their hash. Many units emit equal values, which then share
+/// memory.
 static RECENT: Mutex<[Weak<Packed>; 256]> = Mutex::new([const { Weak::new() }; 256]);
 
 #[derive(Default)]

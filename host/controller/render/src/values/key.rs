@@ -24,7 +24,8 @@ pub(crate) enum Part {
     Text(Arc<str>),
 }
 
-/// The first parts of a key, as 128 bits of SipHash with a secret key. Every unit keeps those that it has read.
+/// A key prefix, stored as a 128-bit SipHash with a secret key. It is hashed to save memory, because every unit stores
+/// the prefixes that it has read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct PrefixHash([u64; 2]);
 

@@ -1,8 +1,10 @@
 //! Tracks how units and snippets use collections, and decides whether their cached output is still valid.
 //!
-//! Reusing an output has the same effects as rendering it: its emissions count, and its reads seal. Checking an output
-//! only settles, because the unit may no longer make those reads. An output that would emit into a sealed collection is
-//! never reused, so that `emit` reports the error with its template line.
+//! Reusing an output has the same effects as rendering it: its emissions are kept, and the collections that it read are
+//! sealed. Checking an output only settles those collections, because the unit may no longer read them. An output that
+//! would emit into a sealed collection is never reused, so that `emit` reports the error with its template line.
+//!
+//! A *replay* reuses a cached snippet or list, and evaluates only its changed units.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +40,7 @@ pub(crate) struct ValueUse {
     writes: BTreeSet<CollectionId>,
     /// The collections with emissions that a failure of the unit or of an open `try_part` would discard.
     tentative: BTreeSet<CollectionId>,
-    /// The number of the snippet's units with each access.
+    /// The number of the snippet's units for each set of read and written collections.
     units: BTreeMap<AccessId, usize>,
 }
 
@@ -86,13 +88,14 @@ impl ValueUse {
         self.tentative.clear();
     }
 
-    /// Adds the use by another attempt to render the same unit.
+    /// Adds the reads and writes of another attempt to render the same unit.
     pub(crate) fn merge(&mut self, mut other: Self) {
         self.reads.append(&mut other.reads);
         self.writes.append(&mut other.writes);
     }
 
-    /// Summarizes the use by a unit. With `KeepLast`, `output` may have emissions from an earlier render.
+    /// Converts the reads and writes into the form that is cached with a unit. With `KeepLast`, `output` may have
+    /// emissions from an earlier render.
     pub(crate) fn into_unit(mut self, output: &UnitOutput, collections: &mut Collections) -> Option<UnitValues> {
         self.writes.extend(output.emissions.iter().map(|emission| collections.id(&emission.collection)));
         if self.reads.is_empty() && self.writes.is_empty() {
@@ -169,7 +172,8 @@ impl Session {
             && reads.iter().all(|(read, version)| self.has_version(read, *version))
     }
 
-    /// Applies the effects of units whose emissions are already in the collections.
+    /// Counts reused units as part of this render, and seals the collections that they read. Their emissions are
+    /// already in the collections.
     pub(crate) fn count_values(&mut self, access: AccessId, units: usize) {
         self.memo.values.count_present(access, units);
         *self.frame().values.units.entry(access).or_default() += units;
@@ -178,7 +182,8 @@ impl Session {
         }
     }
 
-    /// Applies the effects of a unit that was rendered or recalled.
+    /// Stores the emissions of a unit that was rendered or taken from the cache, and seals the collections that it
+    /// read.
     pub(crate) fn add_values(&mut self, unit: &Unit) -> Result<(), Cause> {
         let collections = &self.memo.values;
         if let Some(access) = unit.access().map(|access| collections.access(access))
@@ -193,8 +198,8 @@ impl Session {
         Ok(())
     }
 
-    /// Starts a replay for the edit of a list whose units have these accesses, and settles what they read. Returns false
-    /// if the list cannot be edited.
+    /// Starts a replay to update a cached list of units in place, and settles the collections that its units read.
+    /// Returns false if the list cannot be updated in place.
     pub(crate) fn begin_edit(&mut self, accesses: impl Iterator<Item = AccessId>) -> bool {
         let mut replay = Replay::default();
         accesses.for_each(|access| replay.add(self.memo.values.access(access)));
@@ -206,7 +211,8 @@ impl Session {
         true
     }
 
-    /// Adds the access of an evaluated unit to an edit. Returns false if the list cannot be edited after all.
+    /// Adds the reads and writes of a newly evaluated unit to the replay. Returns false if the list can no longer be
+    /// updated in place.
     pub(crate) fn extend_replay(&mut self, access: Option<AccessId>) -> bool {
         let values = &mut self.memo.values;
         let Some(mut replay) = values.replay.take() else { return false };
@@ -258,7 +264,8 @@ impl Session {
         self.memo.values.replay.take().is_some_and(|replay| !replay.interrupted)
     }
 
-    /// Applies the effects of a replayed snippet, after its records and units have become part of the render.
+    /// Counts a replayed snippet's units as part of this render, and seals the collections that it read. Its records
+    /// and units must already have been added to the render.
     pub(crate) fn count_replayed_values(&mut self, snippet: &SnippetValues) {
         for (access, units) in &snippet.units {
             self.memo.values.count_present(*access, *units);

@@ -47,7 +47,8 @@ impl CollectedValues {
         self.prefix == other.prefix
     }
 
-    /// Returns the differences from a result with the same prefix in order, or `None` if there are more than `limit`.
+    /// Returns the differences from `earlier`, which has the same prefix, in key order. Returns `None` if there are
+    /// more than `limit`.
     pub(crate) fn differences(&self, earlier: &Self, limit: usize) -> Option<Vec<Difference<Value>>> {
         let is_listed = |slot: &ValueSlot| slot.key.0.starts_with(&self.prefix.0);
         let differences = earlier.values.diff(&self.values).filter_map(|difference| match difference {
@@ -101,7 +102,8 @@ impl CollectedKeys {
         self.prefix == other.prefix
     }
 
-    /// Returns the differences from a result with the same prefix in order, or `None` if there are more than `limit`.
+    /// Returns the differences from `earlier`, which has the same prefix, in key order. Returns `None` if there are
+    /// more than `limit`.
     pub(crate) fn differences(&self, earlier: &Self, limit: usize) -> Option<Vec<Difference<Arc<Key>>>> {
         let is_listed = |key: &&Arc<Key>| key.0.starts_with(&self.prefix.0);
         let differences = earlier.keys.diff(&self.keys).filter_map(|difference| match difference {

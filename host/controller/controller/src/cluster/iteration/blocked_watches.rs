@@ -14,7 +14,7 @@ use super::Predecessor;
 /// How long the watches must stay blocked. A starting API server briefly forbids requests that it later allows.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-/// What was watched before this iteration.
+/// The watches that existed before this iteration.
 pub(super) enum EarlierWatches {
     /// The configuration has never been active.
     Nothing,

@@ -1,4 +1,5 @@
-//! Merges crt-list entries. A host name is a claim, and a long list of names is split over several lines.
+//! Merges crt-list entries. Each host name belongs to its first claimant, and a long list of names is split over
+//! several lines.
 
 use std::{
     cmp::Ordering::{Greater, Less},
@@ -27,7 +28,7 @@ pub(super) struct CrtListClaims {
     claims: OrdMap<(FilePath, FilePath, ClaimantRank, usize), Arc<CrtListClaim>>,
     /// The certificate of each list and host name.
     host_owners: OrdMap<(FilePath, Arc<str>), FilePath>,
-    /// The certificates with a name that is also claimed with other settings.
+    /// The certificates for which a host name is also claimed with another certificate or other options.
     contested: OrdSet<FilePath>,
 }
 
@@ -57,7 +58,7 @@ struct HostOwner<'a> {
 
 type HostGroups<'a> = BTreeMap<LineSettings<'a>, HostGroup<'a>>;
 
-/// The outcome of a list of claims.
+/// The lines, host owners and conflicts that result from a sequence of claims.
 #[derive(Default)]
 struct ClaimResolution<'a> {
     lists: BTreeMap<&'a FilePath, HostGroups<'a>>,
@@ -107,8 +108,8 @@ pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, m
 // === impl SharedFiles ===
 
 impl SharedFiles {
-    /// Writes the lines of one certificate again. Returns `None` if its names concern another certificate, or if the list
-    /// may appear or disappear.
+    /// Rewrites the lines of one certificate. Returns `None` if a full merge is needed, because another certificate
+    /// claims one of its host names, or because the list may be created or removed.
     pub(super) fn patch_crt_list(&mut self, list: &FilePath, certificate: &FilePath) -> Option<()> {
         let Entries::CrtList(mut entries) = self.records.get(list)?.entries.clone() else { return None };
         let position = |is_before: fn(&FilePath, &FilePath) -> bool| {
@@ -170,7 +171,8 @@ impl CrtListClaims {
         }
     }
 
-    /// Returns the lines of a certificate, which had the names `before`, and records its new names.
+    /// Builds the lines of a certificate, and updates the owners of its host names. `before` holds its previous host
+    /// names.
     fn resolve(
         &mut self,
         list: &FilePath,
@@ -200,7 +202,7 @@ impl CrtListClaims {
 // === impl ClaimResolution ===
 
 impl<'a> ClaimResolution<'a> {
-    /// Adds a claim, which loses the names that earlier claims have.
+    /// Adds a claim. Host names that an earlier claim owns are skipped, unless this is the owner's second certificate.
     fn add(&mut self, claim: &'a CrtListClaim, claimant: &'a ClaimantRank) {
         let settings =
             LineSettings { certificate: &claim.certificate, options: &claim.options, exclusions: &claim.exclusions };

@@ -53,7 +53,8 @@ fn file_claims<'a>(claims: &'a FileClaims, path: &'a FilePath) -> impl Iterator<
     claims.take_while(move |((claimed, _), _)| claimed == path).map(|((_, rank), file)| (rank, file))
 }
 
-/// Returns whether the declarations of a path agree. Sensitive ones do not count, because they also affect findings.
+/// Returns whether the declarations of a path agree. Sensitive files never count as agreeing, because they also affect
+/// findings.
 fn is_uncontested(claims: &FileClaims, path: &FilePath) -> bool {
     let mut files = file_claims(claims, path).map(|(_, file)| file).peekable();
     let digest = files.peek().map(|first| first.digest);

@@ -1,4 +1,5 @@
-//! Joins the values of a key's claims into a line, which may continue in fragments.
+//! Joins the values of a key's claims into one map line. If they do not fit, they can overflow into additional map
+//! entries, called fragments, which the line refers to.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ pub(super) struct JoinedLine {
     pub(super) count: usize,
 }
 
-/// An entry with consecutive parts of a line.
+/// An additional map entry that holds consecutive values of an overflowing line.
 #[derive(Debug)]
 pub(super) struct Fragment {
     pub(super) key: Arc<str>,
@@ -56,7 +57,7 @@ impl JoinedLine {
             let taken = &rest[..fitting(rest, KEY_BYTES)];
             let Some(first) = taken.first() else { break };
             let value = join(taken);
-            // With the line's key in the digest, no other line has this fragment.
+            // The digest includes the line's key, so two lines never share a fragment.
             let digest = Digest::compute(format!("{key} {} {value}", fragments.len()).as_bytes()).to_string();
             let key = format!("@{}", &digest[..MapEntry::FRAGMENT_DIGITS]).into();
             fragments.push(Fragment { key, value: value.into(), origin: Arc::clone(&first.origin) });

@@ -15,8 +15,8 @@ use crate::{
 /// The maximum length of a joined line. It leaves room for the rest of a runtime command.
 const MAX_JOINED_LINE: usize = 15_000;
 
-/// The keys of one map whose claims must be remembered to patch it. These are all keys of an ordered map, and otherwise
-/// those for which [`is_simple`] is false.
+/// The keys of one map whose claims are stored so that the map can be patched. These are all keys of an ordered map,
+/// and otherwise those that have several claims or for which [`is_simple`] is false.
 pub(in crate::assemble) type ResolvedKeys = OrdMap<Arc<str>, Arc<ResolvedKey>>;
 
 /// A claim and its claimant.
@@ -38,7 +38,7 @@ pub(in crate::assemble) struct ResolvedKey {
     pub(in crate::assemble) accepted: Vec<Arc<KeyClaim>>,
     /// The claims that lost, each with the reason.
     pub(in crate::assemble) rejected: Vec<(Arc<KeyClaim>, Finding)>,
-    /// The accepted claims whose requests another one takes, each with the reason.
+    /// The accepted claims whose requests go to another claim in the line, each with the reason.
     pub(super) shadowed: Vec<(Arc<KeyClaim>, Finding)>,
     line: JoinedLine,
     backends: Option<BackendNames>,
@@ -64,7 +64,7 @@ pub(super) fn ordered_lines<'a>(keys: &'a ResolvedKeys, units: &UnitOrder<'_>) -
     lines.into_iter().map(|(_, line)| line).chain(keys.values().flat_map(|key| key.fragments())).collect()
 }
 
-/// Returns claims that are sorted by age in line order.
+/// Sorts claims by their `order`. The input is sorted by age, which breaks ties.
 fn in_line_order(claims: &[Arc<KeyClaim>]) -> Vec<Arc<KeyClaim>> {
     let mut claims = claims.to_vec();
     claims.sort_by(|a, b| a.claim.order.cmp(&b.claim.order));
@@ -159,7 +159,8 @@ impl ResolvedKey {
         }
     }
 
-    /// Warns about each claim with `shadowed_by_guards` whose order is lower than that of a guard.
+    /// Warns about each claim that sets `shadowed_by_guards` and sorts before a guard, which is a claim with access
+    /// control.
     fn report_shadowed(&mut self) {
         let Some(guard) = self.accepted.iter().rfind(|accepted| accepted.claim.guard) else { return };
         for next in self
@@ -203,7 +204,7 @@ impl ResolvedKey {
 
     /// Returns the line, unless every claim was rejected. A joined line belongs to the first unit in it.
     pub(super) fn line(&self) -> Option<MapLine<'_>> {
-        // A line in which no claim fits still has the part that replaces them.
+        // If no claim fits, the line still contains the overflow's `skipped` value.
         let first = self.accepted.first().or(self.claims.first().filter(|_| !self.line.value.is_empty()))?;
         let owner = self.accepted.iter().find(|accepted| first.claim.join.is_some() && accepted.origin.unit.is_some());
         let origin = &owner.unwrap_or(first).origin;
@@ -216,7 +217,7 @@ impl ResolvedKey {
         })
     }
 
-    /// Returns the entries in which the line continues.
+    /// Returns the additional map entries that hold the parts of an overflowing line.
     pub(super) fn fragments(&self) -> impl Iterator<Item = MapLine<'_>> {
         let fragments = self.line.fragments.iter();
         fragments.map(|fragment| MapLine {
@@ -241,8 +242,8 @@ impl KeyClaim {
         Self { claim, origin, precedence: claimant.map(|unit| unit.precedence.clone()), index }
     }
 
-    /// Returns the reason to reject this claim. `first_claim` is the oldest accepted claim, and `joined_length` the length
-    /// that a joined line would have with this one, unless the line can overflow.
+    /// Returns the reason to reject this claim. `first_claim` is the oldest accepted claim. `joined_length` is the
+    /// length of the joined line with this claim added, or `None` if the line can overflow into fragments.
     fn rejection(
         &self,
         first_claim: Option<&Self>,

@@ -1,5 +1,5 @@
-//! Patches the merged files after some units changed. A change that affects the outcome for other units
-//! in a way that is not remembered needs a full merge.
+//! Patches the merged files after some units changed. A full merge is needed if a change affects claims of other units
+//! that are not stored.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
@@ -122,7 +122,7 @@ impl SharedFiles {
             if let Some(known) = &known {
                 claims.extend(known.claims.iter().filter(|claim| remains(&claim.origin.unit)).cloned());
             } else if let Ok(position) = position {
-                // The only claim of a simple key is not stored, because its line has all of it.
+                // The only claim of a simple key is not stored, because it can be reconstructed from its line.
                 let origin = self.sources.get(path)?.origins.get(position)?;
                 if remains(&origin.unit) {
                     let MapEntry { key, value, backends, guard } = entries[position].clone();
